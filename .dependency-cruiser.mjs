@@ -69,13 +69,15 @@ const DIRECTIONS = {
     reads: ['replication', 'host', 'state'],
     'hot-keys': ['replication', 'host', 'state'],
     scrub: ['replication', 'host', 'state'],
+    transactions: ['reads', 'replication', 'host', 'state'],
   },
 
   'src/client': {
     calls: [],
     engine: ['calls'],
     features: ['engine', 'calls'],
-    api: ['features', 'engine', 'calls'],
+    transactions: ['features', 'calls'],
+    api: ['transactions', 'features', 'engine', 'calls'],
   },
 
   'src/router': {

@@ -40,6 +40,11 @@ const COUNTED = [
   'BatchOperation.items',
   'GetsOperation.keys',
   'KeyspaceFilter.names',
+  'TransactOperation.items',
+  'TransactOperation.reads',
+  'ValidateOperation.reads',
+  'ReserveOperation.reads',
+  'ReserveOperation.writes',
 ];
 /** Lists with a bound of their own in src/common/limits.ts. */
 const ITEMS_MAX = {
@@ -47,6 +52,7 @@ const ITEMS_MAX = {
   'GetOperation.early': 'SESSION_MARKS_MAX',
   'Salts.partitions': 'SALT_COPIES_MAX',
   'ProbeReply.newest': 'PROBE_KEYS_MAX',
+  'TransactionRequest.written': 'PARTITIONS_MAX',
 };
 /** What an enum is called where an unknown value of it is refused. */
 const CALLED = {
@@ -57,6 +63,8 @@ const CALLED = {
   ViewUse: 'kind of scan',
   CopyOrderKind: 'order of a copy',
   CounterOrderKind: 'order of a sub-counter',
+  SnapshotStep: 'step of a snapshot',
+  TransactionStep: 'step of a transaction',
 };
 /** What a string most likely is, which spares decoding it; `before` is the element before in the same list. */
 const LIKELY = {
@@ -68,7 +76,7 @@ const LIKELY = {
   'Receipt.durability': "'quorum'",
 };
 /** Oneofs that any caller may send: a later member takes an earlier one away. */
-const EXCLUSIVE = ['Request.operation', 'BatchItem.operation'];
+const EXCLUSIVE = ['Request.operation', 'BatchItem.operation', 'TransactionItem.operation'];
 /** Oneofs with so many members that the absent ones are left out, not null. */
 const SPARSE = ['PeerMessage.body'];
 
@@ -80,13 +88,17 @@ const BYTES_MAX = {
   GetOperation: '48 + 32 * $.early.length',
   PutOperation: '$.value.length + 32',
   BatchItem: '$.key.length + ($.put?.value.length ?? 0) + 96',
+  TransactionItem: '$.keyspace.length * 3 + $.key.length + ($.put?.value.length ?? 0) + 104',
+  TransactionRead: '$.keyspace.length * 3 + $.key.length + ($.to?.length ?? 0) + 64',
   ScanOperation:
     '$.cursor.length + ($.from?.length ?? 0) + ($.to?.length ?? 0) + ($.view?.length ?? 0) * 3 + ($.readable?.names.reduce((sum, name) => sum + name.length * 3 + 6, 0) ?? 0) + 160',
   WatchOperation: '$.from.length + $.to.length + 160',
   Value: '$.value.length + 200',
+  TransactionReceipt:
+    '$.id.length * 3 + 32 * $.positions.length + ($.conflict ? $.conflict.keyspace.length * 3 + $.conflict.key.length + $.conflict.reason.length * 3 : 0) + 64',
   Salts: '44 + $.partitions.length * 10',
   Row: '$.keyspace.length * 3 + $.key.length + $.value.length + 64',
-  Change: '$.keyspace.length * 3 + $.key.length + $.value.length + 160',
+  Change: '$.keyspace.length * 3 + $.key.length + $.value.length + ($.transaction?.length ?? 0) * 3 + 168',
   Replica: '($.id.length + $.node.length) * 3 + 16',
 };
 /** Fields are written in the order of the schema, and these after the others, as every release has done. */

@@ -159,3 +159,14 @@ export {
   Watch,
   type WatchOptions,
 } from './features/index.ts';
+export {
+  Snapshot,
+  SnapshotKeyspace,
+  type SnapshotOptions,
+  Transaction,
+  type TransactionKeyspaceOptions,
+  type TransactionOptions,
+  type TransactOperation,
+  type TransactReceipt,
+  type TransactResult,
+} from './transactions/index.ts';

@@ -42,6 +42,11 @@ export function toLatin1(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('latin1');
 }
 
+/** Reverses `toLatin1`. */
+export function fromLatin1(text: string): Buffer {
+  return Buffer.from(text, 'latin1');
+}
+
 /** Compares two byte strings for equality. */
 export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return a.byteLength === b.byteLength && asBuffer(a).equals(b);

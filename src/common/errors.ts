@@ -39,8 +39,10 @@ export const ERROR_CODES = {
   COUNTER_SALTED: 'The counter is salted and does not support this operation until it is unsalted.',
   NOT_A_COUNTER: 'The key holds a value that is not a counter.',
   CROSS_PARTITION: 'The keys of a batch have different hash tags; use the same `{tag}` in all of them.',
-  BATCH_TOO_LARGE: 'The batch has more operations or bytes than the limit.',
+  BATCH_TOO_LARGE: 'The batch or transaction has more operations or bytes than the limit.',
   IDEMPOTENCY_CONFLICT: 'Another write of this key, or hash tag, has used the same idempotency key.',
+  CONFLICT: 'Other writes kept changing the keys of the transaction; nothing was written.',
+  FENCED: 'The lock that guards the transaction is no longer held; nothing was written.',
   TOO_OLD:
     'The start position of the watch is no longer in the log; read the current state and watch from there.',
   VIEW_GONE:
@@ -97,6 +99,9 @@ export interface ErrorDetails {
    * voters.
    */
   readonly voters?: number | undefined;
+  /** For CONFLICT, the keyspace and the bytes of the key on which the transaction last conflicted. */
+  readonly keyspace?: string | undefined;
+  readonly key?: Uint8Array | undefined;
   /** For RATE_LIMITED, the limit of the user or keyspace that was exceeded, if the server reports it. */
   readonly rate?:
     | {
@@ -128,6 +133,8 @@ export class RingkeepError extends Error implements ErrorDetails {
   readonly reached: number | undefined;
   readonly voters: number | undefined;
   readonly rate: ErrorDetails['rate'];
+  declare readonly keyspace: string | undefined;
+  declare readonly key: Uint8Array | undefined;
 
   /**
    * Creates an error whose message is prefixed with `code`. Normally the SDK creates these errors;
@@ -152,6 +159,8 @@ export class RingkeepError extends Error implements ErrorDetails {
     this.reached = details.reached;
     this.voters = details.voters;
     this.rate = details.rate;
+    // Other errors lack these fields, so that they look as they did in earlier releases when they are logged.
+    if (details.key !== undefined) Object.assign(this, { keyspace: details.keyspace, key: details.key });
   }
 }
 

@@ -8,7 +8,7 @@
  * each version adds.
  */
 export const PROTOCOL_MIN = 1;
-export const PROTOCOL_MAX = 6;
+export const PROTOCOL_MAX = 7;
 /** The first protocol version that supports on-demand scrubs. */
 export const SCRUB_PROTOCOL = 2;
 /** The first protocol version that supports salted keys. */
@@ -48,6 +48,11 @@ export const SLOW_LOG_PROTOCOL = 6;
 export const SAMPLE_PROTOCOL = 6;
 /** The first protocol version in which routers report cluster events. */
 export const EVENTS_PROTOCOL = 6;
+/**
+ * The first protocol version with transactions and cluster snapshots. Leaders accept transactions only once
+ * the cluster's protocol gate has reached it.
+ */
+export const TRANSACTION_PROTOCOL = 7;
 /**
  * Maximum number of in-memory copies of one hot key that the leaders of other partitions serve reads from.
  */
@@ -648,6 +653,44 @@ export const DISK_RESERVE_BYTES = 192 * 1024 * 1024;
 
 /** A store batch that takes longer than this counts as slow. Typical batches take a few milliseconds. */
 export const SLOW_BATCH_MS = 100;
+
+// ------------------------------------------------------------ transactions
+
+/**
+ * Maximum number of keys and ranges that a transaction reads. Its writes have the limits of a batch. A range
+ * counts once for each page and partition.
+ */
+export const TRANSACTION_READS_MAX = 4_096;
+/**
+ * Maximum total bytes of the keys and range bounds that a transaction reads and writes, including their
+ * keyspace names. Replicas keep them in memory while they are locked.
+ */
+export const TRANSACTION_KEY_BYTES_MAX = 512 * 1024;
+/**
+ * A partition takes part in no further transaction across partitions while its locks and commit decisions
+ * have this size, because every store batch of the partition writes all of them.
+ */
+export const PARTITION_LOCK_BYTES_MAX = 1024 * 1024;
+/** The same limit for the locks and reservations of all partitions that one node leads. */
+export const NODE_LOCK_BYTES_MAX = 32 * 1024 * 1024;
+/**
+ * Maximum number of recent writes that a leader lists to validate the reads of transactions, and maximum
+ * memory of all such lists on a node. A transaction conflicts if its reads are older than the list.
+ */
+export const RECENT_WRITES_MAX = 65_536;
+export const RECENT_WRITES_BYTES_MAX = 64 * 1024 * 1024;
+/** Maximum number of requests that wait for the locks and reservations of one partition. */
+export const LOCK_WAITERS_MAX = 1_024;
+/** Maximum time for which a reservation keeps other writers away, so that a dead client holds nothing. */
+export const RESERVATION_MS_MAX = 1_000;
+/** Maximum length of a reservation's id. */
+export const RESERVATION_ID_LENGTH_MAX = 64;
+/**
+ * The time for which a node first pauses its commits for a cluster snapshot, unless the client ends the pause
+ * earlier, and the maximum to which a slow client may raise it.
+ */
+export const SNAPSHOT_HOLD_MS = 100;
+export const SNAPSHOT_HOLD_MS_MAX = 1_000;
 
 // ------------------------------------------------------------ latency and health
 

@@ -612,7 +612,11 @@ class NodeShell {
       core.onDiskSpace(free);
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
       for (const [partition, { machine, log }] of core.replicas.byPartition)
-        this.#formatUpgrader.noteSessionArchive(partition, machine.dedup.hasArchive, log.lastIndex);
+        this.#formatUpgrader.noteGatedState(
+          partition,
+          machine.dedup.hasArchive || !machine.transactions.isEmpty,
+          log.lastIndex,
+        );
       this.#formatUpgrader.check(wal, core);
     });
     this.#vitals.onSpaceChecked(performance.now(), free);

@@ -6,12 +6,13 @@ import fc from 'fast-check';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { createHandle } from '../../src/node/core/open-requests.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/state/entry.ts';
-import { checkClient, checkRequest, partitionFor } from '../../src/node/core/validation.ts';
+import { checkClient, checkRequest } from '../../src/node/core/validation.ts';
 import { checkForwarded } from '../../src/router/proxy/proxy.ts';
 import { compiledCodecs, failureCodec } from '../../src/wire/codecs/compiled-codecs.ts';
 import { services } from '../../src/wire/codecs/services.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
+import { partitionOfRequest } from '../../src/wire/protocol/index.ts';
 import type { Hello, Request } from '../../src/wire/protocol/messages.ts';
 import { entries } from '../support/generators/entry-arbitraries.ts';
 import { failure, peerMessage, reply, request } from '../support/generators/wire-arbitraries.ts';
@@ -87,7 +88,7 @@ function admit(hello: Hello | null, asked: readonly Request[]): void {
     // A router passes on what only the node refuses.
     sent(null, one);
     if (problem !== null) throw problem;
-    partitionFor(one, NODE.partitions);
+    partitionOfRequest(one, NODE.partitions);
     createHandle(1, one, 0, NODE.valueBytesMax);
   }
 }

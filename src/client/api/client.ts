@@ -34,6 +34,7 @@ import {
   scanPages,
   WatchSlots,
 } from '../features/index.ts';
+import { Snapshot, type SnapshotOptions } from '../transactions/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
 import { DefaultKeyspace } from './default-keyspace.ts';
@@ -94,6 +95,9 @@ export class RingkeepClient extends DefaultKeyspace {
       clock: () => leaseClockFor(endpoints),
       closeSignal: closeController.signal,
       watchSlots: new WatchSlots(),
+      invalidate: (keyspace, key) => {
+        for (const cache of this.#caches.values()) cache.invalidate(keyspace, key);
+      },
       cache: null,
     };
     super(context);
@@ -145,6 +149,25 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   async keyspaces(options: KeyspacesOptions = {}): Promise<string[]> {
     return (await listKeyspaces(this.context, options)).filter((name) => name !== '');
+  }
+
+  /**
+   * Takes a snapshot of the whole cluster: all keys of all keyspaces as they were at one moment during this call.
+   * It contains every transaction completely or not at all. Taking it pauses commits for about one round trip.
+   * Always close it. It needs the `administer` right, and a leader in every partition.
+   *
+   * Rejects with RingkeepError: PERMISSION_DENIED, or UNAVAILABLE if a partition had no leader in time.
+   *
+   * @example
+   * const snapshot = await db.snapshot();
+   * try {
+   *   for await (const { key, value } of snapshot.scan('account:')) console.log(key, value);
+   * } finally {
+   *   await snapshot.close();
+   * }
+   */
+  snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
+    return Snapshot.take(this.context, options);
   }
 
   /**

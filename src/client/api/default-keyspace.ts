@@ -31,6 +31,12 @@ import type {
   Watch,
   WatchOptions,
 } from '../features/index.ts';
+import type {
+  Transaction,
+  TransactionOptions,
+  TransactOperation,
+  TransactReceipt,
+} from '../transactions/index.ts';
 import { type CachedContext, Keyspace } from './keyspace.ts';
 
 /**
@@ -114,6 +120,16 @@ export class DefaultKeyspace {
   /** Writes several keys of the default keyspace atomically; see {@link Keyspace.batch}. */
   batch(operations: Iterable<BatchOperation>, options?: FencedOptions): Promise<BatchReceipt> {
     return this.#default.batch(operations, options);
+  }
+
+  /** Runs a function as a transaction over any keys; see {@link Keyspace.transaction}. */
+  transaction<R>(body: (tx: Transaction) => R | Promise<R>, options?: TransactionOptions): Promise<R> {
+    return this.#default.transaction(body, options);
+  }
+
+  /** Applies checks and writes of any keys atomically; see {@link Keyspace.transact}. */
+  transact(operations: Iterable<TransactOperation>, options?: TransactionOptions): Promise<TransactReceipt> {
+    return this.#default.transact(operations, options);
   }
 
   /** Adds to a counter of the default keyspace; see {@link Keyspace.increment}. */

@@ -1,7 +1,8 @@
 /**
  * Defines the methods of a keyspace and documents their guarantees. A single-key call is turned into an
  * operation spec (calls/specs.ts), which the runner executes (engine/runner.ts). The other calls are
- * implemented in features/. default-keyspace.ts exposes the same methods on the client.
+ * implemented in features/ and transactions/.
+ * default-keyspace.ts exposes the same methods on the client.
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
@@ -75,6 +76,14 @@ import {
   Watch,
   type WatchOptions,
 } from '../features/index.ts';
+import {
+  runTransact,
+  runTransaction,
+  type Transaction,
+  type TransactionOptions,
+  type TransactOperation,
+  type TransactReceipt,
+} from '../transactions/index.ts';
 
 /** Options of a keyspace. */
 export interface KeyspaceOptions {
@@ -388,6 +397,50 @@ export class Keyspace<T = unknown> {
    */
   batch(operations: Iterable<BatchOperation<T>>, options: FencedOptions = NO_OPTIONS): Promise<BatchReceipt> {
     return write(this.#context, (defaults) => batchSpec(defaults, operations, options));
+  }
+
+  /**
+   * Runs `body` as a transaction over any keys, in any partitions and keyspaces, and resolves with its result.
+   * All its writes take effect together or not at all, and only if nothing that it has read has changed.
+   * Transactions are strictly serializable (docs/TRANSACTIONS.md).
+   *
+   * After a conflict, `body` is called again, so it must be free of side effects. At most one of these calls
+   * takes effect. If `body` throws, nothing is written, and the call rejects with that error.
+   *
+   * Rejects with RingkeepError: CONFLICT (`not_applied`), which names the key, if every attempt conflicted until
+   * the timeout; FENCED if the lock of `ifFence` is no longer held; or the same errors as `batch`. After an
+   * `unknown` outcome, repeat the call only if it has an `idempotencyKey`.
+   *
+   * @example
+   * await db.transaction(async (tx) => {
+   *   const [ada = 0, alan = 0] = await tx.getMany<number>(['account:ada', 'account:alan']);
+   *   tx.put('account:ada', ada - 10);
+   *   tx.put('account:alan', alan + 10);
+   * });
+   */
+  transaction<R>(
+    body: (tx: Transaction<T>) => R | Promise<R>,
+    options: TransactionOptions = NO_OPTIONS,
+  ): Promise<R> {
+    return runTransaction(this.#context, body, options);
+  }
+
+  /**
+   * Applies checks and writes of any keys atomically. It is like `batch`, except that the keys may have any hash
+   * tags, and that each operation may name its `keyspace`. A failed condition is not an error: the receipt has
+   * `applied: false`. Conflicts are retried, and errors are those of `transaction`.
+   *
+   * @example
+   * const { applied } = await db.transact([
+   *   { type: 'put', keyspace: 'emails', key: 'ada@example.com', value: 'user:1', ifAbsent: true },
+   *   { type: 'put', key: 'user:1', value: { email: 'ada@example.com' } },
+   * ]);
+   */
+  transact(
+    operations: Iterable<TransactOperation<T>>,
+    options: TransactionOptions = NO_OPTIONS,
+  ): Promise<TransactReceipt> {
+    return runTransact(this.#context, operations, options);
   }
 
   /**

@@ -148,7 +148,8 @@ function encodeItems(
     const limits = `${BATCH_OPERATIONS_MAX} operations, and ${BATCH_BYTES_MAX} bytes of keys and values`;
     throw new RingkeepError('BATCH_TOO_LARGE', `a batch may have at most ${limits}`);
   };
-  for (const operation of operations) add(encodeItem(defaults, operation, items.length));
+  for (const operation of operations)
+    add(encodeItem(defaults, operation, `operation ${items.length} of the batch`));
   const [first] = items;
   if (first === undefined) throw invalid('a batch must have at least one operation');
   if (fence !== undefined) for (const check of fenceChecks(fence, defaults.name, first.key)) add(check);
@@ -160,12 +161,13 @@ function encodeItems(
   return items;
 }
 
-function encodeItem(defaults: CallDefaults, operation: BatchOperation, index: number): BatchItem {
+/** Validates and encodes one operation. `name` is what error messages call it. */
+export function encodeItem(defaults: CallDefaults, operation: BatchOperation, name: string): BatchItem {
   const type: unknown = operation?.type;
   if (typeof type !== 'string' || !Object.hasOwn(FIELD_NAMES, type)) {
-    throw invalid(`operation ${index} of the batch: type must be put, delete, increment or check`);
+    throw invalid(`${name}: type must be put, delete, increment or check`);
   }
-  checkOptionNames(`operation ${index} of the batch`, operation, FIELD_NAMES[operation.type]);
+  checkOptionNames(name, operation, FIELD_NAMES[operation.type]);
   const key = encodeKey(operation.key);
   if (operation.type === 'increment') {
     const increment = { delta: checkDelta(operation.delta ?? 1), ttlMs: checkTtl(operation.ttlMs) };
@@ -181,7 +183,7 @@ function encodeItem(defaults: CallDefaults, operation: BatchOperation, index: nu
     return { key, condition, operation: 'put', put };
   }
   if (operation.type === 'delete') return { key, condition, operation: 'delete', delete: {} };
-  if (condition === null) throw invalid(`operation ${index} of the batch: a check must have a condition`);
+  if (condition === null) throw invalid(`${name}: a check must have a condition`);
   return { key, condition, operation: 'check', check: {} };
 }
 
@@ -218,7 +220,7 @@ function asFencedReceipt(reply: Reply, operation: AnsweredOperation): BatchRecei
  * Returns one result per operation. The wire receipt of a batch without conditions or increments has no
  * items, so its results are derived from the batch's version.
  */
-function batchResults(items: readonly BatchItem[], receipt: WireReceipt): BatchItemResult[] {
+export function batchResults(items: readonly BatchItem[], receipt: WireReceipt): BatchItemResult[] {
   return items.map(({ operation }, index) => {
     const item = receipt.items[index];
     const version = item?.version ?? (operation === 'delete' ? 0 : receipt.version);

@@ -67,27 +67,36 @@ export function lockKeys(name: Key): LockKeys {
 }
 
 /**
+ * Returns the two checks of a lock's rows that hold while the lock is held under `fence`.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function lockChecks(fence: Fence): [lease: BatchItem, fence: BatchItem] {
+  const token = fence?.token;
+  if (!Number.isSafeInteger(token) || token < 1) throw invalid('ifFence must be the `fence` of a lock');
+  const keys = lockKeys(fence.lock);
+  return [checkItem(keys.lease, 'CONDITION_EXISTS', 0), checkItem(keys.fence, 'CONDITION_VERSION', token)];
+}
+
+/**
  * Returns the two batch items that make a write of `key` take effect only while the lock is still held under
  * `fence`.
  * @throws RingkeepError INVALID_ARGUMENT, or CROSS_PARTITION if the lock and the key have different hash tags
  */
 export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): BatchItem[] {
-  const token = fence?.token;
-  if (!Number.isSafeInteger(token) || token < 1) throw invalid('ifFence must be the `fence` of a lock');
-  const keys = lockKeys(fence.lock);
+  const checks = lockChecks(fence);
   if (fence.keyspace !== keyspace) {
     throw invalid(
       `the lock is in keyspace "${fence.keyspace}" and cannot guard keys in keyspace "${keyspace}"`,
     );
   }
-  const tag = keyText(hashTag(keys.lease));
+  const tag = keyText(hashTag(checks[0].key));
   if (keyText(hashTag(key)) !== tag) {
     const text =
       `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} does not have; ` +
       'use the same {tag} in the key and in the name of the lock';
     throw new RingkeepError('CROSS_PARTITION', text);
   }
-  return [checkItem(keys.lease, 'CONDITION_EXISTS', 0), checkItem(keys.fence, 'CONDITION_VERSION', token)];
+  return checks;
 }
 
 function checkItem(key: Uint8Array, kind: Condition['kind'], version: number): BatchItem {

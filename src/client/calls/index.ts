@@ -7,8 +7,10 @@ export {
   type BatchItemResult,
   type BatchOperation,
   type BatchReceipt,
+  batchResults,
   batchSpec,
   coalescedSpec,
+  encodeItem,
 } from './batch.ts';
 export {
   CODEC_TAGS,
@@ -24,13 +26,14 @@ export {
   JsonText,
   type Key,
 } from './codec.ts';
-export { type Fence, lockKeys } from './fence.ts';
+export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';
 export { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
 export {
   type AnsweredOperation,
   type OperationSpec,
   type ResultOf,
+  type TransactionalFields,
   throwUnexpectedReply,
 } from './operation-spec.ts';
 export {
@@ -63,8 +66,10 @@ export {
   asStored,
   asValue,
   type CallDefaults,
+  callSpec,
   checkAck,
   checkDelta,
+  checkIdempotencyKey,
   checkKeyspaceName,
   checkNumber,
   checkOptionNames,

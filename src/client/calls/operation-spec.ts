@@ -19,6 +19,9 @@ import type {
 import type { ScanRow } from './results.ts';
 import type { Session } from './session.ts';
 
+/** The fields of a request that belong to transactions and cluster snapshots. */
+export type TransactionalFields = Pick<Request, 'tracked' | 'transact' | 'validate' | 'reserve' | 'snapshot'>;
+
 /**
  * Describes the operation that the caller requested. All fields are always present, so that all specs share
  * one hidden class in V8, which keeps property access fast.
@@ -48,13 +51,15 @@ export interface OperationSpec<R = unknown> {
   unread: boolean;
   scan: ScanOperation | null;
   watch: WatchOperation | null;
-  /** The items of a batch. Null for other operations. */
+  /** The items of a batch or a transaction. Null for other operations. */
   batch: readonly BatchItem[] | null;
   /** True if the batch is sent as a coalesced request of independent operations. */
   isCoalesced: boolean;
   /** The caller's idempotency key. Empty if there is none. */
   idempotencyKey: Uint8Array;
   salt: SaltOperation | null;
+  /** Null unless the operation is part of a transaction or a cluster snapshot. */
+  transactional: TransactionalFields | null;
   /** The read level of a get. */
   level: ReadLevelName;
   /** The staleness limit of a stale get, in ms. 0 means no limit. */

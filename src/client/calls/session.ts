@@ -77,7 +77,12 @@ export class Session {
   }
 
   /** @internal Records the receipt of a write in the session. */
-  recordWrite({ partition, index, epoch, durability, conditionFailed }: Receipt): void {
+  recordWrite({ partition, index, epoch, durability, conditionFailed, transaction }: Receipt): void {
+    if (transaction) {
+      for (const position of transaction.positions) this.recordCommit(position.partition, position.index);
+      // A conflict or a validation has no entry of its own.
+      if (transaction.id === '') return;
+    }
     if (index === 0) return;
     const progress = this.#progressOf(partition);
     if (durability === 'leader') return this.#addMark(progress, { index, epoch });

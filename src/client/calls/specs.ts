@@ -85,6 +85,7 @@ export function createSpec<R>(
     isCoalesced: false,
     idempotencyKey: NO_BYTES,
     salt: null,
+    transactional: null,
     level: 'READ_LINEARIZABLE',
     maxStalenessMs: 0,
     session: null,

@@ -235,9 +235,9 @@ export class Backlog {
   }
 
   #queueNameOf(operation: Operation): string {
-    const { spec, rangeRequest: range, isWrite } = operation;
+    const { spec, namedPartition, isWrite } = operation;
     const partitions = this.#partitions;
-    const partition = partitions === 0 ? -1 : (range?.partition ?? partitionOf(spec.key, partitions));
+    const partition = partitions === 0 ? -1 : (namedPartition ?? partitionOf(spec.key, partitions));
     const consistency = isWrite ? this.#host.waitsForAll(operation) : spec.level;
     // Within a partition and consistency level, there are three queues: calls without an explicit
     // `timeoutMs`, lease renewals (a `touch` with a timeout), and all other calls with a timeout.

@@ -33,6 +33,7 @@ function buildFullRequest(operation: Operation, id: number, timeLeftMs: number):
   };
   if (operation.isTimed) request.timed = true;
   if (operation.trace?.traceLinks) request.traceLinks = operation.trace.traceLinks;
+  if (spec.transactional !== null) Object.assign(request, spec.transactional);
   if (operation.coalescing !== null) return fillCoalescedRequest(request, operation);
   switch (spec.kind) {
     case 'get':

@@ -72,7 +72,8 @@ interface PendingFlush {
   calls: number;
   /** The calls of each future request, in sending order. */
   readonly requests: Operation[][];
-  /** The groups that still accept calls, keyed by keyspace and then by `2 * partition`, plus 1 for writes. */
+  /** The groups that still accept calls, keyed by keyspace and then by `3 * partition`, plus 1 for writes
+   * and 2 for the gets of transactions. */
   readonly open: Map<string, Map<number, Group>>;
   stopTimer: (() => void) | null;
 }
@@ -118,7 +119,7 @@ export class Coalescer {
     const { keyspace } = call.spec;
     if (!pending.open.has(keyspace)) pending.open.set(keyspace, new Map());
     const open = pending.open.get(keyspace)!;
-    const slot = call.partition * 2 + Number(call.isWrite);
+    const slot = call.partition * 3 + (call.isWrite ? 1 : call.spec.transactional === null ? 0 : 2);
     if (!this.#canCoalesce(call, now)) {
       if (call.isWrite) open.delete(slot);
       pending.requests.push([call]);
@@ -197,6 +198,7 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
     first.deadline,
   );
   spec.ack = first.ack;
+  spec.transactional = first.transactional;
   spec.session = first.session;
   spec.signal = first.signal;
   spec.slidingTimeoutMs = first.slidingTimeoutMs;

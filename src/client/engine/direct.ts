@@ -89,7 +89,7 @@ export class DirectRoutes implements Routes {
     const pipeline = this.#pipelineTo(target, now);
     // If the node's wire protocol version is too old for this scan or watch, wait until the node is upgraded
     // or another node becomes the leader.
-    return operation.rangeRequest === null || pipeline?.supports(operation) ? pipeline : null;
+    return operation.namedPartition === undefined || pipeline?.supports(operation) ? pipeline : null;
   }
 
   /** Returns the open pipeline to a node. If there is none, starts connecting and returns null. */

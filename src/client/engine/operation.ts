@@ -12,12 +12,12 @@ import {
   type GetOperation,
   isDeduplicatedOperation,
   isWriteOperation,
+  namedPartition,
   nodeOfView,
   type Reply,
   type Rows,
-  type ScanOperation,
   type TransferMonitor,
-  type WatchOperation,
+  viewOfRequest,
 } from '../../wire/protocol/index.ts';
 import { type AnsweredOperation, detachBytes, type OperationSpec, type ScanRow } from '../calls/index.ts';
 import type { CallTimer } from './call-timer.ts';
@@ -83,10 +83,8 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   readonly isSpreadable: boolean;
   /** The size of the keys and values that the operation holds while it is pending, in bytes. */
   readonly bytes: number;
-  /**
-   * The parameters of a scan or watch, which name a partition instead of a key. Null for other operations.
-   */
-  readonly rangeRequest: ScanOperation | WatchOperation | null;
+  /** The partition of an operation that names one instead of a key, such as a scan. Otherwise undefined. */
+  readonly namedPartition: number | undefined;
   /**
    * For a scan in a read view, the id of the node that holds the view. Empty if the operation uses no read
    * view.
@@ -192,13 +190,15 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     this.spec = spec;
     this.deadline = spec.deadline;
     this.isWrite = isWriteOperation(spec.kind);
-    this.rangeRequest = spec.scan ?? spec.watch;
-    this.viewNode = spec.scan === null ? '' : nodeOfView(spec.scan.view ?? '');
+    const { scan, watch, transactional } = spec;
+    const fields = scan === null && watch === null ? transactional : { scan, watch };
+    this.namedPartition = fields === null ? undefined : namedPartition(fields);
+    this.viewNode = fields === null ? '' : nodeOfView(viewOfRequest(fields));
     this.isDeduplicated = isDeduplicatedOperation(spec.kind);
     this.isReplicaRead = spec.level !== 'READ_LINEARIZABLE';
     this.isSpreadable =
       spec.kind === 'get'
-        ? !this.isReplicaRead
+        ? !this.isReplicaRead && transactional === null
         : spec.unread && spec.ttlMs === 0 && spec.idempotencyKey.length === 0;
     this.bytes = spec.key.length + (spec.put === null ? 0 : spec.put.value.length);
     if (spec.batch === null) return;

@@ -134,7 +134,8 @@ export class RequestPipeline {
    * ignore part of the request.
    */
   supports(operation: Operation): boolean {
-    const { scan, watch, isCoalesced } = operation.spec;
+    const { scan, watch, isCoalesced, transactional } = operation.spec;
+    if (transactional !== null) return this.#protocol >= requiredProtocol(transactional);
     if (operation.coalescing !== null || isCoalesced) return operation.isProbe || this.supportsCoalescing;
     const { saltSet } = operation;
     if (saltSet === 0 && scan === null && watch === null) return true;

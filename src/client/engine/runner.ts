@@ -257,7 +257,7 @@ export class OperationRunner {
    * for scans, watches, reads that any voter may serve and gets of salted keys, and if no pipeline is open.
    */
   #pipelineForCoalescing(call: Operation, now: number): RequestPipeline | null {
-    if (call.rangeRequest !== null || call.isReplicaRead || this.cluster.partitions === 0) return null;
+    if (call.namedPartition !== undefined || call.isReplicaRead || this.cluster.partitions === 0) return null;
     this.#assignPartition(call);
     if (call.isSpreadable) this.#hotKeys.markIfSalted(call, now);
     return call.hasKeyCopies ? null : this.#route(call, now);
@@ -371,7 +371,7 @@ export class OperationRunner {
   #onSend(operation: Operation): number {
     const now = this.#clock.now();
     const remainingMs = operation.deadline - now;
-    const usesAllTime = operation.waitsForAll || operation.rangeRequest !== null;
+    const usesAllTime = operation.waitsForAll || operation.namedPartition !== undefined;
     const baseMs = attemptTimeMs(this.#options.retry, remainingMs, usesAllTime);
     // While operations are queued in the client, a late reply probably just means that the request is queued
     // on the server too, and a retry would only add load. Give the attempt more time.
@@ -429,7 +429,9 @@ export class OperationRunner {
     const { sequences, spec, sentAt } = operation;
     const { session } = spec;
     if (receipt) {
-      if (!receipt.conditionFailed) this.#windows.recordDurability(operation, receipt.durability);
+      // A transaction without an id has written nothing, so its receipt says nothing about durability.
+      if (!receipt.conditionFailed && receipt.transaction?.id !== '')
+        this.#windows.recordDurability(operation, receipt.durability);
       sequences?.recordLogTime(receipt.logTime);
       if (operation.saltSet > 0) operation.recordCommit(receipt.version);
       else session?.recordWrite(receipt);
@@ -453,7 +455,8 @@ export class OperationRunner {
     if (fallsBackToHome) return this.#dispatch(operation, now);
     if (operation.isReplicaRead && operation.pipeline !== null) operation.pipeline.slowAt = now;
     if (error.code === 'NO_QUORUM') this.#routes.suspectStaleTopology(now);
-    if (error.code === 'ACK_NOT_REACHED') this.#windows.recordDurability(operation, 'all');
+    if (error.code === 'ACK_NOT_REACHED' && operation.spec.kind !== 'transact')
+      this.#windows.recordDurability(operation, 'all');
     if (error.outcome === 'applied' && error.version !== undefined) operation.recordCommit(error.version);
     const redirect = error.code === 'NOT_LEADER' && this.#routes.reroute(operation, error);
     operation.pipeline = null;
@@ -551,8 +554,8 @@ export class OperationRunner {
    * and returns false.
    */
   #assignPartition(operation: Operation): boolean {
-    const { rangeRequest: range, spec } = operation;
-    operation.partition = range === null ? partitionOf(spec.key, this.cluster.partitions) : range.partition;
+    const { namedPartition, spec } = operation;
+    operation.partition = namedPartition ?? partitionOf(spec.key, this.cluster.partitions);
     if (operation.partition < this.cluster.partitions) {
       if (operation.isSpreadable) this.#hotKeys.chooseSubCounter(operation, this.#clock.now());
       return true;

@@ -7,7 +7,12 @@
  * sequence number is that far above its low-water mark.
  */
 import { NO_BYTES } from '../../common/bytes.ts';
-import type { PutOperation, Request } from '../../wire/protocol/index.ts';
+import {
+  batchBytes,
+  type PutOperation,
+  type Request,
+  type TransactOperation,
+} from '../../wire/protocol/index.ts';
 
 /** A write whose values and batch keys have at most this many bytes is about as small as a query. */
 const SMALL_WRITE_BYTES = 256;
@@ -19,7 +24,8 @@ const EMPTY_PUT: PutOperation = { value: NO_BYTES, codec: 0, ttlMs: 0 };
  * is small or writes nothing.
  */
 export function toSessionTimeQuery(request: Request): Request {
-  const { put, batch } = request;
+  const { put, batch, transact } = request;
+  if (transact) return toTransactionQuery(request, transact);
   let bytes = put?.value.length ?? 0;
   for (const item of batch?.items ?? []) bytes += item.key.length + (item.put?.value.length ?? 0);
   if (bytes <= SMALL_WRITE_BYTES) return request;
@@ -28,4 +34,14 @@ export function toSessionTimeQuery(request: Request): Request {
   const item = batch.items.find(({ operation }) => operation !== 'check');
   if (item === undefined) return request;
   return { ...query, batch: { ...batch, items: [item.put ? { ...item, put: EMPTY_PUT } : item] } };
+}
+
+/** A transaction's query has only its first item, which determines its partition, and none of its reads. */
+function toTransactionQuery(request: Request, { items, reads }: TransactOperation): Request {
+  const first = items[0]!;
+  if (reads.length <= items.length && batchBytes(items) <= SMALL_WRITE_BYTES) return request;
+  // A transaction that only checks keys may get another deduplication session than its first item would.
+  if (first.operation === 'check') return request;
+  const transact = { items: [first.put ? { ...first, put: EMPTY_PUT } : first], reads: [], reservation: '' };
+  return { ...request, sequence: QUERY_SEQUENCE, transact };
 }

@@ -29,7 +29,8 @@ import {
 export interface OperationTrace {
   /**
    * The kind of operation: `get`, `put`, `delete`, `increment` (also for `add`), `touch` (for `expire` and
-   * `persist`), `batch`, `scan` (one page) or `salt`. Later versions may add more.
+   * `persist`), `batch`, `scan` (one page), `salt`, or a step of a transaction or snapshot: `transact`,
+   * `validate`, `reserve` or `snapshot`. Later versions may add more.
    */
   readonly kind: string;
   /** The keyspace's name. Empty for the default keyspace, and for a scan page that covers all keyspaces. */

@@ -21,9 +21,14 @@ export class CallDeadline {
     this.#deadline = performance.now() + timeoutMs;
   }
 
+  /** The time until the deadline in ms. It is negative once the deadline has passed. */
+  get remainingMs(): number {
+    return this.#deadline - performance.now();
+  }
+
   /** The options for the call's next operation, with the remaining time as `timeoutMs`. */
   get nextOptions(): CallOptions {
-    return { timeoutMs: Math.max(1, this.#deadline - performance.now()), ...this.#options };
+    return { timeoutMs: Math.max(1, this.remainingMs), ...this.#options };
   }
 
   /**

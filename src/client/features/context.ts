@@ -18,4 +18,6 @@ export interface KeyspaceContext extends CallDefaults {
   readonly closeSignal: AbortSignal;
   /** Limits the number of watch requests that the client has in flight. */
   readonly watchSlots: WatchSlots;
+  /** Invalidates a key in all near caches of the client. */
+  readonly invalidate: (keyspace: string, key: Uint8Array) => void;
 }

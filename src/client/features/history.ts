@@ -61,7 +61,7 @@ function levelOf(spec: OperationSpec): Pick<HistoryEvent, 'level' | 'ack'> {
 
 /** The fields of a single-key operation that the history records. */
 interface KeyOperation
-  extends Pick<OperationSpec, 'key' | 'condition' | 'put' | 'delta' | 'ttlMs'>,
+  extends Pick<OperationSpec, 'keyspace' | 'key' | 'condition' | 'put' | 'delta' | 'ttlMs'>,
     Partial<Pick<OperationSpec, 'unread'>> {
   readonly kind: HistoryEvent['op'];
 }
@@ -73,14 +73,15 @@ interface KeyOperation
 const NO_EFFECT: HistoryOutput = { result: 'not_applied' };
 
 function itemOutput(
-  { version, durability, conditionFailed, items }: Receipt,
+  { version, durability, conditionFailed, items, transaction }: Receipt,
   kind: BatchItem['operation'],
   index: number,
 ): HistoryOutput {
   const item = items[index];
   if (!conditionFailed) {
     const value = kind === 'increment' && item !== undefined ? { value: Number(item.counter) } : {};
-    return { result: 'ok', version, durability, ...value };
+    // The receipt of a transaction has no versions for the keys in other partitions.
+    return { result: 'ok', ...(transaction ? {} : { version }), durability, ...value };
   }
   if (item?.conditionFailed !== true) return NO_EFFECT;
   return { result: 'ok', applied: false, version: item.version, durability };
@@ -119,7 +120,7 @@ export class HistoryRecorder implements Recorder {
       // A salted counter has no version, because its value does not come from a single write.
       const { version } = reply.value;
       this.#add(operation, { result: 'ok', found: true, value, ...(version === 0 ? {} : { version }) });
-    } else if (reply.receipt?.repeated) {
+    } else if (reply.receipt?.repeated || reply.receipt?.transaction?.conflict) {
       this.#addAll(operation, NO_EFFECT);
     } else if (reply.receipt && operation.spec.batch !== null) {
       this.#addBatch(operation, operation.spec.batch, (kind, index) =>
@@ -165,18 +166,22 @@ export class HistoryRecorder implements Recorder {
   }
 
   /**
-   * Records a batch as simultaneous writes of each of its keys. Its `check` items write nothing and are
+   * Records a batch or a transaction as simultaneous writes of each of its keys. Its `check` items write nothing and are
    * omitted.
    */
   #addBatch(
     operation: Operation,
-    batch: readonly BatchItem[],
+    batch: readonly (BatchItem & { readonly keyspace?: string })[],
     outputOf: (kind: BatchItem['operation'], index: number) => HistoryOutput,
   ): void {
     for (const [index, item] of batch.entries()) {
       const { key, operation: kind, condition = null, put = null, increment } = item;
       if (kind === 'check') continue;
-      const rest = { delta: increment?.delta ?? 0, ttlMs: increment?.ttlMs ?? 0 };
+      const rest = {
+        keyspace: item.keyspace ?? operation.spec.keyspace,
+        delta: increment?.delta ?? 0,
+        ttlMs: increment?.ttlMs ?? 0,
+      };
       this.#recordKey(operation, { kind, key, condition, put, ...rest }, outputOf(kind, index));
     }
   }
@@ -195,17 +200,16 @@ export class HistoryRecorder implements Recorder {
 
   #add(operation: Operation, output: HistoryOutput): void {
     const { kind } = operation.spec;
-    if (kind !== 'scan' && kind !== 'watch' && kind !== 'batch' && kind !== 'gets' && kind !== 'salt')
+    if (kind === 'get' || kind === 'put' || kind === 'delete' || kind === 'increment' || kind === 'touch')
       this.#recordKey(operation, { ...operation.spec, kind }, output);
   }
 
   /** Records the history event for one key of an operation. */
   #recordKey(
     operation: Operation,
-    { kind, key, put, delta, condition, unread, ...rest }: KeyOperation,
+    { kind, keyspace, key, put, delta, condition, unread, ...rest }: KeyOperation,
     output: HistoryOutput,
   ): void {
-    const { keyspace } = operation.spec;
     const ttlMs = put?.ttlMs ?? rest.ttlMs;
     const input =
       put !== null ? { input: decodeForHistory(put) } : kind === 'increment' ? { input: Number(delta) } : {};

@@ -4,6 +4,7 @@
  */
 export * from './bulk.ts';
 export { BulkLoader } from './bulk-loader.ts';
+export { CallDeadline } from './call-deadline.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { HistoryRecorder } from './history.ts';

@@ -136,6 +136,11 @@ export class NearCache {
     }
   }
 
+  /** Invalidates a key that a transaction of this client may have written. */
+  invalidate(keyspace: string, key: Uint8Array): void {
+    if (keyspace === this.#context.name) this.#state.recordWrite(key, null);
+  }
+
   /**
    * Watches a partition until none of its keys has been read for a while, the watch fails, or the client is
    * closed.

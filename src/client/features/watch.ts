@@ -66,6 +66,11 @@ export interface Change<T = unknown> {
   readonly expiresAt: number | null;
   /** True if this entry is part of the initial snapshot rather than a new change. */
   readonly initial: boolean;
+  /**
+   * Present only if a transaction made the change: its id, which its changes in all partitions share. Each
+   * partition delivers its own changes, so those of one transaction need not arrive together.
+   */
+  readonly transaction?: string;
 }
 
 const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snapshot', 'keysOnly', 'signal']);
@@ -226,7 +231,7 @@ function toChange<T>(
   initial: boolean,
   decode: Decode | null,
 ): Change<T> {
-  const { key, deleted, touched, value, codec, version, expiresAt } = change;
+  const { key, deleted, touched, value, codec, version, expiresAt, transaction } = change;
   const type = deleted ? 'delete' : touched ? 'touch' : 'put';
   return {
     type,
@@ -237,5 +242,6 @@ function toChange<T>(
     partition,
     expiresAt: expiresAt || null,
     initial,
+    ...(transaction ? { transaction } : {}),
   };
 }

@@ -6,8 +6,19 @@ export interface LatencySnapshot {
   readonly operations: Readonly<Record<string, HistogramSnapshot>>;
 }
 
-/** The operations whose latency is measured. A watch stays open by design, so it is not among them. */
-const OPERATIONS = ['get', 'put', 'delete', 'increment', 'scan', 'touch', 'batch', 'salt'] as const;
+/** The operations whose latency is measured. Watches, reservations and snapshots wait by design. */
+const OPERATIONS = [
+  'get',
+  'put',
+  'delete',
+  'increment',
+  'scan',
+  'touch',
+  'batch',
+  'salt',
+  'transact',
+  'validate',
+] as const;
 
 /** Records the latency of successful calls by operation. */
 export class LatencyRecorder {

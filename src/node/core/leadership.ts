@@ -8,15 +8,17 @@ import { Salting } from './hot-keys/index.ts';
 import { type LeaderContext, type ReadViews, Watches, type WatchLimiter } from './reads/index.ts';
 import { CatchUp, Expiry, Leader, ReadIndex, type Replica, WritePath } from './replication/index.ts';
 import { ScrubRound, type ScrubScheduler } from './scrub/index.ts';
+import { Transactions, type TransactionUsage } from './transactions/index.ts';
 
 /** The interval at which a leader reports its log indexes to the controller if nothing else changes. */
 export const REPORT_INTERVAL_MS = 1_000;
 
-/** The resources that all replicas of a node share for reads, hot keys and scrubs. */
+/** The resources that all replicas of a node share for reads, hot keys, transactions and scrubs. */
 export interface NodeResources {
   readonly scrubs: ScrubScheduler;
   readonly views: ReadViews;
   readonly watches: WatchLimiter;
+  readonly transactions: TransactionUsage;
   /** The number of gets since process start that reused the store read of another get. */
   sharedReads: number;
   /** The total size in bytes of the copies of other partitions' hot keys that this node holds in memory. */
@@ -32,6 +34,7 @@ export class Leadership implements LeaderContext {
   readonly scrubs: ScrubRound;
   readonly expiry: Expiry;
   readonly salting: Salting;
+  readonly transactions: Transactions;
   readonly #catchUp: CatchUp;
   #nextReportAt = 0;
 
@@ -45,11 +48,22 @@ export class Leadership implements LeaderContext {
     this.scrubs = new ScrubRound(replica, leader, shared.scrubs);
     this.expiry = new Expiry(replica, leader);
     this.salting = new Salting(replica, leader, this.writes, this.readIndex, shared);
+    this.transactions = new Transactions({
+      ...{ host: replica.host, replica, leader, writes: this.writes, readIndex: this.readIndex },
+      usage: shared.transactions,
+      saltedCounters: () => this.salting.counters.names(),
+    });
     leader.append({ kind: 'establish' });
   }
 
   get isQuiescent(): boolean {
-    return this.leader.isQuiescent && this.writes.isIdle && this.expiry.isIdle && this.scrubs.isIdle;
+    return (
+      this.leader.isQuiescent &&
+      this.writes.isIdle &&
+      this.expiry.isIdle &&
+      this.scrubs.isIdle &&
+      this.transactions.isIdle
+    );
   }
 
   /** Runs the periodic work of every leader component, such as sending heartbeats and enforcing deadlines. */
@@ -63,6 +77,7 @@ export class Leadership implements LeaderContext {
     this.scrubs.tick();
     this.expiry.tick();
     this.salting.tick();
+    this.transactions.tick();
     if (now < this.#nextReportAt) return;
     this.#nextReportAt = now + REPORT_INTERVAL_MS;
     this.leader.replica.markDirty();
@@ -74,6 +89,7 @@ export class Leadership implements LeaderContext {
     this.readIndex.end();
     this.watches.end();
     this.salting.end();
+    this.transactions.end();
     this.scrubs.end();
     this.leader.end();
     this.#catchUp.end();

@@ -13,6 +13,7 @@ import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
 import {
   type PeerMessage,
   type Prepare,
+  partitionOfRequest,
   type Receipt,
   type ReplicaReport,
   type Reply,
@@ -33,19 +34,20 @@ import {
   type RestoreInput,
   type WalReadEffect,
 } from './host/index.ts';
-import { HotKeyFinder, relayTargetOfReply, SaltPolicy } from './hot-keys/index.ts';
+import { HotKeyFinder, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
 import { createHandle, OpenRequests } from './open-requests.ts';
 import { ReadViews, scanView, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
-import { Checkpoints } from './replication/index.ts';
+import { Checkpoints, relayTargetOfReply } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import { type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
+import { ClusterSnapshots, TransactionUsage } from './transactions/index.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
-import { checkClient, checkRequest, hasCrossPartitionKey, partitionFor } from './validation.ts';
+import { checkClient, checkPartitions, checkRequest } from './validation.ts';
 
 /**
  * The number of generation numbers available to one process start (boot) of a node. A generation is one
@@ -89,6 +91,7 @@ export class NodeCore implements Host {
   readonly hotKeys: HotKeyFinder;
   readonly protocols: PeerProtocols;
   readonly views: ReadViews = new ReadViews(this);
+  readonly #snapshots = new ClusterSnapshots(this, this.views, () => this.leaderships());
   readonly #shared: NodeResources;
   readonly #saltPolicy: SaltPolicy;
   readonly diskHeadroom: DiskHeadroom;
@@ -129,7 +132,14 @@ export class NodeCore implements Host {
       () => new Map(this.leaderships().map(({ leader, scrubs }) => [leader.replica.partition, scrubs])),
     );
     const { scrubs, views } = this;
-    this.#shared = { scrubs, views, watches: new WatchLimiter(), sharedReads: 0, keyCopyBytes: 0 };
+    this.#shared = {
+      scrubs,
+      views,
+      watches: new WatchLimiter(),
+      transactions: new TransactionUsage(),
+      sharedReads: 0,
+      keyCopyBytes: 0,
+    };
     this.replicas = new ReplicaSet(this, this.#shared, options.boot * GENERATIONS_PER_BOOT);
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
@@ -174,6 +184,7 @@ export class NodeCore implements Host {
     this.#saltPolicy.tick(this.now);
     this.scrubs.tick(this.now);
     this.views.tick();
+    this.#snapshots.tick();
     this.isIdleHeartbeatTick = this.now >= this.#nextIdleHeartbeatAt;
     if (this.isIdleHeartbeatTick)
       this.#nextIdleHeartbeatAt = this.now + IDLE_HEARTBEAT_MS - IDLE_HEARTBEAT_SLACK_MS;
@@ -302,6 +313,8 @@ export class NodeCore implements Host {
     const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
     if (problem !== null) return this.fail(handle, problem);
     if (request.scan?.view) return scanView(this.views, this, handle, request);
+    if (request.snapshot && request.snapshot.step !== 'SNAPSHOT_HOLD' && this.partitionCount > 0)
+      return this.#snapshots.request(handle, request.snapshot);
     this.#route(handle, request, toLatin1(client));
   }
 
@@ -314,17 +327,14 @@ export class NodeCore implements Host {
         new RingkeepError('NOT_READY', 'the node has not received a topology yet', 'not_applied', details),
       );
     }
-    const home = partitionFor(request, topology.partitionCount);
+    const home = partitionOfRequest(request, topology.partitionCount);
     const partition = request.saltIn ? request.saltIn - 1 : home;
     if (partition >= topology.partitionCount || (request.saltSet && partition === home)) {
       const message = `partition ${partition} is not valid for a copy or sub-counter of this key`;
       return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
     }
-    if (hasCrossPartitionKey(request, home, topology.partitionCount))
-      return this.fail(
-        handle,
-        new RingkeepError('CROSS_PARTITION', 'all keys of a coalesced request must be in one partition'),
-      );
+    const misplaced = checkPartitions(request, home, topology.partitionCount);
+    if (misplaced !== null) return this.fail(handle, misplaced);
     const driver = this.replicas.drivers.get(partition);
     const { get } = request;
     handle.partition = partition;
@@ -334,6 +344,7 @@ export class NodeCore implements Host {
       return driver.read(handle, userKey(request.keyspace, request.key), get);
     }
     if (!driver?.leadership) return this.fail(handle, this.#notLeaderError(partition));
+    if (request.snapshot) return this.#snapshots.request(handle, request.snapshot);
     this.hotKeys.record(partition, request);
     driver.dispatch(handle, request, client, home);
   }
@@ -413,6 +424,17 @@ export class NodeCore implements Host {
    * the last call.
    */
   takeEffects(): Effects {
+    this.#flushReplicas();
+    if (!this.#snapshots.isIdle) {
+      this.#snapshots.flush();
+      this.#flushReplicas();
+    }
+    const effects = this.#effects;
+    this.#effects = emptyEffects();
+    return effects;
+  }
+
+  #flushReplicas(): void {
     this.#deliverLocalMessages();
     for (let round = 0; this.#dirty.size > 0; round++) {
       assert(round < 1_000, 'flushing the dirty replicas terminates');
@@ -427,9 +449,6 @@ export class NodeCore implements Host {
       }
       this.#deliverLocalMessages();
     }
-    const effects = this.#effects;
-    this.#effects = emptyEffects();
-    return effects;
   }
 
   /**
@@ -437,7 +456,7 @@ export class NodeCore implements Host {
    */
   get isQuiescent(): boolean {
     if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isInProgress) return false;
-    return this.#awake.size === 0;
+    return this.#awake.size === 0 && this.#snapshots.isIdle;
   }
 
   defaultAck(keyspace: string): AckLevel {
@@ -582,10 +601,10 @@ export class NodeCore implements Host {
 
   /**
    * Delivers the messages between replicas that are both on this node. The leaders of different partitions
-   * exchange such messages to manage copies of hot keys.
+   * exchange such messages about hot keys and transactions.
    */
   #deliverLocalMessages(): void {
-    if (this.#localMessages.length > 0)
+    while (this.#localMessages.length > 0)
       this.onPeerMessages(this.options.nodeId, this.#localMessages.splice(0));
   }
 

@@ -8,12 +8,11 @@ import { assert } from '../../common/errors.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
 import type { GetOperation, PeerMessage, ReplicaReport, Request } from '../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from './host/index.ts';
-import { relayRequest } from './hot-keys/index.ts';
 import { Leadership, type NodeResources, REPORT_INTERVAL_MS } from './leadership.ts';
 import { LocalReads, QuorumReads, readCoalescedGets, SharedGets, scan } from './reads/index.ts';
-import { Follower, type Leader, Replica, type ReplicaInit } from './replication/index.ts';
+import { Follower, type Leader, Replica, type ReplicaInit, relayRequest } from './replication/index.ts';
 import { ReplicaScrubs } from './scrub/index.ts';
-import { type Entry, isSaltCommand, userKey, type WriteResult } from './state/index.ts';
+import { type Entry, isSaltCommand, isTransactionCommand, userKey, type WriteResult } from './state/index.ts';
 
 /**
  * An unchanged report to the controller is repeated this many times in case it was lost. After that, it is
@@ -73,10 +72,11 @@ export class ReplicaDriver {
    */
   dispatch(handle: RequestHandle, request: Request, client: string, home: number): void {
     const leadership = this.leadership!;
-    const { leader, writes, readIndex, watches, salting } = leadership;
+    const { leader, writes, readIndex, watches, salting, transactions } = leadership;
     const { operation, keyspace } = request;
     leader.requests += handle.calls;
     if (request.get && home !== this.replica.partition) return salting.heldCopies.read(handle, request, home);
+    if (request.tracked && !transactions.trackRead(handle, request)) return;
     if (operation === 'get') {
       const key = userKey(keyspace, request.key);
       return readIndex.read(handle, () => this.#gets.add(handle, key));
@@ -87,10 +87,13 @@ export class ReplicaDriver {
       return readIndex.read(handle, () =>
         scan(this.replica, leadership, this.#shared.views, handle, request),
       );
+    if (operation === 'validate') return transactions.validate(handle, request.validate!);
     if (leader.isPaused)
       return this.replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
     if (operation === 'watch') return readIndex.read(handle, () => watches.add(handle, request));
     if (operation === 'salt') return salting.request(handle, userKey(keyspace, request.key), request.salt!);
+    if (operation === 'reserve') return transactions.reserve(handle, request.reserve!);
+    if (operation === 'transact') return transactions.coordinator.transact(handle, request, client);
     writes.propose(handle, request, client);
   }
 
@@ -132,6 +135,11 @@ export class ReplicaDriver {
         return this.#quorumReads.onProbe(from, message.probe!);
       case 'probeReply':
         return this.#quorumReads.onReply(from.id, epoch, message.probeReply!);
+      case 'transactionRequest':
+      case 'transactionReply':
+        return leadership === null
+          ? relayRequest(replica, message)
+          : leadership.transactions.onMessage(from, message);
       default:
         return leadership === null
           ? relayRequest(replica, message)
@@ -203,6 +211,7 @@ export class ReplicaDriver {
       this.#quorumReads.serve();
       this.#quorumReads.flush();
     }
+    this.leadership?.transactions.flush();
     this.leadership?.leader.flush();
     if (replica.hasReads) {
       this.leadership?.readIndex.flush();
@@ -214,7 +223,8 @@ export class ReplicaDriver {
 
   #onDecided(entry: Entry, result: WriteResult | null): void {
     if (this.leadership !== null) {
-      const { leader, writes, salting, expiry } = this.leadership;
+      const { leader, writes, salting, expiry, transactions } = this.leadership;
+      if (isTransactionCommand(entry.command)) transactions.onDecided(entry.command, entry, result);
       writes.onDecided(entry, result);
       if (entry.command.kind === 'expireKeys') expiry.onDecided(entry.index);
       if (leader.writeGate !== null || isSaltCommand(entry.command)) salting.onDecided(entry);

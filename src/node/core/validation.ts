@@ -1,10 +1,10 @@
 /**
- * Checks that a client's request is well formed, and finds its partition. open-requests.ts enforces the
- * limits on the number and size of open requests.
+ * Checks that a client's request is well formed. open-requests.ts enforces the limits
+ * on the number and size of open requests.
  * Nothing is applied before every check has passed, so a refusal here is always `not_applied`.
  */
 
-import { asBuffer, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { asBuffer, bytesEqual, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
 import {
@@ -18,7 +18,10 @@ import {
   KEY_BYTES_MAX,
   KEY_BYTES_MIN,
   KEYSPACE_BYTES_MAX,
+  RESERVATION_ID_LENGTH_MAX,
+  RESERVATION_MS_MAX,
   SALT_COPIES_MAX,
+  SNAPSHOT_HOLD_MS_MAX,
   TTL_MS_MAX,
 } from '../../common/limits.ts';
 import { CODEC_COUNTER, isInt64, parseCounter } from '../../common/text.ts';
@@ -26,12 +29,16 @@ import {
   type AckName,
   type BatchItem,
   batchBytes,
+  checkTransactionSize,
   dependsOnValue,
   isDeduplicatedOperation,
+  partitionOfRead,
   type Request,
   type SessionMark,
+  type TransactionRead,
 } from '../../wire/protocol/index.ts';
 import type { KeyOperation } from './replication/index.ts';
+import { userKey } from './state/index.ts';
 
 const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_LEADER', 'ACK_QUORUM', 'ACK_ALL', 'ACK_DEFAULT']);
 
@@ -44,7 +51,11 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
   const { key, keyspace, operation } = request;
   if (operation === undefined) return invalidArgument('the request has no operation');
   if (!isNonNegativeInteger(request.id)) return invalidArgument('id out of range');
+  if (request.tracked && !isTrackable(request))
+    return invalidArgument('only linearizable gets and scans of one keyspace can be tracked');
   if (operation === 'scan' || operation === 'watch') return checkRange(request);
+  if (operation === 'validate' || operation === 'reserve') return checkReadSet(request);
+  if (operation === 'snapshot') return checkSnapshot(request);
   const problem = checkKey(key) ?? checkKeyspace(keyspace);
   if (problem !== null) return problem;
   if (operation === 'get') return checkGet(request);
@@ -155,6 +166,7 @@ function checkWrite(request: Request, valueBytesMax: number): RingkeepError | nu
     const text = `an idempotency key has at most ${IDEMPOTENCY_KEY_BYTES_MAX} bytes`;
     return invalidArgument(text);
   }
+  if (request.operation === 'transact') return checkTransact(request, valueBytesMax);
   return request.operation === 'batch'
     ? checkBatch(request, valueBytesMax)
     : checkKeyCommand(request, valueBytesMax);
@@ -224,6 +236,90 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
   return null;
 }
 
+function isTrackable({ get, gets, scan, saltIn }: Request): boolean {
+  if (scan) return !scan.allKeyspaces && !scan.view && (scan.viewUse ?? 'VIEW_NONE') === 'VIEW_NONE';
+  return !saltIn && (Boolean(gets) || get?.level === 'READ_LINEARIZABLE');
+}
+
+function checkTransact(
+  { transact, key, keyspace, condition, ack, idempotencyKey }: Request,
+  valueBytesMax: number,
+): RingkeepError | null {
+  const first = transact?.items[0];
+  if (!transact || first === undefined) return invalidArgument('the transaction has no operations');
+  if (first.keyspace !== keyspace || !bytesEqual(first.key, key))
+    return invalidArgument('the key and keyspace of a transaction must be those of its first item');
+  if (condition && condition.kind !== 'CONDITION_NONE')
+    return invalidArgument('a transaction cannot have a condition: set conditions on its operations');
+  if (idempotencyKey?.length)
+    return invalidArgument(
+      'a transaction cannot have an idempotency key: add a put of a marker key that must be absent',
+    );
+  if (ack === 'ACK_LEADER')
+    return new RingkeepError(
+      'CONDITION_UNSUPPORTED',
+      'a transaction needs the acknowledgement level quorum or all',
+    );
+  const { items, reads, reservation } = transact;
+  const tooLarge = checkTransactionSize(items, reads) ?? checkReads(reads, reservation);
+  if (tooLarge !== null) return tooLarge;
+  const names = new Set<string>();
+  for (const item of items) {
+    if (item.operation === undefined) return invalidArgument('the transaction contains an empty operation');
+    const problem = checkKey(item.key) ?? checkKeyspace(item.keyspace) ?? checkItem(item, valueBytesMax);
+    if (problem !== null) return problem;
+    names.add(toLatin1(userKey(item.keyspace, item.key)));
+  }
+  return names.size < items.length ? invalidArgument('the transaction contains the same key twice') : null;
+}
+
+function checkReads(reads: readonly TransactionRead[], reservation: string): RingkeepError | null {
+  if (reservation.length > RESERVATION_ID_LENGTH_MAX)
+    return invalidArgument(`the id of a reservation has at most ${RESERVATION_ID_LENGTH_MAX} characters`);
+  for (const { keyspace, key, index, isRange, to = NO_BYTES } of reads) {
+    if (!isNonNegativeInteger(index))
+      return invalidArgument('the log index of a read must be a non-negative integer');
+    if (isRange && Math.max(key.length, to.length) > KEY_BYTES_MAX + 1)
+      return invalidArgument('a range bound exceeds the maximum key length');
+    const problem = checkKeyspace(keyspace) ?? (isRange ? null : checkKey(key));
+    if (problem !== null) return problem;
+  }
+  return null;
+}
+
+function checkReadSet({ validate, reserve, saltIn }: Request): RingkeepError | null {
+  const operation = validate ?? reserve;
+  if (!operation || saltIn) return invalidArgument('the request has no operation, or names a key copy');
+  const { reads, reservation } = operation;
+  const { writes = [], durationMs = 0 } = reserve ?? {};
+  if (
+    reserve &&
+    (reservation === '' || durationMs > RESERVATION_MS_MAX || writes.some(({ isRange }) => isRange))
+  )
+    return invalidArgument(
+      `a reservation needs an id, lasts at most ${RESERVATION_MS_MAX} ms, and writes no ranges`,
+    );
+  const asItems = writes.map(({ keyspace, key }) => ({ keyspace, key, operation: 'delete' as const }));
+  return checkTransactionSize(asItems, reads) ?? checkReads([...reads, ...writes], reservation);
+}
+
+function checkSnapshot({ snapshot, saltIn }: Request): RingkeepError | null {
+  if (!snapshot || saltIn) return invalidArgument('the request has no operation, or names a key copy');
+  const { step, holdMs = 0, counter, transaction = '' } = snapshot;
+  if (holdMs > SNAPSHOT_HOLD_MS_MAX)
+    return invalidArgument(`a snapshot pauses commits for at most ${SNAPSHOT_HOLD_MS_MAX} ms`);
+  if (transaction.length > RESERVATION_ID_LENGTH_MAX)
+    return invalidArgument('the id of the transaction is too long');
+  if (step !== 'SNAPSHOT_READ_SUB_COUNTER') return null;
+  if (
+    !counter?.salts ||
+    !isNonNegativeInteger(counter.salts.set ?? 0) ||
+    !isValidDelta(counter.salts.delta ?? 0)
+  )
+    return invalidArgument('the request names no valid set of sub-counters');
+  return checkKey(counter.key) ?? checkKeyspace(counter.keyspace);
+}
+
 function checkItem(item: BatchItem, valueBytesMax: number): RingkeepError | null {
   if (item.operation !== 'check') return checkKeyCommand(item, valueBytesMax);
   if (item.condition && item.condition.kind !== 'CONDITION_NONE')
@@ -271,13 +367,18 @@ function checkCondition(
   return invalidArgument('the version in a condition must be an integer of at least 1');
 }
 
-/** Returns the partition that a request belongs to. */
-export function partitionFor({ scan, watch, key }: Request, partitions: number): number {
-  return (scan ?? watch)?.partition ?? partitionOf(key, partitions);
-}
-
-/** Returns true if a coalesced request contains a key outside the partition `home`. */
-export function hasCrossPartitionKey({ batch, gets }: Request, home: number, partitions: number): boolean {
-  if (gets?.keys.some((key) => partitionOf(key, partitions) !== home)) return true;
-  return batch?.run === true && batch.items.some(({ key }) => partitionOf(key, partitions) !== home);
+/** Checks that the keys of a request lie in the partitions in which they must. `home` is the request's own. */
+export function checkPartitions(
+  { batch, gets, transact, validate, reserve }: Request,
+  home: number,
+  partitions: number,
+): RingkeepError | null {
+  const isElsewhere = (key: Uint8Array): boolean => partitionOf(key, partitions) !== home;
+  if (gets?.keys.some(isElsewhere) || (batch?.run && batch.items.some(({ key }) => isElsewhere(key))))
+    return new RingkeepError('CROSS_PARTITION', 'all keys of a coalesced request must be in one partition');
+  if (transact?.reads.some((read) => partitionOfRead(read, partitions) >= partitions))
+    return invalidArgument(`the partition of a range must be below ${partitions}`);
+  const reads = reserve ? [...reserve.reads, ...reserve.writes] : validate?.reads;
+  if (!reads?.some((read) => partitionOfRead(read, partitions) !== home)) return null;
+  return new RingkeepError('CROSS_PARTITION', `all keys and ranges must be in partition ${home}`);
 }

@@ -16,16 +16,17 @@ import {
   DedupTable,
   decodeApplied,
   decodeEntry,
+  decodeTrailer,
   decodeValue,
   EpochStarts,
   encodeApplied,
+  encodeTrailer,
   expiryRow,
   hasLostKeys,
   initialState,
   type MachineState,
   relativeKey,
   replayDedup,
-  SaltSets,
   SESSION_ARCHIVE_RANGE,
   type StoredValue,
   storeKey,
@@ -138,10 +139,7 @@ class Salvage {
         : Math.max(highestIndex, endIndex ?? 0) + UNKNOWN_END_INDEX_GAP;
     const epoch = Math.max(state.mark.epoch, epochRuns.at(-1)?.epoch ?? 0, meta.baseEpoch, 1);
     const markRow = (logTime: number): StoreWrite =>
-      this.#checksummedWrite(
-        TABLE_META,
-        encodeApplied({ index, epoch, logTime }, state.salts.size === 0 ? NO_BYTES : state.salts.encoded),
-      );
+      this.#checksummedWrite(TABLE_META, encodeApplied({ index, epoch, logTime }, encodeTrailer(state)));
     await writeBatch(store, [...this.#corruptRowDeletions, markRow(state.mark.logTime)]);
     const isNotMarkRow = ({ key }: StoreWrite): boolean => relativeKey(key)[0] !== TABLE_META;
     const { mark, epochs, dedup } = await redo(
@@ -205,7 +203,7 @@ class Salvage {
       ...blank,
       mark: { ...mark, index },
       dedup,
-      salts: applied ? SaltSets.decode(appliedMarkTrailer(applied)) : blank.salts,
+      ...decodeTrailer(appliedMarkTrailer(applied ?? NO_BYTES)),
       epochs: index === mark.index && epochs.lastEpoch === mark.epoch ? epochs : blank.epochs,
     };
     return { state, known: { mark: !isMarkDamaged, sessions: firstIndex <= tableIndex + 1 } };

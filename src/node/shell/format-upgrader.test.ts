@@ -78,9 +78,9 @@ describe('FormatUpgrader', () => {
 
   it('keeps the format raised until the log has passed the last dedup table with archived sessions', () => {
     const { upgrader, check } = open({ isRaised: true, isHeld: true });
-    upgrader.noteSessionArchive(0, true, 20);
-    upgrader.noteSessionArchive(0, false, 30);
-    upgrader.noteSessionArchive(0, false, 40);
+    upgrader.noteGatedState(0, true, 20);
+    upgrader.noteGatedState(0, false, 30);
+    upgrader.noteGatedState(0, false, 40);
     expect([check(11), check(30), check(31)]).toEqual([true, true, false]);
   });
 

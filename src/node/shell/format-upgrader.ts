@@ -40,7 +40,7 @@ export class FormatUpgrader {
    * cannot read. Null if it may still contain such entries.
    */
   #cleanLsn: number | null = null;
-  readonly #partitionsWithArchive = new Set<number>();
+  readonly #partitionsWithGatedState = new Set<number>();
   /** The format change that failed because the disk was full. Null if there is none. */
   #postponed: { readonly isRaised: boolean } | null = null;
 
@@ -90,14 +90,14 @@ export class FormatUpgrader {
   }
 
   /**
-   * Treats a partition's log up to `lastIndex` as unreadable for older builds if the partition's dedup table
-   * refers to archived sessions, or did at the previous call. The format is then lowered only after a later
-   * checkpoint has stored a table without them. Call it before `check`.
+   * Treats a partition's log up to `lastIndex` as unreadable for older builds if the partition has state that
+   * they do not know (archived sessions, locks or commit decisions), or had at the previous call. The format is
+   * then lowered only after a later checkpoint has stored a state without it. Call it before `check`.
    */
-  noteSessionArchive(partition: number, hasArchive: boolean, lastIndex: number): void {
-    const hadArchive = this.#partitionsWithArchive.delete(partition);
-    if (hasArchive) this.#partitionsWithArchive.add(partition);
-    if (hasArchive || hadArchive) this.#noteGated(partition, lastIndex);
+  noteGatedState(partition: number, hasGatedState: boolean, lastIndex: number): void {
+    const hadGatedState = this.#partitionsWithGatedState.delete(partition);
+    if (hasGatedState) this.#partitionsWithGatedState.add(partition);
+    if (hasGatedState || hadGatedState) this.#noteGated(partition, lastIndex);
   }
 
   /**

@@ -9,7 +9,7 @@ import type { ErrorCode } from '../../common/errors.ts';
 import { PROGRESS_NOTICE_MS, PROTOCOL_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { goesToLeader, nearest, SLOW_FOR_MS } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
-import { makeHello, nodeOfView, type Reply } from '../../wire/protocol/index.ts';
+import { makeHello, nodeOfView, type Reply, viewOfRequest } from '../../wire/protocol/index.ts';
 import {
   copyBuffers,
   decideReforward,
@@ -196,10 +196,10 @@ export class Dispatcher {
    * to the leader.
    */
   #readRoute(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
-    const { scan, get } = forward.request;
-    const viewOwner = scan?.view ? nodeOfView(scan.view) : '';
+    const { get, tracked } = forward.request;
+    const viewOwner = nodeOfView(viewOfRequest(forward.request));
     if (viewOwner !== '') return { node: viewOwner, epoch: 0 };
-    return get ? (this.#voterRoute(forward) ?? this.#saltedReads.choose(forward)) : null;
+    return get && !tracked ? (this.#voterRoute(forward) ?? this.#saltedReads.choose(forward)) : null;
   }
 
   /**

@@ -17,6 +17,7 @@ import {
   type Reply,
   type Request,
   type RequestSpan,
+  viewOfRequest,
 } from '../../wire/protocol/index.ts';
 import type { Bound, RequestCounters } from './request-counters.ts';
 import type { Route } from './routing.ts';
@@ -169,7 +170,13 @@ export function copyBuffers(forward: ForwardedRequest): void {
   }
   if (request.scan) request.scan.cursor = Buffer.from(request.scan.cursor);
   if (request.gets) request.gets.keys = request.gets.keys.map((key) => Buffer.from(key));
-  for (const item of request.batch?.items ?? []) {
+  const { transact, validate, reserve, snapshot } = request;
+  for (const read of [...((transact ?? validate ?? reserve)?.reads ?? []), ...(reserve?.writes ?? [])]) {
+    read.key = Buffer.from(read.key);
+    if (read.to) read.to = Buffer.from(read.to);
+  }
+  if (snapshot?.counter) snapshot.counter.key = Buffer.from(snapshot.counter.key);
+  for (const item of (request.batch ?? transact)?.items ?? []) {
     item.key = Buffer.from(item.key);
     if (item.put) item.put.value = Buffer.from(item.put.value);
   }
@@ -215,7 +222,7 @@ export function failureReply(
 
 /** Returns whether only the partition's leader can answer the request. */
 export function isForLeader(request: Request): boolean {
-  return !isForAnyVoter(request) && !request.scan?.view;
+  return !isForAnyVoter(request) && viewOfRequest(request) === '';
 }
 
 /** Returns the SHUTTING_DOWN reply that clients get from a router that is stopping. */

@@ -6,7 +6,6 @@
  */
 import { every, systemClock } from '../../common/clock.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
 import {
   CLIENT_ID_BYTES,
   PROGRESS_NOTICE_MS,
@@ -19,7 +18,9 @@ import { fitsShare, NO_USER, UserUsage } from '../../common/user-shares.ts';
 import {
   countCoalescedDeletes,
   type KeyValueHandler,
+  namedPartition,
   type Peer,
+  partitionOfRequest,
   type Reply,
   type ReplyStream,
   type Request,
@@ -414,9 +415,9 @@ export class RequestProxy implements KeyValueHandler {
  */
 export function checkForwarded(request: Request, partitions: number): string {
   if ((request.operation as string | undefined) === undefined) return 'a request without an operation';
-  if (request.operation === 'scan' || request.operation === 'watch') {
-    const range = request.scan ?? request.watch;
-    return range && range.partition < partitions
+  const named = namedPartition(request);
+  if (named !== undefined || request.operation === 'scan' || request.operation === 'watch') {
+    return named !== undefined && named < partitions
       ? ''
       : `a ${request.operation} must specify a partition below ${partitions}`;
   }
@@ -485,7 +486,5 @@ function redirectedReads(forward: ForwardedRequest, { failure }: Reply): number 
 
 /** Returns the partition that a request is addressed to. */
 function partitionFor(request: Request, partitions: number): number {
-  const range = request.scan ?? request.watch;
-  if (range) return range.partition;
-  return isSubCounterIncrement(request) ? request.saltIn! - 1 : partitionOf(request.key, partitions);
+  return isSubCounterIncrement(request) ? request.saltIn! - 1 : partitionOfRequest(request, partitions);
 }

@@ -23,7 +23,21 @@ export type CallKind = Exclude<Request['operation'], 'gets'>;
 type ByOperation = Record<CallKind, number>;
 
 function zeroCounts(): ByOperation {
-  return { get: 0, put: 0, delete: 0, increment: 0, scan: 0, touch: 0, batch: 0, salt: 0, watch: 0 };
+  return {
+    get: 0,
+    put: 0,
+    delete: 0,
+    increment: 0,
+    scan: 0,
+    touch: 0,
+    batch: 0,
+    salt: 0,
+    watch: 0,
+    transact: 0,
+    validate: 0,
+    reserve: 0,
+    snapshot: 0,
+  };
 }
 
 /** The router's request counters, cumulative since the process started. */

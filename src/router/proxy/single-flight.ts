@@ -27,8 +27,9 @@ interface KeyState {
  * request cannot be shared. READ_LINEARIZABLE and READ_QUORUM are both linearizable, but they are routed
  * differently and therefore get different keys.
  */
-export function sharedKey({ get, keyspace, key, attempt }: Request): string | null {
-  if (get == null || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM')) return null;
+export function sharedKey({ get, keyspace, key, attempt, tracked }: Request): string | null {
+  if (get == null || tracked || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM'))
+    return null;
   const mode = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
   return `${mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;
 }

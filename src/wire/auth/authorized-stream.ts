@@ -180,10 +180,15 @@ export class AuthorizedStream {
     const { rates } = this.#context;
     if (rates.isEmpty) return null;
     const now = performance.now();
-    const limiters = rates.limitersFor(this.user.name, request.keyspace, now);
+    const limitersOf = ({ keyspace }: { keyspace: string }) =>
+      rates.limitersFor(this.user.name, keyspace, now);
+    // A transaction counts in full against the limit of every keyspace that it writes.
+    const limiters = request.transact
+      ? [...new Set(request.transact.items.flatMap(limitersOf))]
+      : limitersOf(request);
     if (limiters.length === 0) return null;
     const cost = {
-      calls: request.batch?.items.length || countCalls(request) || 1,
+      calls: (request.batch ?? request.transact)?.items.length || countCalls(request) || 1,
       bytes: requestMemoryBytes(request),
     };
     const refusal = tryAcquire(limiters, { ...cost, isRetry: request.attempt > 1 }, now);

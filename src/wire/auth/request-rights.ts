@@ -5,7 +5,13 @@
  */
 import type { Right, Rights } from '../../common/access/index.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import type { BatchItem, Request, ScanOperation } from '../protocol/index.ts';
+import {
+  type BatchItem,
+  type Request,
+  type ScanOperation,
+  TRANSACTION_MARKER_PREFIX,
+  type TransactionRead,
+} from '../protocol/index.ts';
 
 type Operation = Request['operation'];
 
@@ -25,6 +31,11 @@ export const REQUEST_RIGHTS: Readonly<Record<Operation, string>> = {
     'the rights that each of its items needs; a `check` item needs `read` on its key; ' +
     'an idempotency key needs `write` on one of the keys',
   salt: '`administer` on the key',
+  transact:
+    'the rights that each of its items needs in its keyspace, and `read` on each key and range that it has read',
+  validate: '`read` on each key and range',
+  reserve: '`read` on each key and range to be read, and `write` on each key to be written',
+  snapshot: '`administer` on the cluster; its scans need the rights of a scan',
 };
 
 type Write = Partial<
@@ -94,11 +105,34 @@ function readsNoKeys({
   return !allKeyspaces && to.length > 0 && Buffer.compare(from, to) >= 0;
 }
 
+function missingReadRight(rights: Rights, reads: readonly TransactionRead[]): Right | null {
+  const mayRead = ({ keyspace, key, isRange, to }: TransactionRead) =>
+    isRange ? rights.roleForRange('read', keyspace, key, to) : rights.roleForKey('read', keyspace, key);
+  return reads.every(mayRead) ? null : 'read';
+}
+
+function missingTransactionRight(
+  rights: Rights,
+  { transact, validate, reserve, snapshot }: Request,
+): Right | null {
+  if (snapshot && !rights.roleForRange('administer', null)) return 'administer';
+  for (const item of transact?.items ?? []) {
+    const missing = missingWriteRight(rights, item.keyspace, item.key, item);
+    if (missing !== null) return missing;
+  }
+  if (reserve?.writes.some(({ keyspace, key }) => !rights.roleForKey('write', keyspace, key))) return 'write';
+  return missingReadRight(
+    rights,
+    [transact, validate, reserve].flatMap((operation) => operation?.reads ?? []),
+  );
+}
+
 /**
- * Returns whether the request is a batch of whose keys the caller may write none. Such a batch is allowed
+ * Returns whether the request is a batch or a transaction of whose keys the caller may write none. Such a batch is allowed
  * only if all its items are checks.
  */
-export function isReadOnlyBatch(rights: Rights, { keyspace, batch }: Request): boolean {
+export function isReadOnlyBatch(rights: Rights, { keyspace, batch, transact }: Request): boolean {
+  if (transact) return transact.items.every((item) => !rights.roleForKey('write', item.keyspace, item.key));
   return batch?.items.every(({ key }) => !rights.roleForKey('write', keyspace, key)) ?? false;
 }
 
@@ -117,7 +151,13 @@ export function refusalHint(rights: Rights, request: Request): string {
   const { idempotencyKey, key } = request;
   if (idempotencyKey?.length && missingRight(rights, { ...request, idempotencyKey: NO_BYTES }) === null)
     return '; an idempotency key is stored, so omit it from a batch that only checks keys';
-  const keys = [key, ...(request.batch?.items ?? []).map((item) => item.key)];
+  const keys = [key, ...((request.batch ?? request.transact)?.items ?? []).map((item) => item.key)];
+  if (
+    keys.some(
+      (each) => toLatin1(each.subarray(0, TRANSACTION_MARKER_PREFIX.length)) === TRANSACTION_MARKER_PREFIX,
+    )
+  )
+    return `; a transaction's idempotency key needs grants for the keys that start with ${TRANSACTION_MARKER_PREFIX}`;
   return keys.some((each) => /^@(lock|fence):/.test(toLatin1(each.subarray(0, 7))))
     ? '; a lock needs grants for its keys, which start with @lock: and @fence: (see docs/USERS.md)'
     : '';
@@ -141,6 +181,10 @@ export function missingRight(rights: Rights, request: Request): Right | null {
     // A read-only batch gets a deduplication session of its own (authorized-stream.ts). A probe would not
     // find the coalesced write there, and its client would conclude that the write had no effect.
     if (batch.probe && isReadOnlyBatch(rights, request)) return 'write';
+  }
+  if (request.transact ?? request.validate ?? request.reserve ?? request.snapshot) {
+    const missing = missingTransactionRight(rights, request);
+    if (missing !== null) return missing;
   }
   if (request.scan ?? request.watch) {
     const missing = missingRangeRight(rights, request);

@@ -41,6 +41,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'KeyValue/Delete': DATA,
   'KeyValue/Increment': DATA,
   'KeyValue/Batch': DATA,
+  'KeyValue/Transact': DATA,
   'TopologyService/Watch': AUTHENTICATED,
   'Control/Attach': NODES,
   'Replication/Subscribe': NODES,

@@ -166,7 +166,7 @@ describe('codecs by hand', () => {
   it('UnaryRequest is that of the schema', () =>
     agree(unaryRequest, compiledCodecs.unaryRequest, schemaCodecs.unaryRequest));
   it('Receipt is that of the schema', () =>
-    agree(receiptOf, compiledCodecs.receipt as MessageCodec<typeof blankReceipt>, schemaCodecs.receipt));
+    agree<Receipt>(receiptOf, compiledCodecs.receipt, schemaCodecs.receipt));
 
   it('UnaryRequest survives damage', () => survives(unaryRequest, compiledCodecs.unaryRequest));
   it('ClientMessage survives damage', () => survives(clientMessage, compiledCodecs.clientMessage));

@@ -3,7 +3,7 @@
  * Readers and writers of the messages of the data path; scripts/schema/codecs.mjs has their rules. Which member of a oneof is set
  * stays undefined if none is that this version knows: who validates a request refuses it, and a replica ignores such a message.
  */
-import { MESSAGE_ITEMS_MAX, SESSION_MARKS_MAX, SALT_COPIES_MAX, PROBE_KEYS_MAX } from '../../common/limits.ts';
+import { MESSAGE_ITEMS_MAX, SESSION_MARKS_MAX, SALT_COPIES_MAX, PROBE_KEYS_MAX, PARTITIONS_MAX } from '../../common/limits.ts';
 import type { Replica, RouterRecord } from '../../common/topology.ts';
 import type * as wire from '../protocol/index.ts';
 import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/index.ts';
@@ -155,9 +155,10 @@ function writeReceipt(writer: ProtoWriter, message: wire.Receipt): void {
   for (const item of message.items) { const max = 36, mark = writer.begin(10, max); writeReceiptItem(writer, item); writer.end(mark); }
   writer.bool(11, message.repeated);
   if (message.salts) { const max = 44 + message.salts.partitions.length * 10, mark = writer.begin(12, max); writeSalts(writer, message.salts); writer.end(mark); }
+  if (message.transaction) { const max = message.transaction.id.length * 3 + 32 * message.transaction.positions.length + (message.transaction.conflict ? message.transaction.conflict.keyspace.length * 3 + message.transaction.conflict.key.length + message.transaction.conflict.reason.length * 3 : 0) + 64, mark = writer.begin(13, max); writeTransactionReceipt(writer, message.transaction, max); writer.end(mark); }
 }
 function readReceipt(reader: ProtoReader, outer: number): wire.Receipt {
-  const message: Writable<wire.Receipt> = { partition: 0, epoch: 0, version: 0, durability: '' as never, logTime: 0, duplicate: false, counter: 0, conditionFailed: false, index: 0, items: [], repeated: false, salts: null };
+  const message: Writable<wire.Receipt> = { partition: 0, epoch: 0, version: 0, durability: '' as never, logTime: 0, duplicate: false, counter: 0, conditionFailed: false, index: 0, items: [], repeated: false, salts: null, transaction: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.epoch = reader.uint();
@@ -171,6 +172,7 @@ function readReceipt(reader: ProtoReader, outer: number): wire.Receipt {
     else if (field === 10) message.items.push(readReceiptItem(reader, reader.enter()));
     else if (field === 11) message.repeated = reader.bool();
     else if (field === 12) message.salts = readSalts(reader, reader.enter());
+    else if (field === 13) message.transaction = readTransactionReceipt(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -197,8 +199,13 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.touch) { const max = 12, mark = writer.begin(18, max); writeTouchOperation(writer, message.touch); writer.end(mark); }
   if (message.batch) { const max = bytesMax, mark = writer.begin(19, max); writeBatchOperation(writer, message.batch); writer.end(mark); }
   if (message.gets) { const max = bytesMax, mark = writer.begin(27, max); writeGetsOperation(writer, message.gets); writer.end(mark); }
+  if (message.transact) { const max = bytesMax, mark = writer.begin(32, max); writeTransactOperation(writer, message.transact); writer.end(mark); }
+  if (message.validate) { const max = bytesMax, mark = writer.begin(33, max); writeValidateOperation(writer, message.validate); writer.end(mark); }
+  if (message.reserve) { const max = bytesMax, mark = writer.begin(34, max); writeReserveOperation(writer, message.reserve); writer.end(mark); }
+  if (message.snapshot) { const max = bytesMax, mark = writer.begin(35, max); writeSnapshotOperation(writer, message.snapshot, max); writer.end(mark); }
   if (message.timed) writer.bool(29, message.timed);
   if (message.traceLinks) writer.text(30, message.traceLinks);
+  if (message.tracked) writer.bool(31, message.tracked);
   if (message.idempotencyKey) writer.bytes(20, message.idempotencyKey);
   if (message.sharedReads) writer.uint(21, message.sharedReads);
   if (message.saltIn) writer.uint(22, message.saltIn);
@@ -209,7 +216,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.userId) writer.uint(28, message.userId);
 }
 function readRequest(reader: ProtoReader, outer: number, before?: wire.Request): wire.Request {
-  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '' };
+  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.timeLeftMs = reader.uint();
@@ -233,6 +240,10 @@ function readRequest(reader: ProtoReader, outer: number, before?: wire.Request):
     else if (field === 24) { if (message.operation) message[message.operation] = null; message.salt = readSaltOperation(reader, reader.enter()); message.operation = 'salt'; }
     else if (field === 26) { if (message.operation) message[message.operation] = null; message.watch = readWatchOperation(reader, reader.enter()); message.operation = 'watch'; }
     else if (field === 27) { if (message.operation) message[message.operation] = null; message.gets = readGetsOperation(reader, reader.enter()); message.operation = 'gets'; }
+    else if (field === 32) { if (message.operation) message[message.operation] = null; message.transact = readTransactOperation(reader, reader.enter()); message.operation = 'transact'; }
+    else if (field === 33) { if (message.operation) message[message.operation] = null; message.validate = readValidateOperation(reader, reader.enter()); message.operation = 'validate'; }
+    else if (field === 34) { if (message.operation) message[message.operation] = null; message.reserve = readReserveOperation(reader, reader.enter()); message.operation = 'reserve'; }
+    else if (field === 35) { if (message.operation) message[message.operation] = null; message.snapshot = readSnapshotOperation(reader, reader.enter()); message.operation = 'snapshot'; }
     else if (field === 21) message.sharedReads = reader.uint();
     else if (field === 20) message.idempotencyKey = reader.bytes();
     else if (field === 22) message.saltIn = reader.uint();
@@ -241,6 +252,7 @@ function readRequest(reader: ProtoReader, outer: number, before?: wire.Request):
     else if (field === 28) message.userId = reader.uint();
     else if (field === 29) message.timed = reader.bool();
     else if (field === 30) message.traceLinks = reader.text();
+    else if (field === 31) message.tracked = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -269,10 +281,11 @@ function writeReply(writer: ProtoWriter, message: wire.Reply, bytesMax: number):
   if (message.rows) { const max = bytesMax, mark = writer.begin(6, max); writeRows(writer, message.rows); writer.end(mark); }
   if (message.changes) { const max = bytesMax, mark = writer.begin(7, max); writeChanges(writer, message.changes); writer.end(mark); }
   if (message.values) { const max = bytesMax, mark = writer.begin(8, max); writeValues(writer, message.values); writer.end(mark); }
+  if (message.snapshot) { const max = bytesMax, mark = writer.begin(10, max); writeSnapshotReply(writer, message.snapshot, max); writer.end(mark); }
   if (message.timing) { const max = bytesMax, mark = writer.begin(9, max); writeTiming(writer, message.timing); writer.end(mark); }
 }
 function readReply(reader: ProtoReader, outer: number): wire.Reply {
-  const message: Writable<wire.Reply> = { id: 0, end: false, result: undefined as never, value: null, receipt: null, failure: null, rows: null, changes: null, values: null, timing: null };
+  const message: Writable<wire.Reply> = { id: 0, end: false, result: undefined as never, value: null, receipt: null, failure: null, rows: null, changes: null, values: null, snapshot: null, timing: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.end = reader.bool();
@@ -282,6 +295,7 @@ function readReply(reader: ProtoReader, outer: number): wire.Reply {
     else if (field === 6) { message.rows = readRows(reader, reader.enter()); message.result = 'rows'; }
     else if (field === 7) { message.changes = readChanges(reader, reader.enter()); message.result = 'changes'; }
     else if (field === 8) { message.values = readValues(reader, reader.enter()); message.result = 'values'; }
+    else if (field === 10) { message.snapshot = readSnapshotReply(reader, reader.enter()); message.result = 'snapshot'; }
     else if (field === 9) message.timing = readTiming(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
@@ -308,6 +322,8 @@ function writePeerMessage(writer: ProtoWriter, message: wire.PeerMessage, bytesM
   if (message.copyReply) { const max = bytesMax, mark = writer.begin(16, max); writeCopyReply(writer, message.copyReply); writer.end(mark); }
   if (message.counterOrder) { const max = bytesMax, mark = writer.begin(17, max); writeCounterOrder(writer, message.counterOrder); writer.end(mark); }
   if (message.counterReply) { const max = bytesMax, mark = writer.begin(18, max); writeCounterReply(writer, message.counterReply); writer.end(mark); }
+  if (message.transactionRequest) { const max = bytesMax, mark = writer.begin(19, max); writeTransactionRequest(writer, message.transactionRequest, max); writer.end(mark); }
+  if (message.transactionReply) { const max = bytesMax, mark = writer.begin(20, max); writeTransactionReply(writer, message.transactionReply, max); writer.end(mark); }
 }
 function readPeerMessage(reader: ProtoReader, outer: number, before?: wire.PeerMessage): wire.PeerMessage {
   const message: Writable<wire.PeerMessage> = { partition: 0, from: '', to: '', epoch: 0, relayed: false, body: undefined as never };
@@ -331,6 +347,8 @@ function readPeerMessage(reader: ProtoReader, outer: number, before?: wire.PeerM
     else if (field === 16) { message.copyReply = readCopyReply(reader, reader.enter()); message.body = 'copyReply'; }
     else if (field === 17) { message.counterOrder = readCounterOrder(reader, reader.enter()); message.body = 'counterOrder'; }
     else if (field === 18) { message.counterReply = readCounterReply(reader, reader.enter()); message.body = 'counterReply'; }
+    else if (field === 19) { message.transactionRequest = readTransactionRequest(reader, reader.enter()); message.body = 'transactionRequest'; }
+    else if (field === 20) { message.transactionReply = readTransactionReply(reader, reader.enter()); message.body = 'transactionReply'; }
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -365,6 +383,22 @@ function readSalts(reader: ProtoReader, outer: number): wire.Salts {
     else if (field === 2) message.set = reader.uint();
     else if (field === 3) message.delta = reader.sint();
     else if (field === 4) message.index = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeTransactionReceipt(writer: ProtoWriter, message: wire.TransactionReceipt, bytesMax: number): void {
+  writer.text(1, message.id);
+  for (const item of message.positions) { const max = 24, mark = writer.begin(2, max); writeLogPosition(writer, item); writer.end(mark); }
+  if (message.conflict) { const max = bytesMax, mark = writer.begin(3, max); writeTransactionConflict(writer, message.conflict); writer.end(mark); }
+}
+function readTransactionReceipt(reader: ProtoReader, outer: number): wire.TransactionReceipt {
+  const message: Writable<wire.TransactionReceipt> = { id: '', positions: [], conflict: null };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.id = reader.text();
+    else if (field === 2) message.positions.push(readLogPosition(reader, reader.enter()));
+    else if (field === 3) message.conflict = readTransactionConflict(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -565,6 +599,80 @@ function readGetsOperation(reader: ProtoReader, outer: number): wire.GetsOperati
   return message;
 }
 
+function writeTransactOperation(writer: ProtoWriter, message: wire.TransactOperation): void {
+  for (const item of message.items) { const max = item.keyspace.length * 3 + item.key.length + (item.put?.value.length ?? 0) + 104, mark = writer.begin(1, max); writeTransactionItem(writer, item); writer.end(mark); }
+  for (const item of message.reads) { const max = item.keyspace.length * 3 + item.key.length + (item.to?.length ?? 0) + 64, mark = writer.begin(2, max); writeTransactionRead(writer, item); writer.end(mark); }
+  writer.text(3, message.reservation);
+}
+function readTransactOperation(reader: ProtoReader, outer: number): wire.TransactOperation {
+  const message: Writable<wire.TransactOperation> = { items: [], reads: [], reservation: '' };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) { reader.count(1); message.items.push(readTransactionItem(reader, reader.enter())); }
+    else if (field === 2) { reader.count(1); message.reads.push(readTransactionRead(reader, reader.enter())); }
+    else if (field === 3) message.reservation = reader.text();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeValidateOperation(writer: ProtoWriter, message: wire.ValidateOperation): void {
+  writer.uint(1, message.partition);
+  for (const item of message.reads) { const max = item.keyspace.length * 3 + item.key.length + (item.to?.length ?? 0) + 64, mark = writer.begin(2, max); writeTransactionRead(writer, item); writer.end(mark); }
+  writer.text(3, message.reservation);
+}
+function readValidateOperation(reader: ProtoReader, outer: number): wire.ValidateOperation {
+  const message: Writable<wire.ValidateOperation> = { partition: 0, reads: [], reservation: '' };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.partition = reader.uint();
+    else if (field === 2) { reader.count(1); message.reads.push(readTransactionRead(reader, reader.enter())); }
+    else if (field === 3) message.reservation = reader.text();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeReserveOperation(writer: ProtoWriter, message: wire.ReserveOperation): void {
+  writer.uint(1, message.partition);
+  writer.text(2, message.reservation);
+  for (const item of message.reads) { const max = item.keyspace.length * 3 + item.key.length + (item.to?.length ?? 0) + 64, mark = writer.begin(3, max); writeTransactionRead(writer, item); writer.end(mark); }
+  for (const item of message.writes) { const max = item.keyspace.length * 3 + item.key.length + (item.to?.length ?? 0) + 64, mark = writer.begin(4, max); writeTransactionRead(writer, item); writer.end(mark); }
+  writer.uint(5, message.durationMs);
+}
+function readReserveOperation(reader: ProtoReader, outer: number): wire.ReserveOperation {
+  const message: Writable<wire.ReserveOperation> = { partition: 0, reservation: '', reads: [], writes: [], durationMs: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.partition = reader.uint();
+    else if (field === 2) message.reservation = reader.text();
+    else if (field === 3) { reader.count(1); message.reads.push(readTransactionRead(reader, reader.enter())); }
+    else if (field === 4) { reader.count(1); message.writes.push(readTransactionRead(reader, reader.enter())); }
+    else if (field === 5) message.durationMs = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeSnapshotOperation(writer: ProtoWriter, message: wire.SnapshotOperation, bytesMax: number): void {
+  writer.uint(1, SnapshotStep.indexOf(message.step));
+  writer.uint(2, message.partition);
+  if (message.view) writer.text(3, message.view);
+  if (message.holdMs) writer.uint(4, message.holdMs);
+  if (message.transaction) writer.text(5, message.transaction);
+  if (message.counter) { const max = bytesMax, mark = writer.begin(6, max); writeSnapshotCounter(writer, message.counter); writer.end(mark); }
+}
+function readSnapshotOperation(reader: ProtoReader, outer: number): wire.SnapshotOperation {
+  const message: Writable<wire.SnapshotOperation> = { step: 'SNAPSHOT_LOCATE', partition: 0, view: '', holdMs: 0, transaction: '', counter: null };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.step = reader.named(SnapshotStep, 'step of a snapshot');
+    else if (field === 2) message.partition = reader.uint();
+    else if (field === 3) message.view = reader.text();
+    else if (field === 4) message.holdMs = reader.uint();
+    else if (field === 5) message.transaction = reader.text();
+    else if (field === 6) message.counter = readSnapshotCounter(reader, reader.enter());
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
 function writeValue(writer: ProtoWriter, message: wire.Value): void {
   writer.bool(1, message.found);
   writer.bytes(2, message.value);
@@ -618,7 +726,7 @@ function readRows(reader: ProtoReader, outer: number): wire.Rows {
 }
 
 function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
-  for (const item of message.changes) { const max = item.keyspace.length * 3 + item.key.length + item.value.length + 160, mark = writer.begin(1, max); writeChange(writer, item); writer.end(mark); }
+  for (const item of message.changes) { const max = item.keyspace.length * 3 + item.key.length + item.value.length + (item.transaction?.length ?? 0) * 3 + 168, mark = writer.begin(1, max); writeChange(writer, item); writer.end(mark); }
   writer.uint(2, message.index);
   if (message.more) writer.bool(3, message.more);
 }
@@ -640,6 +748,20 @@ function readValues(reader: ProtoReader, outer: number): wire.Values {
   const message: Writable<wire.Values> = { values: [] };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.values.push(readValue(reader, reader.enter()));
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeSnapshotReply(writer: ProtoWriter, message: wire.SnapshotReply, bytesMax: number): void {
+  writer.text(1, message.view);
+  for (const item of message.partitions) { const max = bytesMax, mark = writer.begin(2, max); writeSnapshotPartition(writer, item, max); writer.end(mark); }
+}
+function readSnapshotReply(reader: ProtoReader, outer: number): wire.SnapshotReply {
+  const message: Writable<wire.SnapshotReply> = { view: '', partitions: [] };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.view = reader.text();
+    else if (field === 2) message.partitions.push(readSnapshotPartition(reader, reader.enter()));
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -972,6 +1094,90 @@ function readCounterReply(reader: ProtoReader, outer: number): wire.CounterReply
   reader.leave(outer);
   return message;
 }
+
+function writeTransactionRequest(writer: ProtoWriter, message: wire.TransactionRequest, bytesMax: number): void {
+  writer.uint(1, TransactionStep.indexOf(message.step));
+  writer.uint(2, message.sender);
+  writer.uint(3, message.number);
+  writer.text(4, message.id);
+  if (message.part) { const max = bytesMax, mark = writer.begin(5, max); writeTransactOperation(writer, message.part); writer.end(mark); }
+  writer.packed(6, message.written);
+  if (message.mayWait) writer.bool(7, message.mayWait);
+  if (message.vote) writer.uint(8, message.vote);
+  if (message.commitIndex) writer.uint(9, message.commitIndex);
+  if (message.allVoters) writer.bool(10, message.allVoters);
+}
+function readTransactionRequest(reader: ProtoReader, outer: number): wire.TransactionRequest {
+  const message: Writable<wire.TransactionRequest> = { step: 'TRANSACTION_PREPARE', sender: 0, number: 0, id: '', part: null, written: [], mayWait: false, vote: 0, commitIndex: 0, allVoters: false };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.step = reader.named(TransactionStep, 'step of a transaction');
+    else if (field === 2) message.sender = reader.uint();
+    else if (field === 3) message.number = reader.uint();
+    else if (field === 4) message.id = reader.text();
+    else if (field === 5) message.part = readTransactOperation(reader, reader.enter());
+    else if (field === 6) reader.uints(message.written, PARTITIONS_MAX);
+    else if (field === 7) message.mayWait = reader.bool();
+    else if (field === 8) message.vote = reader.uint();
+    else if (field === 9) message.commitIndex = reader.uint();
+    else if (field === 10) message.allVoters = reader.bool();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeTransactionReply(writer: ProtoWriter, message: wire.TransactionReply, bytesMax: number): void {
+  writer.uint(1, message.number);
+  writer.uint(2, message.senderEpoch);
+  if (message.index) writer.uint(3, message.index);
+  for (const item of message.items ?? []) { const max = 36, mark = writer.begin(4, max); writeReceiptItem(writer, item); writer.end(mark); }
+  if (message.conflict) { const max = bytesMax, mark = writer.begin(5, max); writeTransactionConflict(writer, message.conflict); writer.end(mark); }
+  if (message.code) writer.text(6, message.code);
+  if (message.state) writer.text(7, message.state);
+}
+function readTransactionReply(reader: ProtoReader, outer: number): wire.TransactionReply {
+  const message: Writable<wire.TransactionReply> = { number: 0, senderEpoch: 0, index: 0, items: [], conflict: null, code: '', state: '' as never };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.number = reader.uint();
+    else if (field === 2) message.senderEpoch = reader.uint();
+    else if (field === 3) message.index = reader.uint();
+    else if (field === 4) (message.items as unknown[]).push(readReceiptItem(reader, reader.enter()));
+    else if (field === 5) message.conflict = readTransactionConflict(reader, reader.enter());
+    else if (field === 6) message.code = reader.text();
+    else if (field === 7) message.state = reader.text() as never;
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeLogPosition(writer: ProtoWriter, message: wire.LogPosition): void {
+  writer.uint(1, message.partition);
+  writer.uint(2, message.index);
+}
+function readLogPosition(reader: ProtoReader, outer: number): wire.LogPosition {
+  const message: Writable<wire.LogPosition> = { partition: 0, index: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.partition = reader.uint();
+    else if (field === 2) message.index = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeTransactionConflict(writer: ProtoWriter, message: wire.TransactionConflict): void {
+  writer.text(1, message.keyspace);
+  writer.bytes(2, message.key);
+  writer.text(3, message.reason);
+}
+function readTransactionConflict(reader: ProtoReader, outer: number): wire.TransactionConflict {
+  const message: Writable<wire.TransactionConflict> = { keyspace: '', key: EMPTY_BYTES, reason: '' as never };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.keyspace = reader.text();
+    else if (field === 2) message.key = reader.bytes();
+    else if (field === 3) message.reason = reader.text() as never;
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
 const ConditionKind = ['CONDITION_NONE', 'CONDITION_ABSENT', 'CONDITION_EXISTS', 'CONDITION_VERSION'] as const;
 const ReadLevel = ['READ_LINEARIZABLE', 'READ_QUORUM', 'READ_SESSION', 'READ_STALE'] as const;
 
@@ -1027,6 +1233,69 @@ function readBatchItem(reader: ProtoReader, outer: number): wire.BatchItem {
   return message;
 }
 
+function writeTransactionItem(writer: ProtoWriter, message: wire.TransactionItem): void {
+  writer.bytes(1, message.key);
+  if (message.condition) { const max = 24, mark = writer.begin(2, max); writeCondition(writer, message.condition); writer.end(mark); }
+  if (message.put) { const max = message.put.value.length + 32, mark = writer.begin(3, max); writePutOperation(writer, message.put); writer.end(mark); }
+  if (message.delete) writer.element(4, EMPTY_BYTES);
+  if (message.increment) { const max = 36, mark = writer.begin(5, max); writeIncrementOperation(writer, message.increment); writer.end(mark); }
+  if (message.check) writer.element(6, EMPTY_BYTES);
+  writer.text(7, message.keyspace);
+}
+function readTransactionItem(reader: ProtoReader, outer: number): wire.TransactionItem {
+  const message: Writable<wire.TransactionItem> = { key: EMPTY_BYTES, condition: null, operation: undefined as never, put: null, delete: null, increment: null, check: null, keyspace: '' };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.key = reader.bytes();
+    else if (field === 2) message.condition = readCondition(reader, reader.enter());
+    else if (field === 3) { if (message.operation) message[message.operation] = null; message.put = readPutOperation(reader, reader.enter()); message.operation = 'put'; }
+    else if (field === 4) { if (message.operation) message[message.operation] = null; message.delete = readDeleteOperation(reader, reader.enter()); message.operation = 'delete'; }
+    else if (field === 5) { if (message.operation) message[message.operation] = null; message.increment = readIncrementOperation(reader, reader.enter()); message.operation = 'increment'; }
+    else if (field === 6) { if (message.operation) message[message.operation] = null; message.check = readCheckOperation(reader, reader.enter()); message.operation = 'check'; }
+    else if (field === 7) message.keyspace = reader.text();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeTransactionRead(writer: ProtoWriter, message: wire.TransactionRead): void {
+  writer.text(1, message.keyspace);
+  writer.bytes(2, message.key);
+  writer.uint(3, message.index);
+  if (message.isRange) writer.bool(4, message.isRange);
+  if (message.to) writer.bytes(5, message.to);
+  if (message.partition) writer.uint(6, message.partition);
+}
+function readTransactionRead(reader: ProtoReader, outer: number): wire.TransactionRead {
+  const message: Writable<wire.TransactionRead> = { keyspace: '', key: EMPTY_BYTES, index: 0, isRange: false, to: EMPTY_BYTES, partition: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.keyspace = reader.text();
+    else if (field === 2) message.key = reader.bytes();
+    else if (field === 3) message.index = reader.uint();
+    else if (field === 4) message.isRange = reader.bool();
+    else if (field === 5) message.to = reader.bytes();
+    else if (field === 6) message.partition = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+const SnapshotStep = ['SNAPSHOT_LOCATE', 'SNAPSHOT_HOLD', 'SNAPSHOT_RELEASE', 'SNAPSHOT_READ_PREPARED', 'SNAPSHOT_READ_SUB_COUNTER', 'SNAPSHOT_RENEW', 'SNAPSHOT_CLOSE'] as const;
+
+function writeSnapshotCounter(writer: ProtoWriter, message: wire.SnapshotCounter): void {
+  writer.text(1, message.keyspace);
+  writer.bytes(2, message.key);
+  if (message.salts) { const max = 44 + message.salts.partitions.length * 10, mark = writer.begin(3, max); writeSalts(writer, message.salts); writer.end(mark); }
+}
+function readSnapshotCounter(reader: ProtoReader, outer: number): wire.SnapshotCounter {
+  const message: Writable<wire.SnapshotCounter> = { keyspace: '', key: EMPTY_BYTES, salts: null };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.keyspace = reader.text();
+    else if (field === 2) message.key = reader.bytes();
+    else if (field === 3) message.salts = readSalts(reader, reader.enter());
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
 function writeRow(writer: ProtoWriter, message: wire.Row): void {
   writer.text(1, message.keyspace);
   writer.bytes(2, message.key);
@@ -1058,9 +1327,10 @@ function writeChange(writer: ProtoWriter, message: wire.Change): void {
   writer.uint(6, message.codec);
   writer.uint(7, message.expiresAt);
   writer.bool(8, message.touched);
+  if (message.transaction) writer.text(9, message.transaction);
 }
 function readChange(reader: ProtoReader, outer: number, before?: wire.Change): wire.Change {
-  const message: Writable<wire.Change> = { keyspace: '', key: EMPTY_BYTES, version: 0, deleted: false, value: EMPTY_BYTES, codec: 0, expiresAt: 0, touched: false };
+  const message: Writable<wire.Change> = { keyspace: '', key: EMPTY_BYTES, version: 0, deleted: false, value: EMPTY_BYTES, codec: 0, expiresAt: 0, touched: false, transaction: '' };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.keyspace = reader.text(before?.keyspace);
     else if (field === 2) message.key = reader.bytes();
@@ -1070,6 +1340,27 @@ function readChange(reader: ProtoReader, outer: number, before?: wire.Change): w
     else if (field === 6) message.codec = reader.uint();
     else if (field === 7) message.expiresAt = reader.uint();
     else if (field === 8) message.touched = reader.bool();
+    else if (field === 9) message.transaction = reader.text();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeSnapshotPartition(writer: ProtoWriter, message: wire.SnapshotPartition, bytesMax: number): void {
+  writer.uint(1, message.partition);
+  writer.uint(2, message.index);
+  for (const item of message.prepared) { const max = bytesMax, mark = writer.begin(3, max); writeSnapshotPart(writer, item); writer.end(mark); }
+  for (const item of message.committed) { const max = bytesMax, mark = writer.begin(4, max); writeSnapshotPart(writer, item); writer.end(mark); }
+  for (const item of message.counters) { const max = bytesMax, mark = writer.begin(5, max); writeSnapshotCounter(writer, item); writer.end(mark); }
+}
+function readSnapshotPartition(reader: ProtoReader, outer: number): wire.SnapshotPartition {
+  const message: Writable<wire.SnapshotPartition> = { partition: 0, index: 0, prepared: [], committed: [], counters: [] };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.partition = reader.uint();
+    else if (field === 2) message.index = reader.uint();
+    else if (field === 3) message.prepared.push(readSnapshotPart(reader, reader.enter()));
+    else if (field === 4) message.committed.push(readSnapshotPart(reader, reader.enter()));
+    else if (field === 5) message.counters.push(readSnapshotCounter(reader, reader.enter()));
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1104,11 +1395,28 @@ function readEntryTrace(reader: ProtoReader, outer: number): wire.EntryTrace {
 }
 const CopyOrderKind = ['COPY_DROP', 'COPY_INSTALL', 'COPY_LOOK'] as const;
 const CounterOrderKind = ['COUNTER_LOOK', 'COUNTER_OPEN', 'COUNTER_CLOSE', 'COUNTER_FORGET', 'COUNTER_ASK'] as const;
+const TransactionStep = ['TRANSACTION_PREPARE', 'TRANSACTION_COMMIT', 'TRANSACTION_ABORT', 'TRANSACTION_ASK'] as const;
 
 function readCheckOperation(reader: ProtoReader, outer: number): wire.CheckOperation {
   const message: Writable<wire.CheckOperation> = {  };
   for (let field = reader.next(); field !== 0; field = reader.next())
     reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeSnapshotPart(writer: ProtoWriter, message: wire.SnapshotPart): void {
+  writer.text(1, message.transaction);
+  writer.uint(2, message.partition);
+  writer.uint(3, message.index);
+}
+function readSnapshotPart(reader: ProtoReader, outer: number): wire.SnapshotPart {
+  const message: Writable<wire.SnapshotPart> = { transaction: '', partition: 0, index: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.transaction = reader.text();
+    else if (field === 2) message.partition = reader.uint();
+    else if (field === 3) message.index = reader.uint();
+    else reader.skip();
   reader.leave(outer);
   return message;
 }

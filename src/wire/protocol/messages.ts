@@ -85,7 +85,7 @@ export interface Request {
   ack: AckName;
   traceParent: string; // The caller's W3C Trace Context `traceparent`. A router that records a span replaces it with its own. A malformed value is ignored.
   condition?: Condition | null; // Condition of a put, delete or touch. Absent if unconditional.
-  operation: 'get' | 'put' | 'delete' | 'increment' | 'scan' | 'touch' | 'batch' | 'salt' | 'watch' | 'gets'; // names the field that is set
+  operation: 'get' | 'put' | 'delete' | 'increment' | 'scan' | 'touch' | 'batch' | 'salt' | 'watch' | 'gets' | 'transact' | 'validate' | 'reserve' | 'snapshot'; // names the field that is set
   get?: GetOperation | null;
   put?: PutOperation | null;
   delete?: DeleteOperation | null;
@@ -96,6 +96,10 @@ export interface Request {
   salt?: SaltOperation | null;
   watch?: WatchOperation | null;
   gets?: GetsOperation | null;
+  transact?: TransactOperation | null;
+  validate?: ValidateOperation | null;
+  reserve?: ReserveOperation | null;
+  snapshot?: SnapshotOperation | null;
   sharedReads?: number; // Set by a router that merges concurrent gets of the same key: the number of additional client gets that this one get answers.
   idempotencyKey?: Uint8Array; // For writes: an application-chosen key of up to 64 bytes, which is stored with the result for a day.
   saltIn?: number; // For a salted key: 1 plus the number of the partition whose key copy is read or whose sub-counter is incremented. 0 addresses the key in its home partition. Since protocol 3.
@@ -104,6 +108,7 @@ export interface Request {
   userId?: number; // Set by the server that authenticated the caller: a hash of the user's name, by which nodes share their limits among users. It grants no rights. 0 in an open cluster. Since protocol 6; older nodes ignore it.
   timed?: boolean; // Asks for Reply.timing. Since protocol 6; older servers ignore it.
   traceLinks?: string; // For a request that serves several sampled calls: the `traceparent` of up to 32 calls other than that of trace_parent, separated by commas. Since protocol 6; older servers ignore it.
+  tracked?: boolean; // For a linearizable get, gets or scan of a transaction: makes the leader keep a list of recent writes, against which the read can be validated later. Since protocol 7.
 }
 /** The condition that a key must meet for a put or delete to take effect. An unmet condition is not an error: nothing is written, and the receipt has `condition_failed` set. */
 export type ConditionKind = 'CONDITION_NONE' | 'CONDITION_ABSENT' | 'CONDITION_EXISTS' | 'CONDITION_VERSION';
@@ -160,6 +165,80 @@ export interface BatchItem {
 }
 /** A batch item that writes nothing. The batch is applied only if the item's condition holds. */
 export type CheckOperation = Record<string, never>;
+/** Commits a transaction (docs/TRANSACTIONS.md): applies all items, in any partitions and keyspaces, or none. No key may appear in two items. `Request.key` and `Request.keyspace` must be those of the first item, whose partition is the transaction's home. If a condition fails, the receipt has `condition_failed` set. If a read is no longer valid or a key is locked, the receipt has `conflict` set. Since protocol 7. */
+export interface TransactOperation {
+  items: TransactionItem[];
+  reads: TransactionRead[]; // The tracked reads on which the items depend.
+  reservation: string; // Id of the transaction's reservation, if it has one (ReserveOperation).
+}
+/** One write or check of a transaction. It is a BatchItem with its own keyspace. */
+export interface TransactionItem {
+  key: Uint8Array;
+  condition?: Condition | null; // Condition of a put, delete or check.
+  operation: 'put' | 'delete' | 'increment' | 'check'; // names the field that is set
+  put?: PutOperation | null;
+  delete?: DeleteOperation | null;
+  increment?: IncrementOperation | null;
+  check?: CheckOperation | null;
+  keyspace: string;
+}
+/** A key, or a range of keys in one partition, that a transaction has read. */
+export interface TransactionRead {
+  keyspace: string;
+  key: Uint8Array; // The key, or the inclusive start of the range.
+  index: number; // Log index as of which it was read: Value.seen_index or Rows.index.
+  isRange?: boolean;
+  to?: Uint8Array; // Exclusive end of the range. Empty means the end of the keyspace.
+  partition?: number; // The partition of the range. That of a single key follows from the key.
+}
+/** Checks linearizably that nothing has written what a transaction read in one partition, and ends the transaction's reservation there. The receipt has `conflict` set if a read is invalid. Since protocol 7. */
+export interface ValidateOperation {
+  partition: number;
+  reads: TransactionRead[];
+  reservation: string;
+}
+/** Asks a partition's leader to keep other writers away from some keys for a short time, so that a transaction that has conflicted repeatedly can commit. A reservation is only advice, and the receipt does not say whether it was granted. The `index` of the entries in `reads` and `writes` is ignored. Since protocol 7. */
+export interface ReserveOperation {
+  partition: number;
+  reservation: string; // Id of the reservation. The id that sorts first has priority.
+  reads: TransactionRead[];
+  writes: TransactionRead[];
+  durationMs: number; // The reservation lapses after this time, which is at most 1,000 ms.
+}
+/** One step of taking a snapshot of the whole cluster (docs/internals/transactions.md). Since protocol 7. */
+export interface SnapshotOperation {
+  step: SnapshotStep;
+  partition: number;
+  view?: string; // Id of the view that SNAPSHOT_HOLD returned. It addresses the view's node.
+  holdMs?: number; // For SNAPSHOT_HOLD: commits resume after this time, at most 1,000 ms.
+  transaction?: string; // For SNAPSHOT_READ_PREPARED: id of the transaction.
+  counter?: SnapshotCounter | null; // For SNAPSHOT_READ_SUB_COUNTER: the salted counter.
+}
+export type SnapshotStep = 'SNAPSHOT_LOCATE' | 'SNAPSHOT_HOLD' | 'SNAPSHOT_RELEASE' | 'SNAPSHOT_READ_PREPARED' | 'SNAPSHOT_READ_SUB_COUNTER' | 'SNAPSHOT_RENEW' | 'SNAPSHOT_CLOSE';
+export interface SnapshotReply {
+  view: string;
+  partitions: SnapshotPartition[];
+}
+/** A partition in a snapshot. Only the reply to SNAPSHOT_RELEASE sets the lists. */
+export interface SnapshotPartition {
+  partition: number;
+  index: number; // Log index of the partition's state in the view.
+  prepared: SnapshotPart[]; // The parts of transactions that wait here to be written.
+  committed: SnapshotPart[]; // The parts, in other partitions, of transactions that committed here.
+  counters: SnapshotCounter[];
+}
+/** The part of a transaction in one partition, identified by the log entry that prepared it. */
+export interface SnapshotPart {
+  transaction: string;
+  partition: number;
+  index: number;
+}
+/** A salted counter and the partitions of its sub-counters. */
+export interface SnapshotCounter {
+  keyspace: string;
+  key: Uint8Array;
+  salts: Salts | null;
+}
 /** Starts or ends the salting of a hot key (docs/HOT-KEYS.md). Salting spreads a key's reads over copies, or a counter's increments over sub-counters, in other partitions on other nodes. The operation is not deduplicated: repeating it returns the existing copies or sub-counters. Since protocol 3. */
 export interface SaltOperation {
   copies: number; // Number of copies or sub-counters, at most the number of other nodes. 0 ends the salting.
@@ -212,13 +291,14 @@ export interface WatchOperation {
 export interface Reply {
   id: number;
   end: boolean; // True on the last reply to this request.
-  result: 'value' | 'receipt' | 'failure' | 'rows' | 'changes' | 'values'; // names the field that is set
+  result: 'value' | 'receipt' | 'failure' | 'rows' | 'changes' | 'values' | 'snapshot'; // names the field that is set
   value?: Value | null;
   receipt?: Receipt | null;
   failure?: Failure | null;
   rows?: Rows | null;
   changes?: Changes | null;
   values?: Values | null;
+  snapshot?: SnapshotReply | null;
   timing?: Timing | null; // Present if the request was timed, unless it was a watch or refused on arrival.
 }
 /** Where a request spent its time in the servers, in microseconds. The stages do not overlap. */
@@ -265,6 +345,23 @@ export interface Receipt {
   items: ReceiptItem[]; // Results per item, in batch order. Set only for a batch whose result depends on the stored values.
   repeated: boolean; // True if this is the stored result of an earlier request with the same idempotency key.
   salts?: Salts | null; // For a SaltOperation: the partitions that now hold the key's copies or sub-counters. For an increment with `unread` set: the sub-counters to which the next increments may be sent.
+  transaction?: TransactionReceipt | null; // For a TransactOperation or a ValidateOperation.
+}
+/** The result of a transaction. Receipt.items has an entry for every item, unless there is a conflict. The entry's `version` is set only if its condition failed. */
+export interface TransactionReceipt {
+  id: string; // Id of the committed transaction, as in Change.transaction.
+  positions: LogPosition[]; // For each other partition that was written: a log index that includes the writes.
+  conflict: TransactionConflict | null; // Set if the transaction conflicted. No attempt of it takes effect.
+}
+export interface LogPosition {
+  partition: number;
+  index: number;
+}
+/** The key on which a transaction conflicted. */
+export interface TransactionConflict {
+  keyspace: string;
+  key: Uint8Array;
+  reason: 'written' | 'locked' | 'reserved' | 'expired' | 'untracked'; // One of: written (since it was read), locked, reserved, expired, and untracked (the leader no longer knows whether it was written).
 }
 export interface ReceiptItem {
   conditionFailed: boolean;
@@ -302,6 +399,7 @@ export interface Change {
   codec: number;
   expiresAt: number;
   touched: boolean; // True if only the expiry changed. The unchanged value is not sent.
+  transaction?: string; // Id of the transaction that made the change. Empty for other changes.
 }
 export interface UnaryRequest {
   hello: Hello | null;
@@ -445,7 +543,7 @@ export interface PeerMessage {
   to: string; // Id of the receiving replica.
   epoch: number;
   relayed?: boolean; // True if a voter relayed the message between the leaders of two partitions that cannot reach each other.
-  body: 'append' | 'appendReply' | 'confirm' | 'confirmReply' | 'snapshotOffer' | 'snapshotPull' | 'snapshotChunk' | 'scrub' | 'probe' | 'probeReply' | 'copyOrder' | 'copyReply' | 'counterOrder' | 'counterReply'; // names the field that is set
+  body: 'append' | 'appendReply' | 'confirm' | 'confirmReply' | 'snapshotOffer' | 'snapshotPull' | 'snapshotChunk' | 'scrub' | 'probe' | 'probeReply' | 'copyOrder' | 'copyReply' | 'counterOrder' | 'counterReply' | 'transactionRequest' | 'transactionReply'; // names the field that is set
   append?: Append | null;
   appendReply?: AppendReply | null;
   confirm?: Confirm | null;
@@ -460,6 +558,31 @@ export interface PeerMessage {
   copyReply?: CopyReply | null;
   counterOrder?: CounterOrder | null;
   counterReply?: CounterReply | null;
+  transactionRequest?: TransactionRequest | null;
+  transactionReply?: TransactionReply | null;
+}
+/** The messages of two-phase commit, between the leader of a transaction's home and those of its participants. They are addressed like a CopyOrder, and may be lost, delayed or duplicated. Since protocol 7. */
+export type TransactionStep = 'TRANSACTION_PREPARE' | 'TRANSACTION_COMMIT' | 'TRANSACTION_ABORT' | 'TRANSACTION_ASK';
+export interface TransactionRequest {
+  step: TransactionStep;
+  sender: number; // The partition whose leader sends the request.
+  number: number; // Sequence number among that leader's requests, starting at 1.
+  id: string; // Id of the transaction.
+  part?: TransactOperation | null; // For TRANSACTION_PREPARE: the items and reads in the receiver's partition.
+  written: number[]; // For TRANSACTION_PREPARE: all partitions that the transaction writes.
+  mayWait?: boolean; // For TRANSACTION_PREPARE: the receiver is the only participant, so it cannot deadlock by waiting for a lock.
+  vote?: number; // For TRANSACTION_COMMIT: index of the receiver's `prepare` entry.
+  commitIndex?: number; // For TRANSACTION_COMMIT: index of the home's `commit` entry.
+  allVoters?: boolean; // For TRANSACTION_COMMIT: reply only once every voter has the writes.
+}
+export interface TransactionReply {
+  number: number; // Sequence number of the request that this reply answers.
+  senderEpoch: number; // The epoch that the sender of that request gave in it.
+  index?: number; // For TRANSACTION_PREPARE: the vote, or 0 for a refusal. For TRANSACTION_COMMIT: a decided index that includes the writes.
+  items?: ReceiptItem[]; // For TRANSACTION_PREPARE: the result of each item, if it was evaluated.
+  conflict?: TransactionConflict | null;
+  code?: string; // For TRANSACTION_PREPARE: the error code of a refusal.
+  state?: '' | 'aborted' | 'pending' | 'lost'; // For TRANSACTION_ASK: aborted, pending, or lost (through damage).
 }
 /** The commands that the leader of a hot key's home partition sends to the leader of a partition that is to hold a copy of the key. `PeerMessage.partition` is the copy's partition, while `from` and `epoch` refer to the home partition. Since protocol 3. */
 export type CopyOrderKind = 'COPY_DROP' | 'COPY_INSTALL' | 'COPY_LOOK';
@@ -848,6 +971,7 @@ export interface Rpcs {
   delete: { request: UnaryRequest; response: Receipt };
   increment: { request: UnaryRequest; response: Receipt };
   batch: { request: UnaryRequest; response: Receipt };
+  transact: { request: UnaryRequest; response: Receipt };
   watch: { request: Hello; response: TopologyMessage };
   attach: { request: NodeMessage; response: ControllerMessage };
   subscribe: { request: Hello; response: PeerBatch };

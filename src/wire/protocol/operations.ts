@@ -3,6 +3,7 @@
  * INVARIANT: a decoded request may have no operation, whatever its type says. The functions here do not throw
  * for it: they classify it as a deduplicated write, and the node rejects it as invalid.
  */
+import { partitionOf } from '../../common/hash.ts';
 import type { Request } from './messages.ts';
 
 type OperationName = Request['operation'];
@@ -33,7 +34,33 @@ const OPERATIONS: Readonly<Record<OperationName, OperationTraits>> = {
   increment: { write: true, deduplicated: true, replyBudget: false },
   touch: { write: true, deduplicated: true, replyBudget: false },
   batch: { write: true, deduplicated: true, replyBudget: false },
+  transact: { write: true, deduplicated: true, replyBudget: false },
+  validate: { write: false, deduplicated: false, replyBudget: false },
+  reserve: { write: false, deduplicated: false, replyBudget: false },
+  // A reply can be large, but a wait for memory would prolong the pause of commits. Only administrators ask.
+  snapshot: { write: false, deduplicated: false, replyBudget: false },
 };
+
+/** Returns the partition that an operation names, or undefined if it follows from the request's key. */
+export function namedPartition({
+  scan,
+  watch,
+  validate,
+  reserve,
+  snapshot,
+}: Partial<Request>): number | undefined {
+  return (scan ?? watch ?? validate ?? reserve ?? snapshot)?.partition;
+}
+
+/** Returns the partition that a request belongs to, regardless of key copies and sub-counters. */
+export function partitionOfRequest(request: Request, partitions: number): number {
+  return namedPartition(request) ?? partitionOf(request.key, partitions);
+}
+
+/** Returns the id of the read view whose node must answer a request, or an empty string. */
+export function viewOfRequest({ scan, snapshot }: Partial<Request>): string {
+  return (scan ?? snapshot)?.view ?? '';
+}
 
 /** Returns whether the operation can change state. */
 export function isWriteOperation(operation: OperationName): boolean {

@@ -8,7 +8,21 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import type { Replica, Topology } from '../../common/topology.ts';
 import type { ControllerPart, NodePart } from './contract.ts';
-import type { Changes, PeerMessage, Reply, Request, Rows, Salts, Timing, Value } from './messages.ts';
+import type {
+  Changes,
+  PeerMessage,
+  Reply,
+  Request,
+  Rows,
+  Salts,
+  SnapshotCounter,
+  SnapshotReply,
+  Timing,
+  TransactionConflict,
+  TransactionItem,
+  TransactionRead,
+  Value,
+} from './messages.ts';
 
 /** Upper bound of an encoded integer field: a varint of at most ten bytes plus its tag. */
 const NUMBER = 12;
@@ -26,6 +40,43 @@ function text(value: string): number {
 
 function bytes(value: Uint8Array): number {
   return value.length === 0 ? 0 : value.length + NESTED;
+}
+
+/** The lists of a `transact`, `validate` or `reserve` operation. */
+interface TransactionLists {
+  readonly items?: readonly TransactionItem[];
+  readonly reads: readonly TransactionRead[];
+  readonly writes?: readonly TransactionRead[];
+  readonly reservation: string;
+}
+
+function sizeOfTransaction({ items = [], reads, writes = [], reservation }: TransactionLists): number {
+  let size = NESTED + 2 * NUMBER + text(reservation);
+  for (const { keyspace, key, put } of items)
+    size += text(keyspace) + bytes(key) + 3 * NESTED + 6 * NUMBER + bytes(put?.value ?? NO_BYTES);
+  for (const list of [reads, writes])
+    for (const { keyspace, key, to = NO_BYTES } of list)
+      size += text(keyspace) + bytes(key) + bytes(to) + NESTED + 4 * NUMBER;
+  return size;
+}
+
+function sizeOfCounter({ keyspace, key, salts }: SnapshotCounter): number {
+  return NESTED + text(keyspace) + bytes(key) + (salts ? sizeOfSalts(salts) : 0);
+}
+
+function sizeOfConflict(conflict: TransactionConflict | null | undefined): number {
+  return conflict ? NESTED + text(conflict.keyspace) + bytes(conflict.key) + text(conflict.reason) : 0;
+}
+
+function sizeOfSnapshot({ view, partitions }: SnapshotReply): number {
+  let size = text(view);
+  for (const { prepared, committed, counters } of partitions) {
+    size += NESTED + 2 * NUMBER;
+    for (const { transaction } of [...prepared, ...committed])
+      size += NESTED + 2 * NUMBER + text(transaction);
+    for (const counter of counters) size += sizeOfCounter(counter);
+  }
+  return size;
 }
 
 /** Returns an upper bound of the encoded size of a request within its message. */
@@ -53,6 +104,13 @@ export function sizeOfRequest(request: Request): number {
   // The keys of coalesced gets are deliberately overestimated, so that a message full of short keys stays
   // within the receiver's limit on the number of items (MESSAGE_ITEMS_MAX).
   if (request.gets) size += sizeOfAll(request.gets.keys) + request.gets.keys.length * 2 * NUMBER;
+  if (request.tracked) size += NUMBER;
+  const transaction = request.transact ?? request.validate ?? request.reserve;
+  if (transaction) size += sizeOfTransaction(transaction);
+  if (request.snapshot) {
+    const { view = '', transaction: id = '', counter } = request.snapshot;
+    size += 3 * NUMBER + text(view) + text(id) + (counter ? sizeOfCounter(counter) : 0);
+  }
   if (request.idempotencyKey !== undefined) size += bytes(request.idempotencyKey);
   return size;
 }
@@ -87,6 +145,14 @@ export function requestMemoryBytes(request: Request): number {
     size += item.key.length + (item.put?.value.length ?? 0) + ITEM_MEMORY_BYTES;
   }
   if (gets) for (const each of gets.keys) size += each.length + ITEM_MEMORY_BYTES;
+  const transaction: TransactionLists | null | undefined =
+    request.transact ?? request.validate ?? request.reserve;
+  if (transaction) {
+    const { items = [], reads, writes = [] } = transaction;
+    size +=
+      sizeOfTransaction(transaction) + (items.length + reads.length + writes.length) * ITEM_MEMORY_BYTES;
+  }
+  if (request.snapshot) size += sizeOfRequest(request);
   return size;
 }
 
@@ -109,7 +175,13 @@ function sizeOfRows(rows: Rows): number {
 function sizeOfChanges({ changes }: Changes): number {
   let size = 2 * NUMBER;
   for (const change of changes) {
-    size += NESTED + 5 * NUMBER + text(change.keyspace) + bytes(change.key) + bytes(change.value);
+    size +=
+      NESTED +
+      5 * NUMBER +
+      text(change.keyspace) +
+      bytes(change.key) +
+      bytes(change.value) +
+      text(change.transaction ?? '');
   }
   return size;
 }
@@ -135,6 +207,11 @@ export function sizeOfReply(reply: Reply): number {
   if (reply.values) for (const value of reply.values.values) size += NESTED + sizeOfValue(value);
   if (reply.receipt) size += 11 * NUMBER + 12 + reply.receipt.items.length * (NESTED + 3 * NUMBER);
   if (reply.receipt?.salts) size += sizeOfSalts(reply.receipt.salts);
+  if (reply.receipt?.transaction) {
+    const { id, positions, conflict } = reply.receipt.transaction;
+    size += NESTED + text(id) + positions.length * (NESTED + 2 * NUMBER) + sizeOfConflict(conflict);
+  }
+  if (reply.snapshot) size += sizeOfSnapshot(reply.snapshot);
   if (reply.failure) {
     const failure = reply.failure;
     size +=
@@ -184,6 +261,13 @@ export function sizeOfPeerMessage(message: PeerMessage): number {
     size += bytes(key) + text(token) + 5 * NUMBER + (value ? NESTED + sizeOfValue(value) : 0);
   } else if (message.counterOrder) {
     size += bytes(message.counterOrder.key) + 6 * NUMBER;
+  } else if (message.transactionRequest) {
+    const { id, part, written } = message.transactionRequest;
+    size += text(id) + NESTED + (7 + written.length) * NUMBER + (part ? sizeOfTransaction(part) : 0);
+  } else if (message.transactionReply) {
+    const { items = [], conflict, code = '', state = '' } = message.transactionReply;
+    size +=
+      3 * NUMBER + items.length * (NESTED + 3 * NUMBER) + sizeOfConflict(conflict) + text(code) + text(state);
   } else if (message.copyReply) {
     size += text(message.copyReply.token) + 5 * NUMBER;
   } else if (message.snapshotOffer) {

@@ -18,6 +18,9 @@
  *         Also Request.user_id and BatchOperation.probe, which earlier versions ignore too
  *         Also Request.trace_links and Append.traces, which they ignore as well
  *         Also Request.timed and Reply.timing, Admin.Slow and Admin.Sample
+ *     7   transactions and cluster snapshots: Request.tracked, transact, validate, reserve and snapshot;
+ *         PeerMessage.transaction_request and transaction_reply, which are not sent to older peers; and their
+ *         log entries, which leaders append only once all nodes and the controller speak version 7
  *
  * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
  * (docs/UPGRADES.md).
@@ -32,6 +35,7 @@ import {
   RANGE_PROTOCOL,
   SALT_PROTOCOL,
   SCRUB_PROTOCOL,
+  TRANSACTION_PROTOCOL,
 } from '../../common/limits.ts';
 import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 
@@ -43,6 +47,8 @@ const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'cou
  */
 export function downgradeMessage(protocol: number, message: PeerMessage): PeerMessage | null {
   if (SALT_BODIES.has(message.body) && protocol < SALT_PROTOCOL) return null;
+  if ((message.transactionRequest ?? message.transactionReply) && protocol < TRANSACTION_PROTOCOL)
+    return null;
   if (protocol >= SCRUB_PROTOCOL || message.body !== 'scrub' || !message.scrub) return message;
   const { index, hash, damaged } = message.scrub;
   if (hash === '') return null;
@@ -64,9 +70,23 @@ function isRanged(scan: ScanOperation): boolean {
  * earlier version.
  */
 export function requiredProtocol(
-  request: Pick<Request, 'scan' | 'watch' | 'saltSet' | 'gets' | 'batch'>,
+  request: Pick<
+    Request,
+    | 'scan'
+    | 'watch'
+    | 'saltSet'
+    | 'gets'
+    | 'batch'
+    | 'tracked'
+    | 'transact'
+    | 'validate'
+    | 'reserve'
+    | 'snapshot'
+  >,
 ): number {
   const { scan, watch, saltSet, gets, batch } = request;
+  if (request.tracked || (request.transact ?? request.validate ?? request.reserve ?? request.snapshot))
+    return TRANSACTION_PROTOCOL;
   // An older node would ignore the filter, and return keys that the user may not read.
   if (scan?.readable) return KEYSPACE_LIST_PROTOCOL;
   if (gets || batch?.run) return COALESCING_PROTOCOL;

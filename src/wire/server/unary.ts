@@ -1,5 +1,6 @@
 /**
- * Serves the unary calls: the admin calls, and Get, Put, Delete, Increment and Batch for any gRPC client.
+ * Serves the unary calls: the admin calls, and Get, Put, Delete, Increment, Batch and Transact for any gRPC
+ * client.
  * Each key-value call runs as a single-request stream through the same handler as KeyValue.Session.
  * For these calls the server does the work of the SDK. If the caller has no client id for deduplication, the
  * server supplies one. A write must also carry a timestamp from the partition's log, so the server retries a
@@ -24,6 +25,7 @@ import {
   type AdminRequest,
   answerHello,
   type Caller,
+  conflictError,
   type Failure,
   type KeyValueHandler,
   LINEARIZABLE_GET,
@@ -70,6 +72,8 @@ const STATUSES: Record<ErrorCode, Status> = {
   INSECURE_LISTEN: Status.FAILED_PRECONDITION,
   SESSION_EXPIRED: Status.ABORTED,
   VIEW_GONE: Status.ABORTED,
+  CONFLICT: Status.ABORTED,
+  FENCED: Status.FAILED_PRECONDITION,
   TOO_OLD: Status.OUT_OF_RANGE,
   COUNTER_OVERFLOW: Status.OUT_OF_RANGE,
   ACK_NOT_REACHED: Status.DEADLINE_EXCEEDED,
@@ -128,9 +132,9 @@ export class ClientIdPool {
  */
 const SESSION_TIME_ATTEMPTS = 3;
 
-type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch';
+type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch' | 'transact';
 
-const KINDS_WITH_ARGUMENTS: readonly UnaryKind[] = ['put', 'increment', 'batch'];
+const KINDS_WITH_ARGUMENTS: readonly UnaryKind[] = ['put', 'increment', 'batch', 'transact'];
 
 /**
  * Validates a unary request for the operation `kind`, and fills in the fields that the caller omitted.
@@ -151,9 +155,11 @@ export function completeRequest(
   const requestedMs = received.timeLeftMs > 0 ? received.timeLeftMs : (deadlineMs ?? REQUEST_TIMEOUT_MS);
   const timeLeftMs = Math.min(requestedMs, deadlineMs ?? requestedMs, REQUEST_TIMEOUT_MS_MAX);
   const operation = received[kind] ? {} : { [kind]: kind === 'get' ? LINEARIZABLE_GET : {} };
+  const first = received.key.length === 0 ? received.transact?.items[0] : undefined;
   return {
     ...received,
     ...operation,
+    ...(first && { keyspace: first.keyspace, key: first.key }),
     id: 1,
     timeLeftMs,
     attempt: Math.max(1, received.attempt),
@@ -251,6 +257,7 @@ export class UnaryMethods {
       delete: method('delete'),
       increment: method('increment'),
       batch: method('batch'),
+      transact: method('transact'),
     };
   }
 
@@ -305,6 +312,8 @@ export class UnaryMethods {
     const finish = (reply: Reply | Failure): void => {
       if (pooledId) this.#pool.release(pooledId);
       if ('code' in reply) return fail(reply);
+      const conflict = reply.receipt?.transaction?.conflict;
+      if (conflict) return fail(toFailure(conflictError(conflict)));
       const response = kind === 'get' ? reply.value : reply.receipt;
       if (response) return respond(response);
       fail(
@@ -328,7 +337,10 @@ export class UnaryMethods {
       );
     };
     call.on('cancelled', () => current?.cancel());
-    attempt(pooledId ? { ...received, ...pooledId, lowWater: pooledId.sequence } : received);
+    if (pooledId) attempt({ ...received, ...pooledId, lowWater: pooledId.sequence });
+    // A caller with its own id may repeat a transaction without counting its attempts. The leader makes a
+    // conflict final for all attempts only if it knows that there may be others.
+    else attempt(kind === 'transact' ? { ...received, attempt: Math.max(2, received.attempt) } : received);
   }
 
   /**

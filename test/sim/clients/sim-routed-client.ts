@@ -120,6 +120,7 @@ export class SimRoutedClient implements WorkloadClient {
       isCoalesced: false,
       idempotencyKey: Buffer.from(spec.once),
       salt: null,
+      transactional: null,
       unread: spec.unread,
       scan: null,
       watch: null,

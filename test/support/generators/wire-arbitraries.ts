@@ -189,6 +189,7 @@ export const blankReceipt = {
     items: [],
     repeated: false,
     salts: null,
+    transaction: null,
   },
 };
 

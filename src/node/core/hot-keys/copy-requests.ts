@@ -12,8 +12,7 @@ import { assert } from '../../../common/errors.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { CopyOrder, CopyOrderKind, CopyReply, Value } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
-import type { Leader, Replica } from '../replication/index.ts';
-import { chooseTarget, isDirect } from './relay.ts';
+import { chooseTarget, isDirect, type Leader, type Replica } from '../replication/index.ts';
 import type { CopyState, SaltedKey } from './salted-key.ts';
 
 /**

@@ -8,9 +8,8 @@
 import { narrowBigInt } from '../../../common/text.ts';
 import type { CounterOrder, CounterOrderKind, CounterReply } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
-import type { Leader, Replica } from '../replication/index.ts';
+import { chooseTarget, type Leader, type Replica } from '../replication/index.ts';
 import type { CounterSet } from '../state/index.ts';
-import { chooseTarget } from './relay.ts';
 
 /** An unanswered request about a sub-counter is resent after this time. */
 const RETRY_MS = 100;

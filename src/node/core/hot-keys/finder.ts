@@ -11,7 +11,7 @@
 import { toLatin1 } from '../../../common/bytes.ts';
 import { HOT_KEYS_MAX } from '../../../common/limits.ts';
 import type { PartitionCounts } from '../../../common/samples/index.ts';
-import type { Request } from '../../../wire/protocol/index.ts';
+import { isDeduplicatedOperation, type Request } from '../../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
 import { TopKeys } from './top-keys.ts';
 
@@ -109,13 +109,14 @@ export class HotKeyFinder {
   /** Counts a request that this node executes. */
   record(partition: number, request: Request): void {
     const { operation, keyspace, batch, gets } = request;
-    if (operation === 'scan' || operation === 'watch' || operation === 'salt') return;
     if (operation === 'get') {
       // Gets of one key that a router has merged into one request count as one linearizable read, because the
       // leader serves them once.
       const leaderReads = request.get?.level === 'READ_LINEARIZABLE' ? 1 : 0;
       this.#count(partition, keyspace, request.key, 1 + (request.sharedReads ?? 0), 0, leaderReads);
     } else if (gets) for (const key of gets.keys) this.#count(partition, keyspace, key, 1, 0, 1);
+    else if (!isDeduplicatedOperation(operation)) return;
+    // A transaction counts as a write of its first key, the only one that is sure to be in this partition.
     else if (batch == null) this.#count(partition, keyspace, request.key, 0, 1, 0, operation === 'increment');
     else
       for (const item of batch.items)

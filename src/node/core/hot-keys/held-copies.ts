@@ -13,9 +13,8 @@ import { RingkeepError } from '../../../common/errors.ts';
 import { COPIES_HELD_BYTES_MAX, COPIES_HELD_MAX } from '../../../common/limits.ts';
 import type { CopyOrder, Request, Value } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
-import type { Leader, ReadIndex, Replica } from '../replication/index.ts';
+import type { Leader, ReadIndex, Replica, Requester } from '../replication/index.ts';
 import { userKey } from '../state/index.ts';
-import type { Requester } from './relay.ts';
 
 interface HeldCopy {
   /**

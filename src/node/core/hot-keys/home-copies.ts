@@ -66,7 +66,7 @@ const INSTALL_RETRY_MS = 3_000;
 /** After a client has unsalted a key, the leader does not salt that key automatically for this long. */
 const AUTO_SALT_SUPPRESS_MS = 600_000;
 /**
- * After a key's copies are dropped so that its expired value can be removed, they are not reinstalled for
+ * After a key's copies are dropped so that it can be expired or locked, they are not reinstalled for
  * this long.
  */
 const EXPIRY_REINSTALL_DELAY_MS = 1_000;
@@ -258,13 +258,13 @@ export class HomeCopies {
   }
 
   /**
-   * Returns whether a key's expired value may be removed now. If the key still has copies, starts dropping
+   * Returns whether a key may be expired or locked now. If the key still has copies, starts dropping
    * them and returns false.
    */
-  mayExpire(key: Uint8Array): boolean {
+  mayChangeNow(key: Uint8Array): boolean {
     const salted = this.#find(key);
     if (salted === undefined) return true;
-    // The leader retries the removal of an expired key only after a while, so keep the copies from being
+    // The caller asks again only after a while, so keep the copies from being
     // reinstalled until then.
     salted.installNotBefore = this.#host.now + EXPIRY_REINSTALL_DELAY_MS;
     if (areAllCopiesDropped(salted)) return true;
@@ -329,16 +329,25 @@ export class HomeCopies {
     // Install copies only once the `salt` entry that lists their partitions is decided. The next leader might
     // not have an undecided entry, and would then not know about the copies.
     const isDecided = this.#machine.salts.has(salted.key);
+    // A locked key's transaction may have committed already, so its stored value may be outdated.
+    if (this.#machine.transactions.writeLockOf(salted.key) !== undefined) return false;
     return isDecided && salted.change === null && salted.waitingWrites === 0;
   }
 
   #readAndInstall(salted: SaltedKey, tokens: ReadonlyMap<CopyState, string>): void {
     const startIndex = this.#machine.decidedIndex;
+    const wasLocked = this.#machine.transactions.writeLockOf(salted.key) !== undefined;
     const isWanted = (): boolean => true;
     this.#machine.read(salted.key, isWanted, (error, stored, index) => {
       salted.installInProgressUntil = 0;
       const isEnded = !this.#leader.isCurrent || this.#find(salted.key) !== salted;
-      if (error !== null || isEnded || startIndex < salted.lastWriteIndex || !this.#mayInstall(salted))
+      if (
+        error !== null ||
+        isEnded ||
+        wasLocked ||
+        startIndex < salted.lastWriteIndex ||
+        !this.#mayInstall(salted)
+      )
         return;
       salted.expiresAt = stored?.expiresAt ?? 0;
       if (isExpired(salted.expiresAt, this.#leader.clock)) return;

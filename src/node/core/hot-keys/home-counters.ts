@@ -119,6 +119,11 @@ export class HomeCounters {
     return this.#find(key) !== undefined;
   }
 
+  /** Returns the user keys, as latin1 strings, of the counters that are salted or being salted. */
+  names(): Iterable<string> {
+    return this.#keys.keys();
+  }
+
   /** Returns a status report for each salted counter. */
   report(): SaltReport[] {
     return [...this.#keys.values()].map((salted) => {
@@ -274,6 +279,8 @@ export class HomeCounters {
   #read(salted: SaltedCounter): void {
     if (salted.phase !== 'reading' || salted.isReading || this.#machine.decidedIndex < salted.blockedAtIndex)
       return;
+    // A transaction that locked the key earlier may still write it. No new one can lock it.
+    if (this.#machine.transactions.isLocked(toLatin1(salted.key))) return;
     salted.isReading = true;
     const isWanted = (): boolean => this.#find(salted.key) === salted;
     this.#machine.read(salted.key, isWanted, (error, stored) => {

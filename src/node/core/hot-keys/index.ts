@@ -3,6 +3,5 @@
  * sub-counters (salting.ts).
  */
 export { HotKeyFinder } from './finder.ts';
-export { relayRequest, relayTargetOfReply } from './relay.ts';
 export { SaltPolicy } from './salt-policy.ts';
 export { Salting } from './salting.ts';

@@ -148,8 +148,8 @@ export class Salting implements WriteGate {
     return this.counters.intercept(proposal) || this.keyCopies.intercept(proposal);
   }
 
-  mayExpire(key: Uint8Array): boolean {
-    return this.keyCopies.mayExpire(key);
+  mayChangeNow(key: Uint8Array): boolean {
+    return this.keyCopies.mayChangeNow(key);
   }
 
   onAppended(command: Command, index: number): void {

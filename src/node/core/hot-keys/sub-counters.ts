@@ -9,7 +9,7 @@
 import { SALT_PROTOCOL } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import type { CounterOrder } from '../../../wire/protocol/index.ts';
-import type { Leader, ReadIndex, Replica } from '../replication/index.ts';
+import type { Leader, ReadIndex, Replica, Requester } from '../replication/index.ts';
 import {
   type Command,
   type CounterSet,
@@ -21,7 +21,6 @@ import {
   type StoredValue,
 } from '../state/index.ts';
 import type { HomeCounters } from './home-counters.ts';
-import type { Requester } from './relay.ts';
 
 type SubCounterAction = Extract<Command, { kind: 'sub' }>['action'];
 

@@ -21,7 +21,7 @@ export function changesOf(
   { range, keysOnly }: WatchFilter,
 ): Change[] {
   const changes: Change[] = [];
-  for (const { key, stored, touched = false } of effects) {
+  for (const { key, stored, touched = false, transaction = '' } of effects) {
     if (!isWithin(key, range)) continue;
     const omitsValue = stored === null || touched || keysOnly;
     const { value, codec } = omitsValue ? { value: NO_BYTES, codec: 0 } : toClientValue(stored);
@@ -34,6 +34,7 @@ export function changesOf(
       codec,
       expiresAt,
       touched,
+      transaction,
     });
   }
   return changes;

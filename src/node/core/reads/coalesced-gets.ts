@@ -1,7 +1,8 @@
 /**
  * Serves the simple cases of a coalesced request, which carries many gets. The reply covers a prefix of the
- * keys: it stops at the first key that is a salted counter or cannot be read, or when the values reach the
- * target reply size. The client requests the remaining keys individually, and shared-gets.ts handles them.
+ * keys: it stops at the first key that is a salted counter, is locked or cannot be read, or when the values
+ * reach the target reply size.
+ * The client requests the remaining keys individually, and shared-gets.ts handles them.
  */
 import { COALESCED_REPLY_BYTES_TARGET } from '../../../common/limits.ts';
 import type { Request, Value } from '../../../wire/protocol/index.ts';
@@ -21,11 +22,13 @@ export function readCoalescedGets(
   request: Request,
 ): void {
   const { host, partition, machine } = replica;
-  const { salts } = machine;
+  const { salts, transactions } = machine;
   const { revision } = salts;
   const keys = request.gets!.keys.map((key) => userKey(request.keyspace, key));
-  const firstCounter = keys.findIndex((key) => salts.subCounterSetOf(key) !== null);
-  if (firstCounter >= 0) keys.length = firstCounter;
+  const firstSpecial = keys.findIndex(
+    (key) => salts.subCounterSetOf(key) !== null || transactions.writeLockOf(key) !== undefined,
+  );
+  if (firstSpecial >= 0) keys.length = firstSpecial;
   const found = new Array<Value>(keys.length);
   let readyCount = 0;
   let bytes = 0;

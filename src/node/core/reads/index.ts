@@ -1,11 +1,13 @@
 /** This module serves gets at every consistency level, scans and watches. */
 
 export { readCoalescedGets } from './coalesced-gets.ts';
-export type { LeaderContext } from './leader-context.ts';
+export { rangeOf } from './key-range.ts';
+export type { LeaderContext, LockedReads } from './leader-context.ts';
 export { LocalReads } from './local-reads.ts';
 export { QuorumReads } from './quorum-reads.ts';
-export { ReadViews } from './read-views.ts';
-export { pageBytes, scan, scanView } from './scans.ts';
+export { ReadViews, type StateView } from './read-views.ts';
+export { pageBytes, scan, scanView, viewGoneError } from './scans.ts';
 export { SharedGets } from './shared-gets.ts';
+export { toNameRange } from './unlocked-range.ts';
 export { WatchLimiter } from './watch-limiter.ts';
 export { Watches } from './watches.ts';

@@ -1,12 +1,12 @@
 /**
  * Declares the leader components that reads can use when their replica is the leader. Reads depend on the
- * hot-key code only through `SaltedReads`.
+ * hot-key code only through `SaltedReads`, and on transactions only through `LockedReads`.
  */
 
 import type { Salts, Value } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Leader, ReadIndex } from '../replication/index.ts';
-import type { SubCounterSet } from '../state/index.ts';
+import type { Lock, NameRange, SubCounterSet } from '../state/index.ts';
 
 /** The operations on salted keys that reads need. */
 export interface SaltedReads {
@@ -26,9 +26,20 @@ export interface SaltedReads {
   ): void;
 }
 
+/** Lets linearizable reads wait for the write locks of transactions. */
+export interface LockedReads {
+  /**
+   * Calls `resume` as soon as the entry that ends `lock` is decided, or fails the request if that takes too
+   * long. If the read needs a whole `range` to be free of write locks, the range takes no new ones once the
+   * read has waited for a while.
+   */
+  waitForUnlock(handle: RequestHandle, lock: Lock, resume: () => void, range?: NameRange): void;
+}
+
 /** The leader components that reads use. */
 export interface LeaderContext {
   readonly leader: Leader;
   readonly readIndex: ReadIndex;
   readonly salting: SaltedReads;
+  readonly transactions: LockedReads;
 }

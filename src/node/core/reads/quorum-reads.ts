@@ -194,7 +194,13 @@ export class QuorumReads {
     // that they do not add work to a slow replica.
     if (lookups.has(round) || lookups.size >= ROUNDS_MAX) return;
     this.#lookups.set(from.id, lookups.add(round));
-    const newest = keys.map((key) => this.#pendingKeys.lastIndexOf(key, machine.decidedIndex));
+    // A locked key counts as written by the `prepare` entry. A reader that has decided that entry either sees
+    // the lock, or has also decided the `finish` entry.
+    const newest = keys.map(
+      (key) =>
+        this.#pendingKeys.lastIndexOf(key, machine.decidedIndex) ||
+        (machine.transactions.writeLockOf(key)?.index ?? 0),
+    );
     let outstanding = 1;
     let failed = false;
     const onLookupDone = (): void => {

@@ -1,6 +1,7 @@
 /**
  * Tracks the read views that this node keeps open. A read view is a point-in-time snapshot of a partition,
- * which later scan pages refer to by id. A view belongs to the store, so it outlives the leadership under
+ * or of all partitions that the node leads, which later scan pages refer to by id.
+ * A view belongs to the store, so it outlives the leadership under
  * which it was opened, but not the process. Its id starts with the node id, so that routers and direct
  * clients can find the node.
  * INVARIANT: the number of views is bounded, and a view unused for READ_VIEW_IDLE_MS is closed, because the
@@ -27,11 +28,17 @@ export interface StateView {
   readonly generation: number;
   /** Index of the last log entry reflected in the view. */
   readonly index: number;
-  /** The only keyspace that later scan pages may read through the view, if it is kept open for a client. */
-  readonly keyspace: string;
+  /**
+   * The only keyspace that later scan pages may read through the view, if it is kept open for a client. Null
+   * for a cluster snapshot, which shows all keyspaces.
+   */
+  readonly keyspace: string | null;
 }
 
-interface RetainedView extends StateView {
+interface RetainedView {
+  readonly view: StoreView;
+  /** Returns the state of a partition, or undefined if the view does not show that partition. */
+  readonly stateOf: (partition: number) => StateView | undefined;
   /** The id of the user who opened the view. */
   readonly user: number;
   usedAt: number;
@@ -88,22 +95,33 @@ export class ReadViews {
    * for it.
    */
   retain(state: StateView, user: number): string {
-    state.view.assignTo?.(user);
-    const id = readViewId(this.#host.options.nodeId, this.#host.uniqueId());
-    this.#views.set(id, { ...state, user, usedAt: this.#host.now, pinCount: 0 });
+    const id = this.newId();
+    this.retainAs(id, state.view, () => state, user);
     return id;
   }
 
+  /** Returns an unused id for a view of this node. */
+  newId(): string {
+    return readViewId(this.#host.options.nodeId, this.#host.uniqueId());
+  }
+
+  /** Like `retain`, for a store view that may show several partitions and that already has an id. */
+  retainAs(id: string, view: StoreView, stateOf: RetainedView['stateOf'], user: number): void {
+    view.assignTo?.(user);
+    this.#views.set(id, { view, stateOf, user, usedAt: this.#host.now, pinCount: 0 });
+  }
+
   /**
-   * Returns the view with this id and marks it as in use until `unpin`. Returns undefined if the view was
-   * closed or revoked.
+   * Returns a partition's state in the view with this id, and marks the view as in use until `unpin`. Returns
+   * undefined if the view was closed or revoked, or does not show the partition.
    */
-  pin(id: string): StateView | undefined {
+  pin(id: string, partition: number): StateView | undefined {
     const retained = this.#views.get(id);
-    if (retained === undefined || retained.view.isRevoked) return undefined;
+    const state = retained?.stateOf(partition);
+    if (retained === undefined || state === undefined || retained.view.isRevoked) return undefined;
     retained.pinCount++;
     retained.usedAt = this.#host.now;
-    return retained;
+    return state;
   }
 
   /** Releases a view after a scan page has been read from it, and restarts its idle timer. */

@@ -3,8 +3,9 @@
  * new store view that includes every decided write, or from a read view opened by an earlier page. For each
  * page, salted counters are summed over their sub-counters, without requiring the sum to be linearizable. A
  * read view cannot provide such sums, so it is refused if the keyspace has salted counters in the partition.
+ * unlocked-range.ts has the rules for the locks of transactions.
  */
-import { compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
+import { bytesEqual, compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../../common/limits.ts';
@@ -39,6 +40,7 @@ import { type KeyRange, rangeOf } from './key-range.ts';
 import { type PageCallback, type PageReader, readKeyspacePage } from './keyspace-pages.ts';
 import type { LeaderContext, SaltedReads } from './leader-context.ts';
 import type { ReadViews, StateView } from './read-views.ts';
+import { cutAtWriteLock, toNameRange } from './unlocked-range.ts';
 
 /** Returns the byte limit of a scan page: the requested size, clamped to between 1 and SCAN_BYTES_MAX. */
 export function pageBytes(requestedBytes: number): number {
@@ -52,6 +54,32 @@ export function scan(
   views: ReadViews,
   handle: RequestHandle,
   request: Request,
+): void {
+  const operation = request.scan!;
+  const { transactions } = replica.machine;
+  if (transactions.locks.size === 0 || operation.keyspacesOnly)
+    return scanUnlocked(replica, context, views, handle, request);
+  const again = (): void => scan(replica, context, views, handle, request);
+  if (operation.viewUse === 'VIEW_OPEN') {
+    const keyspace = toNameRange(rangeOf(request.keyspace, { allKeyspaces: operation.allKeyspaces }));
+    const locked = transactions.claims.writerIn([keyspace]);
+    if (locked !== null) return context.transactions.waitForUnlock(handle, locked.holder, again, keyspace);
+  }
+  const remaining = remainingRange(rangeOf(request.keyspace, operation), operation);
+  const cut = cutAtWriteLock(transactions, remaining, operation.reverse === true);
+  if (cut !== null && bytesEqual(cut.range.from, cut.range.to))
+    context.transactions.waitForUnlock(handle, cut.lock, again);
+  else scanUnlocked(replica, context, views, handle, request, cut?.range);
+}
+
+/** Serves a page from the decided state. If `unlocked` is given, the page does not extend beyond it. */
+function scanUnlocked(
+  replica: Replica,
+  context: LeaderContext,
+  views: ReadViews,
+  handle: RequestHandle,
+  request: Request,
+  unlocked?: KeyRange,
 ): void {
   const { host, partition, machine } = replica;
   const { keyspace } = request;
@@ -69,7 +97,7 @@ export function scan(
       return host.fail(handle, readError(partition, error));
     }
     const state = { replica, view, generation: machine.generation, index: mark.index, keyspace };
-    readRequestedPage(host, state, request, (failure, rows) => {
+    readRequestedPage(host, state, request, unlocked, (failure, rows) => {
       if (!retainsView || rows === null) closeView();
       if (rows === null) return host.fail(handle, failure ?? damagedReadError(partition));
       const done = (): void => {
@@ -93,8 +121,14 @@ export function scan(
 }
 
 /** Reads a page of keyspace names if the request asks for that, and otherwise a page of rows. */
-function readRequestedPage(host: Host, state: StateView, request: Request, done: PageCallback): void {
-  if (!request.scan!.keyspacesOnly) return readPage(host, state, request, done);
+function readRequestedPage(
+  host: Host,
+  state: StateView,
+  request: Request,
+  unlocked: KeyRange | undefined,
+  done: PageCallback,
+): void {
+  if (!request.scan!.keyspacesOnly) return readPage(host, state, request, done, unlocked);
   const read: PageReader = (keyspace, scan, onPage) => readPage(host, state, { keyspace, scan }, onPage);
   readKeyspacePage(read, request.scan!, state.index, done);
 }
@@ -133,9 +167,9 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
     views.close(id, handle.user);
     return host.reply(handle, { result: 'rows', rows: { rows: [], cursor: NO_BYTES } });
   }
-  const state = views.pin(id);
+  const state = views.pin(id, partition);
   if (state === undefined) return host.fail(handle, viewGoneError(partition));
-  if (state.keyspace !== request.keyspace) {
+  if (state.keyspace !== null && state.keyspace !== request.keyspace) {
     views.unpin(id);
     return host.fail(
       handle,
@@ -153,7 +187,8 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
   });
 }
 
-function viewGoneError(partition: number): RingkeepError {
+/** Builds the error for a read view that is no longer open. */
+export function viewGoneError(partition: number): RingkeepError {
   const text =
     'the read view has ended: it was idle for a minute, its node stopped, or its node had too many views ' +
     'or too much old data in them; open a new view';
@@ -172,18 +207,21 @@ function remainingRange({ from, to }: KeyRange, { cursor, reverse }: ScanOperati
 
 /**
  * Reads one scan page from a view. On failure `done` receives null rows. If the error is null too, a row
- * failed its checksum and the replica has been marked as damaged.
+ * failed its checksum and the replica has been marked as damaged. If `unlocked` is given, only that beginning
+ * of the remaining range is read, and the cursor continues after it.
  */
 function readPage(
   host: Host,
   { replica, view, generation, index }: StateView,
   request: Pick<Request, 'keyspace' | 'scan'>,
   done: PageCallback,
+  unlocked?: KeyRange,
 ): void {
   const { partition } = replica;
   const scan = request.scan!;
   const { reverse = false, rowsMax = 0, content = 'SCAN_ROWS' } = scan;
-  const { from, to } = remainingRange(rangeOf(request.keyspace, scan), scan);
+  const { from, to } = unlocked ?? remainingRange(rangeOf(request.keyspace, scan), scan);
+  const cursorAtEnd = unlocked === undefined ? NO_BYTES : reverse ? from : to;
   const onPage = (error: DiskError | null, page?: Page): void => {
     if (error?.code === 'EIO') replica.onReadError('a page of a scan', error);
     if (error !== null || page === undefined) return done(readError(partition, error), null);
@@ -195,7 +233,7 @@ function readPage(
     const last = page.rows[page.rows.length - 1];
     const lastKey = last === undefined ? NO_BYTES : rowKey(last.key);
     const next = reverse ? lastKey : keyAfter(lastKey);
-    const cursor = page.more ? next : NO_BYTES;
+    const cursor = page.more ? next : cursorAtEnd;
     const scannedRange = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
     if (hasLostKeys(replica.meta, scannedRange)) return done(lostKeyError(partition), null);
     const count = content === 'SCAN_COUNT' ? (page.count ?? rows.length) : 0;

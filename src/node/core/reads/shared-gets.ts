@@ -50,6 +50,17 @@ export class SharedGets {
    * `weak` means that the get does not need to be linearizable.
    */
   add(handle: RequestHandle, key: Uint8Array, stalenessMs = 0, weak = false): void {
+    // The transaction that has locked the key may have committed already, so the stored value may be outdated.
+    const lock = weak ? undefined : this.#replica.machine.transactions.writeLockOf(key);
+    if (lock === undefined) return this.#enqueue(handle, key, stalenessMs, weak);
+    const context = this.#leaderContext();
+    if (context === null)
+      return this.#replica.redirect(handle, 'UNAVAILABLE', 'a transaction has locked the key');
+    // One wait is enough, because any later lock is taken after the get has arrived.
+    context.transactions.waitForUnlock(handle, lock, () => this.#enqueue(handle, key, stalenessMs, weak));
+  }
+
+  #enqueue(handle: RequestHandle, key: Uint8Array, stalenessMs: number, weak: boolean): void {
     const text = toLatin1(key);
     const group = this.#groups.get(text);
     if (group === undefined) this.#groups.set(text, { key, gets: [{ handle, stalenessMs, weak }] });

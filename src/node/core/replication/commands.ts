@@ -58,7 +58,7 @@ function buildWriteCommand(request: Request, timestamp: number): WriteCommand {
  * Builds the command for a single-key request or a batch item. `timestamp` is that of the entry that will
  * hold the command; a time to live counts from it.
  */
-function buildKeyCommand(keyOperation: KeyOperation, keyspace: string, timestamp: number): KeyCommand {
+export function buildKeyCommand(keyOperation: KeyOperation, keyspace: string, timestamp: number): KeyCommand {
   const expiry = (ttlMs: number): number => (ttlMs === 0 ? 0 : timestamp + ttlMs);
   const key = userKey(keyspace, keyOperation.key);
   const condition = conditionOf(keyOperation.condition);

@@ -246,11 +246,11 @@ export class Expiry {
     // A planned leader change began while the expiry table was being read. The next leader will find these
     // keys.
     if (this.#leader.isPaused) return;
-    const { clock, writeGate: gate } = this.#leader;
-    // A key may not be removable after all: the wall clock may have gone back since the read, and a salted
-    // key must wait until its copies on other nodes are dropped.
+    const { clock, writeGate: gate, lockGate } = this.#leader;
+    // A key may not be removable after all: the wall clock may have gone back since the read, a salted key
+    // must wait until its copies on other nodes are dropped, and a locked key until it is unlocked.
     const mayRemove = ({ key, expiresAt }: DueKey): boolean =>
-      expiresAt <= clock && (gate?.mayExpire(key) ?? true);
+      expiresAt <= clock && (gate?.mayChangeNow(key) ?? true) && (lockGate?.mayExpire(key) ?? true);
     const due: DueKey[] = [];
     for (const row of [...newest, ...oldest]) {
       if (mayRemove(row)) due.push(row);

@@ -4,11 +4,12 @@
  */
 export { CatchUp } from './catch-up.ts';
 export { Checkpoints } from './checkpoints.ts';
-export type { KeyOperation } from './commands.ts';
+export { buildKeyCommand, type KeyOperation, resolveAck } from './commands.ts';
 export { Expiry } from './expiry.ts';
 export { Follower } from './follower.ts';
 export { Leader } from './leader.ts';
 export { ReadIndex } from './read-index.ts';
+export { chooseTarget, isDirect, type Requester, relayRequest, relayTargetOfReply } from './relay.ts';
 export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
-export type { Proposal, WriteGate } from './write-gate.ts';
-export { WritePath } from './write-path.ts';
+export type { DecidedWrite, LockGate, Proposal, ProposalHooks, WriteGate } from './write-gate.ts';
+export { REFUSAL_MESSAGES, toReceiptItem, WritePath } from './write-path.ts';

@@ -39,7 +39,7 @@ import { EntryTraces } from './entry-traces.ts';
 import { Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
 import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
-import type { WriteGate } from './write-gate.ts';
+import type { LockGate, WriteGate } from './write-gate.ts';
 
 /**
  * A learner counts as caught up if it is within this many entries of the commit index and has responded
@@ -109,6 +109,13 @@ export class Leader {
   snapshotIndex = 0;
   /** Intercepts writes to salted keys. Null while the partition has no salted keys. */
   writeGate: WriteGate | null = null;
+  /** Intercepts writes to locked keys. Null while no transaction uses the partition. */
+  lockGate: LockGate | null = null;
+  /**
+   * The number of cluster snapshots that are being taken. While there is one, the commit index does not
+   * advance, so that no write of the partition becomes visible.
+   */
+  commitHolds = 0;
   readonly #sendConfirmRequest: (to: ReplicaName) => void;
   /**
    * The number of upcoming timer ticks on which heartbeats are sent even if none is due. They quickly lower
@@ -177,6 +184,7 @@ export class Leader {
     const entry: Entry = { epoch, index, timestamp: this.clock, ack, requestId, command, checksExpiry };
     replica.log.append(epoch, encodeEntry(entry), entry);
     this.writeGate?.onAppended(command, index);
+    this.lockGate?.onAppended(command, index);
     replica.machine.prefetch(entry);
     replica.markDirty();
     return index;
@@ -278,7 +286,7 @@ export class Leader {
    */
   advanceCommit(): void {
     const { log } = this.replica;
-    if (log.commitIndex >= log.durableIndex) return;
+    if (log.commitIndex >= log.durableIndex || this.commitHolds > 0) return;
     const matches: number[] = this.isSelfVoter ? [log.durableIndex] : [];
     for (const progress of this.progress.values()) if (progress.isVoter) matches.push(progress.match);
     const index = Math.min(quorumValue(this.quorum, matches), log.durableIndex);

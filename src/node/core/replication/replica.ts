@@ -35,7 +35,7 @@ import { Freshness } from './freshness.ts';
 
 /** Callbacks through which a replica notifies its components of state changes. */
 export interface ReplicaEvents {
-  /** Called after an entry is decided. `result` is null for entries without a request id. */
+  /** Called after an entry is decided. `result` is null unless it has a request id or is a `prepare`. */
   onDecided(entry: Entry, result: WriteResult | null): void;
   /** Called after the replica has stopped being the leader. */
   onDeposed(): void;

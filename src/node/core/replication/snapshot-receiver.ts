@@ -17,11 +17,11 @@ import {
   DamagedRowError,
   DedupTable,
   decodeApplied,
+  decodeTrailer,
   dedupLimits,
   EpochStarts,
   type MachineState,
   Outcomes,
-  SaltSets,
   storeRange,
   stripRowChecksum,
   TABLE_DEDUP,
@@ -75,7 +75,7 @@ export class SnapshotReceiver {
   #mark: AppliedMark | null = null;
   #dedup: DedupTable | null = null;
   #epochs = new EpochStarts();
-  #salts = new SaltSets();
+  #trailer = decodeTrailer();
 
   constructor(replica: Replica, offer: SnapshotOffer, hooks: ReceiverHooks) {
     this.#host = replica.host;
@@ -186,7 +186,7 @@ export class SnapshotReceiver {
 
   /**
    * Decodes a received row if it holds state that the state machine keeps in memory: the applied index, the
-   * list of salted keys, the dedup table or the first index of each epoch.
+   * locks and salted keys stored with it, the dedup table or the first index of each epoch.
    */
   #inspectRow(relative: Uint8Array, value: Uint8Array): void {
     const table = relative[0];
@@ -195,7 +195,7 @@ export class SnapshotReceiver {
     if (table === TABLE_META) {
       const bytes = stripRowChecksum(row, value);
       this.#mark = decodeApplied(bytes);
-      this.#salts = SaltSets.decode(appliedMarkTrailer(bytes));
+      this.#trailer = decodeTrailer(appliedMarkTrailer(bytes));
     }
     if (table === TABLE_EPOCHS) this.#epochs = EpochStarts.decode(stripRowChecksum(row, value));
     if (table !== TABLE_DEDUP) return;
@@ -210,7 +210,6 @@ export class SnapshotReceiver {
     const mark = this.#mark;
     const dedup = this.#dedup;
     const epochs = this.#epochs;
-    const salts = this.#salts;
     const matchesOffer = mark?.index === offer.index && mark.epoch === offer.indexEpoch;
     if (mark === null || dedup === null || !matchesOffer || epochs.lastEpoch !== mark.epoch) {
       return this.#hooks.abort('the snapshot is incomplete');
@@ -225,7 +224,7 @@ export class SnapshotReceiver {
         // A snapshot does not contain the outcomes table, so watches cannot get the changes of the entries up
         // to the snapshot's index.
         const outcomes = new Outcomes(mark.index, null);
-        const state = { mark, dedup, epochs, salts, outcomes, checkpointIndex: mark.index };
+        const state = { mark, dedup, epochs, ...this.#trailer, outcomes, checkpointIndex: mark.index };
         this.#hooks.onInstalled(this.#generation, state);
       },
     });

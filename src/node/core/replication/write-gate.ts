@@ -1,11 +1,12 @@
 /**
- * Defines the only hook through which the salting of hot keys affects writes. A leader has this hook, the
- * write gate, only while its partition has salted keys (../hot-keys/salting.ts).
+ * Defines the only hooks through which hot keys and transactions affect writes. A leader has a write gate only
+ * while its partition has salted keys (../hot-keys/salting.ts), and a lock gate only while transactions use
+ * the partition (../transactions/transactions.ts).
  */
 
-import type { Salts } from '../../../wire/protocol/index.ts';
+import type { Receipt, Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
-import type { Ack, Command, RequestId } from '../state/index.ts';
+import type { Ack, Command, RequestId, WriteResult } from '../state/index.ts';
 
 /** A client write that has been received but not appended to the log yet. */
 export interface Proposal {
@@ -18,6 +19,31 @@ export interface Proposal {
    * `add`). Only such increments are allowed on a salted counter. Null for any other write.
    */
   readonly resultlessIncrementKey: Uint8Array | null;
+  /** Present for the commit of a transaction. */
+  readonly hooks?: ProposalHooks;
+}
+
+/** The result of a write that has been decided and was not refused. */
+export type DecidedWrite = Extract<WriteResult, { kind: 'applied' | 'condition' }>;
+
+/** Lets a transaction's coordinator take part in the normal path of a write. */
+export interface ProposalHooks {
+  /**
+   * Called instead of the lock gate, after all other checks. Returns the command to append at once, or null if
+   * the hook has deferred or answered the request.
+   */
+  admit(proposal: Proposal): Command | null;
+  /** Called instead of sending `receipt`, once the request's acknowledgement level is reached. */
+  onResult(result: DecidedWrite, receipt: Receipt): void;
+}
+
+/** A hook through which the locks and reservations of transactions delay other writes. */
+export interface LockGate {
+  /** Returns true if the hook has deferred or rejected a write because one of its keys is locked or reserved. */
+  intercept(proposal: Proposal): boolean;
+  /** Returns true if a key's expired value may be removed now. Otherwise the caller asks again later. */
+  mayExpire(key: Uint8Array): boolean;
+  onAppended(command: Command, index: number): void;
 }
 
 /** A hook that the leader consults before it writes a key. */
@@ -28,10 +54,10 @@ export interface WriteGate {
    */
   intercept(proposal: Proposal): boolean;
   /**
-   * Returns true if the key's expired value may be removed now. Returns false while other nodes may still
-   * serve copies of the key; the caller then asks again later.
+   * Returns true if an entry that expires or locks the key may be appended now. Returns false while other nodes
+   * may still serve copies of the key; the caller then asks again later.
    */
-  mayExpire(key: Uint8Array): boolean;
+  mayChangeNow(key: Uint8Array): boolean;
   onAppended(command: Command, index: number): void;
   /** Returns the sub-counters that also accept increments of a key, or null if the key has none. */
   subCountersOf(key: Uint8Array): Salts | null;

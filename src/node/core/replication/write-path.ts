@@ -18,10 +18,11 @@ import {
 } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import { isSampled } from '../../../common/trace-parent.ts';
-import type { ReceiptItem, Request } from '../../../wire/protocol/index.ts';
+import type { Receipt, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
 import { type Host, markReplicated, type RequestHandle } from '../host/index.ts';
 import {
   type Ack,
+  type Command,
   dependsOnLostKey,
   type Entry,
   type ItemResult,
@@ -36,7 +37,7 @@ import { buildCommand, resolveAck } from './commands.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 import { SessionArchiver } from './session-archiver.ts';
-import type { Proposal } from './write-gate.ts';
+import type { DecidedWrite, Proposal, ProposalHooks } from './write-gate.ts';
 
 interface Waiter {
   readonly handle: RequestHandle;
@@ -49,6 +50,7 @@ interface Waiter {
    * `add`). Null for any other write.
    */
   readonly resultlessIncrementKey: Uint8Array | null;
+  readonly hooks: ProposalHooks | undefined;
 }
 
 /**
@@ -60,7 +62,7 @@ interface AckAllWaiter extends Waiter {
 }
 
 /** The error messages of writes that were committed and then refused by the state machine. */
-const REFUSAL_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
+export const REFUSAL_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
   NOT_A_COUNTER: 'the key holds a value that is not a counter; delete it first, or use another key',
   COUNTER_OVERFLOW: 'the counter would leave the signed 64-bit range; it keeps its value',
   IDEMPOTENCY_CONFLICT: 'a different write has used this idempotency key; give each write its own',
@@ -74,7 +76,8 @@ function idKey(id: RequestId): string {
   return `${id.client}${id.sequence}`;
 }
 
-function toReceiptItem({ failed, version, counter }: ItemResult): ReceiptItem {
+/** Converts the result of a batch's item to the form in which it is sent. */
+export function toReceiptItem({ failed, version, counter }: ItemResult): ReceiptItem {
   return { conditionFailed: failed, version, counter: counter === null ? 0 : narrowBigInt(counter) };
 }
 
@@ -146,7 +149,11 @@ export class WritePath {
     const resultlessIncrementKey =
       request.increment?.unread === true ? userKey(request.keyspace, request.key) : null;
     const ack = resolveAck(request, command, this.#host);
-    const proposal: Proposal = { handle, id, ack, command, resultlessIncrementKey };
+    this.enqueue({ handle, id, ack, command, resultlessIncrementKey });
+  }
+
+  /** Submits a new write, or queues it behind the throttle. */
+  enqueue(proposal: Proposal): void {
     if (this.#throttled.length === 0 && this.#passesThrottle()) this.submit(proposal);
     else this.#throttled.push(proposal);
   }
@@ -178,7 +185,7 @@ export class WritePath {
 
   /** Appends a write to the log, unless it is a duplicate or must be rejected. */
   submit(proposal: Proposal): void {
-    const { handle, id, ack, command, resultlessIncrementKey } = proposal;
+    const { handle, id, ack, command, resultlessIncrementKey, hooks } = proposal;
     if (ack === 'leader' && !isBlind(command)) {
       return this.#refuse(
         handle,
@@ -189,13 +196,13 @@ export class WritePath {
     const timestamp = this.#leader.clock;
     const pendingIndex = this.#undecidedIndexByRequest.get(idKey(id));
     if (pendingIndex !== undefined) {
-      return this.#wait(pendingIndex, { handle, ack, id, resultlessIncrementKey, acksEarly: false });
+      return this.#wait(pendingIndex, { handle, ack, id, resultlessIncrementKey, hooks, acksEarly: false });
     }
     if (this.#archiver.intercept(proposal)) return;
     const found = this.#replica.machine.dedup.lookup(id, timestamp);
     if (found.kind === 'seen') {
       return this.#replyToDuplicate(
-        { handle, ack, id, resultlessIncrementKey, acksEarly: false },
+        { handle, ack, id, resultlessIncrementKey, hooks, acksEarly: false },
         found.index,
         found.stored,
       );
@@ -223,17 +230,23 @@ export class WritePath {
     }
     if (!this.#checkCapacity(proposal)) return;
     if (this.#leader.writeGate?.intercept(proposal)) return;
+    const admitted = hooks === undefined ? this.#passLockGate(proposal) : hooks.admit(proposal);
+    if (admitted === null) return;
     const acksEarly =
       ack === 'leader' &&
       timestamp - id.sessionTime <= this.#host.options.sessionWindowMs &&
       id.sessionTime > 0;
-    const index = this.#leader.append(command, id, ack);
+    const index = this.#leader.append(admitted, id, ack);
     if (isSampled(handle.traceParent))
       this.#leader.traces.add(index, handle.traceParent, this.#leader.minVoterMatch());
     this.#undecidedIndexByRequest.set(idKey(id), index);
     this.#archiver.onWriteAppended(id.client, index);
-    this.#wait(index, { handle, ack, id, resultlessIncrementKey, acksEarly });
+    this.#wait(index, { handle, ack, id, resultlessIncrementKey, hooks, acksEarly });
     if (acksEarly) this.#earlyAckIndexes.push(index);
+  }
+
+  #passLockGate(proposal: Proposal): Command | null {
+    return this.#leader.lockGate?.intercept(proposal) ? null : proposal.command;
   }
 
   /** Returns true if the leader can append entries for this write now. Otherwise rejects the write. */
@@ -382,14 +395,14 @@ export class WritePath {
   }
 
   #succeed(
-    { handle, resultlessIncrementKey }: Waiter,
-    result: Extract<WriteResult, { kind: 'applied' | 'condition' }>,
+    { handle, resultlessIncrementKey, hooks }: Waiter,
+    result: DecidedWrite,
     durability: Ack,
     duplicate: boolean,
   ): void {
     const returnsCounter =
       resultlessIncrementKey === null && result.kind === 'applied' && result.counter !== null;
-    this.#host.succeed(handle, {
+    const receipt: Receipt = {
       partition: this.#replica.partition,
       epoch: result.kind === 'applied' ? result.epoch : this.#leader.epoch,
       version: result.kind === 'applied' ? result.index : result.version,
@@ -407,7 +420,9 @@ export class WritePath {
         resultlessIncrementKey === null
           ? null
           : (this.#leader.writeGate?.subCountersOf(resultlessIncrementKey) ?? null),
-    });
+    };
+    if (hooks === undefined) this.#host.succeed(handle, receipt);
+    else hooks.onResult(result, receipt);
   }
 
   /**

@@ -10,7 +10,7 @@ import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { CODEC_COUNTER, isInt64, parseCounter } from '../../../common/text.ts';
 import { type Command, type Entry, isSaltCommand, type KeyCommand, keyCommands } from './entry.ts';
 import { encodeRecord, replayRecord } from './idempotency.ts';
-import { isArchivedSessionKey, type StoredValue } from './layout.ts';
+import { isArchivedSessionKey, preparedRowKey, type StoredValue } from './layout.ts';
 import type { ItemResult, WriteResult } from './result.ts';
 import { saltKeys } from './sub-counter-rows.ts';
 
@@ -61,7 +61,12 @@ function applyWrite(command: Command, index: number, epoch: number, values: Valu
 }
 
 /** Applies a batch atomically: either all of its commands take effect or none does. */
-function applyBatch(items: readonly KeyCommand[], index: number, epoch: number, values: Values): WriteResult {
+export function applyBatch(
+  items: readonly KeyCommand[],
+  index: number,
+  epoch: number,
+  values: Values,
+): WriteResult {
   if (!items.some(dependsOnValue)) {
     // Fast path for batches in which no item depends on a stored value. These include coalesced requests, and
     // make up most writes.
@@ -236,7 +241,9 @@ export function commandDependencies(command: Command): readonly Dependency[] {
   if (isSaltCommand(command)) return saltKeys(command).map((key) => ({ key, needsBytes: false }));
   if (command.kind === 'once')
     return [{ key: command.record, needsBytes: true }, ...commandDependencies(command.write)];
-  if (command.kind === 'batch')
+  if (command.kind === 'finish' && command.vote > 0)
+    return [{ key: preparedRowKey(command.id), needsBytes: true }];
+  if ('items' in command)
     return command.items.some(dependsOnValue) ? command.items.flatMap(commandDependencies) : NO_DEPENDENCIES;
   if (!('key' in command) || !dependsOnValue(command)) return NO_DEPENDENCIES;
   // A touch rewrites the whole value with a new expiry time, so it needs the value's bytes.
@@ -248,10 +255,13 @@ export function commandDependencies(command: Command): readonly Dependency[] {
  */
 export function isBlind(command: Command): boolean {
   if ('key' in command) return !dependsOnValue(command);
-  return command.kind !== 'once' && !keyCommands(command).some(dependsOnValue);
+  return command.kind !== 'once' && command.kind !== 'commit' && !keyCommands(command).some(dependsOnValue);
 }
 
-/** Returns the user keys whose values a command may change. */
+/**
+ * Returns the user keys whose values a command may change. The keys of a transaction's participant count as
+ * changed by its `prepare` entry, because the `finish` entry does not name them.
+ */
 export function touchedKeys(command: Command): readonly Uint8Array[] {
   if ('key' in command) return [command.key];
   if (command.kind === 'expireKeys') return command.due.map(({ key }) => key);
@@ -266,6 +276,7 @@ const NO_OP_COMMANDS: ReadonlySet<Command['kind']> = new Set([
   'tick',
   'scrub',
   'expireSessions',
+  'forget',
 ]);
 
 /**

@@ -9,7 +9,8 @@
  *   1       1      command: 1 establish, 2 tick, 3 put, 4 delete, 5 increment, 6 expire sessions, 7 scrub,
  *                  8 expire keys, 9 touch, 10 batch, 11 once, 12 check (only in a batch);
  *                  since protocol 3: 13 salt, 14 sub, 15 fold;
- *                  since protocol 6: 16 archive sessions, 17 restore session
+ *                  since protocol 6: 16 archive sessions, 17 restore session;
+ *                  since protocol 7: 18 prepare, 19 commit, 20 finish, 21 forget
  *   2       1      acknowledgement level: 0 leader, 1 quorum, 2 all
  *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists,
  *                  3 version); since protocol 6: bit 3 the write checks expiry (apply-expiry.ts)
@@ -34,6 +35,8 @@
  *   fold             u32 key length, key, u64 set id, i64 sum
  *   batch            one nested command per item
  *   once             u32 record key length, record key, fingerprint (8), u64 kept until, nested command
+ *   prepare, commit, finish, forget
+ *                    one nested command per item, the step's fields (transaction-steps.ts), u32 their length
  *
  * A nested command is: u32 length of the remainder, u8 command, u8 condition, u64 expected version, body.
  * Every key is a user key of the store: u8 keyspace length, keyspace, key (layout.ts).
@@ -45,6 +48,7 @@ import { assert } from '../../../common/errors.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import type { DueKey } from './layout.ts';
 import { type CounterSet, decodeSet, encodedSetBytes, encodeSet, type SaltSet } from './salt-sets.ts';
+import { decodeStep, encodeStep, type TransactionStep } from './transaction-steps.ts';
 
 const FORMAT = 1;
 const HEADER_BYTES = 28;
@@ -72,6 +76,10 @@ const COMMANDS = [
   'fold',
   'archiveSessions',
   'restoreSession',
+  'prepare',
+  'commit',
+  'finish',
+  'forget',
 ] as const;
 const ACTIONS = ['', 'open', 'close', 'forget'] as const;
 const ACKS = ['leader', 'quorum', 'all'] as const;
@@ -189,7 +197,20 @@ export type Command =
       readonly sum: bigint;
     }
   | SessionCommand
+  | TransactionCommand
   | { readonly kind: 'expireKeys'; readonly due: readonly DueKey[] };
+
+/** A step of a transaction. Only `prepare` and `commit` have items: the partition's writes and checks. */
+export type TransactionCommand = TransactionStep & { readonly items: readonly KeyCommand[] };
+
+/** Returns true if a command is a step of a transaction. */
+export function isTransactionCommand(command: Command): command is TransactionCommand {
+  return isStepKind(command.kind);
+}
+
+function isStepKind(kind: string): kind is TransactionStep['kind'] {
+  return kind === 'commit' || kind === 'prepare' || kind === 'finish' || kind === 'forget';
+}
 
 /** The commands that remove dedup sessions from the dedup table, or return an archived session to it. */
 export type SessionCommand =
@@ -230,8 +251,8 @@ export function isSaltCommand(command: Command): command is SaltCommand {
 /** Returns the single-key commands that a command consists of. */
 export function keyCommands(command: Command): readonly KeyCommand[] {
   if (command.kind === 'once') return keyCommands(command.write);
-  if (command.kind === 'batch') return command.items;
-  return 'key' in command ? [command] : [];
+  if ('key' in command) return [command];
+  return 'items' in command ? command.items : [];
 }
 
 /** Thrown for an entry that this build cannot decode. The replica must stop rather than skip the entry. */
@@ -266,6 +287,8 @@ function bodyBytes(command: Command): number {
     case 'fold':
       return 4 + command.salted.length + 16;
     case 'batch':
+    case 'prepare':
+    case 'commit':
       return command.items.reduce((sum, item) => sum + nestedBytes(item), 0);
     case 'once':
       return 4 + command.record.length + FINGERPRINT_BYTES + 8 + nestedBytes(command.write);
@@ -282,11 +305,13 @@ function nestedBytes(command: WriteCommand): number {
 export function encodeEntry(entry: Entry): Buffer {
   const { command, requestId } = entry;
   const condition = conditionOf(command);
+  const step = isTransactionCommand(command) ? encodeStep(command) : null;
   const size =
     HEADER_BYTES +
     (requestId === null ? 0 : REQUEST_ID_BYTES) +
     (condition.kind === 'version' ? 8 : 0) +
-    bodyBytes(command);
+    bodyBytes(command) +
+    (step === null ? 0 : step.length + 4);
   const buffer = Buffer.allocUnsafe(size);
   buffer[0] = FORMAT;
   buffer[1] = COMMANDS.indexOf(command.kind);
@@ -310,6 +335,18 @@ export function encodeEntry(entry: Entry): Buffer {
     offset += 8;
   }
   encodeBody(buffer, offset, command);
+  if (step !== null) {
+    buffer.set(step, size - 4 - step.length);
+    buffer.writeUInt32LE(step.length, size - 4);
+  }
+  return buffer;
+}
+
+/** Encodes single-key commands in the format of a batch's body. */
+export function encodeItems(items: readonly KeyCommand[]): Buffer {
+  const batch: Command = { kind: 'batch', items };
+  const buffer = Buffer.allocUnsafe(bodyBytes(batch));
+  encodeBody(buffer, 0, batch);
   return buffer;
 }
 
@@ -335,7 +372,7 @@ function encodeBody(buffer: Buffer, start: number, command: Command): void {
       writeU64(buffer, offset, expiresAt);
       offset = putKey(buffer, offset + 8, key);
     }
-  } else if (command.kind === 'batch') {
+  } else if ('items' in command) {
     for (const item of command.items) offset = putNested(buffer, offset, item);
   } else if (command.kind === 'salt') {
     offset = putKey(buffer, offset, command.salted);
@@ -425,10 +462,18 @@ function isKeyCommand(command: WriteCommand): command is KeyCommand {
   return command.kind !== 'batch';
 }
 
-function readBatch(bytes: Buffer): WriteCommand {
-  const items = readNested(bytes);
+/** Decodes the output of `encodeItems`. Keys and values are views on `bytes`. Throws `UnknownEntryError`. */
+export function decodeItems(bytes: Uint8Array): KeyCommand[] {
+  const items = readNested(asBuffer(bytes));
   if (!items.every(isKeyCommand)) throw new UnknownEntryError('entry with a batch in a batch');
-  return { kind: 'batch', items };
+  return items;
+}
+
+function readStep(kind: TransactionStep['kind'], bytes: Buffer): TransactionCommand {
+  const end = bytes.length - 4;
+  const start = end - bytes.readUInt32LE(end);
+  if (start < 0) throw new RangeError('the fields of a step begin before its entry');
+  return { ...decodeStep(kind, bytes.subarray(start, end)), items: decodeItems(bytes.subarray(0, start)) };
 }
 
 function readOnce(bytes: Buffer): Command {
@@ -503,15 +548,16 @@ export function peekEntry(bytes: Uint8Array): { epoch: number; index: number } {
 }
 
 const EXPIRE_KEYS = COMMANDS.indexOf('expireKeys');
+const PREPARE = COMMANDS.indexOf('prepare');
 const FIRST_GATED_COMMAND = COMMANDS.indexOf('archiveSessions');
 
 /**
- * Returns true if an encoded entry is a client write or a key expiry, without decoding it. A follower that is
+ * Returns true if an encoded entry is a client write, a `prepare` or a key expiry, without decoding it. A follower that is
  * short of disk space or memory may reject such entries for the time being, because no failover depends on
  * them.
  */
 export function isDeferrable(bytes: Uint8Array): boolean {
-  return ((bytes[3] ?? 0) & 1) !== 0 || bytes[1] === EXPIRE_KEYS;
+  return ((bytes[3] ?? 0) & 1) !== 0 || bytes[1] === EXPIRE_KEYS || bytes[1] === PREPARE;
 }
 
 /**
@@ -568,7 +614,8 @@ function decodeBody(
     return { kind, before: readU64(buffer, offset) };
   if (kind === 'restoreSession') return readRestoreSession(buffer.subarray(offset));
   if (kind === 'expireKeys') return { kind, due: readDue(buffer, offset) };
-  if (kind === 'batch') return readBatch(buffer.subarray(offset));
+  if (kind === 'batch') return { kind, items: decodeItems(buffer.subarray(offset)) };
+  if (isStepKind(kind)) return readStep(kind, buffer.subarray(offset));
   if (kind === 'once') return readOnce(buffer.subarray(offset));
   if (kind === 'salt') return readSalt(buffer.subarray(offset));
   if (kind === 'sub') return readSub(buffer.subarray(offset));

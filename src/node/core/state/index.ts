@@ -3,30 +3,45 @@
  * layout of its rows in the store.
  */
 
+export { type AppliedTrailer, decodeTrailer, encodeTrailer } from './applied-trailer.ts';
 export { commandDependencies, encodeCounter, isBlind, readCounter, touchedKeys } from './apply.ts';
 export { changeableKeys, checkedKeys, involvesExpiry, isExpired } from './apply-expiry.ts';
 export { canBeSalted } from './apply-salts.ts';
+export { endsLock, footprintOfPrepare } from './apply-transactions.ts';
 export { type DedupLimits, DedupTable, dedupLimits, requestCount } from './dedup-table.ts';
 export {
   type Ack,
   type Command,
   type Condition,
   decodeEntry,
+  decodeItems,
   type Entry,
   encodeEntry,
   isDeferrable,
   isSaltCommand,
+  isTransactionCommand,
   type KeyCommand,
   keyCommands,
   NO_CONDITION,
   peekEntry,
   type RequestId,
   requiresProtocolGate,
+  type TransactionCommand,
   UnknownEntryError,
   type WriteCommand,
 } from './entry.ts';
 export { EpochStarts } from './epoch-starts.ts';
 export { fingerprintOf, recordKey } from './idempotency.ts';
+export {
+  coversName,
+  type Footprint,
+  findRange,
+  footprintBytes,
+  KeyClaims,
+  NAME_OVERHEAD_BYTES,
+  type NameRange,
+  type Overlap,
+} from './key-claims.ts';
 export {
   type AppliedMark,
   absoluteKey,
@@ -42,6 +57,7 @@ export {
   generationOf,
   INTERNAL_KEY_PREFIX,
   isArchivedSessionKey,
+  preparedRowKey,
   relativeKey,
   rowKey,
   SESSION_ARCHIVE_RANGE,
@@ -83,7 +99,7 @@ export {
   readState,
   replayDedup,
 } from './recovery.ts';
-export type { ItemResult, WriteResult } from './result.ts';
+export type { Conflict, ItemResult, TransactionResult, Vote, WriteResult } from './result.ts';
 export { type CounterSet, isSubCounterSet, type SaltSet, SaltSets, type SubCounterSet } from './salt-sets.ts';
 export { limitExpiredResults } from './session-archive.ts';
 export { type StoreEffect, type StoreRead, StoreReadQueue } from './store-queue.ts';
@@ -97,3 +113,5 @@ export {
   SUB_COUNTER_PREFIX,
   type SubCounterKey,
 } from './sub-counter-rows.ts';
+export type { CommitDecision, Lock, TransactionState } from './transaction-state.ts';
+export { parseTransactionId, transactionId } from './transaction-steps.ts';

@@ -6,9 +6,11 @@
  *   key     u32 BE partition | u32 BE generation | u8 table | row key
  *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key. Internal keys start with
  *                       0xff and sort last: archived dedup sessions (session-archive.ts), idempotency
- *                       records (idempotency.ts) and sub-counters (sub-counter-rows.ts)
+ *                       records (idempotency.ts), the future values of prepared transactions
+ *                       (apply-transactions.ts) and sub-counters (sub-counter-rows.ts)
  *           2 results   row key = client id (16), u64 BE sequence: the result of a non-blind write
- *           3 meta      row key empty: applied index, its epoch, log time, and any salt sets (salt-sets.ts)
+ *           3 meta      row key empty: applied index, its epoch, log time, and any locks, commit decisions
+ *                       and salt sets (applied-trailer.ts)
  *           4 dedup     row key empty: the dedup table as of an index
  *           5 expiries  row key = u64 BE expiry time, user key; no payload. Every expiring value has a row.
  *                       A write that does not read the old value leaves that value's row until it is due
@@ -161,6 +163,22 @@ export function isArchivedSessionKey(key: Uint8Array): boolean {
   return key[0] === INTERNAL_KEY_PREFIX && key[1] === 0;
 }
 
+/** The range of the user keys under which the future values of prepared transactions are stored. */
+export const PREPARED_ROWS_RANGE = {
+  from: Buffer.of(INTERNAL_KEY_PREFIX, 0xfe),
+  to: Buffer.of(INTERNAL_KEY_PREFIX, 0xff),
+} as const;
+
+/** Returns the user key under which the future values of a transaction's prepared part are stored. */
+export function preparedRowKey(id: string): Buffer {
+  return Buffer.concat([PREPARED_ROWS_RANGE.from, Buffer.from(id, 'latin1')]);
+}
+
+/** Returns true if a user key holds a copy of other data: an archived session or future values. */
+export function isBookkeepingKey(key: Uint8Array): boolean {
+  return key[0] === INTERNAL_KEY_PREFIX && (key[1] === 0 || key[1] === PREPARED_ROWS_RANGE.from[1]);
+}
+
 /** Identifies a value that is to be removed if its expiry time is still `expiresAt`. */
 export interface DueKey {
   readonly key: Uint8Array;
@@ -270,21 +288,18 @@ export interface AppliedMark {
 
 /**
  * Encodes the index, epoch and timestamp of the last applied entry as three u64 values. They are followed by
- * `salts`, the encoded list of the partition's salted keys, if it has any (salt-sets.ts).
+ * `trailer` (applied-trailer.ts).
  */
-export function encodeApplied(mark: AppliedMark, salts: Uint8Array = NO_BYTES): Buffer {
-  const buffer = Buffer.allocUnsafe(MARK_BYTES + salts.length);
-  buffer.set(salts, MARK_BYTES);
+export function encodeApplied(mark: AppliedMark, trailer: Uint8Array = NO_BYTES): Buffer {
+  const buffer = Buffer.allocUnsafe(MARK_BYTES + trailer.length);
+  buffer.set(trailer, MARK_BYTES);
   writeU64(buffer, 0, mark.index);
   writeU64(buffer, 8, mark.epoch);
   writeU64(buffer, 16, mark.logTime);
   return buffer;
 }
 
-/**
- * Returns the encoded list of salted keys, which `encodeApplied` puts after the position of the last applied
- * entry.
- */
+/** Returns the trailer that `encodeApplied` has put after the position of the last applied entry. */
 export function appliedMarkTrailer(bytes: Uint8Array): Uint8Array {
   return bytes.subarray(MARK_BYTES);
 }

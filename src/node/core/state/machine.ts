@@ -16,6 +16,7 @@ import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
+import { encodeTrailer } from './applied-trailer.ts';
 import { applyRequest, type Dependency, hasImplicitOutcome, isBlind } from './apply.ts';
 import {
   applyCheckingExpiry,
@@ -24,8 +25,15 @@ import {
   entryDependencies,
 } from './apply-expiry.ts';
 import { applySalt } from './apply-salts.ts';
+import { applyStep, lacksPreparedRow } from './apply-transactions.ts';
 import type { DedupTable } from './dedup-table.ts';
-import { type Entry, isSaltCommand, isSessionCommand, type RequestId } from './entry.ts';
+import {
+  type Entry,
+  isSaltCommand,
+  isSessionCommand,
+  isTransactionCommand,
+  type RequestId,
+} from './entry.ts';
 import type { EpochStarts } from './epoch-starts.ts';
 import {
   type AppliedMark,
@@ -35,7 +43,7 @@ import {
   encodeApplied,
   encodeValue,
   expiryRow,
-  isArchivedSessionKey,
+  isBookkeepingKey,
   resultRow,
   type StoredValue,
   storeKey,
@@ -57,6 +65,7 @@ import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import { applySessionCommand, deleteExpiredResults, type SessionState } from './session-archive.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
+import type { TransactionState } from './transaction-state.ts';
 
 /** The callbacks that the state machine needs from its replica. */
 export interface MachineHooks {
@@ -67,7 +76,7 @@ export interface MachineHooks {
    * (store-queue.ts).
    */
   read(read: StoreRead, isWanted?: () => boolean): void;
-  /** Called after an entry is decided. `result` is null for entries without a request id. */
+  /** Called after an entry is decided. `result` is null unless it has a request id or is a `prepare`. */
   onDecided(entry: Entry, result: WriteResult | null): void;
   /** Called when the store has written the effects of all entries up to `index`. */
   onApplied(index: number): void;
@@ -89,6 +98,7 @@ export interface MachineState {
   readonly dedup: DedupTable;
   readonly epochs: EpochStarts;
   readonly salts: SaltSets;
+  readonly transactions: TransactionState;
   readonly outcomes: Outcomes;
   /** The log index as of which the dedup table was last written to the store. */
   readonly checkpointIndex: number;
@@ -164,6 +174,7 @@ export class Machine {
   readonly dedup: DedupTable;
   readonly epochs: EpochStarts;
   readonly salts: SaltSets;
+  readonly transactions: TransactionState;
   readonly outcomes: Outcomes;
   /**
    * Collects the writes of the entry being decided, so that they can be stored for watches. Null if they can
@@ -227,6 +238,7 @@ export class Machine {
     this.dedup = state.dedup;
     this.epochs = state.epochs;
     this.salts = state.salts;
+    this.transactions = state.transactions;
     this.outcomes = state.outcomes;
     this.mark = state.mark;
     this.appliedIndex = state.mark.index;
@@ -256,6 +268,8 @@ export class Machine {
 
   /** Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. */
   prefetch(entry: Pick<Entry, 'command' | 'checksExpiry'>): void {
+    // The row that a `finish` needs was written just before, and is usually still in memory.
+    if (entry.command.kind === 'finish') return;
     for (const { key, needsBytes } of entryDependencies(entry)) {
       const name = toLatin1(key);
       this.#dependentCounts.set(name, (this.#dependentCounts.get(name) ?? 0) + 1);
@@ -287,6 +301,8 @@ export class Machine {
         this.#waitsForFetch = true;
         return this.#fetchAhead(log, Math.min(limit, entry.index + FETCH_AHEAD_ENTRIES));
       }
+      if (dependencies.length > 0 && lacksPreparedRow(entry, this.#values, this.transactions))
+        return this.#hooks.onDamaged('the store has lost the prepared writes of a transaction');
       if (entry.epoch !== this.mark.epoch) this.#startEpoch(entry);
       this.mark = { index: entry.index, epoch: entry.epoch, logTime: entry.timestamp };
       const result = this.#decideAndRecord(entry);
@@ -436,6 +452,7 @@ export class Machine {
     else if (isSaltCommand(command)) applySalt(command, entry, this.#values, this.salts);
     else if (requestId !== null && command.kind !== 'establish' && command.kind !== 'tick')
       return this.#deduplicate(entry, requestId);
+    else if (isTransactionCommand(command)) return applyStep(command, entry, this.#values, this.transactions);
     return null;
   }
 
@@ -458,7 +475,10 @@ export class Machine {
     const { command } = entry;
     const conditional = !isBlind(command);
     const apply = entry.checksExpiry === true ? applyCheckingExpiry : applyRequest;
-    const result = apply(entry, this.#values);
+    const result =
+      command.kind === 'commit'
+        ? applyStep(command, entry, this.#values, this.transactions)!
+        : apply(entry, this.#values);
     const released = this.dedup.record(requestId, entry.index, conditional, entry.timestamp);
     for (const sequence of released) this.#writeResult(requestId.client, sequence, null);
     if (conditional) this.#writeResult(requestId.client, requestId.sequence, result);
@@ -467,6 +487,7 @@ export class Machine {
 
   #writeValue(key: Uint8Array, stored: StoredValue | null): void {
     const name = toLatin1(key);
+    assert(!this.transactions.isLocked(name), 'no entry writes a key that a transaction has locked');
     const write = { key, stored };
     this.#overlay.waiting.set(name, write);
     this.#pendingReads.recordWrite(name, this.mark.index, stored);
@@ -474,7 +495,7 @@ export class Machine {
     if (fetch !== undefined) fetch.stale = true;
     this.#effects?.push(write);
     this.#dirtyBytes += stored?.value.length ?? 0;
-    if (!isArchivedSessionKey(key)) this.#hooks.countClientBytes(key.length + (stored?.value.length ?? 0));
+    if (!isBookkeepingKey(key)) this.#hooks.countClientBytes(key.length + (stored?.value.length ?? 0));
     if (stored === null || stored.expiresAt === 0) return;
     this.#pushRow(TABLE_EXPIRIES, expiryRow(stored.expiresAt, key), NO_BYTES);
     this.newExpiries.add(key, stored.expiresAt);
@@ -538,11 +559,16 @@ export class Machine {
     done: (error: DiskError | null, mark: AppliedMark, view?: StoreView) => void,
   ): void {
     const mark = this.mark;
-    const withDedup = purpose === 'snapshot';
-    if (withDedup || this.#submittedIndex < mark.index) this.#writeBatch(withDedup);
+    if (purpose === 'snapshot') this.#writeBatch(true);
+    else this.submitDecided();
     const scope =
       purpose === 'page' ? undefined : { range: storeRange(this.partition, this.generation), purpose };
     this.#hooks.store({ kind: 'openView', scope, done: (error, view) => done(error, mark, view) });
+  }
+
+  /** Submits all decided writes to the store, so that a view that is opened next shows the decided state. */
+  submitDecided(): void {
+    if (this.#submittedIndex < this.mark.index) this.#writeBatch(false);
   }
 
   #writeBatch(needsDedup: boolean): void {
@@ -553,7 +579,7 @@ export class Machine {
     if (withDedup) this.#bytesSinceDedup = 0;
     const values = this.#overlay.take();
     this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.encodeCoverage(mark.index));
-    this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, this.salts.encoded));
+    this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, encodeTrailer(this)));
     if (withDedup) this.#pushRow(TABLE_DEDUP, NO_BYTES, this.dedup.encode(mark.index));
     const batch = this.#dirtyRows;
     const results = this.#results.take();

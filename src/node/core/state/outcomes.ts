@@ -36,6 +36,8 @@ export interface KeyEffect {
   readonly stored: StoredValue | null;
   /** True if only the expiry time changed. The key keeps its value, whose bytes are omitted from `stored`. */
   readonly touched?: boolean;
+  /** The id of the transaction that made the change. Only `decodeEffects` sets it. */
+  readonly transaction?: string;
 }
 
 const EXPLICIT_EFFECT_MARKER = 0xffff;
@@ -117,7 +119,9 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
     effects.push({ key, stored: value.length === 0 ? null : decodeValue(key, value) });
     at = end;
   }
-  return effects;
+  const { command } = entry;
+  if (command.kind !== 'commit' && command.kind !== 'finish') return effects;
+  return effects.map((effect) => ({ ...effect, transaction: command.id }));
 }
 
 /** Returns the effect of a successful put, delete or touch. */

@@ -7,6 +7,7 @@ import { NO_BYTES } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import type { Store } from '../../store/index.ts';
 import type { RecoveredReplica } from '../../wal/index.ts';
+import { decodeTrailer } from './applied-trailer.ts';
 import { isBlind } from './apply.ts';
 import { type DedupLimits, DedupTable } from './dedup-table.ts';
 import { decodeEntry, isSessionCommand } from './entry.ts';
@@ -25,14 +26,13 @@ import {
 } from './layout.ts';
 import type { MachineState } from './machine.ts';
 import { Outcomes } from './outcomes.ts';
-import { SaltSets } from './salt-sets.ts';
 import { replaySessionCommand } from './session-archive.ts';
 
 const INITIAL_MARK: AppliedMark = { index: 0, epoch: 0, logTime: 0 };
 
 /** Returns the state before the first entry. */
 export function initialState(limits: DedupLimits): MachineState {
-  const tables = { epochs: new EpochStarts(), salts: new SaltSets(), outcomes: new Outcomes(0, null) };
+  const tables = { epochs: new EpochStarts(), ...decodeTrailer(), outcomes: new Outcomes(0, null) };
   return { mark: INITIAL_MARK, dedup: new DedupTable(limits), ...tables, checkpointIndex: 0 };
 }
 
@@ -50,12 +50,12 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
     ? DedupTable.decode(table, limits)
     : { dedup: new DedupTable(limits), index: 0 };
   const mark = applied ? decodeApplied(applied) : INITIAL_MARK;
-  const salts = SaltSets.decode(appliedMarkTrailer(applied ?? NO_BYTES));
+  const trailer = decodeTrailer(appliedMarkTrailer(applied ?? NO_BYTES));
   const epochs = EpochStarts.decode(starts ?? NO_BYTES);
   if (epochs.lastEpoch !== mark.epoch)
     throw new DamagedRowError('the last stored epoch is not that of the last applied entry');
   const outcomes = new Outcomes(mark.index, rowOf(TABLE_OUTCOMES));
-  return { mark, salts, epochs, outcomes, dedup, checkpointIndex: index };
+  return { mark, ...trailer, epochs, outcomes, dedup, checkpointIndex: index };
 }
 
 /**

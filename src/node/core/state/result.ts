@@ -6,9 +6,11 @@
 
 import { Packr } from 'msgpackr';
 import type { ErrorCode } from '../../../common/errors.ts';
+import type { TransactionConflict } from '../../../wire/protocol/index.ts';
 import { DamagedRowError, stripRowChecksum } from './layout.ts';
 
-const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
+/** Encodes the results of writes, and the entries and state of transactions. */
+export const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
 /** The result of one item of a batch. */
 export interface ItemResult {
@@ -22,12 +24,39 @@ export interface ItemResult {
   readonly counter: bigint | null;
 }
 
+/** Why a transaction could not commit. The transaction may be run again. */
+export interface Conflict {
+  /** The user key on which the transaction conflicted. */
+  readonly key: Uint8Array;
+  readonly reason: TransactionConflict['reason'];
+}
+
+/** What a participant of a transaction has answered to the request to prepare its part. */
+export interface Vote {
+  readonly partition: number;
+  /** The index of the participant's `prepare` entry, or 0 if a condition of the part has failed. */
+  readonly index: number;
+  /** True if the part writes any key. */
+  readonly writes: boolean;
+  /** The result of each item of the part. Empty if no item depends on a stored value. */
+  readonly items: readonly ItemResult[];
+}
+
+/** The part of a transaction's result that its other partitions have contributed, or its conflict. */
+export interface TransactionResult {
+  readonly id: string;
+  readonly votes: readonly Vote[];
+  readonly conflict: Conflict | null;
+}
+
 interface DecidedResult {
   readonly index: number;
   /** The result of each item in order. Present only for a batch that depends on current values. */
   readonly items?: readonly ItemResult[];
   /** Set if this is the recorded result of an earlier request with the same idempotency key. */
   readonly repeated?: true;
+  /** Present for a transaction. One that has conflicted has the kind `condition`. */
+  readonly transaction?: TransactionResult;
 }
 
 /** What the state machine decided for a write. */
@@ -42,7 +71,14 @@ export type WriteResult =
    */
   | { readonly kind: 'duplicate'; readonly index: number; readonly stored: boolean };
 
-type PackedItem = [failed: boolean, version: number, counter: string | null];
+/** The form in which an item's result is encoded with MessagePack. */
+export type PackedItem = [failed: boolean, version: number, counter: string | null];
+/** The same for a `TransactionResult`. */
+export type PackedTransaction = [
+  id: string,
+  votes: [partition: number, index: number, writes: boolean, items: PackedItem[]][],
+  conflict: [key: Uint8Array, reason: Conflict['reason']] | null,
+];
 type Packed =
   | [
       kind: 1,
@@ -51,13 +87,60 @@ type Packed =
       counter: string | null,
       items: PackedItem[] | null,
       repeated: boolean,
+      transaction?: PackedTransaction,
     ]
-  | [kind: 2, index: number, version: number, items: PackedItem[] | null, repeated: boolean]
+  | [
+      kind: 2,
+      index: number,
+      version: number,
+      items: PackedItem[] | null,
+      repeated: boolean,
+      transaction?: PackedTransaction,
+    ]
   | [kind: 3, code: ErrorCode];
 
-function packItems({ items }: DecidedResult): PackedItem[] | null {
-  if (items === undefined) return null;
+/** Converts the results of items to the form in which they are encoded. */
+export function packItems(items: readonly ItemResult[]): PackedItem[] {
   return items.map(({ failed, version, counter }) => [failed, version, counterText(counter)]);
+}
+
+/** Reverses `packItems`. */
+export function unpackItems(items: readonly PackedItem[]): ItemResult[] {
+  return items.map(([failed, version, text]) => ({ failed, version, counter: parseCounterText(text) }));
+}
+
+/** Converts a transaction's result to the form in which it is encoded. */
+export function packTransaction({ id, votes, conflict }: TransactionResult): PackedTransaction {
+  return [
+    id,
+    votes.map(({ partition, index, writes, items }) => [partition, index, writes, packItems(items)]),
+    conflict && [conflict.key, conflict.reason],
+  ];
+}
+
+/** Reverses `packTransaction`. */
+export function unpackTransaction([id, votes, conflict]: PackedTransaction): TransactionResult {
+  return {
+    id,
+    votes: votes.map(([partition, index, writes, items]) => ({
+      partition,
+      index,
+      writes,
+      items: unpackItems(items),
+    })),
+    conflict: conflict && { key: conflict[0], reason: conflict[1] },
+  };
+}
+
+function packOptionalFields({
+  items,
+  repeated,
+  transaction,
+}: DecidedResult): [PackedItem[] | null, boolean, PackedTransaction?] {
+  const packed = items === undefined ? null : packItems(items);
+  // The results of other writes keep the encoding of earlier releases, because scrubs compare replicas.
+  if (transaction === undefined) return [packed, repeated === true];
+  return [packed, false, packTransaction(transaction)];
 }
 
 function counterText(counter: bigint | null): string | null {
@@ -66,12 +149,10 @@ function counterText(counter: bigint | null): string | null {
 
 function packResult(result: WriteResult): Packed {
   switch (result.kind) {
-    case 'applied': {
-      const { index, epoch, counter, repeated = false } = result;
-      return [1, index, epoch, counterText(counter), packItems(result), repeated];
-    }
+    case 'applied':
+      return [1, result.index, result.epoch, counterText(result.counter), ...packOptionalFields(result)];
     case 'condition':
-      return [2, result.index, result.version, packItems(result), result.repeated === true];
+      return [2, result.index, result.version, ...packOptionalFields(result)];
     case 'refused':
       return [3, result.code];
     case 'duplicate':
@@ -88,13 +169,16 @@ function parseCounterText(text: string | null): bigint | null {
   return text === null ? null : BigInt(text);
 }
 
-function unpackOptionalFields(items: PackedItem[] | null, repeated: boolean): Omit<DecidedResult, 'index'> {
-  const list = items?.map(([failed, version, text]) => ({
-    failed,
-    version,
-    counter: parseCounterText(text),
-  }));
-  return { ...(list === undefined ? {} : { items: list }), ...(repeated ? { repeated } : {}) };
+function unpackOptionalFields(
+  items: PackedItem[] | null,
+  repeated: boolean,
+  transaction: PackedTransaction | undefined,
+): Omit<DecidedResult, 'index'> {
+  return {
+    ...(items && { items: unpackItems(items) }),
+    ...(repeated && { repeated }),
+    ...(transaction && { transaction: unpackTransaction(transaction) }),
+  };
 }
 
 /** Decodes the output of `encodeResult`. Throws `DamagedRowError`. */
@@ -102,13 +186,13 @@ export function decodeResult(bytes: Uint8Array): WriteResult {
   const result = packr.unpack(bytes) as Packed;
   switch (result[0]) {
     case 1: {
-      const [, index, epoch, counter, items, repeated] = result;
+      const [, index, epoch, counter, items, repeated, transaction] = result;
       return {
         kind: 'applied',
         index,
         epoch,
         counter: parseCounterText(counter),
-        ...unpackOptionalFields(items, repeated),
+        ...unpackOptionalFields(items, repeated, transaction),
       };
     }
     case 2:
@@ -116,7 +200,7 @@ export function decodeResult(bytes: Uint8Array): WriteResult {
         kind: 'condition',
         index: result[1],
         version: result[2],
-        ...unpackOptionalFields(result[3], result[4]),
+        ...unpackOptionalFields(result[3], result[4], result[5]),
       };
     case 3:
       return { kind: 'refused', code: result[1] };

@@ -1,16 +1,16 @@
 /**
- * Relays hot-key messages between the leaders of two healthy partitions whose nodes cannot reach each other.
- * Any voter that reaches both leaders can forward a message. The receiver judges a message by its content
- * alone; the route it took proves nothing.
+ * Relays the messages about hot keys and transactions between the leaders of two healthy partitions whose
+ * nodes cannot reach each other. Any voter that reaches both leaders can forward a message.
+ * The receiver judges a message by its content alone; the route it took proves nothing.
  * INVARIANT: a relayed message is never relayed again.
  */
 
 import { parseReplicaId } from '../../../common/replica-id.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage } from '../../../wire/protocol/index.ts';
-import type { Replica } from '../replication/index.ts';
+import type { Replica } from './replica.ts';
 
-/** The leader that sent a request about a key copy or a sub-counter. */
+/** The leader that sent a request to another partition's leader. */
 export interface Requester {
   readonly replica: ReplicaName;
   readonly epoch: number;
@@ -43,23 +43,22 @@ export function isDirect({ id, node }: ReplicaName): boolean {
   return parseReplicaId(id)?.node === node;
 }
 
-/**
- * Forwards a request about a key copy or a sub-counter from a follower to its leader, unless the message was
- * already relayed.
- */
+const REQUESTS = new Set<PeerMessage['body']>(['copyOrder', 'counterOrder', 'transactionRequest']);
+const REPLIES = new Set<PeerMessage['body']>(['copyReply', 'counterReply', 'transactionReply']);
+
+/** Forwards another partition's request from a follower to its leader, unless it was already relayed. */
 export function relayRequest({ host, currentLeader }: Replica, message: PeerMessage): void {
-  const isRequest = message.body === 'copyOrder' || message.body === 'counterOrder';
-  if (!isRequest || message.relayed === true || currentLeader === null) return;
+  if (!REQUESTS.has(message.body) || message.relayed === true || currentLeader === null) return;
   host.relay(currentLeader.node, { ...message, to: currentLeader.id, relayed: true });
 }
 
 /**
- * Returns the node to which a reply about a key copy or a sub-counter must be forwarded, if the reply is
- * addressed to the leader of the key's own partition on another node. `home` is that partition's topology
- * record. Returns null if the message must not be relayed.
+ * Returns the node to which the reply to a relayed request must be forwarded, if it is addressed to a leader on
+ * another node. `home` is the topology record of that leader's partition. Returns null if the message must not
+ * be relayed.
  */
 export function relayTargetOfReply(message: PeerMessage, home: PartitionRecord | undefined): string | null {
-  const isReply = message.body === 'copyReply' || message.body === 'counterReply';
+  const isReply = REPLIES.has(message.body);
   const leader = home?.leader;
   return isReply && message.relayed !== true && leader?.replica === message.to ? leader.node : null;
 }

@@ -1,0 +1,169 @@
+/**
+ * Holds one attempt of a transaction: what it has read, and as of which log index, and what it is going to
+ * write. It sends the reads, and enforces the limits on the transaction's size as it grows.
+ * INVARIANT: every read whose result the transaction's function can have seen is in `reads`.
+ */
+
+import { NO_BYTES } from '../../common/bytes.ts';
+import { partitionOf } from '../../common/hash.ts';
+import {
+  batchBytes,
+  checkTransactionLimits,
+  dependsOnValue,
+  type TransactionItem,
+  type TransactionRead,
+  type TransactionSize,
+  transactionKeyBytes,
+} from '../../wire/protocol/index.ts';
+import {
+  asStored,
+  callSpec,
+  invalid,
+  type OperationSpec,
+  type ScanPage,
+  type StoredEntry,
+  type TransactionalFields,
+} from '../calls/index.ts';
+import type { CallDeadline, KeyspaceContext } from '../features/index.ts';
+import { boundsOf, nameOf, type Patch, patchPage, spanOfPage, withPageReader } from './patches.ts';
+import { combineWrites, patchOf } from './write-buffer.ts';
+
+const TRACKED: TransactionalFields = { tracked: true };
+
+const ABSENT: StoredEntry = {
+  ...{ found: false, value: NO_BYTES, codec: 0, version: 0, epoch: 0 },
+  ...{ expiresAt: 0, partition: 0, seenIndex: 0, stalenessMs: 0 },
+};
+
+/** One run of a transaction's function. */
+export class Attempt {
+  readonly reads: TransactionRead[] = [];
+  /** The writes by key name, in the order of each key's first write. */
+  readonly writes = new Map<string, TransactionItem>();
+  /** The errors of the attempt's own reads. Unlike other errors, they cannot result from inconsistent reads. */
+  readonly readErrors = new Set<unknown>();
+  readonly #context: KeyspaceContext;
+  readonly #deadline: CallDeadline;
+  /** The result of every key that was requested, so that it is read only once. */
+  readonly #results = new Map<string, Promise<StoredEntry>>();
+  /** The gets that were sent before the function asked for them. */
+  readonly #prefetched = new Map<string, Promise<StoredEntry>>();
+  readonly #size = { reads: 0, items: 0, dependentItems: 0, itemBytes: 0, keyBytes: 0 };
+  #hasEnded = false;
+
+  /** Creates an attempt. The client must know the cluster's number of partitions. */
+  constructor(context: KeyspaceContext, deadline: CallDeadline) {
+    this.#context = context;
+    this.#deadline = deadline;
+  }
+
+  /** Refuses all further reads and writes, and ignores the reads that are still pending. */
+  end(): void {
+    this.#hasEnded = true;
+  }
+
+  #checkOpen(): void {
+    if (this.#hasEnded)
+      throw invalid('the transaction has ended; await its reads inside its function, and do not keep `tx`');
+  }
+
+  /** Counts growth of the transaction, unless that would exceed a limit. */
+  #grow(change: Partial<TransactionSize>): void {
+    const size = { ...this.#size };
+    for (const name in change) size[name as keyof typeof size] += change[name as keyof typeof size]!;
+    const error = checkTransactionLimits(size);
+    if (error !== null) throw error;
+    Object.assign(this.#size, size);
+  }
+
+  /** Requests all single keys of an earlier attempt at once, because the function will probably read them. */
+  prefetch(reads: readonly TransactionRead[]): void {
+    for (const { keyspace, key, isRange } of reads) {
+      if (isRange) continue;
+      const result = this.#sendGet(keyspace, key);
+      result.catch(() => undefined);
+      this.#prefetched.set(nameOf(keyspace, key), result);
+    }
+  }
+
+  #sendGet(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
+    const spec = callSpec(this.#context, 'get', asStored, key, this.#deadline.nextOptions);
+    spec.keyspace = keyspace;
+    return this.#submit(spec);
+  }
+
+  async #submit<R>(spec: OperationSpec<R>): Promise<R> {
+    spec.transactional = TRACKED;
+    try {
+      return await this.#context.runner.submit(spec);
+    } catch (error) {
+      this.readErrors.add(error);
+      throw error;
+    }
+  }
+
+  /** Reads a key as the transaction sees it at the time of the call, including its own writes. */
+  async get(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
+    this.#checkOpen();
+    const name = nameOf(keyspace, key);
+    const write = this.writes.get(name);
+    if (write === undefined) return this.#readStored(name, keyspace, key);
+    const stored = write.increment ? await this.#readStored(name, keyspace, key) : ABSENT;
+    const content = patchOf(write).apply(stored.found ? stored : undefined);
+    const partition = partitionOf(key, this.#context.cluster.partitions);
+    return { ...ABSENT, ...content, found: content !== undefined, partition };
+  }
+
+  #readStored(name: string, keyspace: string, key: Uint8Array): Promise<StoredEntry> {
+    const known = this.#results.get(name);
+    if (known !== undefined) return known;
+    this.#grow({ reads: 1, keyBytes: transactionKeyBytes({ keyspace, key }) });
+    const result = (this.#prefetched.get(name) ?? this.#sendGet(keyspace, key)).then((stored) => {
+      if (!this.#hasEnded) this.reads.push({ keyspace, key, index: stored.seenIndex });
+      return stored;
+    });
+    this.#results.set(name, result);
+    return result;
+  }
+
+  /** Returns a context whose scans record the ranges that they read, and show the writes made so far. */
+  scanContext(context: KeyspaceContext): KeyspaceContext {
+    this.#checkOpen();
+    const patches = new Map<number, [string, Patch][]>();
+    for (const [name, write] of this.writes) {
+      const partition = partitionOf(write.key, context.cluster.partitions);
+      if (!patches.has(partition)) patches.set(partition, []);
+      patches.get(partition)!.push([name, patchOf(write)]);
+    }
+    return withPageReader(context, async (spec) => {
+      this.#checkOpen();
+      const { keyspace, scan } = spec;
+      const { signal = null, timeoutMs = 0 } = this.#deadline.nextOptions;
+      const page: ScanPage = await this.#submit({ ...spec, signal, deadline: performance.now() + timeoutMs });
+      const span = spanOfPage(keyspace, scan!, page);
+      const { from, to } = boundsOf(keyspace, span);
+      const read = { keyspace, key: from, to, isRange: true, partition: scan!.partition, index: page.index };
+      this.#checkOpen();
+      this.#grow({ reads: 1, keyBytes: transactionKeyBytes(read) });
+      this.reads.push(read);
+      return patchPage(page, span, scan!.reverse === true, patches.get(scan!.partition) ?? []);
+    });
+  }
+
+  /**
+   * Buffers a write or a check.
+   * @throws RingkeepError BATCH_TOO_LARGE, NOT_A_COUNTER, COUNTER_OVERFLOW, or INVALID_ARGUMENT after the end
+   */
+  write(item: TransactionItem): void {
+    this.#checkOpen();
+    const name = nameOf(item.keyspace, item.key);
+    const before = this.writes.get(name);
+    const after = combineWrites(before, item);
+    this.#grow({
+      ...(before === undefined && { items: 1, keyBytes: transactionKeyBytes(item) }),
+      dependentItems: Number(dependsOnValue(after)) - Number(before !== undefined && dependsOnValue(before)),
+      itemBytes: batchBytes([after]) - batchBytes(before === undefined ? [] : [before]),
+    });
+    this.writes.set(name, after);
+  }
+}

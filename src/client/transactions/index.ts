@@ -1,0 +1,14 @@
+/**
+ * Implements transactions and cluster snapshots in the SDK (docs/internals/transactions.md). Start reading at
+ * run.ts for a transaction, and at snapshot.ts for a snapshot.
+ */
+export type { TransactionOptions } from './run.ts';
+export { Snapshot, SnapshotKeyspace } from './snapshot.ts';
+export type { SnapshotOptions } from './take-snapshot.ts';
+export {
+  runTransact,
+  type TransactOperation,
+  type TransactReceipt,
+  type TransactResult,
+} from './transact.ts';
+export { runTransaction, Transaction, type TransactionKeyspaceOptions } from './transaction.ts';

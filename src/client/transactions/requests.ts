@@ -1,0 +1,144 @@
+/**
+ * Sends the requests that end an attempt of a transaction or prepare the next one: the commit, the validation
+ * of an attempt that writes nothing, and reservations.
+ */
+
+import { randomBytes } from 'node:crypto';
+import { NO_BYTES } from '../../common/bytes.ts';
+import { RESERVATION_MS_MAX } from '../../common/limits.ts';
+import {
+  type AckName,
+  partitionOfRead,
+  type Receipt,
+  type TransactionConflict,
+  type TransactionItem,
+  type TransactionRead,
+} from '../../wire/protocol/index.ts';
+import {
+  type CallOptions,
+  callSpec,
+  type OperationSpec,
+  type ResultOf,
+  type TransactionalFields,
+  throwUnexpectedReply,
+} from '../calls/index.ts';
+import type { CallDeadline, KeyspaceContext } from '../features/index.ts';
+
+/** The longest wait for a reservation. It exceeds the time for which a leader queues one. */
+const RESERVE_TIMEOUT_MS = 2_500;
+
+const asWireReceipt: ResultOf<Receipt> = (reply, operation) =>
+  reply.receipt?.transaction ? reply.receipt : throwUnexpectedReply(reply, operation);
+
+/** The requests of all attempts of one transaction. */
+export class TransactionRequests {
+  readonly #context: KeyspaceContext;
+  readonly #deadline: CallDeadline;
+  readonly #startedAt = Date.now();
+  /** The id of the transaction's reservation. Empty until it needs one. */
+  #reservation = '';
+  /** The partitions in which the transaction may hold a reservation. */
+  readonly #reserved = new Set<number>();
+
+  constructor(context: KeyspaceContext, deadline: CallDeadline) {
+    this.#context = context;
+    this.#deadline = deadline;
+  }
+
+  #spec(
+    kind: OperationSpec['kind'],
+    fields: TransactionalFields,
+    options: CallOptions,
+  ): OperationSpec<Receipt> {
+    const spec = callSpec(this.#context, kind, asWireReceipt, NO_BYTES, options);
+    spec.transactional = fields;
+    return spec;
+  }
+
+  #byPartition(reads: readonly TransactionRead[]): Map<number, TransactionRead[]> {
+    const groups = new Map<number, TransactionRead[]>();
+    for (const read of reads) {
+      const partition = partitionOfRead(read, this.#context.cluster.partitions);
+      if (!groups.has(partition)) groups.set(partition, []);
+      groups.get(partition)!.push(read);
+    }
+    return groups;
+  }
+
+  /** Commits, and invalidates the written keys in the client's near caches, whatever the outcome. */
+  async commit(items: TransactionItem[], reads: TransactionRead[], ack: AckName): Promise<Receipt> {
+    const transact = { items, reads, reservation: this.#reservation };
+    const { keyspace, key } = items[0]!;
+    const spec = Object.assign(this.#spec('transact', { transact }, this.#deadline.nextOptions), {
+      keyspace,
+      key,
+      ack,
+      batch: items,
+    });
+    try {
+      const receipt = await this.#context.runner.submit(spec);
+      // A commit ends the reservation in every partition that takes part in it.
+      if (receipt.transaction!.id !== '' && this.#reserved.size > 0)
+        for (const partition of this.#byPartition([...reads, ...items.map(toRead)]).keys())
+          this.#reserved.delete(partition);
+      return receipt;
+    } finally {
+      for (const item of items) this.#context.invalidate(item.keyspace, item.key);
+    }
+  }
+
+  /** Resolves with null if all reads showed one state of the cluster, and otherwise with a conflict. */
+  async validate(reads: readonly TransactionRead[]): Promise<TransactionConflict | null> {
+    // A single read is linearizable by itself.
+    if (reads.length <= 1) return null;
+    const receipts = await Promise.all(
+      [...this.#byPartition(reads)].map(([partition, group]) =>
+        this.#sendValidate(partition, group, this.#deadline.nextOptions),
+      ),
+    );
+    return receipts.map(({ transaction }) => transaction!.conflict).find(Boolean) ?? null;
+  }
+
+  #sendValidate(partition: number, reads: TransactionRead[], options: CallOptions): Promise<Receipt> {
+    this.#reserved.delete(partition);
+    const validate = { partition, reads, reservation: this.#reservation };
+    return this.#context.runner.submit(this.#spec('validate', { validate }, options));
+  }
+
+  /**
+   * Reserves the keys of an attempt that has taken `attemptMs`, for the next one. Never rejects: a transaction
+   * is correct without a reservation, and its next read reports any lasting error.
+   */
+  async reserve(
+    reads: readonly TransactionRead[],
+    items: readonly TransactionItem[],
+    attemptMs: number,
+  ): Promise<void> {
+    // Older transactions sort first, and so have priority.
+    this.#reservation ||=
+      this.#startedAt.toString(36).padStart(9, '0') + randomBytes(6).toString('base64url');
+    const read = this.#byPartition([...reads, ...items.filter(({ check }) => check).map(toRead)]);
+    const written = this.#byPartition(items.filter(({ check }) => !check).map(toRead));
+    const durationMs = Math.ceil(Math.min(RESERVATION_MS_MAX, RESERVATION_MS_MAX / 4 + 4 * attemptMs));
+    const timeoutMs = Math.max(1, Math.min(RESERVE_TIMEOUT_MS, this.#deadline.remainingMs / 2));
+    const reserveIn = (partition: number): Promise<Receipt> => {
+      this.#reserved.add(partition);
+      const keys = { reads: read.get(partition) ?? [], writes: written.get(partition) ?? [] };
+      const reserve = { partition, reservation: this.#reservation, durationMs, ...keys };
+      return this.#context.runner.submit(
+        this.#spec('reserve', { reserve }, { ...this.#deadline.nextOptions, timeoutMs }),
+      );
+    };
+    await Promise.allSettled([...new Set([...read.keys(), ...written.keys()])].map(reserveIn));
+  }
+
+  /** Ends the remaining reservations in the background. They would lapse by themselves a little later. */
+  release(): void {
+    for (const partition of this.#reserved)
+      this.#sendValidate(partition, [], { timeoutMs: RESERVATION_MS_MAX }).catch(() => undefined);
+  }
+}
+
+function toRead({ keyspace, key }: TransactionItem): TransactionRead {
+  return { keyspace, key, index: 0 };
+}

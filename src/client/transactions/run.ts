@@ -1,0 +1,244 @@
+/**
+ * Runs the attempts of a transaction until one commits or the time is up. An attempt runs the transaction's
+ * body, and then commits its writes together with a list of its reads, or only validates the reads.
+ * INVARIANT: another attempt follows only a conflict, which is final for every retry of that attempt's request.
+ * At most one attempt therefore takes effect.
+ * INVARIANT: a value or an error of the body reaches the caller only if the body has seen a consistent state.
+ */
+
+import { RingkeepError } from '../../common/errors.ts';
+import { IDEMPOTENCY_MS } from '../../common/limits.ts';
+import {
+  type AckName,
+  conflictError,
+  type Receipt,
+  TRANSACTION_MARKER_PREFIX,
+  type TransactionConflict,
+  type TransactionItem,
+} from '../../wire/protocol/index.ts';
+import {
+  type Ack,
+  ackName,
+  type CallOptions,
+  CODEC_TAGS,
+  checkAck,
+  checkIdempotencyKey,
+  checkOptionNames,
+  checkSignal,
+  decodeValue,
+  encodeItem,
+  type Fence,
+  invalid,
+  lockChecks,
+  OPTION_NAMES,
+  timeoutOf,
+} from '../calls/index.ts';
+import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
+import { Attempt } from './attempt.ts';
+import { TransactionRequests } from './requests.ts';
+
+/** Options of a transaction. `timeoutMs` covers all its attempts. */
+export interface TransactionOptions extends CallOptions {
+  /**
+   * The acknowledgement level of the commit in every partition that it writes: `quorum` or `all`. Defaults to
+   * the level of the keyspace or the client, but at least to `quorum`.
+   */
+  readonly ack?: Ack;
+  /**
+   * A key of 1 to 64 bytes that identifies the transaction within its keyspace. For 24 hours after it has
+   * committed, a repeat does not run the function, and resolves with the first result. The result is stored with
+   * the `msgpack` codec, under the key `@transaction:` followed by this key.
+   */
+  readonly idempotencyKey?: string | Uint8Array;
+  /**
+   * Commit only if the lock acquisition that issued this fence is still valid. The lock may be in any keyspace
+   * and have any hash tag.
+   */
+  readonly ifFence?: Fence;
+}
+
+/** How a transaction has ended without an error. */
+export interface Outcome<R> {
+  /** What the body has returned. If `isRepeat` is true, it has returned that in an earlier call. */
+  readonly value: R;
+  readonly isRepeat: boolean;
+  /** The receipt of the commit. Null if there was nothing to write. */
+  readonly receipt: Receipt | null;
+  /** True if the lock of `ifFence` was no longer held, so that nothing was written. */
+  readonly isFenced: boolean;
+}
+
+/** A transaction reserves its keys after this many conflicts, or after one if an attempt is this slow. */
+const RESERVE_AFTER_CONFLICTS = 2;
+const SLOW_ATTEMPT_MS = 100;
+/** The maximum random pause after a conflict. */
+const PAUSE_MS_MAX = 50;
+/**
+ * After a conflict, no commit is sent with less than this much time left, or a tenth of the timeout. It could end
+ * with an unknown outcome, whereas `CONFLICT` says that nothing was written.
+ */
+const COMMIT_MARGIN_MS = 500;
+
+/** The result of an attempt that did not conflict, or its conflict. */
+type AttemptResult<R> = Outcome<R> | { readonly conflict: TransactionConflict };
+
+class Run<R> {
+  readonly #context: KeyspaceContext;
+  readonly #body: (attempt: Attempt) => R | Promise<R>;
+  readonly #deadline: CallDeadline;
+  readonly #requests: TransactionRequests;
+  readonly #ack: AckName;
+  /** The key that records the idempotency key, or null if there is none. */
+  readonly #marker: Uint8Array | null;
+  readonly #fenceChecks: TransactionItem[];
+  readonly #marginMs: number;
+  #lastConflict: TransactionConflict | null = null;
+  #conflicts = 0;
+
+  constructor(
+    context: KeyspaceContext,
+    body: (attempt: Attempt) => R | Promise<R>,
+    options: TransactionOptions,
+  ) {
+    checkOptionNames('transaction', options, OPTION_NAMES.batch);
+    checkSignal(options.signal);
+    const { ack, ifFence: fence, idempotencyKey } = options;
+    if (ack === 'leader')
+      throw new RingkeepError('CONDITION_UNSUPPORTED', 'a transaction requires ack: quorum or ack: all');
+    const timeoutMs = timeoutOf(context, options);
+    this.#context = context;
+    this.#body = body;
+    this.#ack = ackName(checkAck(ack, context.ack === 'leader' ? 'quorum' : context.ack));
+    this.#marker =
+      idempotencyKey === undefined
+        ? null
+        : Buffer.concat([Buffer.from(TRANSACTION_MARKER_PREFIX), checkIdempotencyKey(idempotencyKey)]);
+    this.#fenceChecks =
+      fence === undefined ? [] : lockChecks(fence).map((check) => ({ ...check, keyspace: fence.keyspace }));
+    if (fence !== undefined && typeof fence.keyspace !== 'string')
+      throw invalid('ifFence must be the `fence` of a lock');
+    this.#marginMs = Math.min(COMMIT_MARGIN_MS, timeoutMs / 10);
+    this.#deadline = new CallDeadline(options, timeoutMs);
+    this.#requests = new TransactionRequests(context, this.#deadline);
+  }
+
+  async run(): Promise<Outcome<R>> {
+    const { cluster, runner } = this.#context;
+    if (cluster.partitions === 0) await runner.ready(this.#deadline.remainingMs);
+    try {
+      return await this.#repeat();
+    } finally {
+      this.#requests.release();
+    }
+  }
+
+  async #repeat(): Promise<Outcome<R>> {
+    let attempt = new Attempt(this.#context, this.#deadline);
+    for (;;) {
+      const startedAt = performance.now();
+      const result = await this.#runAttempt(attempt);
+      if (!('conflict' in result)) return result;
+      const attemptMs = performance.now() - startedAt;
+      this.#lastConflict = result.conflict;
+      this.#conflicts++;
+      const pauseMs = Math.random() * Math.min(PAUSE_MS_MAX, 2 ** this.#conflicts);
+      if (!(await this.#deadline.pause(pauseMs))) throw conflictError(result.conflict, this.#conflicts);
+      this.#checkTime();
+      const { reads, writes } = attempt;
+      if (this.#conflicts >= RESERVE_AFTER_CONFLICTS || attemptMs >= SLOW_ATTEMPT_MS)
+        await this.#requests.reserve(reads, [...writes.values(), ...this.#fenceChecks], attemptMs);
+      attempt = new Attempt(this.#context, this.#deadline);
+      attempt.prefetch(reads);
+    }
+  }
+
+  /** Throws if it is too late to commit. */
+  #checkTime(): void {
+    const { remainingMs } = this.#deadline;
+    if (this.#lastConflict !== null && remainingMs < this.#marginMs)
+      throw conflictError(this.#lastConflict, this.#conflicts);
+    if (remainingMs <= 0)
+      throw new RingkeepError('DEADLINE_EXCEEDED', 'the transaction timed out before its commit');
+  }
+
+  async #runAttempt(attempt: Attempt): Promise<AttemptResult<R>> {
+    let value: R;
+    try {
+      const marker = this.#marker && (await attempt.get(this.#context.name, this.#marker));
+      if (marker?.found)
+        return { value: this.#decodeMarker(marker), isRepeat: true, receipt: null, isFenced: false };
+      value = await this.#body(attempt);
+    } catch (error) {
+      return this.#onBodyError(attempt, error);
+    }
+    if (this.#marker !== null) attempt.write(this.#encodeMarker(value));
+    attempt.end();
+    const items = [...attempt.writes.values(), ...this.#fenceChecks];
+    if (items.length === 0)
+      return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
+    this.#checkTime();
+    const receipt = await this.#requests.commit(items, attempt.reads, this.#ack);
+    const { conflict } = receipt.transaction!;
+    const isFenced = receipt.items.slice(attempt.writes.size).some(({ conditionFailed }) => conditionFailed);
+    return conflict ? { conflict } : { value, isRepeat: false, receipt, isFenced };
+  }
+
+  /** Rethrows the body's error, unless the body may have thrown it because its reads were inconsistent. */
+  async #onBodyError(attempt: Attempt, error: unknown): Promise<AttemptResult<R>> {
+    attempt.end();
+    if (attempt.readErrors.has(error)) throw this.#explainTimeout(error);
+    const conflict = await this.#validate(attempt);
+    if (conflict === null) throw error;
+    return conflict;
+  }
+
+  async #validate({ reads }: Attempt): Promise<{ readonly conflict: TransactionConflict } | null> {
+    try {
+      const conflict = await this.#requests.validate(reads);
+      return conflict && { conflict };
+    } catch (error) {
+      throw this.#explainTimeout(error);
+    }
+  }
+
+  /** Returns `CONFLICT` for a read that has timed out because earlier conflicts have used up the time. */
+  #explainTimeout(error: unknown): unknown {
+    const isTimeout = error instanceof RingkeepError && error.code === 'DEADLINE_EXCEEDED';
+    return isTimeout && this.#lastConflict !== null
+      ? conflictError(this.#lastConflict, this.#conflicts)
+      : error;
+  }
+
+  /** The stored result is a list, which is empty for `undefined`. */
+  #encodeMarker(value: R): TransactionItem {
+    const { name: keyspace } = this.#context;
+    const put = {
+      type: 'put',
+      key: this.#marker!,
+      value: value === undefined ? [] : [value],
+      ttlMs: IDEMPOTENCY_MS,
+    } as const;
+    return {
+      ...encodeItem({ ...this.#context, codec: 'msgpack' }, put, 'the result of the transaction'),
+      keyspace,
+    };
+  }
+
+  #decodeMarker({ codec, value }: { readonly codec: number; readonly value: Uint8Array }): R {
+    const stored = codec === CODEC_TAGS.msgpack ? decodeValue(codec, value) : null;
+    if (Array.isArray(stored)) return stored[0] as R;
+    throw new RingkeepError(
+      'IDEMPOTENCY_CONFLICT',
+      'the marker of this idempotency key holds a value that no transaction has written',
+    );
+  }
+}
+
+/** Runs `body` as a transaction, again after each conflict. */
+export async function runAttempts<R>(
+  context: KeyspaceContext,
+  body: (attempt: Attempt) => R | Promise<R>,
+  options: TransactionOptions,
+): Promise<Outcome<R>> {
+  return new Run(context, body, options).run();
+}

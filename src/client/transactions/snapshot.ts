@@ -1,0 +1,176 @@
+/**
+ * Defines the reads of a cluster snapshot. Every read is a scan of the view that the partition's former leader
+ * keeps, patched with the changes that take-snapshot.ts has looked up.
+ */
+
+import { NO_BYTES } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
+import { checkKeyspaceName, encodeKey, type Key, type OperationSpec, type ScanPage } from '../calls/index.ts';
+import {
+  getMany,
+  type KeyspaceContext,
+  type PageOptions,
+  rangeOf,
+  rangeOfKey,
+  readPage,
+  type ScannedEntry,
+  type ScanOptions,
+  scanMapped,
+  scanPages,
+  scanQuery,
+  toScannedEntry,
+} from '../features/index.ts';
+import { patchPage, spanOfPage, withPageReader } from './patches.ts';
+import { type PartitionView, type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';
+
+/** One keyspace of a {@link Snapshot}. */
+export class SnapshotKeyspace<T = unknown> {
+  readonly #context: KeyspaceContext;
+
+  /** @internal Use `snapshot.keyspace(name)`. */
+  constructor(context: KeyspaceContext) {
+    this.#context = context;
+  }
+
+  /**
+   * Reads a value as it was at the snapshot's moment. Resolves with `undefined` if the key was absent. Rejects
+   * with VIEW_GONE if the snapshot has ended, or with the same errors as `db.get`.
+   *
+   * @example
+   * const snapshot = await db.snapshot();
+   * console.log(await snapshot.get('account:ada'));
+   * await snapshot.close();
+   */
+  async get<V extends T = T>(key: Key): Promise<V | undefined> {
+    const bytes = encodeKey(key);
+    const query = scanQuery(this.#context, rangeOfKey(bytes), 'SCAN_ROWS', {});
+    const { rows } = await readPage(
+      this.#context,
+      partitionOf(bytes, this.#context.cluster.partitions),
+      query,
+      NO_BYTES,
+      1,
+    );
+    return rows[0] && toScannedEntry<V>(rows[0]).value;
+  }
+
+  /** Reads many keys like `get`, and resolves with their values in the order of the keys. */
+  getMany<V extends T = T>(keys: Iterable<Key>): Promise<(V | undefined)[]> {
+    return getMany(this.#context, keys, {}, (key) => this.get<V>(key));
+  }
+
+  /**
+   * Yields the entries whose keys begin with `prefix`, with the options of `db.scan`. The version is 0 for a
+   * salted counter, and for a value that a committed transaction was still applying at the snapshot's moment.
+   */
+  scan<V extends T = T>(
+    prefix: Key = '',
+    options: ScanOptions = {},
+  ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
+    return scanMapped(
+      this.#context,
+      scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options),
+      toScannedEntry<V>,
+    );
+  }
+}
+
+/** The open views of one snapshot. */
+class Views {
+  readonly #context: KeyspaceContext;
+  readonly #partitions: ReadonlyMap<number, PartitionView>;
+  readonly #renewTimer: NodeJS.Timeout;
+  readonly #stopRenewing = (): void => clearInterval(this.#renewTimer);
+  /** Why the snapshot has ended, or null while it is open. */
+  #end: string | null = null;
+  #closed: Promise<void> | null = null;
+
+  constructor(context: KeyspaceContext, partitions: ReadonlyMap<number, PartitionView>) {
+    this.#context = context;
+    this.#partitions = partitions;
+    const renew = (): void => void sendToViews(context, 'SNAPSHOT_RENEW', partitions);
+    this.#renewTimer = setInterval(renew, READ_VIEW_IDLE_MS / 3).unref();
+    context.closeSignal.addEventListener('abort', this.#stopRenewing, { once: true });
+  }
+
+  async readPage(spec: OperationSpec<ScanPage>): Promise<ScanPage> {
+    if (this.#end !== null) throw new RingkeepError('VIEW_GONE', `the snapshot has ended: ${this.#end}`);
+    const scan = spec.scan!;
+    const { view, patches } = this.#partitions.get(scan.partition)!;
+    try {
+      const page = await this.#context.runner.submit({ ...spec, scan: { ...scan, view } });
+      return patchPage(page, spanOfPage(spec.keyspace, scan, page), scan.reverse === true, patches);
+    } catch (error) {
+      if (!(error instanceof RingkeepError) || (error.code !== 'VIEW_GONE' && error.code !== 'UNAVAILABLE'))
+        throw error;
+      const reason = `the node that keeps partition ${scan.partition} has stopped, cannot be reached, or has closed its view`;
+      void this.close(reason);
+      throw new RingkeepError(
+        'VIEW_GONE',
+        `the snapshot has ended: ${reason}; take a new one`,
+        'not_applied',
+        { cause: error },
+      );
+    }
+  }
+
+  close(reason: string): Promise<void> {
+    this.#end ??= reason;
+    this.#stopRenewing();
+    this.#context.closeSignal.removeEventListener('abort', this.#stopRenewing);
+    this.#closed ??= sendToViews(this.#context, 'SNAPSHOT_CLOSE', this.#partitions);
+    return this.#closed;
+  }
+}
+
+/**
+ * All keys of the cluster at one moment. It offers the reads of the default keyspace, and `keyspace` for the
+ * others. Create it with `db.snapshot()`, and end it with `close`, because every node retains old data for it.
+ * It also ends if one of those nodes stops, or retains too much. Its reads then reject with VIEW_GONE.
+ */
+export class Snapshot extends SnapshotKeyspace {
+  readonly #context: KeyspaceContext;
+  readonly #views: Views;
+
+  private constructor(context: KeyspaceContext, views: Views) {
+    super(context);
+    this.#context = context;
+    this.#views = views;
+  }
+
+  /** @internal Use `db.snapshot()`. */
+  static async take(context: KeyspaceContext, options: SnapshotOptions): Promise<Snapshot> {
+    const views = new Views(context, await takeSnapshot(context, options));
+    return new Snapshot(
+      withPageReader(context, (spec) => views.readPage(spec)),
+      views,
+    );
+  }
+
+  /** Returns a keyspace of the snapshot. The empty name stands for the default keyspace. */
+  keyspace<T = unknown>(name: string): SnapshotKeyspace<T> {
+    if (name !== '') checkKeyspaceName(name);
+    return new SnapshotKeyspace<T>({ ...this.#context, name });
+  }
+
+  /**
+   * Reads the pages of one partition in key order.
+   *
+   * @internal For `ringkeep export --snapshot`.
+   */
+  pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
+    return scanPages(this.#context, options);
+  }
+
+  /** Ends the snapshot. Never rejects: a node that cannot be reached discards its view after a minute. */
+  close(): Promise<void> {
+    return this.#views.close('it was closed');
+  }
+
+  /** Calls `close`, to support `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

@@ -1,0 +1,117 @@
+/** Implements `transact`: a transaction that consists only of a list of checks and writes. */
+
+import { createHash } from 'node:crypto';
+import { RingkeepError } from '../../common/errors.ts';
+import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
+import type { TransactionItem } from '../../wire/protocol/index.ts';
+import {
+  type BatchItemResult,
+  type BatchOperation,
+  batchResults,
+  checkKeyspaceName,
+  encodeItem,
+  invalid,
+} from '../calls/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import type { Attempt } from './attempt.ts';
+import { nameOf } from './patches.ts';
+import { runAttempts, type TransactionOptions } from './run.ts';
+
+/**
+ * One operation of `transact`: that of a batch, with any hash tag and in any `keyspace`. The keyspace defaults to
+ * that of the call, and the empty name stands for the default keyspace.
+ */
+export type TransactOperation<T = unknown> = BatchOperation<T> & { readonly keyspace?: string };
+
+/** The result of one operation of `transact`. Its `version` is 0 unless the operation's condition has failed. */
+export type TransactResult = BatchItemResult;
+
+/** The result of a `transact` call that completed without an error. */
+export interface TransactReceipt {
+  /** False if a condition did not hold, so that nothing was written. */
+  readonly applied: boolean;
+  /** The transaction's id, which watches report with its changes. Null if this call has written nothing. */
+  readonly id: string | null;
+  /**
+   * One result per operation, in order. If conditions fail in several partitions, those of at least one are
+   * reported.
+   */
+  readonly results: readonly TransactResult[];
+  /**
+   * True if an earlier call with the same idempotency key has applied the operations. The results then have no
+   * counter values.
+   */
+  readonly repeated: boolean;
+  /** Present only if the call had `ifFence`. True if the lock was no longer held, so that nothing was written. */
+  readonly fenced?: boolean;
+}
+
+const NO_RESULT: TransactResult = { failed: false, version: 0, value: null, exact: null };
+
+function encodeItems(context: KeyspaceContext, operations: Iterable<TransactOperation>): TransactionItem[] {
+  if (operations === null || typeof operations !== 'object' || !(Symbol.iterator in operations))
+    throw invalid('transact takes a list of operations');
+  const items: TransactionItem[] = [];
+  for (const given of operations) {
+    const { keyspace = context.name, ...operation } = given ?? {};
+    if (keyspace !== '') checkKeyspaceName(keyspace);
+    items.push({
+      ...encodeItem(context, operation, `operation ${items.length} of the transaction`),
+      keyspace,
+    });
+    // Stop early, because the list may be endless.
+    if (items.length > BATCH_OPERATIONS_MAX) break;
+  }
+  if (items.length === 0) throw invalid('a transaction must have at least one operation');
+  return items;
+}
+
+/** Returns a hash that tells apart different calls with the same idempotency key. */
+function fingerprintOf(items: readonly TransactionItem[]): string {
+  const hash = createHash('sha256');
+  for (const { keyspace, key, operation, condition, put, increment } of items) {
+    const sizes = [key.length, put?.value.length];
+    hash.update(
+      JSON.stringify([
+        keyspace,
+        operation,
+        sizes,
+        condition,
+        put?.codec,
+        (put ?? increment)?.ttlMs,
+        String(increment?.delta),
+      ]),
+    );
+    hash.update(key).update(put?.value ?? '');
+  }
+  return hash.digest('base64');
+}
+
+/** Implements `Keyspace.transact`. */
+export async function runTransact(
+  context: KeyspaceContext,
+  operations: Iterable<TransactOperation>,
+  options: TransactionOptions,
+): Promise<TransactReceipt> {
+  const items = encodeItems(context, operations);
+  const fingerprint = options?.idempotencyKey === undefined ? '' : fingerprintOf(items);
+  const body = (attempt: Attempt): string => {
+    if (new Set(items.map(({ keyspace, key }) => nameOf(keyspace, key))).size < items.length)
+      throw invalid('a key appears more than once in the transaction');
+    for (const item of items) attempt.write(item);
+    return fingerprint;
+  };
+  const { value, isRepeat, receipt, isFenced } = await runAttempts(context, body, options);
+  if (value !== fingerprint)
+    throw new RingkeepError(
+      'IDEMPOTENCY_CONFLICT',
+      'a different transaction has used this idempotency key; give each its own',
+    );
+  return {
+    applied: receipt?.conditionFailed !== true,
+    id: receipt?.transaction?.id || null,
+    results: receipt === null ? items.map(() => NO_RESULT) : batchResults(items, receipt),
+    repeated: isRepeat,
+    ...(options.ifFence !== undefined && { fenced: isFenced }),
+  };
+}

@@ -1,0 +1,187 @@
+/** Defines the object through which a transaction's function reads and writes, and runs such a function. */
+
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  type BatchOperation,
+  type CodecName,
+  checkKeyspaceName,
+  checkOptionNames,
+  decodeEntry,
+  type Entry,
+  encodeItem,
+  encodeKey,
+  invalid,
+  isCodecName,
+  type Key,
+} from '../calls/index.ts';
+import {
+  getMany,
+  type KeyspaceContext,
+  rangeOf,
+  type ScannedEntry,
+  type ScanOptions,
+  scanMapped,
+  scanQuery,
+  toScannedEntry,
+} from '../features/index.ts';
+import type { Attempt } from './attempt.ts';
+import { runAttempts, type TransactionOptions } from './run.ts';
+
+/** Options of a keyspace within a transaction. */
+export interface TransactionKeyspaceOptions {
+  /** The codec that encodes written values. Defaults to the codec of the transaction's own keyspace. */
+  readonly codec?: CodecName;
+}
+
+const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
+const WRITE_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
+const SCAN_NAMES: ReadonlySet<string> = new Set(['gt', 'gte', 'lt', 'lte', 'reverse', 'limit', 'pageBytes']);
+
+/**
+ * The reads and writes of one run of a transaction's function, in one keyspace. Writes are buffered until the
+ * function returns, and its own later reads show them. The object must not be used after that.
+ *
+ * @example
+ * await db.transaction(async (tx) => {
+ *   const balance = (await tx.get<number>('account:ada')) ?? 0;
+ *   tx.put('account:ada', balance + 10);
+ * });
+ */
+export class Transaction<T = unknown> {
+  readonly #context: KeyspaceContext;
+  readonly #attempt: Attempt;
+
+  /** @internal Use `db.transaction`. */
+  constructor(context: KeyspaceContext, attempt: Attempt) {
+    this.#context = context;
+    this.#attempt = attempt;
+  }
+
+  /**
+   * Reads a value. Resolves with `undefined` for an absent key. The transaction commits only if nothing else has
+   * written the key since. Rejects with COUNTER_SALTED for a salted counter, with BATCH_TOO_LARGE beyond 4,096
+   * reads, or with the same errors as `db.get`.
+   *
+   * @example
+   * await db.transaction(async (tx) => console.log(await tx.get('user:1')));
+   */
+  async get<V extends T = T>(key: Key): Promise<V | undefined> {
+    return (await this.getEntry<V>(key))?.value;
+  }
+
+  /**
+   * Reads a value with its metadata, like `get`. The version of the transaction's own write is 0.
+   *
+   * @example
+   * const expiresAt = await db.transaction(async (tx) => (await tx.getEntry('session:1'))?.expiresAt);
+   */
+  async getEntry<V extends T = T>(key: Key): Promise<Entry<V> | undefined> {
+    return decodeEntry<V>(await this.#attempt.get(this.#context.name, encodeKey(key)), 'READ_LINEARIZABLE');
+  }
+
+  /**
+   * Reads many keys at the same time, and resolves with their values in the order of the keys.
+   *
+   * @example
+   * const [ada, alan] = await db.transaction((tx) => tx.getMany(['user:1', 'user:2']));
+   */
+  getMany<V extends T = T>(keys: Iterable<Key>): Promise<(V | undefined)[]> {
+    return getMany(this.#context, keys, {}, (key) => this.get<V>(key));
+  }
+
+  /**
+   * Yields the entries whose keys begin with `prefix`, like `db.scan`, with the writes that the transaction has
+   * made before this call. The transaction commits only if nothing else has written, inserted or deleted a key in
+   * the pages that were read. A prefix without a complete `{tag}` involves every partition in the commit.
+   *
+   * @example
+   * await db.transaction(async (tx) => {
+   *   for await (const { key } of tx.scan('{cart:7}:')) tx.delete(key);
+   * });
+   */
+  scan<V extends T = T>(
+    prefix: Key = '',
+    options: Omit<ScanOptions, 'timeoutMs' | 'signal'> = {},
+  ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
+    checkOptionNames('scan in a transaction', options, SCAN_NAMES);
+    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    return scanMapped(this.#attempt.scanContext(this.#context), query, toScannedEntry<V>);
+  }
+
+  /**
+   * Buffers a write of `value`. With `ttlMs`, the value expires that long after the commit.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE, VALUE_TOO_LARGE, or BATCH_TOO_LARGE beyond 1,024 keys
+   * or 8 MiB
+   * @example
+   * await db.transaction((tx) => tx.put('session:1', { user: 1 }, { ttlMs: 60_000 }));
+   */
+  put(key: Key, value: T, options: { readonly ttlMs?: number } = {}): void {
+    checkOptionNames('put in a transaction', options, WRITE_NAMES);
+    this.#write({ type: 'put', key, value, ...options });
+  }
+
+  /**
+   * Buffers the deletion of a key.
+   *
+   * @example
+   * await db.transaction((tx) => tx.delete('user:1'));
+   */
+  delete(key: Key): void {
+    this.#write({ type: 'delete', key });
+  }
+
+  /**
+   * Buffers the addition of `delta` to a counter, without reading it. Other increments of the counter therefore
+   * cause no conflict, unless the transaction also reads it. `ttlMs` applies if the commit creates the counter.
+   * The transaction rejects with NOT_A_COUNTER, COUNTER_OVERFLOW or COUNTER_SALTED if it cannot be added.
+   *
+   * @example
+   * await db.transaction((tx) => tx.increment('takings', 10));
+   */
+  increment(key: Key, delta: number | bigint = 1, options: { readonly ttlMs?: number } = {}): void {
+    checkOptionNames('increment in a transaction', options, WRITE_NAMES);
+    this.#write({ type: 'increment', key, delta, ...options });
+  }
+
+  #write(operation: BatchOperation): void {
+    this.#attempt.write({
+      ...encodeItem(this.#context, operation, operation.type),
+      keyspace: this.#context.name,
+    });
+  }
+
+  /**
+   * Returns the same transaction in another keyspace. The empty name stands for the default keyspace.
+   *
+   * @example
+   * await db.transaction((tx) => tx.keyspace('audit', { codec: 'json' }).put('1', { paid: 10 }));
+   */
+  keyspace<V = unknown>(name: string, options: TransactionKeyspaceOptions = {}): Transaction<V> {
+    if (name !== '') checkKeyspaceName(name);
+    checkOptionNames('keyspace in a transaction', options, KEYSPACE_NAMES);
+    const { codec = this.#context.codec } = options;
+    if (!isCodecName(codec)) throw invalid('codec must be msgpack, json, string or bytes');
+    return new Transaction<V>({ ...this.#context, name, codec }, this.#attempt);
+  }
+}
+
+/** Implements `Keyspace.transaction`. */
+export async function runTransaction<T, R>(
+  context: KeyspaceContext,
+  body: (tx: Transaction<T>) => R | Promise<R>,
+  options: TransactionOptions,
+): Promise<R> {
+  if (typeof body !== 'function') throw invalid('transaction takes a function');
+  const { value, isFenced } = await runAttempts(
+    context,
+    (attempt) => body(new Transaction<T>(context, attempt)),
+    options,
+  );
+  if (isFenced)
+    throw new RingkeepError(
+      'FENCED',
+      'the lock of ifFence is no longer held, so the transaction wrote nothing',
+    );
+  return value;
+}

@@ -1,0 +1,49 @@
+/**
+ * Buffers the writes of one attempt of a transaction. A request may name a key only once, so a later write of a
+ * key is combined with the earlier one.
+ */
+
+import { RingkeepError } from '../../common/errors.ts';
+import { CODEC_COUNTER, isInt64, keyText, narrowBigInt } from '../../common/text.ts';
+import type { TransactionItem } from '../../wire/protocol/index.ts';
+import { addToCounter, type Content, type Patch } from './patches.ts';
+
+function expiryOf(ttlMs: number): number {
+  return ttlMs === 0 ? 0 : Date.now() + ttlMs;
+}
+
+/** Returns the effect of a write on the transaction's own reads. */
+export function patchOf({ keyspace, key, put, increment }: TransactionItem): Patch {
+  const apply = (before: Content | undefined): Content | undefined => {
+    if (increment) return addToCounter(key, before, BigInt(increment.delta), expiryOf(increment.ttlMs));
+    return put
+      ? { value: put.value, codec: put.codec, version: 0, expiresAt: expiryOf(put.ttlMs) }
+      : undefined;
+  };
+  return { keyspace, key, apply };
+}
+
+/**
+ * Returns one write that has the effect of two writes of a key in sequence.
+ * @throws RingkeepError NOT_A_COUNTER or COUNTER_OVERFLOW
+ */
+export function combineWrites(first: TransactionItem | undefined, second: TransactionItem): TransactionItem {
+  const { keyspace, key, increment } = second;
+  if (first === undefined || !increment) return second;
+  if (first.increment) {
+    const delta = BigInt(first.increment.delta) + BigInt(increment.delta);
+    if (!isInt64(delta))
+      throw new RingkeepError(
+        'COUNTER_OVERFLOW',
+        `the increments of ${keyText(key)} exceed the signed 64-bit range`,
+      );
+    return { ...first, increment: { ...first.increment, delta: narrowBigInt(delta) } };
+  }
+  const { value } = patchOf(second).apply(patchOf(first).apply(undefined))!;
+  return {
+    keyspace,
+    key,
+    operation: 'put',
+    put: { value, codec: CODEC_COUNTER, ttlMs: (first.put ?? increment).ttlMs },
+  };
+}

@@ -1,0 +1,42 @@
+/**
+ * Keeps scans from showing a state in which a committed transaction is missing. A key with a write lock may
+ * already have a new value, so a page ends before such a key, and a read view opens only if there is none.
+ */
+
+import { fromLatin1, keyAfter, toLatin1 } from '../../../common/bytes.ts';
+import type { Lock, NameRange, TransactionState } from '../state/index.ts';
+import type { KeyRange } from './key-range.ts';
+
+/** Converts a range of user keys to latin1 strings. */
+export function toNameRange({ from, to }: KeyRange): NameRange {
+  return { from: toLatin1(from), to: toLatin1(to) };
+}
+
+/** The beginning of a scanned range that has no write locks, and the lock at which it ends. */
+export interface UnlockedRange {
+  readonly range: KeyRange;
+  readonly lock: Lock;
+}
+
+/**
+ * Returns the part of a range that a scan passes before it reaches a key with a write lock. That part may be
+ * empty. Returns null if the range has no such key.
+ */
+export function cutAtWriteLock(
+  { claims }: TransactionState,
+  range: KeyRange,
+  reverse: boolean,
+): UnlockedRange | null {
+  if (claims.size === 0) return null;
+  const { from, to } = toNameRange(range);
+  let first: string | null = null;
+  for (const name of claims.writtenNames())
+    if (name >= from && name < to && (first === null || (reverse ? name > first : name < first)))
+      first = name;
+  if (first === null) return null;
+  const key = fromLatin1(first);
+  return {
+    range: reverse ? { from: keyAfter(key), to: range.to } : { from: range.from, to: key },
+    lock: claims.writerOf(first)!,
+  };
+}

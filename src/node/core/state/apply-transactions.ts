@@ -1,0 +1,152 @@
+/**
+ * Applies the log entries of transactions (transaction-steps.ts). These are pure functions of the entry, the
+ * current values and the transaction state, so every replica reaches the same result.
+ * The future values of a prepared part are stored in one internal row, as unconditional puts and deletes.
+ * INVARIANT: a transaction has committed exactly if its `commit` entry was decided as applied.
+ * INVARIANT: a lock that writes keys has a row of future values, and no other such row exists.
+ */
+
+import { toLatin1 } from '../../../common/bytes.ts';
+import { assert } from '../../../common/errors.ts';
+import { applyBatch, commandDependencies, type Values } from './apply.ts';
+import { isExpired } from './apply-expiry.ts';
+import {
+  decodeItems,
+  type Entry,
+  encodeItems,
+  type KeyCommand,
+  NO_CONDITION,
+  type TransactionCommand,
+} from './entry.ts';
+import type { Footprint } from './key-claims.ts';
+import { preparedRowKey, type StoredValue } from './layout.ts';
+import { toClientValue } from './read-replies.ts';
+import type { Conflict, WriteResult } from './result.ts';
+import type { Lock, TransactionState } from './transaction-state.ts';
+
+type Step<Kind> = Extract<TransactionCommand, { kind: Kind }>;
+
+/** Returns the keys that a `prepare` entry locks. */
+export function footprintOfPrepare({ items, reads, ranges }: Step<'prepare'>): Footprint {
+  return { writes: items.flatMap(({ kind, key }) => (kind === 'check' ? [] : toLatin1(key))), reads, ranges };
+}
+
+/**
+ * Returns true if a `finish` entry ends a lock. An entry that commits ends only the lock that the home has
+ * counted as its vote, because a delayed request can prepare the same part a second time.
+ */
+export function endsLock({ vote }: Step<'finish'>, lock: Pick<Lock, 'index'>): boolean {
+  return vote === 0 || vote === lock.index;
+}
+
+/** Returns true if an entry must apply future values whose row the store has lost. */
+export function lacksPreparedRow({ command }: Entry, values: Values, state: TransactionState): boolean {
+  if (command.kind !== 'finish' || state.locks.get(command.id)?.index !== command.vote) return false;
+  return values.current(preparedRowKey(command.id)) === null;
+}
+
+/**
+ * Applies one step of a transaction. Returns the result of a `prepare` or `commit` entry, and otherwise null.
+ * The request of a `commit` entry must not have been applied before.
+ */
+export function applyStep(
+  command: TransactionCommand,
+  entry: Entry,
+  values: Values,
+  state: TransactionState,
+): WriteResult | null {
+  if (command.kind === 'prepare') return applyPrepare(command, entry, values, state);
+  if (command.kind === 'commit') return applyCommit(command, entry, values, state);
+  if (command.kind === 'finish') applyFinish(command, entry, values, state);
+  else for (const id of command.ids) state.forget(id);
+  return null;
+}
+
+/**
+ * Returns a conflict if a condition or an increment meets a value that has expired but has not been removed.
+ * Reads still return such a value, and plain writes treat it as absent, so a transaction can agree with
+ * neither. The leader removes the value shortly.
+ */
+function findExpired({ command, timestamp }: Entry, values: Values): Conflict | null {
+  const expired = commandDependencies(command).find(({ key }) =>
+    isExpired(values.current(key)?.expiresAt ?? 0, timestamp),
+  );
+  return expired === undefined ? null : { key: expired.key, reason: 'expired' };
+}
+
+function toBlindWrite(key: Uint8Array, stored: StoredValue | null): KeyCommand {
+  if (stored === null) return { kind: 'delete', key, condition: NO_CONDITION };
+  return { kind: 'put', key, ...toClientValue(stored), expiresAt: stored.expiresAt, condition: NO_CONDITION };
+}
+
+function applyPrepare(
+  command: Step<'prepare'>,
+  entry: Entry,
+  values: Values,
+  state: TransactionState,
+): WriteResult {
+  const { id, written } = command;
+  const { index, epoch, timestamp } = entry;
+  const conflict = findExpired(entry, values);
+  if (conflict !== null)
+    return { kind: 'condition', index, version: 0, transaction: { id, votes: [], conflict } };
+  const future: KeyCommand[] = [];
+  const result = applyBatch(command.items, index, epoch, {
+    current: (key) => values.current(key),
+    write: (key, stored) => future.push(toBlindWrite(key, stored)),
+  });
+  if (result.kind !== 'applied') return result;
+  assert(!state.locks.has(id), 'a part is not prepared while it is locked');
+  state.lock({
+    id,
+    index,
+    timestamp,
+    footprint: footprintOfPrepare(command),
+    written,
+    items: result.items ?? [],
+  });
+  if (future.length > 0)
+    values.write(preparedRowKey(id), {
+      kind: 'value',
+      codec: 0,
+      value: encodeItems(future),
+      version: index,
+      epoch,
+      expiresAt: 0,
+    });
+  return result;
+}
+
+function applyCommit(
+  command: Step<'commit'>,
+  entry: Entry,
+  values: Values,
+  state: TransactionState,
+): WriteResult {
+  const { id, votes, code } = command;
+  const { index, epoch, timestamp } = entry;
+  if (code !== '') return { kind: 'refused', code };
+  const transaction = { id, votes, conflict: command.conflict ?? findExpired(entry, values) };
+  if (transaction.conflict !== null || votes.some((vote) => vote.index === 0))
+    return { kind: 'condition', index, version: 0, transaction };
+  const result = applyBatch(command.items, index, epoch, values);
+  if (result.kind !== 'applied' && result.kind !== 'condition') return result;
+  const writers = votes.filter(({ writes }) => writes);
+  if (result.kind === 'applied' && writers.length > 0) state.decide({ id, index, timestamp, votes: writers });
+  return { ...result, transaction };
+}
+
+function applyFinish(
+  command: Step<'finish'>,
+  { index, epoch }: Entry,
+  values: Values,
+  state: TransactionState,
+): void {
+  const lock = state.locks.get(command.id);
+  if (lock === undefined || !endsLock(command, lock)) return;
+  state.unlock(lock);
+  if (lock.footprint.writes.length === 0) return;
+  const row = preparedRowKey(lock.id);
+  if (command.vote > 0) applyBatch(decodeItems(values.current(row)!.value), index, epoch, values);
+  values.write(row, null);
+}

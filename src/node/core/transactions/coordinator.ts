@@ -1,0 +1,379 @@
+/**
+ * Plays the coordinator of two-phase commit on the leader of a transaction's home. A transaction is an ordinary
+ * write with a `commit` entry, so it is deduplicated, throttled and acknowledged by write-path.ts. When that
+ * entry could be appended, the coordinator first collects the votes of the other partitions, and then submits
+ * the write again.
+ * INVARIANT: only the leadership that has made a transaction's id appends its `commit` entry, at most once, and
+ * in the same step in which it checks the home's own part for the last time.
+ * INVARIANT: a transaction counts as running from its first `prepare` request until it is aborted or its `commit`
+ * entry is decided. It is never aborted after that entry was appended.
+ * INVARIANT: if an earlier attempt of a request may still arrive, its refusal is decided in the log. The client
+ * would otherwise run its function again, and both runs could commit.
+ */
+
+import type { ErrorCode } from '../../../common/errors.ts';
+import {
+  OVERLOADED_RETRY_AFTER_MS,
+  PARTITION_LOCK_BYTES_MAX,
+  TRANSACTION_PROTOCOL,
+} from '../../../common/limits.ts';
+import {
+  batchBytes,
+  isErrorCode,
+  type Receipt,
+  type Request,
+  type TransactionReply,
+  type TransactOperation,
+} from '../../../wire/protocol/index.ts';
+import type { RequestHandle } from '../host/index.ts';
+import {
+  type DecidedWrite,
+  type Proposal,
+  type ProposalHooks,
+  REFUSAL_MESSAGES,
+  resolveAck,
+} from '../replication/index.ts';
+import {
+  type Command,
+  type Conflict,
+  type Entry,
+  parseTransactionId,
+  type TransactionCommand,
+  transactionId,
+  type Vote,
+} from '../state/index.ts';
+import type { ConcurrencyControl, Obstacle } from './concurrency-control.ts';
+import type { TransactionContext } from './context.ts';
+import { Decisions } from './decisions.ts';
+import { NO_CLAIM } from './lock-waiters.ts';
+import { PART_WAIT_MS } from './participant.ts';
+import { hasWrites, type Part, splitByPartition, toPart } from './parts.ts';
+import { type Incoming, type PeerRequests, RETRY_MS_PER_MIB } from './peer-requests.ts';
+import {
+  emptyReceipt,
+  fromReceiptItem,
+  fromSentConflict,
+  mergeItems,
+  REPLY_MARGIN_MS,
+  toSentConflict,
+} from './receipts.ts';
+
+/** A transaction is aborted if it lacks a vote after this time, plus twice the time allowed for its values. */
+const VOTE_MS = 1_000;
+
+/** The messages of the errors with which a part is refused before it is appended. */
+export const PART_REFUSALS: Readonly<Partial<Record<ErrorCode, string>>> = {
+  VERSION_MISMATCH: `transactions need protocol ${TRANSACTION_PROTOCOL} on all nodes and routers; finish the upgrade first`,
+  COUNTER_SALTED: 'a transaction cannot read or write a salted counter; unsalt it first',
+  DAMAGED: 'the only replica has lost keys that the transaction needs; run `ringkeep damage` to list them',
+  DISK_FULL: 'the leader has no disk space',
+  NO_QUORUM: 'no quorum of voters is responding',
+  OVERLOADED: 'too many transactions or writes are in progress; retry later',
+};
+
+type Commit = Extract<TransactionCommand, { kind: 'commit' }>;
+type Refusal = Partial<Pick<Commit, 'conflict' | 'code' | 'votes'>>;
+
+/** One attempt of one client request. */
+interface Run {
+  readonly id: string;
+  readonly request: Request;
+  readonly own: Part;
+  /** The parts of the participants, by partition. */
+  readonly others: ReadonlyMap<number, TransactOperation>;
+  readonly proposal: Proposal;
+  /** `refused` means that the participants were released, and that the refusal is yet to be reported. */
+  phase: 'new' | 'voting' | 'voted' | 'appended' | 'refused' | 'ended';
+  readonly votes: Vote[];
+  /** The number of the unanswered request to each participant, by partition. */
+  readonly requests: Map<number, number>;
+  /** Until when the run may wait for locks while it is new, and afterwards for votes. */
+  deadline: number;
+}
+
+/** The coordinator role of one leadership. */
+export class Coordinator {
+  readonly #context: TransactionContext;
+  readonly #control: ConcurrencyControl;
+  readonly #peers: PeerRequests;
+  readonly decisions: Decisions;
+  readonly #running = new Map<string, Run>();
+  #lastNumber = 0;
+
+  constructor(context: TransactionContext, control: ConcurrencyControl, peers: PeerRequests) {
+    this.#context = context;
+    this.#control = control;
+    this.#peers = peers;
+    this.decisions = new Decisions(context, peers);
+  }
+
+  get isIdle(): boolean {
+    return this.#running.size === 0 && this.decisions.isIdle;
+  }
+
+  /** Handles a validated `transact` request. `client` is the 16-byte client id as a latin1 string. */
+  transact(handle: RequestHandle, request: Request, client: string): void {
+    const { host, leader, replica, writes } = this.#context;
+    const others = splitByPartition(request.transact!, host.partitionCount);
+    const own = toPart(others.get(replica.partition)!, leader.clock);
+    others.delete(replica.partition);
+    const id = transactionId(replica.partition, leader.epoch, ++this.#lastNumber);
+    const command: Commit = { kind: 'commit', id, items: own.items, votes: [], conflict: null, code: '' };
+    const { sequence, lowWater, sessionTime } = request;
+    const hooks: ProposalHooks = {
+      admit: (proposal) => this.#admit(run, proposal),
+      onResult: (result, receipt) => this.#onResult(run, result, receipt),
+    };
+    const proposal: Proposal = {
+      ...{ handle, id: { client, sequence, lowWater, sessionTime }, command, hooks },
+      ...{ ack: resolveAck(request, command, host), resultlessIncrementKey: null },
+    };
+    const deadline = Math.min(host.now + PART_WAIT_MS, handle.deadline - REPLY_MARGIN_MS);
+    const run: Run = {
+      id,
+      request,
+      own,
+      others,
+      proposal,
+      phase: 'new',
+      votes: [],
+      requests: new Map(),
+      deadline,
+    };
+    writes.enqueue(proposal);
+  }
+
+  /** Returns the command that the write path appends now, or null. The request is known not to be a duplicate. */
+  #admit(run: Run, { command }: Proposal): Command | null {
+    if (run.phase === 'ended') return null;
+    if (this.#context.host.protocolGate < TRANSACTION_PROTOCOL) return this.#fail(run, 'VERSION_MISMATCH');
+    if (run.phase === 'refused') return this.#report(run, command as Commit);
+    if (this.#control.coversSaltedCounter(run.own.footprint)) return this.#fail(run, 'COUNTER_SALTED');
+    const obstacle = this.#control.checkCommit(run.own);
+    // A transaction that holds no lock yet cannot deadlock by waiting.
+    if (obstacle?.blocker && run.phase === 'new' && this.#context.host.now < run.deadline)
+      return this.#wait(run, obstacle);
+    if (obstacle !== null) return this.#report(run, this.#abort(run, { conflict: obstacle.conflict }));
+    if (run.phase === 'new' && run.others.size > 0) return this.#collectVotes(run);
+    run.phase = 'appended';
+    this.#running.set(run.id, run);
+    return { ...(command as Commit), votes: run.votes };
+  }
+
+  #wait(run: Run, { blocker, conflict }: Obstacle): null {
+    const { host, writes } = this.#context;
+    const { proposal, deadline } = run;
+    this.#control.waiters.add({
+      ...{ blocker: blocker!, footprint: NO_CLAIM, since: host.now, deadline },
+      isWanted: () => host.isOpen(proposal.handle),
+      resume: () => writes.submit(proposal),
+      giveUp: (reason) => {
+        if (reason !== 'timeout') this.#fail(run, reason === 'limit' ? 'OVERLOADED' : 'NOT_LEADER');
+        else this.#refuse(run, { conflict });
+      },
+    });
+    return null;
+  }
+
+  // ---------------------------------------------------------------- votes
+
+  #collectVotes(run: Run): null {
+    const { host, replica } = this.#context;
+    if (replica.machine.transactions.decisionBytes >= PARTITION_LOCK_BYTES_MAX)
+      return this.#fail(run, 'OVERLOADED');
+    const { id, others, own, request, proposal } = run;
+    const transferMs = (batchBytes(request.transact!.items) / 2 ** 20) * RETRY_MS_PER_MIB;
+    run.phase = 'voting';
+    run.deadline = Math.min(host.now + VOTE_MS + 2 * transferMs, proposal.handle.deadline - REPLY_MARGIN_MS);
+    this.#running.set(id, run);
+    const written = [...others].flatMap(([partition, part]) => (hasWrites(part) ? partition : []));
+    if (own.footprint.writes.length > 0) written.push(replica.partition);
+    for (const [partition, part] of others) {
+      const fields = { step: 'TRANSACTION_PREPARE', id, part, written, mayWait: others.size === 1 } as const;
+      run.requests.set(
+        partition,
+        this.#peers.send(partition, fields, (reply) => this.#onVote(run, partition, reply), transferMs),
+      );
+    }
+    return null;
+  }
+
+  #onVote(
+    run: Run,
+    partition: number,
+    { index = 0, items = [], conflict, code = '' }: TransactionReply,
+  ): void {
+    const part = run.others.get(partition)!;
+    run.requests.delete(partition);
+    if (conflict) return this.#refuse(run, { conflict: fromSentConflict(conflict) });
+    if (code === 'NOT_A_COUNTER' || code === 'COUNTER_OVERFLOW') return this.#refuse(run, { code });
+    if (code !== '') {
+      this.#fail(run, isErrorCode(code) ? code : 'INTERNAL', partition);
+      return;
+    }
+    const vote = {
+      partition,
+      index,
+      writes: hasWrites(part),
+      items: items.map((item, at) => fromReceiptItem(item, part.items[at])),
+    };
+    if (index === 0) return this.#refuse(run, { votes: [vote] });
+    run.votes.push(vote);
+    if (run.requests.size > 0) return;
+    run.phase = 'voted';
+    const { host, writes } = this.#context;
+    if (host.isOpen(run.proposal.handle)) writes.submit(run.proposal);
+    if (!host.isOpen(run.proposal.handle)) this.#end(run);
+  }
+
+  // ---------------------------------------------------------------- refusals
+
+  /** Releases the participants of a run, and returns the `commit` entry that would record its refusal. */
+  #abort(run: Run, refusal: Refusal): Commit {
+    this.#end(run);
+    run.phase = 'refused';
+    return { kind: 'commit', id: run.id, items: [], votes: [], conflict: null, code: '', ...refusal };
+  }
+
+  /** Aborts a run, and reports the refusal unless another attempt of the request has a result by now. */
+  #refuse(run: Run, refusal: Refusal): void {
+    const command = this.#abort(run, refusal);
+    if (this.#context.host.isOpen(run.proposal.handle))
+      this.#context.writes.submit({ ...run.proposal, command });
+  }
+
+  /** Answers the first attempt of a request with its refusal. For any other, returns the entry that records it. */
+  #report(run: Run, refusal: Commit): Commit | null {
+    run.phase = 'ended';
+    if (run.request.attempt > 1) return refusal;
+    const { code, conflict, votes } = refusal;
+    if (code !== '') return this.#fail(run, code);
+    this.#replyRefused(run, emptyReceipt(this.#context), conflict, votes);
+    return null;
+  }
+
+  #replyRefused(
+    { proposal, request }: Run,
+    receipt: Receipt,
+    conflict: Conflict | null,
+    parts: readonly Pick<Vote, 'partition' | 'items'>[],
+  ): void {
+    const { host } = this.#context;
+    host.succeed(proposal.handle, {
+      ...receipt,
+      conditionFailed: conflict === null,
+      items: conflict === null ? mergeItems(request.transact!.items, parts, host.partitionCount) : [],
+      transaction: { id: '', positions: [], conflict: conflict && toSentConflict(conflict) },
+    });
+  }
+
+  /** Aborts a run with an error that says nothing about other attempts, so that the client may retry. */
+  #fail(
+    run: Run,
+    code: ErrorCode,
+    partition?: number,
+    message = PART_REFUSALS[code] ?? REFUSAL_MESSAGES[code] ?? 'the leader is changing',
+  ): null {
+    this.#end(run);
+    const text = partition === undefined ? message : `partition ${partition}: ${message}`;
+    // With `voters: 1`, the client knows that no other replica can repair the damage.
+    const details =
+      code === 'DAMAGED'
+        ? { voters: 1, reached: 0 }
+        : code === 'OVERLOADED'
+          ? { retryAfterMs: OVERLOADED_RETRY_AFTER_MS }
+          : {};
+    this.#context.replica.fail(run.proposal.handle, code, text, 'not_applied', details);
+    return null;
+  }
+
+  /** Aborts a run, unless its `commit` entry has been appended. */
+  #end(run: Run): void {
+    if (run.phase === 'appended') return;
+    if (this.#running.delete(run.id)) this.#release(run, [...run.others.keys()]);
+    run.phase = 'ended';
+  }
+
+  /** Tells participants to drop their locks. One that misses the message asks later. */
+  #release({ id, requests }: Run, partitions: readonly number[]): void {
+    for (const number of requests.values()) this.#peers.cancel(number);
+    for (const partition of partitions) this.#peers.notify(partition, { step: 'TRANSACTION_ABORT', id });
+  }
+
+  // ---------------------------------------------------------------- decisions
+
+  /** Starts the second phase of a transaction whose `commit` entry is decided, whichever leader appended it. */
+  onCommitDecided({ id }: Commit, { index }: Entry): void {
+    const decision = this.#context.replica.machine.transactions.decisions.get(id);
+    if (decision?.index === index) this.decisions.deliver(decision);
+    const run = this.#running.get(id);
+    if (run === undefined) return;
+    this.#running.delete(id);
+    run.phase = 'ended';
+    // A participant that only reads has nothing to apply, so it is released like one of an aborted transaction.
+    const isReleased = ({ writes }: Vote): boolean => decision === undefined || !writes;
+    this.#release(
+      run,
+      run.votes.filter(isReleased).map(({ partition }) => partition),
+    );
+    this.#control.reservations.release(run.own.reservation);
+  }
+
+  /** Replies with the result of the request, which may be that of another attempt. */
+  #onResult(run: Run, result: DecidedWrite, receipt: Receipt): void {
+    const { host, replica } = this.#context;
+    this.#end(run);
+    const { id = '', votes = [], conflict = null } = result.transaction ?? {};
+    const parts = [...votes, { partition: replica.partition, items: result.items ?? [] }];
+    if (result.kind === 'condition') return this.#replyRefused(run, receipt, conflict, parts);
+    this.decisions.replyWhenApplied(
+      { id, index: result.index, votes: votes.filter(({ writes }) => writes) },
+      run.proposal.handle,
+      {
+        ...receipt,
+        items: mergeItems(run.request.transact!.items, parts, host.partitionCount),
+        transaction: { id, positions: [], conflict: null },
+      },
+    );
+  }
+
+  /** Tells a participant whether a transaction was aborted, if this leader can know. */
+  onAsk(incoming: Incoming): void {
+    const { leader, replica } = this.#context;
+    const { machine, meta } = replica;
+    const { id } = incoming.request;
+    const { epoch } = parseTransactionId(id);
+    // Until its first entry is decided, a leader may not have decided a predecessor's `commit`. And a deposed
+    // leader knows nothing about the transactions of its successors.
+    if (machine.mark.epoch !== leader.epoch || epoch > leader.epoch) return;
+    const isPending = this.#running.has(id) || machine.transactions.decisions.has(id);
+    const isLost = meta.forgotAt !== undefined && epoch <= meta.baseEpoch;
+    this.#peers.reply(incoming, { state: isPending ? 'pending' : isLost ? 'lost' : 'aborted' });
+  }
+
+  // ---------------------------------------------------------------- timers
+
+  /** Aborts the runs that lack a vote for too long, or whose client has stopped waiting. */
+  tick(): void {
+    const { host, leader } = this.#context;
+    for (const run of [...this.#running.values()]) {
+      if (run.phase === 'appended') continue;
+      if (leader.isPaused) this.#fail(run, 'NOT_LEADER');
+      else if (run.deadline <= host.now || !host.isOpen(run.proposal.handle))
+        this.#fail(
+          run,
+          'UNAVAILABLE',
+          [...run.requests.keys()][0],
+          'the transaction could not be prepared in time',
+        );
+    }
+    this.decisions.tick();
+  }
+
+  /** Fails the runs whose `commit` entry was not appended. write-path.ts fails the others. */
+  end(): void {
+    for (const run of [...this.#running.values()])
+      if (run.phase !== 'appended') this.#fail(run, 'NOT_LEADER');
+    this.decisions.end();
+  }
+}

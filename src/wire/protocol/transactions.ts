@@ -1,0 +1,95 @@
+/**
+ * Helpers for the requests of transactions. The SDK and the nodes share them, so that both place and measure a
+ * transaction in the same way.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
+import {
+  BATCH_BYTES_MAX,
+  BATCH_DEPENDENT_MAX,
+  BATCH_OPERATIONS_MAX,
+  TRANSACTION_KEY_BYTES_MAX,
+  TRANSACTION_READS_MAX,
+} from '../../common/limits.ts';
+import { batchBytes, dependsOnValue } from './batch-items.ts';
+import type { TransactionConflict, TransactionItem, TransactionRead } from './messages.ts';
+
+/** The SDK records a transaction's idempotency key under a key with this prefix. */
+export const TRANSACTION_MARKER_PREFIX = '@transaction:';
+
+/** Returns the partition in which a key or a range was read. */
+export function partitionOfRead(
+  { isRange, partition = 0, key }: TransactionRead,
+  partitions: number,
+): number {
+  return isRange ? partition : partitionOf(key, partitions);
+}
+
+/** Returns the bytes that a read or an item counts towards `TRANSACTION_KEY_BYTES_MAX`. */
+export function transactionKeyBytes({
+  keyspace,
+  key,
+  to,
+}: Pick<TransactionRead, 'keyspace' | 'key' | 'to'>): number {
+  return Buffer.byteLength(keyspace) + key.length + (to?.length ?? 0);
+}
+
+/** What a transaction uses of each of its limits. */
+export interface TransactionSize {
+  readonly reads: number;
+  readonly items: number;
+  readonly dependentItems: number;
+  readonly itemBytes: number;
+  readonly keyBytes: number;
+}
+
+const LIMITS: readonly (readonly [measure: keyof TransactionSize, limit: number, unit: string])[] = [
+  ['reads', TRANSACTION_READS_MAX, 'reads of keys and ranges'],
+  ['items', BATCH_OPERATIONS_MAX, 'writes and checks'],
+  ['dependentItems', BATCH_DEPENDENT_MAX, 'increments and conditions'],
+  ['itemBytes', BATCH_BYTES_MAX, 'bytes of written keys and values'],
+  ['keyBytes', TRANSACTION_KEY_BYTES_MAX, 'bytes of keys'],
+];
+
+/** Returns a `BATCH_TOO_LARGE` error that names a limit which the transaction exceeds, or null. */
+export function checkTransactionLimits(size: TransactionSize): RingkeepError | null {
+  const [measure, limit, unit] = LIMITS.find(([each, max]) => size[each] > max) ?? [];
+  if (measure === undefined) return null;
+  const text = `a transaction has at most ${limit} ${unit}, not ${size[measure]}; split it into smaller ones`;
+  return new RingkeepError('BATCH_TOO_LARGE', text);
+}
+
+/** Measures a transaction, and checks it like `checkTransactionLimits`. */
+export function checkTransactionSize(
+  items: readonly TransactionItem[],
+  reads: readonly TransactionRead[],
+): RingkeepError | null {
+  let keyBytes = 0;
+  for (const item of items) keyBytes += transactionKeyBytes(item);
+  for (const read of reads) keyBytes += transactionKeyBytes(read);
+  const dependentItems = items.filter(dependsOnValue).length;
+  return checkTransactionLimits({
+    reads: reads.length,
+    items: items.length,
+    dependentItems,
+    itemBytes: batchBytes(items),
+    keyBytes,
+  });
+}
+
+const CONFLICT_REASONS: Readonly<Record<TransactionConflict['reason'], string>> = {
+  written: 'it was written after the transaction had read it',
+  locked: 'another transaction or a waiting write holds it',
+  reserved: 'another transaction has reserved it',
+  expired: 'its value has expired and is about to be removed',
+  untracked: 'its leader changed, or too much was written, after the transaction had read it',
+};
+
+/** Returns the `CONFLICT` error for a transaction whose last of `attempts` attempts has conflicted. */
+export function conflictError({ keyspace, key, reason }: TransactionConflict, attempts = 1): RingkeepError {
+  const where = keyspace === '' ? '' : ` in keyspace ${JSON.stringify(keyspace)}`;
+  const name = JSON.stringify(Buffer.from(key).toString());
+  const count = attempts === 1 ? 'conflicted' : `conflicted ${attempts} times, last`;
+  const text = `the transaction ${count} on the key ${name}${where}: ${CONFLICT_REASONS[reason] ?? reason}`;
+  return new RingkeepError('CONFLICT', text, 'not_applied', { keyspace, key: Buffer.from(key) });
+}
