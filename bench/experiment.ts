@@ -20,7 +20,9 @@ import { analyzeFailover, type Kill, killDuring } from './servers/failover.ts';
 import { fileSystemOf } from './servers/machine.ts';
 import { ServerSampler } from './servers/sampler.ts';
 import type { Settings } from './settings.ts';
+import type { BalanceTotal } from './workload/accounts.ts';
 import { Records } from './workload/records.ts';
+import { isTransferWorkload } from './workload/workload.ts';
 
 /** Describes the cluster that was benchmarked. */
 export interface ClusterInfo {
@@ -47,6 +49,8 @@ export interface Experiment {
   readonly load: LoadResult | null;
   /** The runs, grouped by target rate, in execution order. Only a rate sweep has more than one group. */
   readonly steps: readonly Step[];
+  /** The sum of all balances. Present only for the transfer workload. */
+  readonly total?: BalanceTotal;
 }
 
 /**
@@ -96,7 +100,15 @@ class Benchmark {
     return { records, elapsedMs: monotonicMs() - from };
   }
 
-  async steps(): Promise<Step[]> {
+  /** Performs all runs. In the transfer workload, adds up the balances before and after them. */
+  async measure(): Promise<Pick<Experiment, 'steps' | 'total'>> {
+    if (!isTransferWorkload(this.#settings.workload)) return { steps: await this.#steps() };
+    const before = await this.#clients.sumBalances(null);
+    const steps = await this.#steps();
+    return { steps, total: { before, after: await this.#clients.sumBalances(before) } };
+  }
+
+  async #steps(): Promise<Step[]> {
     const { sweep, rate } = this.#settings;
     if (sweep === null) return [await this.#step(rate)];
     const steps: Step[] = [];
@@ -277,7 +289,7 @@ export async function runExperiment(
   const work = async (): Promise<Experiment> => {
     await clients.connect(createJob(settings, cluster.url, await cluster.accessFor(settings.workload)));
     const load = settings.load ? await benchmark.load() : null;
-    return { startedAt, cluster: await readClusterInfo(cluster), load, steps: await benchmark.steps() };
+    return { startedAt, cluster: await readClusterInfo(cluster), load, ...(await benchmark.measure()) };
   };
   try {
     return await unlessStopped(work(), stopped);

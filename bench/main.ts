@@ -21,17 +21,20 @@ import { renderBenchmark } from './report/page.ts';
 import { formatDocument } from './report/table.ts';
 import { describeMachine, readCommit, readVersion } from './servers/machine.ts';
 import type { Settings } from './settings.ts';
+import { describeTotal } from './workload/accounts.ts';
 
 const HELP = `
 Without --target the load is a closed loop: --threadcount operations are in flight, and a new one starts when one ends.
 With --target it is an open loop: operations start on a schedule, and latency is measured from the scheduled start.
 Each scan of workload E stays within one partition, because keys are hashed to partitions.
+The transfer workload runs transactions between two accounts, and fails if the total of all balances changes.
 
 Examples:
   ringkeep bench --spawn
   ringkeep bench --spawn --secure
   ringkeep bench --workload b --target 5000 --maxexecutiontime 60 --runs 3 --html report.html
   ringkeep bench --workload c -p requestdistribution=uniform --mode direct --processes 4
+  ringkeep bench --spawn --workload transfer --recordcount 100000
   ringkeep bench --spawn --sweep --p99-limit 50 --json > sweep.json
   ringkeep bench --spawn --target 2000 --maxexecutiontime 30 --kill leader@10s --html failover.html
   ringkeep bench --spawn --runs 3 --json > before.json
@@ -122,7 +125,12 @@ async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<num
   if (flags.html !== undefined) writeFileSync(flags.html, renderBenchmark(document, baseline));
   if (flags.json) await printJson(document);
   else await print(formatDocument(document));
-  return EXIT.OK;
+  const { total } = document;
+  if (total === undefined || total.after === total.before) return EXIT.OK;
+  printNote(
+    `error: ${describeTotal(total)}; check whether another program writes to the benchmark's keyspace`,
+  );
+  return EXIT.FAILED;
 }
 
 /**

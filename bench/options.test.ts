@@ -88,10 +88,33 @@ describe('readSettings', () => {
     ]);
   });
 
+  it('gives the transfer workload only transfers, a keyspace of its own and no timing of the tail', () => {
+    for (const args of [
+      ['--workload', 'transfer'],
+      ['-p', 'workload=transfer'],
+    ]) {
+      expect(read(...args).settings).toMatchObject({
+        ...{ workloadName: 'transfer', tail: false },
+        workload: {
+          table: 'benchaccounts',
+          requestDistribution: 'uniform',
+          proportions: { READ: 0, UPDATE: 0, TRANSFER: 1 },
+        },
+      });
+    }
+    const { workload } = read('--workload', 'a', '-p', 'workload=transfer').settings;
+    expect(workload.proportions).not.toHaveProperty('TRANSFER');
+  });
+
   it('refuses what makes no sense', () => {
     const cases: readonly (readonly [readonly string[], RegExp])[] = [
       [['-p', 'recordcont=1'], /there is no parameter "recordcont"/],
       [['--workload', 'z'], /there is no workload "z"/],
+      [['--workload', 'transfer', '--recordcount', '1'], /recordcount must be a number from 2/],
+      [['--workload', 'transfer', '-p', 'updateproportion=1'], /omit updateproportion/],
+      [['--workload', 'transfer', '--value-size', '100'], /omit --value-size/],
+      [['--workload', 'transfer', '--ack', 'leader'], /needs --ack quorum/],
+      [['--workload', 'transfer', '--read', 'stale'], /omit --read/],
       [['--kill', 'leader@1'], /--kill needs a spawned cluster/],
       [['--spawn', '--kill', 'leader@10'], /after the end of the run/],
       [['--spawn', '--kill', 'leader@1', '--operationcount', '5'], /needs a timed run/],

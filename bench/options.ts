@@ -31,6 +31,7 @@ import {
   presetName,
   readParameters,
   splitKnown,
+  TRANSFER,
 } from './workload/parameters.ts';
 
 export interface BenchFlags extends ClusterOptions {
@@ -121,7 +122,7 @@ export function addOptions(command: Command): Command {
   const choice = <T extends string>(flags: string, text: string, choices: readonly T[], value: T) =>
     new Option(flags, text).choices(choices).default(value);
   return withCluster(command)
-    .option('--workload <name>', 'YCSB workload, a to f (default: a)')
+    .option('--workload <name>', 'YCSB workload, a to f, or transfer (default: a)')
     .option('--recordcount <n>', 'records that are loaded (default: 10000)')
     .option('--operationcount <n>', 'end after this many operations')
     .option('--maxexecutiontime <s>', 'seconds to measure, after the warm-up (default: 10)')
@@ -274,7 +275,11 @@ export function readSettings(
 ): { readonly settings: Settings; readonly ignored: readonly string[] } {
   const { properties, ignored } = collectProperties(flags);
   const preset = chosenPreset(flags, properties);
-  const parameters = readParameters({ ...(preset === null ? {} : PRESETS[preset]), ...properties });
+  const parameters = readParameters({
+    ...(preset === null ? {} : PRESETS[preset]),
+    ...properties,
+    workload: preset ?? '',
+  });
   if (flags.spawn !== undefined && urlGiven) {
     throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --url cannot be used together');
   }
@@ -282,7 +287,9 @@ export function readSettings(
     throw new RingkeepError('INVALID_ARGUMENT', '--spawn and --context cannot be used together');
   }
   const endpoint = flags.spawn === undefined ? resolveCluster(flags) : null;
-  const { mode, ack, read, arrival, processes, runs, load, spin, tail, seed, kill, timeout } = flags;
+  const { mode, ack, read, arrival, processes, runs, load, spin, seed, kill, timeout } = flags;
+  // The SDK's timer follows one call at a time, and a transfer reads its accounts concurrently.
+  const tail = flags.tail && preset !== TRANSFER;
   const settings = checkSettings({
     url: endpoint?.url ?? null,
     ...(endpoint && { endpoint }),

@@ -13,7 +13,7 @@ import type { SweepPlan } from './report/knee.ts';
 import type { KillPlan } from './servers/failover.ts';
 import type { Server } from './servers/sampler.ts';
 import type { Parameters } from './workload/parameters.ts';
-import type { Workload } from './workload/workload.ts';
+import { isTransferWorkload, type Workload } from './workload/workload.ts';
 
 export interface Settings {
   /**
@@ -28,7 +28,7 @@ export interface Settings {
   readonly access?: AccessOptions;
   readonly spawn: RequestedShape;
   readonly workload: Workload;
-  /** The YCSB preset, `a` to `f`. Null if the workload is defined only by parameters. */
+  /** The preset: `a` to `f`, or `transfer`. Null if the workload is defined only by parameters. */
   readonly workloadName: string | null;
   readonly mode: 'routed' | 'direct';
   readonly ack: Ack;
@@ -104,6 +104,12 @@ export function checkSettings(settings: Settings): Settings {
     if (durationMs === null || operations !== null)
       reject('--kill needs a timed run: set maxexecutiontime and omit operationcount');
     else if (kill.second * SECOND_MS >= durationMs) reject('the time in --kill is after the end of the run');
+  }
+  if (isTransferWorkload(settings.workload)) {
+    if (settings.ack === 'leader')
+      reject('a transfer is a transaction, which needs --ack quorum or --ack all');
+    if (settings.read !== 'linearizable')
+      reject('a transfer is a transaction, whose reads are linearizable: omit --read');
   }
   if (sweep !== null && rate !== null && sweep.rates.length > 0) {
     reject('--sweep already lists the rates: omit target');

@@ -142,7 +142,13 @@ export function parseReadCount(metrics: string): number {
   return Number(line[1]);
 }
 
-async function start(context: SystemContext): Promise<RunningSystem> {
+/**
+ * Starts the members in `context.directory`, and resolves with the leader's URL. The caller stops them through
+ * `context.processes`.
+ */
+export async function startEtcd(
+  context: Pick<SystemContext, 'directory' | 'processes' | 'stopped'>,
+): Promise<string> {
   const ports = await freePorts(2 * MEMBERS);
   const members = Array.from({ length: MEMBERS }, (_, at) => ({
     name: `etcd-${at + 1}`,
@@ -161,7 +167,11 @@ async function start(context: SystemContext): Promise<RunningSystem> {
     context.processes.startServer(name, 'etcd', args, context.directory);
   }
   const urls = members.map(({ client }) => client);
-  const etcd = new Etcd(context, await waitFor('etcd to elect a leader', context, () => findLeader(urls)));
+  return waitFor('etcd to elect a leader', context, () => findLeader(urls));
+}
+
+async function start(context: SystemContext): Promise<RunningSystem> {
+  const etcd = new Etcd(context, await startEtcd(context));
   await etcd.load();
   return etcd;
 }

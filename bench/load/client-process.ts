@@ -6,7 +6,13 @@ import { type EventLoopUtilization, performance } from 'node:perf_hooks';
 import { connect, type Keyspace, type RingkeepClient } from '#src/client/index.ts';
 import { messageWithoutCode, RingkeepError } from '#src/common/errors.ts';
 import { createRandom } from '#src/common/random.ts';
-import { expectedRecords, OperationGenerator, valueBytesMax } from '../workload/workload.ts';
+import { formatBalance, OPENING_BALANCE } from '../workload/accounts.ts';
+import {
+  expectedRecords,
+  isTransferWorkload,
+  OperationGenerator,
+  valueBytesMax,
+} from '../workload/workload.ts';
 import { createArrivals } from './arrivals.ts';
 import { GapRecorder } from './gaps.ts';
 import { encodeHistogram } from './histogram.ts';
@@ -22,6 +28,7 @@ import {
   type Target,
   targetPerSlot,
 } from './target.ts';
+import { createTransferTarget, sumBalances } from './transfer.ts';
 
 const TICK_MS = 1;
 /**
@@ -82,6 +89,8 @@ class ClientProcess {
   /** The SDK clients of this process. There is at least one, and the first loads the records. */
   readonly #connections: readonly Connection[];
   readonly #sequence: OperationGenerator;
+  /** The keyspace of the transfer workload. Null in other workloads. */
+  readonly #accounts: Keyspace<string> | null;
   #partitions = 0;
 
   constructor(job: Job) {
@@ -92,6 +101,9 @@ class ClientProcess {
       const client = connect(url, { ...job.access, mode, requestTimeoutMs, ...limits });
       return { client, space: client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack }) };
     });
+    this.#accounts = isTransferWorkload(workload)
+      ? this.#connections[0]!.client.keyspace<string>(workload.table, { codec: 'string', ack })
+      : null;
     const expected = expectedRecords(workload, job.expectedOperations);
     this.#sequence = new OperationGenerator(workload, { part, parts, seed: job.seed, expected });
   }
@@ -131,13 +143,18 @@ class ClientProcess {
   async #write(key: string): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        await this.#connections[0]!.space.put(key, this.#sequence.value(key));
+        if (this.#accounts === null) await this.#connections[0]!.space.put(key, this.#sequence.value(key));
+        else await this.#accounts.put(key, formatBalance(OPENING_BALANCE));
         return;
       } catch (error) {
         // Retrying is safe even if the failed attempt was applied, because a record may be overwritten.
         if (attempt === LOAD_ATTEMPTS) throw error;
       }
     }
+  }
+
+  sumBalances(expected: number | null): Promise<number> {
+    return sumBalances(this.#accounts!, expected);
   }
 
   async run(plan: RunPlan): Promise<ClientReport> {
@@ -163,6 +180,7 @@ class ClientProcess {
       rssBytes: process.memoryUsage.rss(),
       startDelay: plan.rate === null ? null : encodeHistogram(loop.startDelay),
       tail: loop.tail.buckets(),
+      attempts: loop.attempts,
       gaps: gaps?.end(Math.max(monotonicMs(), measureFrom)) ?? [],
     };
   }
@@ -189,6 +207,7 @@ class ClientProcess {
       ...{ table: workload.table, valueBytes: valueBytesMax(workload), read, trackPartition },
       ...{ sequence: this.#sequence, partitions: this.#partitions },
     });
+    if (this.#accounts !== null) return createTransferTarget(this.#accounts, optionsOf(0));
     if (dependent !== undefined) {
       return targetPerSlot((slot) => createDependentTarget(optionsOf(slot), dependent, `${part}-${slot}`));
     }
@@ -249,6 +268,8 @@ async function handleMessage(message: ToClient): Promise<void> {
     send({ type: 'loaded', records: (await current?.load(message.inFlightMax, message.from)) ?? 0 });
   } else if (message.type === 'run' && current !== null) {
     send({ type: 'done', report: await current.run(message.plan) });
+  } else if (message.type === 'sum' && current !== null) {
+    send({ type: 'summed', total: await current.sumBalances(message.expected) });
   } else if (message.type === 'close') {
     await current?.close();
     process.disconnect();

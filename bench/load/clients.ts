@@ -158,6 +158,13 @@ export class Clients {
     );
   }
 
+  /** Resolves with the sum of the transfer workload's balances. A sum other than `expected` is read again. */
+  async sumBalances(expected: number | null): Promise<number> {
+    const reply = await this.#clients[0]!.request({ type: 'sum', expected });
+    assert(reply.type === 'summed', 'a client process replies to sum with the total');
+    return reply.total;
+  }
+
   /** Stops all client processes. Never rejects. */
   async close(): Promise<void> {
     await Promise.all(this.#clients.map((client) => client.close()));

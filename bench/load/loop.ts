@@ -24,6 +24,8 @@ export interface Slot {
   partition: number;
   /** Where the time of the operation's calls went. Null if calls are not timed. */
   times: CallTimes | null;
+  /** How often the function of the operation's transaction has run. Only transfers set it. */
+  attempts?: number;
   readonly succeed: () => void;
   /** Reports a successful read with its value. An undefined value counts as a missing record. */
   readonly read: (value: unknown) => void;
@@ -92,6 +94,8 @@ export class Loop {
   readonly startDelay: Histogram = createHistogram();
   /** Where the time of the measured operations went. Empty if calls are not timed. */
   readonly tail = new TailRecorder();
+  /** The sum of `Slot.attempts` over the measured operations, successful or not. */
+  attempts = 0;
   #inFlight = 0;
   #started = 0;
   #succeeded = 0;
@@ -248,6 +252,7 @@ export class Loop {
       this.#recorder.failed(kind, this.#dependencies.describe(error), now - scheduledAt, now);
       this.#failed += 1;
     }
+    this.attempts += slot.attempts;
     this.#lastEnd = now;
   }
 }
@@ -256,6 +261,7 @@ class LoopSlot implements Slot {
   readonly planned: PlannedOperation = { kind: 'READ', record: 0, scanLength: 0 };
   partition = -1;
   times: CallTimes | null = null;
+  attempts = 0;
   /** The scheduled start of the operation in ms, from which its latency is measured. */
   scheduledAt = 0;
   /** How long after `scheduledAt` the operation started, in ms. */

@@ -78,6 +78,8 @@ export type ToClient =
   /** Loads the records starting at number `from`. Earlier records already exist. */
   | { readonly type: 'load'; readonly inFlightMax: number; readonly from: number }
   | { readonly type: 'run'; readonly plan: RunPlan }
+  /** Adds up the balances of the transfer workload. `expected` is null before the first transfer. */
+  | { readonly type: 'sum'; readonly expected: number | null }
   | { readonly type: 'close' };
 
 /** The final report of one client process for one run. */
@@ -91,6 +93,8 @@ export interface ClientReport {
   /** The encoded histogram of delays between scheduled and actual starts. Null in a closed loop. */
   readonly startDelay: string | null;
   readonly tail: TailBuckets;
+  /** The attempts of all measured transfers. 0 in other workloads. */
+  readonly attempts: number;
   readonly gaps: readonly Gap[];
 }
 
@@ -104,5 +108,6 @@ export type FromClient =
       readonly inFlight: number;
       readonly waiting: number;
     }
+  | { readonly type: 'summed'; readonly total: number }
   | { readonly type: 'done'; readonly report: ClientReport }
   | { readonly type: 'error'; readonly code: string; readonly message: string };

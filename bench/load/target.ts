@@ -62,8 +62,8 @@ async function scanFrom(options: TargetOptions, key: string, length: number): Pr
 }
 
 /**
- * The failure of a read that returned an unexpected value. Reads are verified only if the YCSB parameter
- * `dataintegrity` is enabled.
+ * The failure of a read that returned an unexpected value. Reads are verified only in transfers, and if the
+ * YCSB parameter `dataintegrity` is enabled.
  */
 export class WrongValue extends Error implements Failure {
   readonly code = 'WRONG_VALUE';
@@ -90,7 +90,7 @@ async function readChecked(
  */
 export type Target = (slot: Slot) => void;
 
-/** Returns the function that starts the operations of a workload. */
+/** Returns the function that starts the operations of a YCSB workload. transfer.ts starts transfers. */
 export function createTarget(options: TargetOptions): Target {
   const { space, sequence, partitions, trackPartition } = options;
   const { records, dataIntegrity } = sequence;

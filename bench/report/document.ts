@@ -12,6 +12,7 @@ import { type Tail, tailOf } from '../load/tail.ts';
 import type { Commit, Machine } from '../servers/machine.ts';
 import type { ServerSample } from '../servers/sample.ts';
 import type { Settings } from '../settings.ts';
+import type { BalanceTotal } from '../workload/accounts.ts';
 import type { Kind } from '../workload/workload.ts';
 import { type Comparison, compare } from './comparison.ts';
 import type { Failover, RunEvent } from './events.ts';
@@ -35,7 +36,13 @@ export interface LatencyJson extends Latency {
   readonly curve: readonly (readonly [number, number])[];
 }
 
-export interface RunJson {
+/** The fields that only results of the transfer workload have. */
+interface TransferJson {
+  /** How often a transfer's transaction ran on average, whether or not it succeeded. */
+  readonly attemptsPerTransfer?: number;
+}
+
+export interface RunJson extends TransferJson {
   readonly elapsedSeconds: number;
   readonly throughput: number;
   readonly counts: Counts;
@@ -56,7 +63,7 @@ export interface RunJson {
 export interface StepJson {
   readonly rate: number | null;
   /** All runs combined: counts are summed, and percentiles cover the operations of all runs. */
-  readonly merged: {
+  readonly merged: TransferJson & {
     readonly offered: number;
     readonly throughput: number;
     readonly counts: Counts;
@@ -102,6 +109,8 @@ export interface BenchmarkDocument {
   readonly cluster: ClusterInfo;
   readonly load: { readonly records: number; readonly elapsedSeconds: number } | null;
   readonly steps: readonly StepJson[];
+  /** The sum of all balances. Present only for the transfer workload. */
+  readonly total?: BalanceTotal;
   readonly sweep: SweepJson | null;
   readonly warnings: readonly string[];
   /** The comparison with the `--compare-with` baseline. Null if no baseline was given. */
@@ -122,6 +131,12 @@ function mapKinds<T>(
   return Object.fromEntries([...byKind].map(([kind, histogram]) => [kind, convert(histogram)]));
 }
 
+function toTransferJson(runs: readonly RunResult[]): TransferJson {
+  const attempts = runs.reduce((sum, run) => sum + run.attempts, 0);
+  const { succeeded, failed } = sumCounts(runs);
+  return attempts === 0 ? {} : { attemptsPerTransfer: attempts / (succeeded + failed) };
+}
+
 function toRunJson(run: RunResult): RunJson {
   const { throughput, counts, failures, series, clients, servers, events, failover } = run;
   return {
@@ -134,6 +149,7 @@ function toRunJson(run: RunResult): RunJson {
     failures,
     startDelay: run.startDelay === null ? null : latencyOf(run.startDelay),
     tail: tailOf([run.tail]),
+    ...toTransferJson([run]),
     ...{ series, clients, servers, events, failover },
   };
 }
@@ -157,6 +173,7 @@ function toStepJson({ rate, runs }: Step): StepJson {
       failedLatency: latencyOf(merged.failed),
       failures: mergeFailures(runs.map(({ failures }) => failures)),
       tail: tailOf(runs.map(({ tail }) => tail)),
+      ...toTransferJson(runs),
     },
     spread: {
       throughput: spreadBy((run) => run.throughput),
@@ -209,7 +226,7 @@ export function createDocument(
   environment: DocumentEnvironment,
   baseline: Baseline | null = null,
 ): BenchmarkDocument {
-  const { cluster, load, startedAt } = experiment;
+  const { cluster, load, startedAt, total } = experiment;
   const steps = experiment.steps.map(toStepJson);
   const document: BenchmarkDocument = {
     format: FORMAT,
@@ -227,6 +244,7 @@ export function createDocument(
     cluster,
     load: load === null ? null : { records: load.records, elapsedSeconds: load.elapsedMs / 1_000 },
     steps,
+    ...(total && { total }),
     sweep: toSweepJson(steps, settings),
     warnings: warningsOf(experiment.steps, settings, cluster),
     comparison: null,

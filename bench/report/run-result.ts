@@ -70,6 +70,8 @@ export interface RunResult {
   readonly startDelay: Histogram | null;
   /** Where the time of the successful operations went. Empty if that was not measured. */
   readonly tail: TailBuckets;
+  /** The attempts of all transfers, successful or not. 0 in other workloads. */
+  readonly attempts: number;
   readonly series: readonly SeriesPoint[];
   readonly clients: readonly ClientUsage[];
   readonly servers: readonly ServerSample[];
@@ -213,6 +215,7 @@ export class RunCollector {
       failures: mergeFailures([[...this.#failures.values()]]),
       startDelay: run.rate === null ? null : startDelayOf(reports),
       tail: mergeBuckets(reports.map(({ tail }) => tail)),
+      attempts: sum(({ attempts }) => attempts),
       series: Array.from({ length: seconds }, (_, second) => this.point(second)),
       clients: reports.map(({ cpuMs, busy, elapsedMs: measured, rssBytes }) => ({
         cpuPercent: measured > 0 ? (100 * cpuMs) / measured : 0,

@@ -3,6 +3,7 @@
  * the changes since a baseline, as one line and as table rows.
  */
 import { formatNumber } from '#lab/report/index.ts';
+import { describeTotal } from '../workload/accounts.ts';
 import type { Change, Comparison } from './comparison.ts';
 import type { BenchmarkDocument, StepJson } from './document.ts';
 import { spreadOf } from './spread.ts';
@@ -58,13 +59,25 @@ function describeKill({ runs }: StepJson): string[] {
   ];
 }
 
-/** Summarizes the result of a benchmark in one or two sentences. */
-export function formatSummary({ steps, sweep }: BenchmarkDocument): string {
+/** Returns a sentence about the attempts of a step's transfers and the total of the balances, if there are any. */
+export function describeTransfers({ total }: BenchmarkDocument, { merged }: StepJson): string[] {
+  if (total === undefined) return [];
+  const attempts = merged.attemptsPerTransfer?.toFixed(2) ?? 'no';
+  return [`A transfer took ${attempts} attempts on average, and ${describeTotal(total)}.`];
+}
+
+/** Summarizes the result of a benchmark in up to three sentences. */
+export function formatSummary(document: BenchmarkDocument): string {
+  const { steps, sweep } = document;
   const knee = steps.find(({ rate }) => rate === sweep?.knee?.rate);
   const step = knee ?? steps[0]!;
   const ofSweep =
     knee === undefined ? 'The cluster did not sustain even the first rate' : 'Highest sustained rate';
-  return [`${sweep === null ? 'Result' : ofSweep}: ${describeStep(step)}.`, ...describeKill(step)].join(' ');
+  return [
+    `${sweep === null ? 'Result' : ofSweep}: ${describeStep(step)}.`,
+    ...describeTransfers(document, step),
+    ...describeKill(step),
+  ].join(' ');
 }
 
 function formatMetric(name: Change['name'], value: number | null): string {

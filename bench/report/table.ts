@@ -1,7 +1,7 @@
 /** Formats the result of a benchmark as text tables for a terminal. */
 import type { Latency } from '../load/histogram.ts';
 import type { BenchmarkDocument, RunJson, StepJson } from './document.ts';
-import { formatChanges } from './summary.ts';
+import { describeTransfers, formatChanges } from './summary.ts';
 import { explainedStep, formatMs, tailRows, tailSentences } from './tail.ts';
 
 /** Formats rows as a text table. The first column is left-aligned and the others are right-aligned. */
@@ -176,6 +176,7 @@ export function formatDocument(document: BenchmarkDocument): string {
   return [
     ...header,
     ...body,
+    ...describeTransfers(document, explainedStep(document)).flatMap((text) => ['', text]),
     ...(warnings.length === 0 ? [] : ['']),
     ...warnings.map((text) => `note: ${text}`),
     ...(comparison === null

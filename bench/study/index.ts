@@ -11,6 +11,7 @@ export {
   type Metric,
   type NamedCase,
   type Report,
+  type SectionResults,
   type Table,
 } from './report.ts';
 export { type Context, type Output, runStudy } from './runner.ts';

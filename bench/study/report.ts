@@ -1,7 +1,7 @@
 /**
- * The JSON document that the growth, moves, salts, secure and neighbours studies write. A report is a list of
- * sections, a section is a list of cases (configurations to measure), and a case has one sample per round.
- * Fields may be added, but are not renamed or removed while `format` stays the same.
+ * The JSON document that the growth, moves, salts, secure, neighbours and transactions studies write. A report
+ * is a list of sections, a section is a list of cases (configurations to measure), and a case has one sample per
+ * round. Fields may be added, but are not renamed or removed while `format` stays the same.
  * INVARIANT: a case is compared with its baseline case within each round, never median against median, so
  * that a temporary slowdown of the machine affects both sides of a comparison.
  */

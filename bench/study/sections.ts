@@ -40,8 +40,8 @@ export interface SectionPlan<C extends NamedCase> extends Layout {
 }
 
 export interface SectionContext extends Context {
-  /** Measures the cases of one report section, prints the results and adds them to the report. */
-  runSection<C extends NamedCase>(plan: SectionPlan<C>): Promise<void>;
+  /** Measures the cases of one report section, prints the results, adds them to the report and returns them. */
+  runSection<C extends NamedCase>(plan: SectionPlan<C>): Promise<SectionResults>;
 }
 
 export interface SectionStudy<F> {
@@ -124,6 +124,7 @@ export function createSectionContext(
       const section = { ...results, environment, flags, warnings };
       const fresh: Report = { format: FORMAT, title, machine, sections: [section] };
       await output.publish(mergeReports(readReport(output.file), fresh), formatSection(section));
+      return results;
     },
   };
 }

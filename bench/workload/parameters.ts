@@ -1,9 +1,11 @@
 /**
  * Defines and parses the YCSB parameters: names, defaults, ranges, property files, and the presets for
- * workloads A to F. Known parameters that have no effect on Ringkeep are ignored. Unknown names are rejected
- * when given with `-p` and reported when found in a file, so that a typo does not silently select a default.
+ * workloads A to F and for transfers. Known parameters that have no effect on Ringkeep are ignored. Unknown
+ * names are rejected when given with `-p` and reported when found in a file, so that a typo does not silently
+ * select a default.
  */
 import { RingkeepError } from '#src/common/errors.ts';
+import { ACCOUNT_BYTES } from './accounts.ts';
 import { DISTRIBUTIONS, LENGTH_DISTRIBUTIONS } from './choosers.ts';
 import { INSERT_ORDERS } from './records.ts';
 import { KINDS, valueBytesMax, type Workload } from './workload.ts';
@@ -43,6 +45,17 @@ export const PRESETS: Readonly<Record<string, Properties>> = {
     requestdistribution: 'zipfian',
   },
 };
+
+/** The name of the workload whose operations are transactions between two accounts. YCSB has no such workload. */
+export const TRANSFER = 'transfer';
+/** The parameters that the transfer workload fixes, because other operations or values would destroy balances. */
+const TRANSFER_FIXED: Properties = {
+  ...{ readproportion: '0', updateproportion: '0', insertproportion: '0', scanproportion: '0' },
+  ...{ readmodifywriteproportion: '0', dataintegrity: 'false' },
+  ...{ fieldcount: '1', fieldlength: `${ACCOUNT_BYTES}`, fieldlengthdistribution: 'constant' },
+};
+/** The default keyspace of the accounts. They have the same keys as the records of the other workloads. */
+const TRANSFER_TABLE = 'benchaccounts';
 
 /**
  * Every supported parameter with its default; an empty string means no default. Names and defaults are those
@@ -149,13 +162,15 @@ export function checkNames(names: readonly string[]): void {
 }
 
 /**
- * Resolves a name such as `a` or `workloada` to a preset. Returns null for YCSB's CoreWorkload class name.
+ * Resolves a name such as `a`, `workloada` or `transfer` to a preset.
+ * Returns null for YCSB's CoreWorkload class name.
  */
 export function presetName(text: string): string | null {
   if (CORE_WORKLOAD.test(text)) return null;
   const name = text.toLowerCase().replace(/^.*workload/, '');
-  if (Object.hasOwn(PRESETS, name)) return name;
-  throw invalid(`there is no workload "${text}"; there are ${Object.keys(PRESETS).join(', ')}`);
+  const names = [...Object.keys(PRESETS), TRANSFER];
+  if (names.includes(name)) return name;
+  throw invalid(`there is no workload "${text}"; there are ${names.join(', ')}`);
 }
 
 class Reader {
@@ -205,7 +220,7 @@ function checkWorkload(workload: Workload): Workload {
   if (valueBytesMax(workload) > VALUE_BYTES_MAX) {
     throw invalid(`the value size (fieldcount times fieldlength) must be at most ${VALUE_BYTES_MAX} bytes`);
   }
-  if (!KINDS.some((kind) => proportions[kind] > 0))
+  if (!KINDS.some((kind) => (proportions[kind] ?? 0) > 0))
     throw invalid('all proportions are 0; set at least one, such as readproportion');
   return workload;
 }
@@ -213,14 +228,16 @@ function checkWorkload(workload: Workload): Workload {
 function readWorkload(reader: Reader): Workload {
   const share = (name: Name) => reader.number(name, 0, 1);
   const fieldLength = reader.count('fieldlength', 0);
+  const isTransfer = reader.text('workload') === TRANSFER;
   return checkWorkload({
-    recordCount: reader.count('recordcount', 1),
+    recordCount: reader.count('recordcount', isTransfer ? 2 : 1),
     proportions: {
       READ: share('readproportion'),
       UPDATE: share('updateproportion'),
       INSERT: share('insertproportion'),
       SCAN: share('scanproportion'),
       'READ-MODIFY-WRITE': share('readmodifywriteproportion'),
+      ...(isTransfer && { TRANSFER: 1 }),
     },
     requestDistribution: reader.choice('requestdistribution', DISTRIBUTIONS),
     hotspotDataFraction: share('hotspotdatafraction'),
@@ -241,13 +258,21 @@ function readWorkload(reader: Reader): Workload {
   });
 }
 
+function withTransferPreset(properties: Properties): Properties {
+  const fixed = Object.keys(TRANSFER_FIXED).find((name) => Object.hasOwn(properties, name));
+  if (fixed === undefined) return { table: TRANSFER_TABLE, ...properties, ...TRANSFER_FIXED };
+  throw invalid(
+    `the transfer workload has fixed operations and values: omit ${fixed.startsWith('field') ? '--value-size and ' : ''}${fixed}`,
+  );
+}
+
 /**
  * Parses and validates YCSB properties, using defaults for those that are not given.
  * @throws RingkeepError INVALID_ARGUMENT for an out-of-range value or an unknown name
  */
 export function readParameters(properties: Properties): Parameters {
   checkNames(splitKnown(properties).other);
-  const reader = new Reader(properties);
+  const reader = new Reader(properties.workload === TRANSFER ? withTransferPreset(properties) : properties);
   return {
     workload: readWorkload(reader),
     operationCount: reader.optional('operationcount', () => reader.count('operationcount', 0)),

@@ -14,16 +14,19 @@ import {
 } from './choosers.ts';
 import { type InsertOrder, Records } from './records.ts';
 
-/** The kinds of operation, named as in YCSB. */
-export const KINDS = ['READ', 'UPDATE', 'INSERT', 'SCAN', 'READ-MODIFY-WRITE'] as const;
+/** The kinds of operation. All but TRANSFER are named as in YCSB. */
+export const KINDS = ['READ', 'UPDATE', 'INSERT', 'SCAN', 'READ-MODIFY-WRITE', 'TRANSFER'] as const;
 
 export type Kind = (typeof KINDS)[number];
 
 /** The operation mix and data set of a benchmark, independent of its rate and duration. */
 export interface Workload {
   readonly recordCount: number;
-  /** The relative weight of each operation kind. The weights need not add up to 1. */
-  readonly proportions: Readonly<Record<Kind, number>>;
+  /**
+   * The relative weight of each operation kind. The weights need not add up to 1. Only the transfer workload
+   * has TRANSFER, and its other weights are 0.
+   */
+  readonly proportions: Readonly<Record<Exclude<Kind, 'TRANSFER'>, number> & { TRANSFER?: number }>;
   readonly requestDistribution: Distribution;
   readonly hotspotDataFraction: number;
   readonly hotspotRequestFraction: number;
@@ -55,6 +58,11 @@ export interface PlannedOperation {
   scanLength: number;
 }
 
+/** Returns whether the workload's records are accounts (accounts.ts), and its operations are transfers. */
+export function isTransferWorkload({ proportions }: Workload): boolean {
+  return proportions.TRANSFER !== undefined;
+}
+
 /** Returns the maximum length of a value in bytes. */
 export function valueBytesMax(workload: Workload): number {
   return workload.fieldCount * workload.fieldLength;
@@ -73,15 +81,15 @@ export function expectedRecords(workload: Workload, operations: number): number 
 }
 
 function totalProportion({ proportions }: Workload): number {
-  return KINDS.reduce((sum, kind) => sum + proportions[kind], 0);
+  return KINDS.reduce((sum, kind) => sum + (proportions[kind] ?? 0), 0);
 }
 
 function kindChooser(workload: Workload, random: Random): () => Kind {
   const total = totalProportion(workload);
-  const used = KINDS.filter((kind) => workload.proportions[kind] > 0);
+  const used = KINDS.filter((kind) => (workload.proportions[kind] ?? 0) > 0);
   let sum = 0;
   const bounds = used.map((kind) => {
-    sum += workload.proportions[kind] / total;
+    sum += workload.proportions[kind]! / total;
     return sum;
   });
   const last = used.length - 1;
@@ -154,6 +162,16 @@ export class OperationGenerator {
     planned.scanLength = planned.kind === 'SCAN' ? this.#scanLength() : 0;
     const { records } = this;
     planned.record = planned.kind === 'INSERT' ? records.beginInsert() : this.#choose(records.count);
+  }
+
+  /**
+   * Chooses the account that receives a transfer from the account `sender`. If the request distribution
+   * chooses the sender again, all other accounts are equally likely.
+   */
+  recipient(sender: number): number {
+    const { count } = this.records;
+    const chosen = this.#choose(count);
+    return chosen === sender ? (sender + 1 + this.#random.integer(count - 1)) % count : chosen;
   }
 
   /**
