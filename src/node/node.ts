@@ -212,7 +212,11 @@ class NodeShell {
     const outputs: RunnerOutputs = {
       sendController: (part) => this.#controllers?.send(part),
       topologyChanged: (change) => this.#onTopologyChange(change),
-      beforeAppend: (record) => this.#formatUpgrader.beforeAppend(record),
+      beforeAppend: (record) => {
+        this.#formatUpgrader.beforeAppend(record);
+        // This record may switch the replica to the state of a snapshot.
+        if (record.type === 'meta') this.#noteStateFormat(record.partition);
+      },
       event: (event) => {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as LogFields);
@@ -311,8 +315,7 @@ class NodeShell {
     });
     const { openedWal: opened, store, topology } = this.#directory;
     const { wal, replicas, entries, lastLsn } = opened;
-    const isProtocolPinned = this.#protocolMax <= limits.UNGATED_PROTOCOL;
-    this.#formatUpgrader = new FormatUpgrader(this.#format, replicas, isProtocolPinned, this.log);
+    this.#formatUpgrader = new FormatUpgrader(this.#format, replicas, this.#protocolMax, this.log);
     runner.attachWal(wal);
     runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
     if (topology !== null) this.#guard?.applyPolicy(topology.access);
@@ -602,6 +605,12 @@ class NodeShell {
     this.#topologyFile.save(full);
   }
 
+  #noteStateFormat(partition: number): void {
+    const replica = this.#runner.core.replicas.byPartition.get(partition);
+    if (replica !== undefined)
+      this.#formatUpgrader.noteState(partition, replica.machine.protocolOfState, replica.log.lastIndex);
+  }
+
   #checkSpace(): void {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
     const free = this.options.hooks?.isDiskFull() ? 0 : this.#directory.disk.freeBytesSync();
@@ -611,12 +620,7 @@ class NodeShell {
     this.#runner.run((core) => {
       core.onDiskSpace(free);
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
-      for (const [partition, { machine, log }] of core.replicas.byPartition)
-        this.#formatUpgrader.noteGatedState(
-          partition,
-          machine.dedup.hasArchive || !machine.transactions.isEmpty,
-          log.lastIndex,
-        );
+      for (const partition of core.replicas.byPartition.keys()) this.#noteStateFormat(partition);
       this.#formatUpgrader.check(wal, core);
     });
     this.#vitals.onSpaceChecked(performance.now(), free);

@@ -1,16 +1,10 @@
-/** The number in a node's FORMAT file, which keeps builds from before the protocol gate away from logs that they cannot read. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+/** The number in a node's FORMAT file, which keeps earlier builds away from logs that they cannot read. */
 import { expect, it } from 'vitest';
-import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../support/in-process-cluster.ts';
+import { keyIn, stallCommit } from '../support/stalled-commits.ts';
 
 const HELD = { protocolMax: UNGATED_PROTOCOL };
-const SHORT_LOG = { walRetentionBytes: 65_536, walSegmentBytes: 65_536, checkpointBytes: 65_536 };
-
-function formatOf(site: InProcessCluster, node: string): number {
-  return JSON.parse(readFileSync(join(site.directory, node, 'FORMAT'), 'utf8').split('\n')[0]!).format;
-}
 
 /** Starts or restarts the router, and waits until the gate is at its highest protocol version. */
 async function setGate(site: InProcessCluster, gate: number): Promise<void> {
@@ -65,4 +59,35 @@ it('falls on a node that is held at protocol 5 only once these entries have left
     expect(site.logged('format_lowered')).toMatchObject([{ by: 'n3' }]);
   }, 50_000);
   expect(['n1', 'n2', 'n3'].map((node) => formatOf(site, node))).toEqual([2, 2, 1]);
+});
+
+it('rises with the first transaction, and falls only after held nodes have finished the last one', async () => {
+  const site = new InProcessCluster();
+  const nodes = ['n1', 'n2', 'n3'];
+  const formats = (): number[] => nodes.map((node) => formatOf(site, node));
+  await setGate(site, TRANSACTION_PROTOCOL);
+  await site.waitUntilSettled('r1');
+  await writeConditionally(site);
+  await soon(() => expect(formats()).toEqual([2, 2, 2]));
+  const client = site.client('r1');
+  const keys = [0, 1, 2, 3].map((partition) => keyIn(partition, 'account'));
+  const resume = await stallCommit(client, keys, 'committed');
+  await soon(() => expect(formats()).toEqual([3, 3, 3]));
+
+  await setGate(site, EXPIRY_PROTOCOL);
+  for (const node of nodes) {
+    await site.nodes.get(node)!.stop();
+    await site.startNodes(['r1'], [node], { protocolMax: EXPIRY_PROTOCOL, ...SHORT_LOG });
+    await soon(() => client.put('filler', '', { ack: 'all' }));
+  }
+  await site.waitUntilBalanced('r1');
+  await shortenLogs(site, client, nodes);
+  await shortenLogs(site, client, nodes);
+  expect(formats()).toEqual([3, 3, 3]);
+  resume();
+  expect(await client.getMany(keys, { timeoutMs: 60_000 })).toEqual(keys.map(() => 'committed'));
+  await soon(async () => {
+    await client.put('filler', 'x'.repeat(32_768), { ack: 'all' });
+    expect(formats()).toEqual([2, 2, 2]);
+  });
 });

@@ -1,5 +1,5 @@
 /** Real routers and nodes in the test's own process, on loopback and with directories, started one by one. All end with the test. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -24,6 +24,32 @@ export const CLIENT = makeHello({ role: 'client' });
 /** Resolves with the result once `check` does not throw. */
 export function soon<T>(check: () => T | Promise<T>, timeout = 60_000): Promise<T> {
   return vi.waitFor(check, { timeout, interval: 50 });
+}
+
+/** The options with which a node checkpoints often and keeps a short log. */
+export const SHORT_LOG = { walRetentionBytes: 65_536, walSegmentBytes: 65_536, checkpointBytes: 65_536 };
+
+/** Returns the number in the FORMAT file of a node. */
+export function formatOf({ directory }: { readonly directory: string }, node: string): number {
+  return JSON.parse(readFileSync(join(directory, node, 'FORMAT'), 'utf8').split('\n')[0]!).format;
+}
+
+/** Writes until the logs of these nodes, which run with SHORT_LOG, have dropped their present entries. */
+export async function shortenLogs(
+  { directory }: { readonly directory: string },
+  db: RingkeepClient,
+  nodes: readonly string[],
+): Promise<void> {
+  const segments = (): string[] =>
+    nodes.flatMap((node) => {
+      const names = readdirSync(join(directory, node, 'wal'));
+      return names.filter((name) => name.endsWith('.wal')).map((name) => `${node}/${name}`);
+    });
+  const before = segments();
+  await soon(async () => {
+    await db.put('filler', 'x'.repeat(32_768), { timeoutMs: 60_000 });
+    expect(segments().filter((name) => before.includes(name))).toEqual([]);
+  });
 }
 
 /** Four partitions on three nodes, and any routers. */

@@ -88,8 +88,9 @@ export class DirectRoutes implements Routes {
     if (target === null) return null;
     const pipeline = this.#pipelineTo(target, now);
     // If the node's wire protocol version is too old for this scan or watch, wait until the node is upgraded
-    // or another node becomes the leader.
-    return operation.namedPartition === undefined || pipeline?.supports(operation) ? pipeline : null;
+    // or another node becomes the leader. A transaction or a snapshot needs every node, so it fails instead.
+    const mayWait = operation.namedPartition !== undefined && operation.spec.transactional === null;
+    return !mayWait || pipeline?.supports(operation) ? pipeline : null;
   }
 
   /** Returns the open pipeline to a node. If there is none, starts connecting and returns null. */

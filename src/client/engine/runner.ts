@@ -22,7 +22,7 @@ import {
   CLIENT_IN_FLIGHT_MAX,
   OVERLOADED_RETRY_AFTER_MS,
 } from '../../common/limits.ts';
-import { fromFailure, type Reply } from '../../wire/protocol/index.ts';
+import { describeOlderServer, fromFailure, type Reply } from '../../wire/protocol/index.ts';
 import type { OperationSpec } from '../calls/index.ts';
 import { AbortListeners } from './abort-listeners.ts';
 import * as attempts from './attempts.ts';
@@ -530,6 +530,8 @@ export class OperationRunner {
       return this.#failWith(operation, 'WRITE_LOST', text);
     }
     if (!pipeline.supports(operation)) {
+      if (operation.spec.transactional !== null)
+        return this.#failWith(operation, 'VERSION_MISMATCH', describeOlderServer(pipeline.address));
       const text = `${pipeline.address} uses an older protocol version, which does not support this ${kind}`;
       if (operation.coalescing !== null || operation.spec.isCoalesced)
         return this.#onFailure(operation, new RingkeepError('VERSION_MISMATCH', text));

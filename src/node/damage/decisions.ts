@@ -44,6 +44,8 @@ export interface RecoveryContext {
   readonly lost: readonly RowRange[];
   readonly opened: OpenedWal;
   readonly topology: Topology | null;
+  /** False if the directory's data format proves that no replica has had a lock or a commit decision. */
+  readonly usesTransactions: boolean;
 }
 
 /**
@@ -111,11 +113,11 @@ function markForReplacement(replica: RecoveredReplica): DamageDecision {
 
 async function salvageReplica(
   replica: RecoveredReplica,
-  { options, store, lost, opened }: RecoveryContext,
+  { options, store, lost, opened, usesTransactions }: RecoveryContext,
 ): Promise<DamageDecision> {
   const { partition } = replica;
   const damaged = {
-    ...{ ...replica, store, lost, limits: dedupLimits(options) },
+    ...{ ...replica, store, lost, usesTransactions, limits: dedupLimits(options) },
     endIndex: opened.trueLastIndexes.get(partition) ?? null,
     entries: (from: number) => opened.entries(partition, from),
   };

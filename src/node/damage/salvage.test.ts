@@ -53,6 +53,7 @@ it.each([
         epochs: [{ index: 1, epoch: 1 }],
       },
       store,
+      usesTransactions: false,
       lost: [{ from, to: Buffer.concat([from, Buffer.of(0)]) }],
       entries: (first: number) => ENTRIES.slice(first - 1),
       limits: dedupLimits({ sessionWindowMs: 600_000 }),

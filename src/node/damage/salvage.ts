@@ -18,12 +18,16 @@ import {
   decodeEntry,
   decodeTrailer,
   decodeValue,
+  type Entry,
   EpochStarts,
   encodeApplied,
   encodeTrailer,
+  encodeValue,
   expiryRow,
   hasLostKeys,
   initialState,
+  isTransactionCommand,
+  LOST_DECISIONS_KEY,
   type MachineState,
   relativeKey,
   replayDedup,
@@ -48,7 +52,8 @@ import {
 } from '../store/index.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/index.ts';
 import { redo, writeBatch } from './redo.ts';
-import { SuspectKeys } from './suspect-keys.ts';
+import { type KnownState, SuspectKeys } from './suspect-keys.ts';
+import { TransactionSalvage } from './transaction-salvage.ts';
 
 const PAGE_BYTES = 1024 * 1024;
 /**
@@ -67,6 +72,8 @@ export interface DamagedReplica extends RecoveredReplica {
   readonly endIndex: number | null;
   readonly entries: (from: number) => Iterable<WalEntry>;
   readonly limits: DedupLimits;
+  /** False if the replica is known never to have had a lock or a commit decision. */
+  readonly usesTransactions: boolean;
 }
 
 /** Returns the replica's applied index as recorded in the store, or 0 if that row is missing or damaged. */
@@ -112,6 +119,20 @@ function tryDecode<T>(decode: () => T): T | null {
   }
 }
 
+function* decodeEntries(entries: Iterable<WalEntry>, lastIndex: number): Generator<Entry> {
+  for (const { index, payload } of entries) {
+    if (index > lastIndex) return;
+    yield decodeEntry(payload);
+  }
+}
+
+/** The state from which a salvage replays the log. */
+interface StartingState {
+  readonly state: MachineState;
+  readonly known: KnownState;
+  readonly transactions: TransactionSalvage;
+}
+
 class Salvage {
   readonly #replica: DamagedReplica;
   readonly #suspectKeys: SuspectKeys;
@@ -128,11 +149,15 @@ class Salvage {
 
   async run(): Promise<ReplicaMeta> {
     const { store, partition, meta, lastIndex, endIndex, entries, epochs: epochRuns } = this.#replica;
-    const { state, known } = await this.#findStartingState();
+    const { state, known, transactions } = await this.#findStartingState();
     const highestIndex = Math.max(state.mark.index, lastIndex);
     if (highestIndex !== endIndex) this.#suspectKeys.addAll();
-    for (const { payload } of entries(state.mark.index + 1))
-      this.#suspectKeys.addCommand(decodeEntry(payload).command, known);
+    if (highestIndex !== endIndex && this.#replica.usesTransactions) transactions.addLostLogEnd();
+    for (const entry of decodeEntries(entries(state.mark.index + 1), lastIndex)) {
+      const { command } = entry;
+      if (isTransactionCommand(command)) transactions.addStep(command, entry, known);
+      else this.#suspectKeys.addCommand(command, known);
+    }
     const index =
       highestIndex === endIndex
         ? highestIndex + 1
@@ -145,19 +170,26 @@ class Salvage {
     const { mark, epochs, dedup } = await redo(
       { store, partition, generation: meta.generation },
       state,
-      entries(state.mark.index + 1),
+      transactions.replayable(entries(state.mark.index + 1)),
       isNotMarkRow,
     );
     if (epochs.lastEpoch < epoch) epochs.add(index, epoch);
     const now = Math.max(mark.logTime, Date.now());
+    const transactionRows = transactions.finish(index, epoch).map(({ key, stored }) => ({
+      key: this.#key(TABLE_VALUES, key),
+      value: stored && encodeValue(key, stored),
+    }));
     await writeBatch(store, [
+      ...transactionRows,
       markRow(now + 1),
       this.#checksummedWrite(TABLE_EPOCHS, epochs.encode()),
       this.#checksummedWrite(TABLE_DEDUP, dedup.encode(index)),
     ]);
     const lost = this.#suspectKeys.ranges();
     const hasLostSessions =
-      !known.sessions || (dedup.hasArchive && hasLostKeys({ lost }, SESSION_ARCHIVE_RANGE));
+      !known.sessions ||
+      transactions.hasSkippedRequests ||
+      (dedup.hasArchive && hasLostKeys({ lost }, SESSION_ARCHIVE_RANGE));
     const { broken: _, ...keptMeta } = meta;
     return {
       ...keptMeta,
@@ -181,39 +213,52 @@ class Salvage {
    * back far enough. An outdated table of epoch starts is detected by comparing its last epoch with that of
    * the applied mark.
    */
-  async #findStartingState(): Promise<{ state: MachineState; known: { mark: boolean; sessions: boolean } }> {
-    const { lost, limits, firstIndex, entries } = this.#replica;
+  async #findStartingState(): Promise<StartingState> {
+    const { limits, firstIndex, lastIndex, entries, meta, usesTransactions } = this.#replica;
     const blank = initialState(limits);
     const applied = this.#readRow(TABLE_META);
     const mark = applied ? decodeApplied(applied) : blank.mark;
     const table = this.#readRow(TABLE_DEDUP);
     const { dedup, index: tableIndex } = table ? DedupTable.decode(table, limits) : { ...blank, index: 0 };
-    const provenIndex = Math.max(mark.index, tableIndex, await this.#scanRows(mark.index));
-    const from = this.#key(TABLE_META);
-    const isMarkDamaged =
-      applied === null || lost.some((rows) => rangesOverlap(rows, { from, to: keyAfter(from) }));
+    const trailer = decodeTrailer(appliedMarkTrailer(applied ?? NO_BYTES));
+    const transactions = new TransactionSalvage(trailer.transactions, this.#suspectKeys);
+    const provenIndex = Math.max(mark.index, tableIndex, await this.#scanRows(mark.index, transactions));
+    const isMarkDamaged = applied === null || this.#isRowLost(this.#key(TABLE_META));
     // Old log entries are dropped only after the store has applied them. If the store's applied index is
     // intact but lower than the log and the rows prove, the store has been rolled back, and any key may have
     // an outdated value.
     const index = Math.max(provenIndex, firstIndex - 1);
     if (index > mark.index && !isMarkDamaged) this.#suspectKeys.addAll();
     replayDedup(dedup, entries(tableIndex + 1), index);
+    // An earlier salvage, here or on the replica that sent a snapshot, has raised the base index.
+    const mayLackRecord =
+      this.#corruptRowDeletions.length > 0 || this.#isRowLost(this.#key(TABLE_VALUES, LOST_DECISIONS_KEY));
+    if (usesTransactions && meta.baseIndex > 0 && mayLackRecord) transactions.addLostRecord();
+    if (index === mark.index || !usesTransactions) transactions.catchUp([]);
+    else {
+      const hasEntries = firstIndex <= mark.index + 1 && index <= lastIndex;
+      transactions.catchUp(hasEntries ? decodeEntries(entries(mark.index + 1), index) : null);
+    }
     const epochs = EpochStarts.decode(this.#readRow(TABLE_EPOCHS) ?? NO_BYTES);
     const state = {
       ...blank,
       mark: { ...mark, index },
       dedup,
-      ...decodeTrailer(appliedMarkTrailer(applied ?? NO_BYTES)),
+      ...trailer,
       epochs: index === mark.index && epochs.lastEpoch === mark.epoch ? epochs : blank.epochs,
     };
-    return { state, known: { mark: !isMarkDamaged, sessions: firstIndex <= tableIndex + 1 } };
+    return { state, transactions, known: { mark: !isMarkDamaged, sessions: firstIndex <= tableIndex + 1 } };
+  }
+
+  #isRowLost(from: Buffer): boolean {
+    return this.#replica.lost.some((rows) => rangesOverlap(rows, { from, to: keyAfter(from) }));
   }
 
   /**
    * Reads and verifies every row of the replica, and rewrites the expiry index rows of values that expire.
    * Resolves with the highest version found.
    */
-  async #scanRows(markIndex: number): Promise<number> {
+  async #scanRows(markIndex: number, transactions: TransactionSalvage): Promise<number> {
     const { store, partition, meta } = this.#replica;
     const range = { ...storeRange(partition, meta.generation), bytesMax: PAGE_BYTES };
     let highest = 0;
@@ -222,6 +267,7 @@ class Salvage {
       const expiries: StoreWrite[] = [];
       for (const [key, { kind, version, expiresAt }] of this.#valuesIn(rows)) {
         highest = Math.max(highest, version);
+        transactions.addRow(key, version);
         if (expiresAt > 0)
           expiries.push(this.#checksummedWrite(TABLE_EXPIRIES, NO_BYTES, expiryRow(expiresAt, key)));
         // This counter was written after the surviving version of the applied-index row, which also lists the

@@ -7,6 +7,14 @@ import { ALL_KEYS, type Command, commandDependencies, isLost, keyCommands, keyTo
 import { type RowRange, rangesOverlap } from '../store/index.ts';
 import type { LostKeys } from '../wal/index.ts';
 
+/** Says which parts of a damaged replica's stored state can be trusted. */
+export interface KnownState {
+  /** False if the store may have applied entries after the applied index that it shows. */
+  readonly mark: boolean;
+  /** False if the dedup table is incomplete. */
+  readonly sessions: boolean;
+}
+
 /**
  * A set of keys whose values may be lost, stored as ranges. It may cover more keys than were added, but never
  * fewer.
@@ -42,18 +50,22 @@ export class SuspectKeys {
   }
 
   /**
-   * Marks a log command's keys as possibly lost if replaying the command might give a different result than
-   * its original execution. That is so in three cases: the command reads a key that is already in this set;
-   * it reads any key and may already have been applied (`known.mark` is false: the applied index is
-   * uncertain); or it may have been a duplicate request (`known.sessions` is false: the dedup table is
-   * incomplete).
+   * Returns true if replaying a log command gives the same result as its original execution. That is in doubt
+   * in three cases: the command reads a key that is already in this set; it reads any key and may already have
+   * been applied; or it may have been a duplicate request.
    */
-  addCommand(command: Command, known: { readonly mark: boolean; readonly sessions: boolean }): void {
+  canReplay(command: Command, known: KnownState): boolean {
+    return (
+      known.sessions &&
+      commandDependencies(command).every(({ key }) => known.mark && !isLost(this.#ranges, key))
+    );
+  }
+
+  /** Marks a log command's keys as possibly lost, unless it can be replayed. */
+  addCommand(command: Command, known: KnownState): void {
     // Expiry handles each key independently and is idempotent, so replaying it is always safe.
-    if (command.kind === 'expireKeys') return;
-    const dependencies = commandDependencies(command);
-    if (known.sessions && dependencies.every(({ key }) => known.mark && !isLost(this.#ranges, key))) return;
-    for (const { key } of [...dependencies, ...keyCommands(command)]) this.addKey(key);
+    if (command.kind === 'expireKeys' || this.canReplay(command, known)) return;
+    for (const { key } of [...commandDependencies(command), ...keyCommands(command)]) this.addKey(key);
   }
 
   /**

@@ -219,12 +219,12 @@ test('keeps a raised format across starts until it is lowered', () => {
   const stored = (): unknown =>
     JSON.parse(Buffer.from(data.readSync('FORMAT')).toString().split('\n')[0]!).format;
   const start = () => openFormat(data, { nodeId: 'n1', newId });
-  expect([start().isRaised, stored()]).toEqual([false, 1]);
-  start().setRaised(true);
-  expect([start().isRaised, stored()]).toEqual([true, 2]);
-  start().setRaised(false);
-  expect([start().isRaised, stored()]).toEqual([false, 1]);
+  expect([start().version, stored()]).toEqual([1, 1]);
+  for (const version of [2, 3, 1]) {
+    start().setVersion(version);
+    expect([start().version, stored()]).toEqual([version, version]);
+  }
 });
 
-const NEWER = '{"format":3,"shape":"unknown"}';
+const NEWER = '{"format":4,"shape":"unknown"}';
 const NEWER_SUM = crc32c(Buffer.from(NEWER)).toString(16).padStart(8, '0');

@@ -18,18 +18,25 @@ import { LOG_END_LOST } from '../../common/damage.ts';
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { LOCK_NAME } from '../../common/disk/node-disk.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
+import { TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/limits.ts';
 
 /**
- * The highest data format that this build reads. Format 2 has the same layout as format 1, but its log may
- * contain entries of protocol 6. Earlier builds would permanently mark such replicas as damaged, so the
- * higher number makes them refuse the directory instead.
- */
-export const FORMAT_VERSION = 2;
-/**
- * The data format number of a directory whose log has no entries of protocol 6 or later, so that builds that
- * predate protocol 6 can open it.
+ * The data formats, by the protocol version of the newest log entries and state that a directory may contain:
+ * format 1 up to UNGATED_PROTOCOL, format 2 with protocol 6, and format 3 with protocol 7 (transactions). All
+ * have the same layout. A build would permanently mark a replica with entries of a later protocol as damaged,
+ * so the higher number makes it refuse the directory instead.
  */
 const UNGATED_FORMAT = 1;
+const EXPIRY_FORMAT = 2;
+export const TRANSACTION_FORMAT = 3;
+/** The highest data format that this build reads. */
+export const FORMAT_VERSION = TRANSACTION_FORMAT;
+
+/** Returns the data format of a directory that may contain entries and state of this protocol version. */
+export function formatOfProtocol(protocol: number): number {
+  if (protocol >= TRANSACTION_PROTOCOL) return TRANSACTION_FORMAT;
+  return protocol > UNGATED_PROTOCOL ? EXPIRY_FORMAT : UNGATED_FORMAT;
+}
 
 const FORMAT_NAME = 'FORMAT';
 const COPY_NAME = 'FORMAT.copy';
@@ -87,16 +94,10 @@ export interface Format {
    * the directory belongs to another cluster.
    */
   setClusterId(clusterId: string): void;
-  /**
-   * True if the directory has the newest data format, `FORMAT_VERSION`. False if it has format 1, which
-   * builds that predate protocol 6 can also open.
-   */
-  readonly isRaised: boolean;
-  /**
-   * Durably sets the directory's data format to `FORMAT_VERSION` (true), or to format 1 (false), which builds
-   * that predate protocol 6 can also open.
-   */
-  setRaised(isRaised: boolean): void;
+  /** The number of the directory's data format. */
+  readonly version: number;
+  /** Durably sets the directory's data format, to at most `FORMAT_VERSION`. */
+  setVersion(version: number): void;
   /**
    * Durably records that the controller has admitted this process start, that is, accepted that the directory
    * is not an outdated copy.
@@ -306,10 +307,10 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
       }
       save({ ...fields, cluster: wanted });
     },
-    get isRaised() {
-      return fields.format > UNGATED_FORMAT;
+    get version() {
+      return fields.format;
     },
-    setRaised: (isRaised) => save({ ...fields, format: isRaised ? FORMAT_VERSION : UNGATED_FORMAT }),
+    setVersion: (format) => save({ ...fields, format }),
     markAdmitted(): void {
       if (fields.runs.length === 0) return;
       const { logEnd: _, ...rest } = fields;

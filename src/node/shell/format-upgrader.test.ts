@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../common/disk/disk.ts';
+import {
+  EXPIRY_PROTOCOL,
+  PROTOCOL_MAX,
+  TRANSACTION_PROTOCOL,
+  UNGATED_PROTOCOL,
+} from '../../common/limits.ts';
 import { createLog } from '../../common/log.ts';
 import { encodeEntry, NO_CONDITION } from '../core/state/index.ts';
 import type { WalAppend } from '../wal/index.ts';
@@ -20,73 +26,104 @@ function entry(index: number, checksExpiry: boolean): WalAppend {
   return { type: 'entry', partition: 0, index, epoch: 1, payload };
 }
 
+function forgetEntry(index: number): WalAppend {
+  const command = { kind: 'forget', ids: ['0.1.1'], items: [] } as const;
+  const payload = encodeEntry({ epoch: 1, index, timestamp: 1, ack: 'quorum', requestId: null, command });
+  return { type: 'entry', partition: 0, index, epoch: 1, payload };
+}
+
 /** Opens a directory whose only partition has the entries up to index 10. */
-function open({ isRaised = false, isHeld = false }) {
+function open({ version = 1, protocolMax = PROTOCOL_MAX }) {
   const format = {
-    isRaised,
+    version,
     isFull: false,
-    setRaised(wanted: boolean): void {
+    setVersion(wanted: number): void {
       if (this.isFull) throw new DiskError('ENOSPC', 'the disk is full');
-      this.isRaised = wanted;
+      this.version = wanted;
     },
   };
   const log = createLog({ process: 'test', level: 'silent' });
-  const upgrader = new FormatUpgrader(format, [{ partition: 0, lastIndex: 10 }], isHeld, log);
-  /** Returns whether the format is raised after a check. */
-  const check = (firstIndex: number, durableLsn = 100): boolean => {
+  const upgrader = new FormatUpgrader(format, [{ partition: 0, lastIndex: 10 }], protocolMax, log);
+  /** Returns the format after a check. */
+  const check = (firstIndex: number, durableLsn = 100): number => {
     upgrader.check({ firstIndex: () => firstIndex }, { appendedLsn: 100, durableLsn });
-    return format.isRaised;
+    return format.version;
   };
   return { format, upgrader, check };
 }
 
+const HELD = { protocolMax: UNGATED_PROTOCOL };
+
 describe('FormatUpgrader', () => {
-  it('raises the format for a gated entry only', () => {
+  it('raises the format only as far as an entry needs', () => {
     const { format, upgrader } = open({});
-    upgrader.beforeAppend(entry(11, false));
-    expect(format.isRaised).toBe(false);
-    upgrader.beforeAppend(entry(12, true));
-    expect(format.isRaised).toBe(true);
+    const formats = [entry(11, false), entry(12, true), forgetEntry(13), entry(14, true)].map((record) => {
+      upgrader.beforeAppend(record);
+      return format.version;
+    });
+    expect(formats).toEqual([1, 2, 3, 3]);
+  });
+
+  it('leaves the format of transactions to their first entry or state', () => {
+    const { format, upgrader } = open({});
+    upgrader.onGateRaised();
+    expect(format.version).toBe(2);
+    upgrader.noteState(0, TRANSACTION_PROTOCOL, 10);
+    expect(format.version).toBe(3);
   });
 
   it('raises the format once a full disk has room again', () => {
     const { format, upgrader, check } = open({});
     format.isFull = true;
+    upgrader.beforeAppend(forgetEntry(11));
     upgrader.onGateRaised();
-    expect(check(1)).toBe(false);
+    expect(check(1)).toBe(1);
     format.isFull = false;
-    expect(check(1)).toBe(true);
+    expect(check(1)).toBe(3);
   });
 
   it('never lowers the format of a node that is not held', () => {
-    expect(open({ isRaised: true }).check(11)).toBe(true);
+    expect(open({ version: 3 }).check(11)).toBe(3);
   });
 
-  it('lowers the format of a held node once the removal of all recovered entries is durable', () => {
-    const { check } = open({ isRaised: true, isHeld: true });
-    expect([check(10), check(11, 99), check(11, 100)]).toEqual([true, true, false]);
-  });
+  it.each([
+    [UNGATED_PROTOCOL, 1],
+    [EXPIRY_PROTOCOL, 2],
+  ])(
+    'lowers the format of a node held at protocol %i once the removal of all recovered entries is durable',
+    (protocolMax, lowered) => {
+      const { check } = open({ version: 3, protocolMax });
+      expect([check(10), check(11, 99), check(11, 100)]).toEqual([3, 3, lowered]);
+    },
+  );
 
   it('raises the format of a held node again while its log has gated entries that it has caught up on', () => {
-    const { upgrader, check } = open({ isHeld: true });
+    const { upgrader, check } = open(HELD);
     upgrader.onGateRaised();
-    expect(check(1)).toBe(false);
+    expect(check(1)).toBe(1);
     upgrader.beforeAppend(entry(12, true));
     upgrader.beforeAppend(entry(13, false));
-    expect([check(12), check(13)]).toEqual([true, false]);
+    expect([check(12), check(13)]).toEqual([2, 1]);
   });
 
   it('keeps the format raised until the log has passed the last dedup table with archived sessions', () => {
-    const { upgrader, check } = open({ isRaised: true, isHeld: true });
-    upgrader.noteGatedState(0, true, 20);
-    upgrader.noteGatedState(0, false, 30);
-    upgrader.noteGatedState(0, false, 40);
-    expect([check(11), check(30), check(31)]).toEqual([true, true, false]);
+    const { upgrader, check } = open({ version: 2, ...HELD });
+    upgrader.noteState(0, EXPIRY_PROTOCOL, 20);
+    upgrader.noteState(0, UNGATED_PROTOCOL, 30);
+    upgrader.noteState(0, UNGATED_PROTOCOL, 40);
+    expect([check(11), check(30), check(31)]).toEqual([2, 2, 1]);
   });
 
-  it('does not wait for the entries of a dropped replica', () => {
-    const { upgrader, check } = open({ isRaised: true, isHeld: true });
+  it('keeps the format raised while a replica with an empty log has a lock', () => {
+    const { upgrader, check } = open({ version: 3, protocolMax: EXPIRY_PROTOCOL });
+    upgrader.noteState(0, TRANSACTION_PROTOCOL, 10);
+    expect(check(11)).toBe(3);
+  });
+
+  it('does not wait for the entries or the state of a dropped replica', () => {
+    const { upgrader, check } = open({ version: 3, ...HELD });
+    upgrader.noteState(0, TRANSACTION_PROTOCOL, 10);
     upgrader.beforeAppend({ type: 'drop', partition: 0 });
-    expect([check(1, 99), check(1, 100)]).toEqual([true, false]);
+    expect([check(1, 99), check(1, 100)]).toEqual([3, 1]);
   });
 });

@@ -1,15 +1,17 @@
 /**
- * Keeps the data directory's format version consistent with the contents of the log. A gated entry is a log
- * entry that needs a protocol version later than UNGATED_PROTOCOL. Older builds cannot decode such an entry
- * and would mark its replica as damaged. Raising the format version makes them refuse the directory instead.
- * INVARIANT: the format is raised durably before a gated entry is appended to the WAL. If the disk is full,
- * it is raised as soon as there is space.
- * INVARIANT: the format is lowered only after the removal of every gated entry is durable.
+ * Keeps the data directory's format version consistent with the contents of its logs and replicas. Older builds
+ * cannot decode the entries of later protocol versions, and would mark their replicas as damaged. Raising the
+ * format version makes them refuse the directory instead. The *target format* is that of the protocol version to
+ * which `--protocol-max` limits the node, and a *newer* entry or state is one that needs a format above it.
+ * INVARIANT: the format is raised durably before an entry that needs it is appended to the WAL. If the disk is
+ * full, it is raised as soon as there is space.
+ * INVARIANT: the format is lowered only after the removal of every newer entry and state is durable.
  */
 import { DiskError } from '../../common/disk/disk.ts';
+import { EXPIRY_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import { requiresProtocolGate } from '../core/index.ts';
-import type { Format } from '../meta/index.ts';
+import { protocolOfEntry } from '../core/index.ts';
+import { type Format, formatOfProtocol } from '../meta/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
 
 /** The LSNs of the WAL's last appended record and last fsynced record. */
@@ -23,48 +25,41 @@ interface LogPosition {
  * read, and lowers it again to allow a downgrade. Its methods throw DiskError, except when the disk is full.
  */
 export class FormatUpgrader {
-  readonly #format: Pick<Format, 'isRaised' | 'setRaised'>;
+  readonly #format: Pick<Format, 'version' | 'setVersion'>;
   readonly #log: Pick<Log, 'info' | 'warn'>;
+  readonly #targetFormat: number;
+  /** For each partition, the highest log index that may hold a newer entry. */
+  readonly #lastNewer = new Map<number, number>();
   /**
-   * True if `--protocol-max` limits the node to UNGATED_PROTOCOL or lower, which suggests that it may be
-   * downgraded to an earlier build.
-   */
-  readonly #isProtocolPinned: boolean;
-  /**
-   * For each partition, the highest log index that may hold an entry that older builds cannot read. It is
-   * tracked only if `--protocol-max` limits the node to the protocol of those builds.
-   */
-  readonly #lastGated = new Map<number, number>();
-  /**
-   * The last appended LSN at the time when the log was first found to have no entries that older builds
-   * cannot read. Null if it may still contain such entries.
+   * The last appended LSN at the time when the log was first found to have no newer entries. Null if it may
+   * still contain such entries.
    */
   #cleanLsn: number | null = null;
-  readonly #partitionsWithGatedState = new Set<number>();
-  /** The format change that failed because the disk was full. Null if there is none. */
-  #postponed: { readonly isRaised: boolean } | null = null;
+  readonly #partitionsWithNewerState = new Set<number>();
+  /** The format that could not be written because the disk was full. Null if there is none. */
+  #postponed: number | null = null;
 
   constructor(
-    format: Pick<Format, 'isRaised' | 'setRaised'>,
+    format: Pick<Format, 'version' | 'setVersion'>,
     recovered: readonly Pick<RecoveredReplica, 'partition' | 'lastIndex'>[],
-    isProtocolPinned: boolean,
+    protocolMax: number,
     log: Pick<Log, 'info' | 'warn'>,
   ) {
     this.#format = format;
-    this.#isProtocolPinned = isProtocolPinned;
+    this.#targetFormat = formatOfProtocol(protocolMax);
     this.#log = log;
-    // Startup does not read the whole log, so assume that any recovered entry may be one that older builds
-    // cannot read.
-    if (isProtocolPinned && format.isRaised)
-      for (const { partition, lastIndex } of recovered) this.#lastGated.set(partition, lastIndex);
+    // Startup does not read the whole log, so assume that any recovered entry may be a newer one.
+    if (format.version > this.#targetFormat)
+      for (const { partition, lastIndex } of recovered) this.#lastNewer.set(partition, lastIndex);
   }
 
   /**
    * Raises the data format when the cluster enables a protocol version above UNGATED_PROTOCOL, so that the
-   * first log entry of that version does not have to wait for the FORMAT file to be written.
+   * first log entry of protocol 6 does not have to wait for the FORMAT file to be written. The format of
+   * transactions waits for their first entry, so that a cluster that never uses them can go back at once.
    */
   onGateRaised(): void {
-    if (!this.#isProtocolPinned) this.#setRaised(true);
+    this.#raise(Math.min(formatOfProtocol(EXPIRY_PROTOCOL), this.#targetFormat));
   }
 
   /**
@@ -74,59 +69,68 @@ export class FormatUpgrader {
    * that protocol was disabled again.
    */
   beforeAppend(record: WalAppend): void {
-    if (record.type === 'drop') this.#lastGated.delete(record.partition);
-    if (record.type !== 'entry' || !requiresProtocolGate(record.payload)) return;
-    this.#noteGated(record.partition, record.index);
+    if (record.type === 'entry') this.#note(record.partition, protocolOfEntry(record.payload), record.index);
+    if (record.type !== 'drop') return;
+    this.#lastNewer.delete(record.partition);
+    this.#partitionsWithNewerState.delete(record.partition);
   }
 
-  #noteGated(partition: number, index: number): void {
-    if (this.#isProtocolPinned) {
-      // Keep the highest index seen. An entry with a lower index overwrites the end of the log, but that
-      // truncation may not be durable yet.
-      this.#lastGated.set(partition, Math.max(index, this.#lastGated.get(partition) ?? 0));
-      this.#cleanLsn = null;
-    }
-    this.#setRaised(true);
+  #note(partition: number, protocol: number, index: number): void {
+    const format = formatOfProtocol(protocol);
+    if (format > this.#targetFormat) this.#noteNewer(partition, index);
+    this.#raise(format);
+  }
+
+  #noteNewer(partition: number, index: number): void {
+    // Keep the highest index seen. An entry with a lower index overwrites the end of the log, but that
+    // truncation may not be durable yet.
+    this.#lastNewer.set(partition, Math.max(index, this.#lastNewer.get(partition) ?? 0));
+    this.#cleanLsn = null;
   }
 
   /**
-   * Treats a partition's log up to `lastIndex` as unreadable for older builds if the partition has state that
-   * they do not know (archived sessions, locks or commit decisions), or had at the previous call. The format is
-   * then lowered only after a later checkpoint has stored a state without it. Call it before `check`.
+   * Raises the data format if a replica's state needs the protocol version `protocol`, as archived sessions,
+   * locks and commit decisions do. Once a newer state is gone, the format is lowered only after the log up to
+   * `lastIndex` is gone too, that is, after a checkpoint has stored a state without it. Call it before `check`.
    */
-  noteGatedState(partition: number, hasGatedState: boolean, lastIndex: number): void {
-    const hadGatedState = this.#partitionsWithGatedState.delete(partition);
-    if (hasGatedState) this.#partitionsWithGatedState.add(partition);
-    if (hasGatedState || hadGatedState) this.#noteGated(partition, lastIndex);
+  noteState(partition: number, protocol: number, lastIndex: number): void {
+    if (this.#partitionsWithNewerState.delete(partition)) this.#noteNewer(partition, lastIndex);
+    if (formatOfProtocol(protocol) > this.#targetFormat) this.#partitionsWithNewerState.add(partition);
+    this.#note(partition, protocol, lastIndex);
   }
 
   /**
-   * Retries raising the data format if that failed on a full disk. Lowers the format if `--protocol-max`
-   * limits the node to the protocol of older builds and the log has no entries left that those builds cannot
-   * read. Call it periodically.
+   * Retries raising the data format if that failed on a full disk. Lowers the format to the target format if
+   * no newer entry and no newer state is left. Call it periodically.
    */
   check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition): void {
-    if (this.#postponed?.isRaised === true) this.#setRaised(true);
-    if (!this.#isProtocolPinned || !this.#format.isRaised) return;
-    for (const [partition, index] of this.#lastGated) if (wal.firstIndex(partition) <= index) return;
-    // The entries that older builds cannot read may have been removed by a snapshot or a replica drop whose
-    // WAL record is not yet durable. Wait until that record is durable before lowering the format.
+    if (this.#postponed !== null && this.#postponed >= this.#format.version) this.#write(this.#postponed);
+    if (this.#format.version <= this.#targetFormat || this.#partitionsWithNewerState.size > 0) return;
+    for (const [partition, index] of this.#lastNewer) if (wal.firstIndex(partition) <= index) return;
+    // The newer entries may have been removed by a snapshot or a replica drop whose WAL record is not yet
+    // durable. Wait until that record is durable before lowering the format.
     this.#cleanLsn ??= appendedLsn;
-    if (durableLsn >= this.#cleanLsn) this.#setRaised(false);
+    if (durableLsn >= this.#cleanLsn) this.#write(this.#targetFormat);
   }
 
-  #setRaised(isRaised: boolean): void {
-    // After a failed write, always write again: only one of FORMAT and FORMAT.copy may have been updated.
-    if (this.#format.isRaised === isRaised && this.#postponed === null) return;
+  #raise(format: number): void {
+    // A postponed lowering may have changed one of FORMAT and FORMAT.copy, so the files are written again.
+    // `check` retries a postponed raise.
+    const { version } = this.#format;
+    if (format > (this.#postponed ?? version)) this.#write(Math.max(format, version));
+  }
+
+  #write(format: number): void {
+    const event = format < this.#format.version ? 'format_lowered' : 'format_raised';
     try {
-      this.#format.setRaised(isRaised);
+      this.#format.setVersion(format);
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'ENOSPC') throw error;
       if (this.#postponed === null) this.#log.warn('format_not_changed', { error });
-      this.#postponed = { isRaised };
+      this.#postponed = format;
       return;
     }
     this.#postponed = null;
-    this.#log.info(isRaised ? 'format_raised' : 'format_lowered', {});
+    this.#log.info(event, { format });
   }
 }

@@ -12,13 +12,14 @@
 
 import type { Clock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { COALESCING_PROTOCOL, PROTOCOL_MAX } from '../../common/limits.ts';
+import { COALESCING_PROTOCOL, PROTOCOL_MAX, TRANSACTION_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { type NodeRecord, STOP_ANNOUNCED } from '../../common/topology.ts';
 import { UserUsage } from '../../common/user-shares.ts';
 import { type ConnectionSignals, keepConnected, Outage, type Reconnecting } from '../../wire/dial/index.ts';
 import {
   type Connector,
+  describeOlderServer,
   type Hello,
   type Reply,
   type RequestStream,
@@ -235,6 +236,13 @@ export class RequestPipeline {
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
     if (this.#protocol < PROTOCOL_MAX && this.#protocol < requiredProtocol(request)) {
+      if (requiredProtocol(request) === TRANSACTION_PROTOCOL) {
+        const { code, message } = new RingkeepError(
+          'VERSION_MISMATCH',
+          describeOlderServer(`node ${this.node}`),
+        );
+        return this.#reject(forward, code, message);
+      }
       // The node's protocol version is too old for this request. A coalesced request fails with
       // VERSION_MISMATCH, which makes the client resend its calls separately. Any other request gets
       // UNAVAILABLE, and can succeed only once an upgraded node leads the partition.

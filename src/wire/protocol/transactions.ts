@@ -9,6 +9,7 @@ import {
   BATCH_DEPENDENT_MAX,
   BATCH_OPERATIONS_MAX,
   TRANSACTION_KEY_BYTES_MAX,
+  TRANSACTION_PROTOCOL,
   TRANSACTION_READS_MAX,
 } from '../../common/limits.ts';
 import { batchBytes, dependsOnValue } from './batch-items.ts';
@@ -16,6 +17,14 @@ import type { TransactionConflict, TransactionItem, TransactionRead } from './me
 
 /** The SDK records a transaction's idempotency key under a key with this prefix. */
 export const TRANSACTION_MARKER_PREFIX = '@transaction:';
+
+/** Returns the message of the error for a transaction or a snapshot that reaches an older `server`. */
+export function describeOlderServer(server: string): string {
+  return (
+    `transactions and snapshots need protocol ${TRANSACTION_PROTOCOL}, but ${server} uses an older one; ` +
+    'finish the upgrade first, see `ringkeep upgrade plan`'
+  );
+}
 
 /** Returns the partition in which a key or a range was read. */
 export function partitionOfRead(

@@ -1,7 +1,7 @@
 /**
  * Lists the differences between protocol versions, and adapts messages to older peers. A connection carries
- * only the features of its negotiated version, even if the builds at both ends support more. Each version
- * adds:
+ * only the features of its negotiated version, even if the builds at both ends support more, except as noted.
+ * Each version adds:
  *
  *     1   everything that is not listed below
  *     2   Admin.Scrub; in the peer message Scrub: under_way, rows, bytes, and a follower's `damaged` without
@@ -19,8 +19,10 @@
  *         Also Request.trace_links and Append.traces, which they ignore as well
  *         Also Request.timed and Reply.timing, Admin.Slow and Admin.Sample
  *     7   transactions and cluster snapshots: Request.tracked, transact, validate, reserve and snapshot;
- *         PeerMessage.transaction_request and transaction_reply, which are not sent to older peers; and their
- *         log entries, which leaders append only once all nodes and the controller speak version 7
+ *         and their log entries. Leaders begin transactions only once all nodes and the controller speak
+ *         version 7
+ *         Also PeerMessage.transaction_request and transaction_reply. They are sent under every version, so
+ *         that nodes with `--protocol-max` finish the transactions that have begun. Earlier builds ignore them
  *
  * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
  * (docs/UPGRADES.md).
@@ -47,8 +49,6 @@ const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'cou
  */
 export function downgradeMessage(protocol: number, message: PeerMessage): PeerMessage | null {
   if (SALT_BODIES.has(message.body) && protocol < SALT_PROTOCOL) return null;
-  if ((message.transactionRequest ?? message.transactionReply) && protocol < TRANSACTION_PROTOCOL)
-    return null;
   if (protocol >= SCRUB_PROTOCOL || message.body !== 'scrub' || !message.scrub) return message;
   const { index, hash, damaged } = message.scrub;
   if (hash === '') return null;

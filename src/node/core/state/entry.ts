@@ -45,7 +45,13 @@
 
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
-import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
+import {
+  CLIENT_ID_BYTES,
+  EXPIRY_PROTOCOL,
+  SESSION_ARCHIVE_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+  UNGATED_PROTOCOL,
+} from '../../../common/limits.ts';
 import type { DueKey } from './layout.ts';
 import { type CounterSet, decodeSet, encodedSetBytes, encodeSet, type SaltSet } from './salt-sets.ts';
 import { decodeStep, encodeStep, type TransactionStep } from './transaction-steps.ts';
@@ -549,7 +555,7 @@ export function peekEntry(bytes: Uint8Array): { epoch: number; index: number } {
 
 const EXPIRE_KEYS = COMMANDS.indexOf('expireKeys');
 const PREPARE = COMMANDS.indexOf('prepare');
-const FIRST_GATED_COMMAND = COMMANDS.indexOf('archiveSessions');
+const ARCHIVE_SESSIONS = COMMANDS.indexOf('archiveSessions');
 
 /**
  * Returns true if an encoded entry is a client write, a `prepare` or a key expiry, without decoding it. A follower that is
@@ -561,11 +567,15 @@ export function isDeferrable(bytes: Uint8Array): boolean {
 }
 
 /**
- * Returns true if this encoded entry uses a feature that older builds do not understand, so that a leader may
- * append it only once all nodes support the feature (see `Host.protocolGate`). Does not decode the entry.
+ * Returns the protocol version that a build must support to understand an encoded entry, and at least
+ * UNGATED_PROTOCOL. A leader may append the entry only once all nodes support that version (see
+ * `Host.protocolGate`). Does not decode the entry.
  */
-export function requiresProtocolGate(bytes: Uint8Array): boolean {
-  return ((bytes[3] ?? 0) & CHECKS_EXPIRY) !== 0 || (bytes[1] ?? 0) >= FIRST_GATED_COMMAND;
+export function protocolOfEntry(bytes: Uint8Array): number {
+  const command = bytes[1] ?? 0;
+  if (command >= PREPARE) return TRANSACTION_PROTOCOL;
+  if (command >= ARCHIVE_SESSIONS) return SESSION_ARCHIVE_PROTOCOL;
+  return ((bytes[3] ?? 0) & CHECKS_EXPIRY) !== 0 ? EXPIRY_PROTOCOL : UNGATED_PROTOCOL;
 }
 
 /** Decodes an entry; key and value are views on `bytes`. Throws `UnknownEntryError`. */

@@ -31,6 +31,11 @@ export class EpochStarts {
     return this.#starts.findLast((start) => start.index <= index)?.epoch;
   }
 
+  /** Returns the index of an epoch's first entry, or undefined if the list does not have the epoch. */
+  startOf(epoch: number): number | undefined {
+    return this.#starts.find((start) => start.epoch === epoch)?.index;
+  }
+
   /** The epoch of the last decided entry, or 0 if no entry is decided. */
   get lastEpoch(): number {
     return this.#starts.at(-1)?.epoch ?? 0;

@@ -24,8 +24,8 @@ export {
   keyCommands,
   NO_CONDITION,
   peekEntry,
+  protocolOfEntry,
   type RequestId,
-  requiresProtocolGate,
   type TransactionCommand,
   UnknownEntryError,
   type WriteCommand,
@@ -53,10 +53,13 @@ export {
   decodeApplied,
   decodeValue,
   encodeApplied,
+  encodeValue,
   expiryRow,
   generationOf,
   INTERNAL_KEY_PREFIX,
   isArchivedSessionKey,
+  LOST_DECISIONS_KEY,
+  PREPARED_ROWS_RANGE,
   preparedRowKey,
   relativeKey,
   rowKey,
@@ -113,5 +116,10 @@ export {
   SUB_COUNTER_PREFIX,
   type SubCounterKey,
 } from './sub-counter-rows.ts';
-export type { CommitDecision, Lock, TransactionState } from './transaction-state.ts';
+export {
+  type CommitDecision,
+  LOST_PART_INDEX,
+  type Lock,
+  type TransactionState,
+} from './transaction-state.ts';
 export { parseTransactionId, transactionId } from './transaction-steps.ts';

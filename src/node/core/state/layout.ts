@@ -6,8 +6,9 @@
  *   key     u32 BE partition | u32 BE generation | u8 table | row key
  *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key. Internal keys start with
  *                       0xff and sort last: archived dedup sessions (session-archive.ts), idempotency
- *                       records (idempotency.ts), the future values of prepared transactions
- *                       (apply-transactions.ts) and sub-counters (sub-counter-rows.ts)
+ *                       records (idempotency.ts), the record of lost commit decisions, the future values
+ *                       of prepared transactions (apply-transactions.ts) and sub-counters
+ *                       (sub-counter-rows.ts)
  *           2 results   row key = client id (16), u64 BE sequence: the result of a non-blind write
  *           3 meta      row key empty: applied index, its epoch, log time, and any locks, commit decisions
  *                       and salt sets (applied-trailer.ts)
@@ -162,6 +163,12 @@ export function archivedSessionKey(client: string): Buffer {
 export function isArchivedSessionKey(key: Uint8Array): boolean {
   return key[0] === INTERNAL_KEY_PREFIX && key[1] === 0;
 }
+
+/**
+ * The user key of an empty value that a salvage writes if it may have lost commit decisions. Its version is the
+ * index of the salvaged state. Snapshots carry it to other replicas, and builds without transactions ignore it.
+ */
+export const LOST_DECISIONS_KEY: Uint8Array = Buffer.of(INTERNAL_KEY_PREFIX, 0xfd);
 
 /** The range of the user keys under which the future values of prepared transactions are stored. */
 export const PREPARED_ROWS_RANGE = {

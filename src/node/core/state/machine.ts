@@ -14,7 +14,12 @@
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
-import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
+import {
+  CLIENT_ID_BYTES,
+  SESSION_ARCHIVE_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+  UNGATED_PROTOCOL,
+} from '../../../common/limits.ts';
 import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 import { encodeTrailer } from './applied-trailer.ts';
 import { applyRequest, type Dependency, hasImplicitOutcome, isBlind } from './apply.ts';
@@ -254,6 +259,12 @@ export class Machine {
 
   get decidedIndex(): number {
     return this.mark.index;
+  }
+
+  /** The protocol version that a build must support to understand this state, and at least UNGATED_PROTOCOL. */
+  get protocolOfState(): number {
+    if (!this.transactions.isEmpty) return TRANSACTION_PROTOCOL;
+    return this.dedup.hasArchive ? SESSION_ARCHIVE_PROTOCOL : UNGATED_PROTOCOL;
   }
 
   /** Returns the store key of a row in this machine's partition and generation. */

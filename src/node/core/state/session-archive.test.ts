@@ -5,8 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { MachineBench } from '../../../../test/support/fixtures/machine-bench.ts';
+import { SESSION_ARCHIVE_PROTOCOL } from '../../../common/limits.ts';
 import { DedupTable } from './dedup-table.ts';
-import { decodeEntry, encodeEntry, requiresProtocolGate } from './entry.ts';
+import { decodeEntry, encodeEntry, protocolOfEntry } from './entry.ts';
 import { replayDedup } from './recovery.ts';
 
 /** All bytes are in hexadecimal. */
@@ -37,7 +38,9 @@ describe('a log that archives and restores sessions', () => {
   });
 
   it('needs the protocol gate for exactly the entries that move sessions', () => {
-    const gated = PAYLOADS.filter(requiresProtocolGate).map((bytes) => decodeEntry(bytes).command.kind);
+    const gated = PAYLOADS.filter((bytes) => protocolOfEntry(bytes) === SESSION_ARCHIVE_PROTOCOL).map(
+      (bytes) => decodeEntry(bytes).command.kind,
+    );
     expect(gated).toEqual(['archiveSessions', 'restoreSession']);
   });
 });

@@ -16,6 +16,9 @@ import { DamagedRowError } from './layout.ts';
 import { type ItemResult, type PackedItem, packItems, packr, unpackItems } from './result.ts';
 import { type PackedReads, packReads, unpackReads } from './transaction-steps.ts';
 
+/** The index of a lock whose part was lost through damage. It matches no vote, and only guards the part's keys. */
+export const LOST_PART_INDEX = 0;
+
 /** The locks of one prepared part of a transaction. */
 export interface Lock {
   readonly id: string;

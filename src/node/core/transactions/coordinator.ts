@@ -37,6 +37,7 @@ import {
   type Command,
   type Conflict,
   type Entry,
+  LOST_DECISIONS_KEY,
   parseTransactionId,
   type TransactionCommand,
   transactionId,
@@ -347,8 +348,14 @@ export class Coordinator {
     // leader knows nothing about the transactions of its successors.
     if (machine.mark.epoch !== leader.epoch || epoch > leader.epoch) return;
     const isPending = this.#running.has(id) || machine.transactions.decisions.has(id);
-    const isLost = meta.forgotAt !== undefined && epoch <= meta.baseEpoch;
-    this.#peers.reply(incoming, { state: isPending ? 'pending' : isLost ? 'lost' : 'aborted' });
+    // Only a state that began with a salvage, or with another replica's snapshot, can lack a decision.
+    if (isPending || meta.baseIndex === 0)
+      return this.#peers.reply(incoming, { state: isPending ? 'pending' : 'aborted' });
+    machine.read(LOST_DECISIONS_KEY, null, (error, salvage) => {
+      if (error !== null) return;
+      const isLost = salvage !== null && (machine.epochs.startOf(epoch) ?? 0) <= salvage.version;
+      this.#peers.reply(incoming, { state: isLost ? 'lost' : 'aborted' });
+    });
   }
 
   // ---------------------------------------------------------------- timers

@@ -19,6 +19,7 @@ import {
   type Conflict,
   dependsOnLostKey,
   type Entry,
+  LOST_PART_INDEX,
   type Lock,
   parseTransactionId,
   type TransactionCommand,
@@ -88,6 +89,7 @@ export class Participant {
     const { leader, replica, host } = this.#context;
     const held = this.#control.locks.get(id);
     const decided = replica.machine.transactions.locks.get(id);
+    if (decided?.index === LOST_PART_INDEX) return this.#peers.reply(incoming, { code: 'DAMAGED' });
     if (held !== undefined && held.index === decided?.index)
       return this.#peers.reply(incoming, voteOf(decided));
     const isInProgress = held !== undefined || this.#preparing.has(id);
@@ -271,6 +273,8 @@ export class Participant {
         inquiry.nextAt = host.now + ASK_MS;
         inquiry.isHomeLost = state === 'lost';
         if (state === 'aborted') this.abort(id);
+        // The transaction has ended either way, and its outcome does not matter to a part without writes.
+        else if (state === 'lost' && lock.footprint.writes.length === 0) this.abort(id);
       },
     );
   }

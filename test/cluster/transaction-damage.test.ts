@@ -1,0 +1,134 @@
+/** Damage to real data directories that hold the locks and decisions of transactions. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { Level } from 'level';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import { preparedRowKey, rowKey } from '../../src/node/core/state/index.ts';
+import { Participant } from '../../src/node/core/transactions/participant.ts';
+import { PeerRequests } from '../../src/node/core/transactions/peer-requests.ts';
+import { runCommand } from '../support/command.ts';
+import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../support/in-process-cluster.ts';
+import { keyIn, stallCommit } from '../support/stalled-commits.ts';
+
+const PATIENT = { timeoutMs: 60_000 };
+const DAMAGED = { code: 'DAMAGED', message: expect.stringContaining('ringkeep damage') };
+
+function run(site: InProcessCluster, ...args: string[]) {
+  return runCommand([...args, '--url', site.url('r1')]);
+}
+
+/** Flips a bit in each row of future values in the store of a stopped node. Returns their number. */
+async function corruptPreparedRows(site: InProcessCluster, node: string): Promise<number> {
+  const options = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
+  const level = new Level<Buffer, Buffer>(join(site.directory, node, 'store'), options);
+  const isPrepared = ([key]: [Buffer, Buffer]): boolean =>
+    preparedRowKey('').equals(rowKey(key).subarray(0, 2));
+  const rows = (await level.iterator().all()).filter(isPrepared);
+  for (const [key, value] of rows) await level.put(key, value.with(-1, value.at(-1)! ^ 1) as Buffer);
+  await level.close();
+  // LevelDB's log becomes a table when the store is opened again.
+  await level.open();
+  await level.close();
+  return rows.length;
+}
+
+async function expectScrubAgrees(site: InProcessCluster): Promise<void> {
+  await soon(async () => {
+    const { stdout } = await run(site, 'scrub', '--json');
+    expect(JSON.parse(stdout)).toMatchObject({ counts: { agreed: 4 }, bad: 0 });
+  });
+}
+
+/** Starts nodes that hold the only replicas of their partitions. */
+async function startUnreplicated(nodes: string[]): Promise<[InProcessCluster, RingkeepClient]> {
+  const site = new InProcessCluster();
+  await site.router('r1', { initialNodes: nodes.length, replicationFactor: 1 });
+  await site.startNodes(['r1'], nodes, SHORT_LOG);
+  await site.waitUntilSettled('r1');
+  return [site, site.client('r1')];
+}
+
+it('copies locks and decisions to a replaced node, whose replicas agree and finish the transaction', async () => {
+  const site = new InProcessCluster();
+  await site.router('r1');
+  await site.startNodes(['r1'], undefined, SHORT_LOG);
+  await site.waitUntilSettled('r1');
+  const db = site.client('r1');
+  const keys = [0, 1, 2].map((partition) => keyIn(partition, 'key'));
+  const resume = await stallCommit(db, keys, 'committed');
+  await shortenLogs(site, db, ['n1', 'n2', 'n3']);
+  await expectScrubAgrees(site);
+
+  await site.nodes.get('n3')!.stop();
+  rmSync(join(site.directory, 'n3'), { recursive: true });
+  await site.startNodes(['r1'], ['n3'], SHORT_LOG);
+  await soon(() => expect(site.logged('snapshot_installed').filter(({ by }) => by === 'n3')).toHaveLength(4));
+  // No entry of a transaction has reached this node.
+  await soon(() => expect(formatOf(site, 'n3')).toBe(3));
+  await expectScrubAgrees(site);
+  resume();
+  expect(await db.getMany(keys, PATIENT)).toEqual(keys.map(() => 'committed'));
+  await expectScrubAgrees(site);
+  expect([...site.logged('scrub_differs'), ...site.logged('replica_damaged')]).toEqual([]);
+});
+
+it('reports the keys of a part whose future values are corrupt in the only replica, and unlocks them', async () => {
+  const [site, db] = await startUnreplicated(['n1']);
+  const [x, y] = [keyIn(0, 'key'), keyIn(1, 'key')];
+  await db.put(y, 'old', PATIENT);
+  const resume = await stallCommit(db, [x, y], 'committed');
+  await shortenLogs(site, db, ['n1']);
+  await site.nodes.get('n1')!.stop();
+  expect(await corruptPreparedRows(site, 'n1')).toBe(1);
+  resume();
+  await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+
+  await expect(db.get(y, PATIENT)).rejects.toMatchObject(DAMAGED);
+  await expect(db.transaction((tx) => tx.get(y), PATIENT)).rejects.toMatchObject(DAMAGED);
+  expect(await db.get(x, PATIENT)).toBe('committed');
+  expect(await run(site, 'damage', '--give-up', '--yes')).toMatchObject({ status: 0 });
+  expect(await db.get(y)).toBe('old');
+  await db.transaction((tx) => [x, y].forEach((key) => void tx.put(key, 'again')), PATIENT);
+  expect(await db.getMany([x, y])).toEqual(['again', 'again']);
+});
+
+it('never says that a transaction was aborted after its home has lost the decision, also after a move', async () => {
+  const [site, db] = await startUnreplicated(['n1', 'n2']);
+  const partitionOn = async (node: string): Promise<number> =>
+    (await site.status('r1')).topology!.records.find(({ leader }) => leader?.node === node)!.partition;
+  const [home, participant] = await soon(async () => [await partitionOn('n1'), await partitionOn('n2')]);
+  const [x, y, z] = [keyIn(home!, 'key'), keyIn(participant!, 'key'), keyIn(participant!, 'other')];
+  const resume = await stallCommit(db, [x, y], 'committed');
+  const replies = vi.spyOn(PeerRequests.prototype, 'reply');
+  onTestFinished(() => replies.mockRestore());
+  const expectLostAnswer = async (): Promise<void> => {
+    replies.mockClear();
+    await soon(() => expect(replies.mock.calls.map(([, { state }]) => state)).toContain('lost'));
+  };
+  await site.nodes.get('n1')!.stop();
+  for (const folder of ['store', 'wal']) rmSync(join(site.directory, 'n1', folder), { recursive: true });
+  resume();
+  await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+  await expectLostAnswer();
+  expect(await run(site, 'damage', '--give-up', '--yes')).toMatchObject({ status: 0 });
+  await expectLostAnswer();
+
+  await site.startNodes(['r1'], ['n3'], SHORT_LOG);
+  await soon(async () => expect(await run(site, 'drain', 'n1')).toMatchObject({ status: 0 }));
+  await site.nodes.get('n1')!.stop();
+  await site.waitUntilSettled('r1', 'n1');
+  await expectLostAnswer();
+  await expect(db.get(y, { timeoutMs: 500 })).rejects.toThrow(/UNAVAILABLE|DEADLINE_EXCEEDED/);
+
+  // The participant misses the abort of a new transaction, and learns of it by asking.
+  const abort = vi.spyOn(Participant.prototype, 'abort').mockImplementationOnce(() => {});
+  onTestFinished(() => abort.mockRestore());
+  const refused = [
+    { type: 'put', key: x, value: 1, ifExists: true },
+    { type: 'put', key: z, value: 1 },
+  ] as const;
+  expect(await db.transact(refused, PATIENT)).toMatchObject({ applied: false });
+  expect(await db.get(z, PATIENT)).toBeUndefined();
+  expect(replies.mock.calls.map(([, { state }]) => state)).toContain('aborted');
+});
