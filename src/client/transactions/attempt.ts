@@ -48,7 +48,7 @@ export class Attempt {
   readonly #results = new Map<string, Promise<StoredEntry>>();
   /** The gets that were sent before the function asked for them. */
   readonly #prefetched = new Map<string, Promise<StoredEntry>>();
-  readonly #size = { reads: 0, items: 0, dependentItems: 0, itemBytes: 0, keyBytes: 0 };
+  #size: TransactionSize = { reads: 0, items: 0, dependentItems: 0, itemBytes: 0, keyBytes: 0 };
   #hasEnded = false;
 
   /** Creates an attempt. The client must know the cluster's number of partitions. */
@@ -68,12 +68,24 @@ export class Attempt {
   }
 
   /** Counts growth of the transaction, unless that would exceed a limit. */
-  #grow(change: Partial<TransactionSize>): void {
-    const size = { ...this.#size };
-    for (const name in change) size[name as keyof typeof size] += change[name as keyof typeof size]!;
+  #grow({
+    reads = 0,
+    items = 0,
+    dependentItems = 0,
+    itemBytes = 0,
+    keyBytes = 0,
+  }: Partial<TransactionSize>): void {
+    const before = this.#size;
+    const size = {
+      reads: before.reads + reads,
+      items: before.items + items,
+      dependentItems: before.dependentItems + dependentItems,
+      itemBytes: before.itemBytes + itemBytes,
+      keyBytes: before.keyBytes + keyBytes,
+    };
     const error = checkTransactionLimits(size);
     if (error !== null) throw error;
-    Object.assign(this.#size, size);
+    this.#size = size;
   }
 
   /** Requests all single keys of an earlier attempt at once, because the function will probably read them. */
@@ -160,7 +172,8 @@ export class Attempt {
     const before = this.writes.get(name);
     const after = combineWrites(before, item);
     this.#grow({
-      ...(before === undefined && { items: 1, keyBytes: transactionKeyBytes(item) }),
+      items: before === undefined ? 1 : 0,
+      keyBytes: before === undefined ? transactionKeyBytes(item) : 0,
       dependentItems: Number(dependsOnValue(after)) - Number(before !== undefined && dependsOnValue(before)),
       itemBytes: batchBytes([after]) - batchBytes(before === undefined ? [] : [before]),
     });

@@ -31,7 +31,12 @@ export interface Span {
 
 /** Returns the name of a key. */
 export function nameOf(keyspace: string, key: Uint8Array): string {
-  return (keyspace === '' ? '\0' : toLatin1(keyspaceStart(keyspace))) + toLatin1(key);
+  // The characters of an ASCII name are its bytes, which saves two buffers for every read and write.
+  const isAscii = Buffer.byteLength(keyspace) === keyspace.length;
+  const prefix = isAscii
+    ? String.fromCharCode(keyspace.length) + keyspace
+    : toLatin1(keyspaceStart(keyspace));
+  return prefix + toLatin1(key);
 }
 
 /**

@@ -69,12 +69,11 @@ export class TransactionRequests {
   async commit(items: TransactionItem[], reads: TransactionRead[], ack: AckName): Promise<Receipt> {
     const transact = { items, reads, reservation: this.#reservation };
     const { keyspace, key } = items[0]!;
-    const spec = Object.assign(this.#spec('transact', { transact }, this.#deadline.nextOptions), {
-      keyspace,
-      key,
-      ack,
-      batch: items,
-    });
+    const spec = this.#spec('transact', { transact }, this.#deadline.nextOptions);
+    spec.keyspace = keyspace;
+    spec.key = key;
+    spec.ack = ack;
+    spec.batch = items;
     try {
       const receipt = await this.#context.runner.submit(spec);
       // A commit ends the reservation in every partition that takes part in it.

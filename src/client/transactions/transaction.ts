@@ -1,6 +1,7 @@
 /** Defines the object through which a transaction's function reads and writes, and runs such a function. */
 
 import { RingkeepError } from '../../common/errors.ts';
+import type { TransactionItem } from '../../wire/protocol/index.ts';
 import {
   type BatchOperation,
   type CodecName,
@@ -145,10 +146,9 @@ export class Transaction<T = unknown> {
   }
 
   #write(operation: BatchOperation): void {
-    this.#attempt.write({
-      ...encodeItem(this.#context, operation, operation.type),
-      keyspace: this.#context.name,
-    });
+    const item = encodeItem(this.#context, operation, operation.type) as TransactionItem;
+    item.keyspace = this.#context.name;
+    this.#attempt.write(item);
   }
 
   /**

@@ -28,7 +28,9 @@ type Step<Kind> = Extract<TransactionCommand, { kind: Kind }>;
 
 /** Returns the keys that a `prepare` entry locks. */
 export function footprintOfPrepare({ items, reads, ranges }: Step<'prepare'>): Footprint {
-  return { writes: items.flatMap(({ kind, key }) => (kind === 'check' ? [] : toLatin1(key))), reads, ranges };
+  const writes: string[] = [];
+  for (const { kind, key } of items) if (kind !== 'check') writes.push(toLatin1(key));
+  return { writes, reads, ranges };
 }
 
 /**

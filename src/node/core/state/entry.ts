@@ -479,7 +479,8 @@ function readStep(kind: TransactionStep['kind'], bytes: Buffer): TransactionComm
   const end = bytes.length - 4;
   const start = end - bytes.readUInt32LE(end);
   if (start < 0) throw new RangeError('the fields of a step begin before its entry');
-  return { ...decodeStep(kind, bytes.subarray(start, end)), items: decodeItems(bytes.subarray(0, start)) };
+  const step = decodeStep(kind, bytes.subarray(start, end));
+  return Object.assign(step, { items: decodeItems(bytes.subarray(0, start)) });
 }
 
 function readOnce(bytes: Buffer): Command {

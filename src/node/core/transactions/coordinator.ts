@@ -126,8 +126,12 @@ export class Coordinator {
       onResult: (result, receipt) => this.#onResult(run, result, receipt),
     };
     const proposal: Proposal = {
-      ...{ handle, id: { client, sequence, lowWater, sessionTime }, command, hooks },
-      ...{ ack: resolveAck(request, command, host), resultlessIncrementKey: null },
+      handle,
+      id: { client, sequence, lowWater, sessionTime },
+      command,
+      ack: resolveAck(request, command, host),
+      resultlessIncrementKey: null,
+      hooks,
     };
     const deadline = Math.min(host.now + PART_WAIT_MS, handle.deadline - REPLY_MARGIN_MS);
     const run: Run = {
@@ -187,7 +191,8 @@ export class Coordinator {
     run.phase = 'voting';
     run.deadline = Math.min(host.now + VOTE_MS + 2 * transferMs, proposal.handle.deadline - REPLY_MARGIN_MS);
     this.#running.set(id, run);
-    const written = [...others].flatMap(([partition, part]) => (hasWrites(part) ? partition : []));
+    const written: number[] = [];
+    for (const [partition, part] of others) if (hasWrites(part)) written.push(partition);
     if (own.footprint.writes.length > 0) written.push(replica.partition);
     for (const [partition, part] of others) {
       const fields = { step: 'TRANSACTION_PREPARE', id, part, written, mayWait: others.size === 1 } as const;
@@ -327,14 +332,13 @@ export class Coordinator {
     const { id = '', votes = [], conflict = null } = result.transaction ?? {};
     const parts = [...votes, { partition: replica.partition, items: result.items ?? [] }];
     if (result.kind === 'condition') return this.#replyRefused(run, receipt, conflict, parts);
+    // The receipt belongs to this request alone, and a copy with an added field would be slow.
+    receipt.items = mergeItems(run.request.transact!.items, parts, host.partitionCount);
+    receipt.transaction = { id, positions: [], conflict: null };
     this.decisions.replyWhenApplied(
       { id, index: result.index, votes: votes.filter(({ writes }) => writes) },
       run.proposal.handle,
-      {
-        ...receipt,
-        items: mergeItems(run.request.transact!.items, parts, host.partitionCount),
-        transaction: { id, positions: [], conflict: null },
-      },
+      receipt,
     );
   }
 

@@ -45,12 +45,7 @@ export class PeerRequests {
 
   /** Sends a request, and calls `done` once with its reply. Returns the number by which it can be cancelled. */
   send(partition: number, fields: RequestFields, done: Pending['done'], extraRetryMs = 0): number {
-    const request = {
-      written: [],
-      ...fields,
-      sender: this.#context.replica.partition,
-      number: ++this.#lastNumber,
-    };
+    const request = this.#toRequest(fields, ++this.#lastNumber);
     const pending = { partition, request, done, retryMs: RETRY_MS + extraRetryMs, sentAt: 0, attempts: 0 };
     this.#pending.set(request.number, pending);
     this.#resend(pending);
@@ -59,11 +54,23 @@ export class PeerRequests {
 
   /** Sends a message once, and expects no reply. */
   notify(partition: number, fields: RequestFields): void {
-    this.#transmit(
-      partition,
-      { written: [], ...fields, sender: this.#context.replica.partition, number: 0 },
-      0,
-    );
+    this.#transmit(partition, this.#toRequest(fields, 0), 0);
+  }
+
+  /** Names every field, like `reply`, because an object spread is slow and gives each message its own shape. */
+  #toRequest(fields: RequestFields, number: number): Required<TransactionRequest> {
+    const {
+      step,
+      id,
+      part = null,
+      written = [],
+      mayWait = false,
+      vote = 0,
+      commitIndex = 0,
+      allVoters = false,
+    } = fields;
+    const sender = this.#context.replica.partition;
+    return { step, sender, number, id, part, written, mayWait, vote, commitIndex, allVoters };
   }
 
   /** Stops resending a request, and ignores its reply. */
@@ -72,7 +79,16 @@ export class PeerRequests {
   }
 
   reply({ requester, request }: Incoming, fields: ReplyFields): void {
-    const transactionReply = { ...fields, number: request.number, senderEpoch: requester.epoch };
+    const { index = 0, items = [], conflict = null, code = '', state = '' } = fields;
+    const transactionReply: Required<TransactionReply> = {
+      number: request.number,
+      senderEpoch: requester.epoch,
+      index,
+      items,
+      conflict,
+      code,
+      state,
+    };
     this.#context.leader.send(
       requester.replica,
       { body: 'transactionReply', transactionReply },

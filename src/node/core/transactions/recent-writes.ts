@@ -49,7 +49,8 @@ export class RecentWrites {
     for (const { from, index } of ranges) if (index < oldest.index) oldest = { name: from, index };
     if (oldest.index < this.#floor) return { key: fromLatin1(oldest.name), reason: 'untracked' };
     for (let at = this.#names.length - 1; at >= 0 && this.#indexes[at]! > oldest.index; at--) {
-      const [name, index] = [this.#names[at]!, this.#indexes[at]!];
+      const name = this.#names[at]!;
+      const index = this.#indexes[at]!;
       if (index > (keys.get(name) ?? index) || index > (findRange(ranges, name)?.index ?? index))
         return { key: fromLatin1(name), reason: 'written' };
     }
