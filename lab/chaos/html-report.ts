@@ -1,13 +1,14 @@
 /**
  * Renders the report of a chaos run as a self-contained HTML page. It shows the verdict, throughput and
- * latency charts with the faults shaded, the impact of each fault kind, every injected fault, and the
- * operations on each key whose history is not linearizable.
+ * latency charts with the faults shaded, the impact of each fault kind, every injected fault, the
+ * anomalies of transactions, and the operations on each key whose history is not linearizable.
  */
-import { type CheckReport, renderIllegal, renderOperations } from '../check/index.ts';
+import { type CheckReport, renderIllegal, renderOperations, renderTransactions } from '../check/index.ts';
 import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import type { PhaseStats } from './stats.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
+import { describeTransactions } from './verdict.ts';
 
 const COLOURS: Readonly<Record<string, number>> = {
   links: 0,
@@ -205,7 +206,10 @@ function renderFaults(summary: ChaosSummary): string {
 }
 
 /** Returns the report as an HTML page. */
-export function renderChaos(summary: ChaosSummary, check: Pick<CheckReport, 'keys'>): string {
+export function renderChaos(
+  summary: ChaosSummary,
+  check: Pick<CheckReport, 'keys' | 'transactions'>,
+): string {
   const { verdict, seed, seconds, nodes, partitions, replicationFactor, totals } = summary;
   const illegal = renderIllegal(check);
   const body = [
@@ -225,6 +229,14 @@ export function renderChaos(summary: ChaosSummary, check: Pick<CheckReport, 'key
       'as p50 · p99 · max over the faults that ran alone. Recovery is the time from the end of a ' +
       'fault until every replica had caught up.</p>',
     renderKinds(summary),
+    '<h2>Transactions</h2>',
+    `<p>${escapeHtml(describeTransactions(summary.transactions))}.</p>`,
+    ...(check.transactions?.result === 'illegal'
+      ? [
+          '<p class="faint">The history of the list-append workload:</p>',
+          renderTransactions(check.transactions),
+        ]
+      : []),
     ...(illegal === '' ? [] : ['<h2>Illegal histories</h2>', illegal]),
     ...(summary.failing.length === 0
       ? []

@@ -284,7 +284,9 @@ async function runCommand<C extends ChaosCluster>(
   if (flags.history !== undefined)
     await writeFile(
       flags.history,
-      [...run.history, ...run.harness.watchEvents].map((event) => `${toJson(event)}\n`).join(''),
+      [...run.history, ...run.harness.watchEvents, ...run.harness.transactionEvents]
+        .map((event) => `${toJson(event)}\n`)
+        .join(''),
     );
   if (flags.html !== undefined) await writeFile(flags.html, renderChaos(summary, run.check));
   const repeat = formatRepeatCommand(flags, summary);

@@ -44,6 +44,12 @@ const GRANTS: readonly Grant[] = [
   ),
 ];
 
+/** The minimal grants for snapshots. They belong to a second user, so that the first is no administrator. */
+const SNAPSHOT_GRANTS: readonly Grant[] = [
+  { rights: ['administer'], keyspace: null, prefix: '' },
+  { rights: ['read'], keyspace: '', prefix: '' },
+];
+
 /** The options of a cluster that the chaos run starts itself. */
 export interface ManagedTargetOptions extends ClusterSize {
   readonly seed: number;
@@ -82,6 +88,7 @@ class ManagedTarget implements Target<ProcessCluster> {
     await cluster.whenHealthy();
     if (cluster.ca === null) return;
     await cluster.ca.createWorkloadUser(cluster.router.address, GRANTS);
+    await cluster.ca.createSnapshotUser(cluster.router.address, SNAPSHOT_GRANTS);
     const members = () => [...cluster.processes.filter(({ ready }) => ready), ...cluster.etcd];
     this.#renewer = new CertificateRenewer(cluster.ca, members);
   }

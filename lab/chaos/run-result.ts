@@ -5,7 +5,7 @@ import type { FaultRequirements } from './bounds.ts';
 import type { ClusterSize, RenewalStats } from './cluster/index.ts';
 import type { MonitorReport } from './monitor.ts';
 import type { Window } from './stats.ts';
-import type { LeaderAckWrites, WorkloadHarness } from './workload/index.ts';
+import type { LeaderAckWrites, TransactionCounts, WorkloadHarness } from './workload/index.ts';
 
 /** The options of a run that are included in its result. */
 export interface ReportedOptions {
@@ -85,6 +85,7 @@ export interface ChaosRun {
   readonly harness: WorkloadHarness;
   readonly monitor: MonitorReport;
   readonly leaderAckWrites: LeaderAckWrites;
+  readonly transactions: TransactionCounts;
   readonly minorityProbes: number;
   /**
    * The number of rounds that had only planned changes, such as graceful restarts, and were therefore checked

@@ -31,12 +31,15 @@ import {
   HotKeys,
   Inserts,
   LeaderAckWrites,
+  ListAppend,
   nowUs,
   PER_CLIENT_PREFIX,
   PerClientKeys,
   READ_PROBE_PREFIX,
   Registers,
   SaltedCounters,
+  TransactionClients,
+  Transfers,
   Watchers,
   WeakReads,
   type Workload,
@@ -59,6 +62,7 @@ class Run<C extends ChaosCluster> {
   readonly harness: WorkloadHarness;
   readonly monitor: Monitor;
   readonly leaderAckWrites = new LeaderAckWrites();
+  readonly transactionClients: TransactionClients;
   readonly workloads: readonly Workload[];
   readonly rounds: Rounds<C>;
   uncompared = 0;
@@ -72,6 +76,7 @@ class Run<C extends ChaosCluster> {
     this.harness = new WorkloadHarness({
       url: cluster.url,
       access: () => cluster.access,
+      snapshotAccess: () => cluster.snapshotAccess ?? cluster.access,
       adminAccess: cluster.adminAccess,
       nodes: cluster.nodeAddresses,
       routerZones: cluster.routerZones ?? [],
@@ -82,6 +87,7 @@ class Run<C extends ChaosCluster> {
       timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
+    this.transactionClients = new TransactionClients(this.harness);
     this.workloads = [
       new Registers(),
       new Counters(),
@@ -89,6 +95,8 @@ class Run<C extends ChaosCluster> {
       new SaltedCounters(),
       new Inserts(SHORT_TIMEOUT_PREFIX),
       new Bank(),
+      new Transfers(this.harness, this.transactionClients),
+      new ListAppend(this.harness, this.transactionClients),
       new Watchers(),
       new WeakReads(),
       new AvailabilityProbes(options.zones === true ? paceMs : undefined),
@@ -162,6 +170,7 @@ async function executeRun<C extends ChaosCluster>(
   await target.start();
   options.on?.({ event: 'started', url, directory: target.directory, keyspace: target.keyspace });
   await run.harness.open();
+  run.transactionClients.open();
   await run.monitor.start();
   const from = nowUs();
   await run.prepare();
@@ -183,7 +192,10 @@ async function executeAndCheck<C extends ChaosCluster>(run: Run<C>): Promise<Cha
     target.cluster.isSingleMachine,
   );
   options.on?.({ event: 'checking', operations: history.length });
-  const check = await checkHistory([...history, ...run.harness.watchEvents], { timeoutMs: CHECK_TIMEOUT_MS });
+  const { watchEvents, transactionEvents } = run.harness;
+  const check = await checkHistory([...history, ...watchEvents, ...transactionEvents], {
+    timeoutMs: CHECK_TIMEOUT_MS,
+  });
   const isUnconfirmed = (kind: string): boolean =>
     kind in run.rounds.skipped ||
     run.rounds.faults.some((fault) => fault.kind === kind && fault.proof === '');
@@ -196,6 +208,7 @@ async function executeAndCheck<C extends ChaosCluster>(run: Run<C>): Promise<Cha
     harness: run.harness,
     monitor,
     leaderAckWrites: run.leaderAckWrites,
+    transactions: run.transactionClients.counts,
     minorityProbes: run.rounds.minorityProbes,
     plannedRounds: run.rounds.plannedRounds,
     floodRequests: run.rounds.floodRequests,

@@ -1,7 +1,11 @@
 /** Verdicts that are reached only after the workloads have ended. */
 import { expect, it } from 'vitest';
+import type { TransactionEvent, TransactionStep } from '#src/common/history.ts';
+import { checkHistory } from '../check/index.ts';
+import { renderChaos } from './html-report.ts';
 import type { ChaosRun } from './run-result.ts';
 import { hasFailed, summarize } from './summary.ts';
+import { formatVerdict } from './text-report.ts';
 
 const SECOND = 1_000_000;
 
@@ -21,6 +25,7 @@ function runWith({ seconds = 4, kinds = ['kill-router'], residentMax = 0 }): Cha
       ...{ routerOutages: [window], leaderChanges: [], harnessStalls: [] },
     },
     leaderAckWrites: { lost: [] },
+    transactions: { committed: 1, readOnly: 0, conflicts: 0, unknown: 0, snapshots: 0, errors: {} },
     ...{ minorityProbes: 0, floodRequests: 0, floodRefused: 0, uncompared: 0 },
     ...{ skipped: {}, unconfirmedKinds: [], certificates: null },
   } as unknown as ChaosRun;
@@ -33,6 +38,26 @@ it.each([
 ])('reports G10 as %s for %j', (result, facts) => {
   const { rulings } = summarize(runWith(facts));
   expect(rulings.find(({ guarantee }) => guarantee === 'G10')).toMatchObject({ result });
+});
+
+it('shows the cycle of transactions that are not strictly serializable in every report', async () => {
+  const event = (call: number, end: number, ...steps: TransactionStep[]): TransactionEvent => ({
+    ...{ op: 'transaction', client: 'c', steps },
+    ...{ call, return: end, output: { result: 'ok' } },
+  });
+  const check = await checkHistory([
+    event(0, 9, { op: 'append', key: 'x', element: 1 }, { op: 'append', key: '<y>', element: 2 }),
+    event(1, 2, { op: 'read', key: 'x', list: [1] }, { op: 'read', key: '<y>', list: [] }),
+  ]);
+  const run = runWith({});
+  const faults = run.faults.map((fault) => ({ ...fault, target: 'r1' }));
+  const summary = summarize({ ...run, faults, check });
+  expect(summary.verdict).toBe('broken');
+  const broken = summary.rulings.filter(({ result }) => result === 'broken');
+  expect(broken).toMatchObject([{ guarantee: 'G11', reason: expect.stringContaining('G-single') }]);
+  expect(summary.transactions).toMatchObject({ committed: 1, anomalies: [{ kind: 'G-single' }] });
+  expect(formatVerdict(summary, '').join('\n')).toMatch(/must precede T\d \(read-write\): T\d read <y>/);
+  expect(renderChaos(summary, check)).toMatch(/must precede T\d \(read-write\): T\d read &(lt|#60);y/);
 });
 
 it('counts a run as failed if only the monitor saw the violation', () => {

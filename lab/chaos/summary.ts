@@ -4,7 +4,7 @@
  */
 
 import type { HistoryEvent } from '#src/common/history.ts';
-import type { Counterexample, KeyOperations } from '../check/index.ts';
+import type { Counterexample, KeyOperations, TransactionAnomaly } from '../check/index.ts';
 import { type Bound, judgeBounds, measureBounds } from './bounds.ts';
 import type { RenewalStats } from './cluster/index.ts';
 import type { LeaderChange } from './monitor.ts';
@@ -22,12 +22,13 @@ import { type Evidence, type GuaranteeVerdict, judgeGuarantees, judgeSecurity } 
 import {
   findIllegalHistories,
   findMemoryViolations,
+  findTransactionAnomalies,
   findUncountedLosses,
   findUnservedPartitions,
   findUnwrittenValues,
   isCheckableOutage,
 } from './violations.ts';
-import type { Violation } from './workload/index.ts';
+import type { TransactionCounts, Violation } from './workload/index.ts';
 
 /** The combined impact of all faults of one kind. */
 export interface KindSummary {
@@ -92,6 +93,8 @@ export interface ChaosSummary {
     readonly rounds: number;
     readonly leaderChanges: number;
   };
+  /** How the transactions and snapshots ended, and the anomalies that the history checker found among them. */
+  readonly transactions: TransactionCounts & { readonly anomalies: readonly TransactionAnomaly[] };
   readonly calm: PhaseStats;
   readonly kinds: readonly KindSummary[];
   readonly faults: readonly FaultRecord[];
@@ -146,6 +149,7 @@ function findViolations(run: ChaosRun): Violation[] {
   return [
     ...harness.violations,
     ...findIllegalHistories(check),
+    ...findTransactionAnomalies(check),
     ...findUnwrittenValues(history),
     ...findUncountedLosses({ lost: leaderAckWrites.lost, counted: monitor.loggedLeaderAckLosses }, faults),
     ...findMemoryViolations(monitor.residentMax, RESIDENT_BYTES_MAX),
@@ -164,6 +168,7 @@ function collectEvidence(run: ChaosRun): Evidence {
     check,
     failedWrites: writes.filter(({ output }) => output !== null && output.result !== 'ok').length,
     increments: harness.exercised.get('G4') ?? 0,
+    transactions: run.transactions,
     answersWithoutRouter: history.filter(
       ({ client, call, return: end, output }) =>
         output?.result === 'ok' &&
@@ -206,7 +211,7 @@ function summarizeKinds({ faults, history }: ChaosRun): KindSummary[] {
 
 /**
  * Returns the last operations on the keys that violate a guarantee, except keys that the history checker
- * already reports as not linearizable.
+ * already reports as not linearizable, and the keys of transactions, which have no operations in `history`.
  */
 function collectFailingKeys(
   rulings: readonly GuaranteeVerdict[],
@@ -215,7 +220,7 @@ function collectFailingKeys(
 ): KeyOperations[] {
   const illegal = new Set(check.keys.filter((key) => key.illegal !== undefined).map(({ key }) => key));
   const reasons = new Map<string, string>();
-  for (const { guarantee, breaches } of rulings)
+  for (const { guarantee, breaches } of rulings.filter((ruling) => ruling.guarantee !== 'G11'))
     for (const { key, text } of breaches)
       if (key !== null && !illegal.has(key) && !reasons.has(key)) reasons.set(key, `${guarantee}: ${text}`);
   return [...reasons].slice(0, FAILING_KEYS_MAX).map(([key, reason]) => {
@@ -249,7 +254,7 @@ function judge(run: ChaosRun): { rulings: GuaranteeVerdict[]; bounds: Bound[] | 
   // Determine whether any guarantee held before adding the security verdict, because successful certificate
   // renewals alone must not make a run pass.
   const isAnyHeld = rulings.some(({ result }) => result === 'held');
-  if (certificates !== null) rulings.push(judgeSecurity(certificates, history));
+  if (certificates !== null) rulings.push(judgeSecurity(certificates, history, run.transactions.errors));
   return { rulings, bounds, isAnyHeld };
 }
 
@@ -293,6 +298,7 @@ export function summarize(run: ChaosRun): ChaosSummary {
       rounds: new Set(faults.map(({ round }) => round)).size,
       leaderChanges: monitor.leaderChanges.length,
     },
+    transactions: { ...run.transactions, anomalies: check.transactions?.anomalies ?? [] },
     calm: computePhaseStats(history, windowsOutside(windows, runWindow)),
     kinds: summarizeKinds(run),
     faults,

@@ -1,8 +1,11 @@
 /** Formats a chaos run for a terminal: one line for each progress event, and the verdict at the end. */
+import { escapeText } from '#src/cli/shared/index.ts';
+import { formatAnomaly } from '../check/index.ts';
 import { alignColumns } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import type { ChaosEvent } from './run-result.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
+import { describeTransactions } from './verdict.ts';
 
 const MARKS = { held: '✓', broken: '✗', 'not exercised': '–' } as const;
 
@@ -37,6 +40,13 @@ function formatBounds({ bounds: all = [] }: ChaosSummary): string[] {
     ...formatBoundCells(bound),
   ]);
   return [...alignColumns([['fault', 'bound', 'measured', 'required', '', ''], ...rows]), ''];
+}
+
+/** Returns the first anomaly of each kind with its explanation. The HTML and JSON reports have more. */
+function formatAnomalies({ transactions: { anomalies } }: ChaosSummary): string[] {
+  return anomalies
+    .filter(({ kind }, at) => kind !== anomalies[at - 1]?.kind)
+    .flatMap((anomaly) => [...formatAnomaly(anomaly).map(escapeText), '']);
 }
 
 /** Formats the verdict of a run as human-readable lines. */
@@ -77,9 +87,11 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
       ]),
     ),
     '',
+    ...formatAnomalies(summary),
     `${verdict}: ${totals.operations} operations, ${totals.failed} not applied, ${totals.unknown} unknown; ` +
       `${totals.faults} faults in ${totals.rounds} rounds, ${totals.leaderChanges} leader changes; ` +
       `${seconds.toFixed(0)} s, seed ${seed}`,
+    `transactions: ${describeTransactions(summary.transactions)}`,
     ...formatStalls(summary),
     ...Object.entries(totals.skipped).map(([kind, times]) => `${kind} could not be injected, ${times} times`),
     ...(broken.length > 0 ? [`repeat with: ${repeat}`] : []),

@@ -19,6 +19,7 @@ const NOTHING: Evidence = {
   check: { result: 'ok', operations: 0, keys: [] },
   failedWrites: 0,
   increments: 0,
+  transactions: { committed: 0, readOnly: 0, conflicts: 0, unknown: 0, snapshots: 0, errors: {} },
   answersWithoutRouter: 0,
   leaderAckLosses: 0,
   loggedLeaderAckLosses: 0,
@@ -58,6 +59,7 @@ const EVERYTHING: Evidence = {
   check: { result: 'ok', operations: 100, keys: [KEY] },
   failedWrites: 3,
   increments: 7,
+  transactions: { committed: 9, readOnly: 5, conflicts: 4, unknown: 2, snapshots: 3, errors: {} },
   answersWithoutRouter: 4,
   minorityProbes: 9,
   floodRequests: 1_000,
@@ -116,9 +118,20 @@ describe('a verdict', () => {
     ['G9', { faults: [fault('flood', 'clients', { confirmed: false })] }],
     ['G10', { faults: [fault('kill', 'process')] }],
     ['G10', { answersWithoutRouter: 0 }],
+    ['G11', { transactions: { ...EVERYTHING.transactions, committed: 0 } }],
   ] as const)('does not hold %s without what could have broken it', (guarantee, without) => {
     expect(resultOf(judgeGuarantees({ ...EVERYTHING, ...without } as Evidence), guarantee)).toBe(
       'not exercised',
+    );
+  });
+
+  it('counts the transactions, and says if the cluster refused some for its older protocol', () => {
+    const reasonOf = (evidence: Evidence): string =>
+      judgeGuarantees(evidence).find(({ guarantee }) => guarantee === 'G11')!.reason;
+    expect(reasonOf(EVERYTHING)).toBe('9 committed, 5 read-only, 4 conflicts, 2 unknown, 3 snapshots');
+    const transactions = { ...NOTHING.transactions, errors: { VERSION_MISMATCH: 12 } };
+    expect(reasonOf({ ...EVERYTHING, transactions })).toMatch(
+      /^no transaction committed: .*; 12 calls were refused while the cluster ran a protocol without transactions$/,
     );
   });
 
@@ -163,11 +176,12 @@ describe('a verdict', () => {
 it('breaks the ruling on a secure cluster for a missed renewal, and for an operation that was turned away', () => {
   const facts = { renewals: 2, takenUp: 8, missed: [] };
   const ended = (code: ErrorCode) => ({ key: 'k', output: { result: 'not_applied', code } }) as const;
-  expect(judgeSecurity(facts, [ended('UNAVAILABLE')]).result).toBe('held');
-  expect(judgeSecurity({ ...facts, takenUp: 0 }, []).result).toBe('not exercised');
-  expect(judgeSecurity({ ...facts, missed: ['n1 is late'] }, [])).toMatchObject({
+  expect(judgeSecurity(facts, [ended('UNAVAILABLE')], { CONFLICT: 1 }).result).toBe('held');
+  expect(judgeSecurity({ ...facts, takenUp: 0 }, [], {}).result).toBe('not exercised');
+  expect(judgeSecurity({ ...facts, missed: ['n1 is late'] }, [], {})).toMatchObject({
     result: 'broken',
     reason: 'n1 is late',
   });
-  expect(judgeSecurity(facts, [ended('UNAUTHENTICATED')]).result).toBe('broken');
+  expect(judgeSecurity(facts, [ended('UNAUTHENTICATED')], {}).result).toBe('broken');
+  expect(judgeSecurity(facts, [], { PERMISSION_DENIED: 1 }).result).toBe('broken');
 });

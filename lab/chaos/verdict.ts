@@ -4,10 +4,11 @@
  * violations is never a pass.
  * INVARIANT: a guarantee is `broken` if and only if there is a violation of it.
  */
+import type { ErrorCode } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { CheckReport } from '../check/index.ts';
 import type { RenewalStats } from './cluster/index.ts';
-import type { Guarantee, Violation } from './workload/index.ts';
+import type { Guarantee, TransactionCounts, Violation } from './workload/index.ts';
 
 /** The facts about one injected fault that the verdict depends on. */
 export interface FaultEvidence {
@@ -32,6 +33,7 @@ export interface Evidence {
   readonly failedWrites: number;
   /** The number of acknowledged increments. */
   readonly increments: number;
+  readonly transactions: TransactionCounts;
   /** The number of successful responses to clients in `direct` mode during the checked router outages. */
   readonly answersWithoutRouter: number;
   /**
@@ -83,6 +85,7 @@ const TITLES: Readonly<Record<GeneralGuarantee, string>> = {
   G8: 'Damage',
   G9: 'Bounded memory',
   G10: 'No router on the data path',
+  G11: 'Transactions',
   session: 'Sessions',
   stale: 'Bounds of staleness',
   ranges: 'Scans and watches',
@@ -98,14 +101,28 @@ function coveredIfAny(count: number, by: string, not: string): Coverage {
   return count > 0 ? { by } : { not };
 }
 
-function linearizabilityCoverage({ check: { result, operations, keys }, faults }: Evidence): Coverage {
+function linearizabilityCoverage({ check: { operations, keys }, faults }: Evidence): Coverage {
   if (operations === 0 || faults.length === 0) return { not: 'no operation ran during a fault' };
   const undecided = keys.filter((key) => key.result === 'unknown').length;
-  if (result !== 'illegal' && undecided > 0)
-    return { not: `the checker could not decide ${formatCount(undecided, 'keys')}` };
+  if (undecided > 0) return { not: `the checker could not decide ${formatCount(undecided, 'keys')}` };
   return {
     by: `${formatCount(operations, 'operations')} on ${formatCount(keys.length, 'keys')} were checked`,
   };
+}
+
+/** Describes how the transactions and snapshots of a run ended, in one line. */
+export function describeTransactions(counts: TransactionCounts): string {
+  const { committed, readOnly, conflicts, unknown, snapshots, errors } = counts;
+  const ended = [
+    formatCount(committed, 'committed'),
+    formatCount(readOnly, 'read-only'),
+    formatCount(conflicts, 'conflicts'),
+    formatCount(unknown, 'unknown'),
+    formatCount(snapshots, 'snapshots'),
+  ].join(', ');
+  if (errors.VERSION_MISMATCH === undefined) return ended;
+  const refused = formatCount(errors.VERSION_MISMATCH, 'calls');
+  return `${ended}; ${refused} were refused while the cluster ran a protocol without transactions`;
 }
 
 const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Coverage>> = {
@@ -206,6 +223,10 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
       'no request while the router was down for long enough, and without another fault',
     );
   },
+  G11: ({ transactions }) => {
+    const counts = describeTransactions(transactions);
+    return coveredIfAny(transactions.committed, counts, `no transaction committed: ${counts}`);
+  },
   session: ({ exercised }) => {
     const count = exercised.get('session') ?? 0;
     return coveredIfAny(count, formatCount(count, 'session reads, with tokens passed on'), 'no session read');
@@ -267,26 +288,29 @@ export function judgeGuarantees(all: Evidence): GuaranteeVerdict[] {
 }
 
 /** The error codes that the workloads' user must never receive, whichever fault is active. */
-const AUTH_ERROR_CODES: readonly string[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED'];
+const AUTH_ERROR_CODES: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED'];
 
 /**
  * Returns the security verdict of a secure cluster. It holds if every process loaded every renewed
- * certificate, and no operation failed with an authentication, permission or TLS error.
+ * certificate, and no operation failed with an authentication, permission or TLS error. `transactionErrors`
+ * counts the errors of the workloads of transactions, whose calls are not in `history`.
  */
 export function judgeSecurity(
   stats: RenewalStats,
   history: readonly Pick<HistoryEvent, 'key' | 'output'>[],
+  transactionErrors: TransactionCounts['errors'],
 ): GuaranteeVerdict {
   const heading = { guarantee: 'secure', title: 'Certificates and permissions' } as const;
   const { guarantee } = heading;
   const violations: Violation[] = stats.missed.map((text) => ({ guarantee, key: null, text }));
   for (const code of AUTH_ERROR_CODES) {
     const rejected = history.filter(({ output }) => output?.code === code);
-    if (rejected.length > 0)
+    const count = rejected.length + (transactionErrors[code] ?? 0);
+    if (count > 0)
       violations.push({
         guarantee,
-        key: rejected[0]!.key,
-        text: `${formatCount(rejected.length, 'operations')} ended with ${code}`,
+        key: rejected[0]?.key ?? null,
+        text: `${formatCount(count, 'operations')} ended with ${code}`,
       });
   }
   if (violations.length > 0)

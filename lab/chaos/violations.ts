@@ -1,14 +1,14 @@
 /**
  * Finds the violations that the workloads cannot detect themselves, from the records of a chaos run:
- * histories that are not linearizable, values that were read but never written, lost writes that no node
- * logged, and partitions that were unavailable because the router was down. Each violation names a key that
- * demonstrates it.
+ * histories that are not linearizable, anomalies of transactions, values that were read but never written,
+ * lost writes that no node logged, and partitions that were unavailable because the router was down. Each
+ * violation names a key that demonstrates it.
  */
 
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
-import type { CheckReport } from '../check/index.ts';
+import { type CheckReport, formatAnomaly } from '../check/index.ts';
 import type { Window } from './stats.ts';
 import type { Violation } from './workload/index.ts';
 
@@ -24,6 +24,15 @@ export function findIllegalHistories({ keys }: Pick<CheckReport, 'keys'>): Viola
       key,
       text: illegal?.reason ?? 'its history is not linearizable',
     }));
+}
+
+/** Converts the anomalies that the history check found among the transactions into violations. */
+export function findTransactionAnomalies({ transactions }: Pick<CheckReport, 'transactions'>): Violation[] {
+  return (transactions?.anomalies ?? []).map((anomaly) => ({
+    guarantee: 'G11',
+    key: anomaly.keys[0]?.key ?? null,
+    text: formatAnomaly(anomaly)[0]!,
+  }));
 }
 
 /**

@@ -59,22 +59,29 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
   const summary = JSON.parse(lines[0]!) as ChaosSummary;
   const results = new Map(summary.rulings.map(({ guarantee, result }) => [guarantee, result]));
   expect(summary.verdict).toBe('held');
-  for (const guarantee of ['G1', 'G2', 'G4', 'G6', 'session', 'stale', 'recovery'] as const)
+  for (const guarantee of ['G1', 'G2', 'G4', 'G6', 'G11', 'session', 'stale', 'recovery'] as const)
     expect(results.get(guarantee), guarantee).toBe('held');
   for (const guarantee of ['G7', 'G8', 'G9'] as const)
     expect(results.get(guarantee), guarantee).toBe('not exercised');
   expect(new Set(summary.kinds.map(({ kind }) => kind))).toEqual(new Set(['split-one', 'kill', 'pause']));
   expect(summary.totals.unconfirmed).toBe(0);
   expect(summary.totals.operations).toBeGreaterThan(1_000);
+  const { committed, readOnly, snapshots, anomalies } = summary.transactions;
+  expect(Math.min(committed, readOnly, snapshots), JSON.stringify(summary.transactions)).toBeGreaterThan(0);
+  expect(anomalies).toEqual([]);
   expect(summary.leaderChanges.length).toBeGreaterThan(0);
   expect(eventsOf(stderr).filter(({ event }) => event === 'over')).toHaveLength(summary.totals.faults);
 
   const page = await readFile(join(directory, 'chaos.html'), 'utf8');
   for (const { kind, target } of summary.faults) expect(page).toContain(`${kind}: ${target}`);
+  expect(page).toContain(`${committed.toLocaleString('en')} committed`);
   expect(page).not.toMatch(/https?:\/\/(?!www\.w3\.org)/);
   const checked = await runCommand(['check-history', join(directory, 'history.jsonl'), '--json']);
   expect(checked.status).toBe(0);
-  expect(JSON.parse(checked.stdout)).toMatchObject({ result: 'ok' });
+  expect(JSON.parse(checked.stdout)).toMatchObject({ result: 'ok', transactions: { result: 'ok' } });
+  const history = await readFile(join(directory, 'history.jsonl'), 'utf8');
+  for (const label of ['transaction', 'linearizable get', 'quorum get', 'conditional put', 'snapshot'])
+    expect(history.includes(`"label":"${label}"`), label).toBe(true);
 });
 
 it('ends in good order when it is interrupted, and leaves no process and no directory', {

@@ -14,7 +14,7 @@ import { requireFault } from '../support/programs.ts';
 const TIMEOUT_MS = 420_000;
 const SIZE = { nodes: [1, 2, 3] };
 /** The guarantees that every run exercises. */
-const ALWAYS: readonly GeneralGuarantee[] = ['G2', 'G4', 'session', 'stale', 'ranges', 'recovery'];
+const ALWAYS: readonly GeneralGuarantee[] = ['G2', 'G4', 'G11', 'session', 'stale', 'ranges', 'recovery'];
 
 /** What a run of one fault has to show beyond that. */
 interface Expectation {

@@ -90,7 +90,7 @@ describe('a cluster of others', () => {
     const summary = JSON.parse(stdout.trim()) as ChaosSummary;
     const results = new Map(summary.rulings.map(({ guarantee, result }) => [guarantee, result]));
     expect(summary).toMatchObject({ verdict: 'held', nodes: 3, partitions: 4, replicationFactor: 3 });
-    for (const guarantee of ['G1', 'G2', 'G4', 'G9', 'session', 'stale', 'recovery'] as const)
+    for (const guarantee of ['G1', 'G2', 'G4', 'G9', 'G11', 'session', 'stale', 'recovery'] as const)
       expect(results.get(guarantee), guarantee).toBe('held');
     expect(new Set(summary.kinds.map(({ kind }) => kind))).toEqual(new Set(['pause', 'kill', 'flood']));
     expect(summary.totals.rounds).toBe(4);

@@ -83,6 +83,15 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
     rounds: 1,
     key: /./,
   },
+  G11: {
+    bug: {
+      name: 'a participant locks its keys without checking whether they were written since they were read',
+      edits: [{ in: 'ConcurrencyControl.checkPrepare', call: 'checkReads', to: 'null' }],
+    },
+    faults: 'delay',
+    rounds: 1,
+    key: /^list-\d+$/,
+  },
   session: {
     bug: named('a session read does not wait for what the session has seen'),
     faults: 'delay',

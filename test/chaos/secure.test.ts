@@ -29,11 +29,14 @@ it('keeps its promises while certificates are renewed', { timeout: TIMEOUT_MS },
   );
   expect(status, stderr + stdout).toBe(0);
   expect(stderr).toContain('"url":"ringkeeps://');
-  const { rulings, kinds, totals, certificates } = JSON.parse(stdout) as ChaosSummary;
+  const { rulings, kinds, totals, certificates, transactions } = JSON.parse(stdout) as ChaosSummary;
   expect(kinds.map(({ kind }) => kind)).toEqual(['flood', 'half-open-clients', 'kill', 'slow-reader']);
   expect(totals.unconfirmed, stderr).toBe(0);
   const held = rulings.filter(({ result }) => result === 'held').map(({ guarantee }) => guarantee);
-  expect(held).toEqual(expect.arrayContaining(['G1', 'G2', 'G4', 'G9', 'ranges', 'recovery', 'secure']));
+  expect(held).toEqual(
+    expect.arrayContaining(['G1', 'G2', 'G4', 'G9', 'G11', 'ranges', 'recovery', 'secure']),
+  );
+  expect(transactions.snapshots).toBeGreaterThan(0);
   expect(certificates!.renewals).toBeGreaterThan(1);
   expect(certificates!.takenUp).toBeGreaterThan(certificates!.renewals);
 });

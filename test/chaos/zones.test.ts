@@ -43,7 +43,7 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
   const { bounds = [], rulings } = await runEach(kinds, ...flags);
   expect(new Set(bounds.map(({ kind }) => kind))).toEqual(new Set(kinds));
   const held = rulings.filter(({ result }) => result === 'held').map(({ guarantee }) => guarantee);
-  expect(held).toEqual(expect.arrayContaining(['G1', 'G2', 'G4', 'G6', 'recovery']));
+  expect(held).toEqual(expect.arrayContaining(['G1', 'G2', 'G4', 'G6', 'G11', 'recovery']));
   // A lease has to run out first: a figure below that would be of something else.
   const leaders = bounds.find(({ kind }) => kind === 'controller-and-node-die')!;
   expect(leaders.measured).toBeGreaterThan(1_000);

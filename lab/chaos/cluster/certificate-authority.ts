@@ -1,9 +1,9 @@
 /**
  * The certificate authority (CA) of a secure cluster that a chaos run starts. It issues a certificate for
- * each process and one for the test runner, and creates the user that the workloads log in as.
+ * each process and one for the test runner, and creates the users that the workloads log in as.
  * The runner inspects the cluster with a router certificate. A server that knows no topology admits no users,
  * and the runner must be able to inspect such a server too.
- * INVARIANT: the only credential that workload clients get is the user's token.
+ * INVARIANT: the only credential that workload clients get is a user's token.
  */
 import { readFileSync } from 'node:fs';
 import { Agent } from 'node:https';
@@ -24,6 +24,8 @@ import { HOST, STEP_TIMEOUT_MS } from './process.ts';
 
 /** The name of the test runner's certificate, and of the workloads' user and role. */
 const NAME = 'chaos';
+/** The name of the user and role that take snapshots. */
+const SNAPSHOT_NAME = 'chaos-snapshots';
 const HANDSHAKE_MS = 2_000;
 
 type Pems = Record<keyof CertificateFiles, string>;
@@ -43,7 +45,8 @@ export class CertificateAuthority {
   /** The paths of the test runner's certificate files, for external programs such as `etcdctl`. */
   readonly files: CertificateFiles;
   readonly #pems: Pems;
-  #token: string | undefined;
+  /** The access tokens by user name. */
+  readonly #tokens = new Map<string, string>();
 
   private constructor(directory: string) {
     this.directory = directory;
@@ -72,14 +75,33 @@ export class CertificateAuthority {
    * the access token of the workloads' user.
    */
   get access(): AccessOptions {
-    return { tls: { ca: this.#pems.ca }, ...(this.#token !== undefined && { token: this.#token }) };
+    return this.#accessOf(NAME);
+  }
+
+  /** The credentials of the clients that take snapshots, with a token once `createSnapshotUser` has resolved. */
+  get snapshotAccess(): AccessOptions {
+    return this.#accessOf(SNAPSHOT_NAME);
+  }
+
+  #accessOf(user: string): AccessOptions {
+    const token = this.#tokens.get(user);
+    return { tls: { ca: this.#pems.ca }, ...(token !== undefined && { token }) };
   }
 
   /**
    * Creates the workloads' user, role and token through the router at `address`, acting as the initial
    * administrator. Rejects with RingkeepError.
    */
-  async createWorkloadUser(address: string, grants: readonly Grant[]): Promise<void> {
+  createWorkloadUser(address: string, grants: readonly Grant[]): Promise<void> {
+    return this.#createUser(address, NAME, grants);
+  }
+
+  /** Creates the user that takes snapshots, like `createWorkloadUser`. */
+  createSnapshotUser(address: string, grants: readonly Grant[]): Promise<void> {
+    return this.#createUser(address, SNAPSHOT_NAME, grants);
+  }
+
+  async #createUser(address: string, name: string, grants: readonly Grant[]): Promise<void> {
     const admin = createConnector(
       credentialsOf(undefined, { tls: readPems(this.directory, 'user', 'admin') }),
     );
@@ -89,11 +111,11 @@ export class CertificateAuthority {
         (await admin.access(address, hello, JSON.stringify(command), STEP_TIMEOUT_MS)).answer,
       );
     };
-    await sendCommand({ order: 'addRole', name: NAME });
-    for (const grant of grants) await sendCommand({ order: 'allow', role: NAME, ...grant });
-    await sendCommand({ order: 'addUser', name: NAME, password: null, roles: [NAME] });
-    this.#token = (await sendCommand({ order: 'createToken', user: NAME, ttlMs: null, note: '' }))
-      .token!.secret;
+    await sendCommand({ order: 'addRole', name });
+    for (const grant of grants) await sendCommand({ order: 'allow', role: name, ...grant });
+    await sendCommand({ order: 'addUser', name, password: null, roles: [name] });
+    const { token } = await sendCommand({ order: 'createToken', user: name, ttlMs: null, note: '' });
+    this.#tokens.set(name, token!.secret);
   }
 
   /** Renews all certificates. Resolves with the earliest expiry time, in ms since 1970. */

@@ -170,6 +170,10 @@ export class ProcessCluster implements ChaosCluster {
     return this.ca?.adminAccess;
   }
 
+  get snapshotAccess(): AccessOptions | undefined {
+    return this.ca?.snapshotAccess;
+  }
+
   get access(): AccessOptions {
     return this.ca?.access ?? {};
   }

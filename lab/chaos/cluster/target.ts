@@ -28,6 +28,8 @@ export interface ChaosCluster {
   readonly url: string;
   /** The credentials of workload clients. They are available once `Target.start` has resolved. */
   readonly access: AccessOptions;
+  /** The credentials of the workload clients that take snapshots, if they differ from `access`. */
+  readonly snapshotAccess?: AccessOptions | undefined;
   /** The credentials with which the test runner inspects the entire cluster, if they differ from `access`. */
   readonly adminAccess?: AccessOptions | undefined;
   readonly router: Member;

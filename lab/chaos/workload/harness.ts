@@ -2,21 +2,21 @@
  * The infrastructure that all workloads of a chaos run share: the clients, the history of all operations,
  * worker loops that run until they are stopped, and the list of violations. Half of the clients go through
  * the router, and the others connect directly to the leaders.
- * INVARIANT: every operation is in `history`, with the result that its caller received.
+ * INVARIANT: every operation of a recorded client is in `history`, with the result that its caller received.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { credentialsOf } from '#src/client/api/index.ts';
 import { type AccessOptions, connect, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
-import type { HistoryEvent } from '#src/common/history.ts';
+import type { HistoryEvent, TransactionEvent } from '#src/common/history.ts';
 import type { Random } from '#src/common/random.ts';
 import { createConnector } from '#src/wire/dial/index.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
 import type { NodeClientOptions } from './node-client.ts';
 
 /**
- * The properties that a chaos run judges. G1 to G10 are from docs/GUARANTEES.md, and `session` and `stale`
+ * The properties that a chaos run judges. G1 to G11 are from docs/GUARANTEES.md, and `session` and `stale`
  * are the weaker read levels of docs/CONSISTENCY.md. `ranges` covers scans and watches, `recovery` covers the
  * recovery from faults, `bounds` covers the time limits for that recovery, and `secure` covers operation with
  * TLS.
@@ -32,6 +32,7 @@ export type Guarantee =
   | 'G8'
   | 'G9'
   | 'G10'
+  | 'G11'
   | 'session'
   | 'stale'
   | 'ranges'
@@ -76,6 +77,8 @@ export interface HarnessOptions {
    * exist only once the cluster has started.
    */
   access(): AccessOptions;
+  /** Returns the credentials of the clients that take snapshots, like `access`. */
+  snapshotAccess(): AccessOptions;
   /** Credentials that may inspect the entire cluster. Undefined if the clients' own credentials suffice. */
   readonly adminAccess: AccessOptions | undefined;
   /** The HOST:PORT of each node. */
@@ -105,10 +108,13 @@ export class WorkloadHarness {
    * The changes that watches received. They are kept apart from `history` because they are not operations.
    */
   readonly watchEvents: HistoryEvent[] = [];
+  /** The calls of the list-append workload, which are checked together and not key by key. */
+  readonly transactionEvents: TransactionEvent[] = [];
   readonly violations: Violation[] = [];
   /** The number of checks made of each guarantee, which shows whether the run exercised it. */
   readonly exercised = new Map<Guarantee, number>();
   readonly #connected: RingkeepClient[] = [];
+  readonly #unrecorded: RingkeepClient[] = [];
   #clients: KeyspaceClient[] = [];
   /** The clients that connect directly to leaders, by their names in the history. */
   readonly directClients = new Set<string>();
@@ -142,6 +148,18 @@ export class WorkloadHarness {
       this.#recorder(event);
     };
     return connect({ ...common, endpoints: nodes, mode: 'direct', recorder });
+  }
+
+  /** Creates an additional client whose operations are not recorded. The harness closes it. */
+  connectUnrecorded(direct: boolean, access: AccessOptions): RingkeepClient {
+    const { url, nodes, timeoutMs } = this.options;
+    const common = { ...access, requestTimeoutMs: timeoutMs };
+    const client =
+      direct && nodes.length > 0
+        ? connect({ ...common, endpoints: nodes, mode: 'direct' })
+        : connect(url, common);
+    this.#unrecorded.push(client);
+    return client;
   }
 
   /**
@@ -211,7 +229,7 @@ export class WorkloadHarness {
 
   async close(): Promise<void> {
     this.#running = false;
-    for (const client of this.#connected.splice(0)) client.destroy();
+    for (const client of [...this.#connected.splice(0), ...this.#unrecorded.splice(0)]) client.destroy();
     await Promise.allSettled(this.#workers.splice(0));
   }
 

@@ -15,6 +15,7 @@ export {
 export { HOT_PREFIX, HotKeys } from './hot-keys.ts';
 export { Bank, Inserts, LeaderAckWrites } from './inserts.ts';
 export { emptyKeyspace } from './keyspace.ts';
+export { ListAppend } from './list-append.ts';
 export { MinorityProbes } from './minority-probes.ts';
 export { describeReplicaValue, readFromNodes } from './node-client.ts';
 export { AvailabilityProbes, READ_PROBE_PREFIX, WeakReads, WRITE_PROBE_PREFIX } from './observers.ts';
@@ -22,4 +23,6 @@ export { PER_CLIENT_PREFIX, PerClientKeys } from './per-client-keys.ts';
 export { rawRequest } from './raw-request.ts';
 export { Counters, Registers } from './registers.ts';
 export { SALTED_COUNTER_PREFIX, SaltedCounters } from './salted-counters.ts';
+export { TransactionClients, type TransactionCounts } from './transaction-clients.ts';
+export { Transfers } from './transfers.ts';
 export { Watchers } from './watchers.ts';

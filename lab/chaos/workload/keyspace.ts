@@ -26,6 +26,7 @@ export type KeyspaceClient = Pick<
   | 'increment'
   | 'add'
   | 'batch'
+  | 'transaction'
   | 'getMany'
   | 'session'
   | 'scan'
@@ -56,6 +57,7 @@ export function inKeyspace(client: RingkeepClient, name: string): KeyspaceClient
     increment: (key, delta, options) => space.increment(key, delta, options),
     add: (key, delta, options) => space.add(key, delta, options),
     batch: (operations, options) => space.batch(operations, options),
+    transaction: (body, options) => space.transaction(body, options),
     getMany: <T>(keys: Iterable<Key>, options?: ReadOptions) =>
       space.getMany(keys, options) as Promise<(T | undefined)[]>,
     scan: <T>(prefix?: Key, options?: ScanOptions) => (space as Keyspace<T>).scan(prefix, options),
