@@ -41,9 +41,7 @@ export interface CallOptions {
 const EXTRA_PAUSE_MS = 100;
 /** The mean pause between two snapshots of a workload. Snapshots are rare, because each one pauses all writes. */
 export const SNAPSHOT_PAUSE_MS = 2_000;
-/** The timeout for taking a snapshot. It is short, because each retry pauses the writes of the healthy nodes. */
-const SNAPSHOT_TIMEOUT_MS = 500;
-/** The timeout of a transaction. It outlasts a failover. */
+/** The timeout of a transaction, and for taking a snapshot. It outlasts a failover. */
 const TIMEOUT_MS = 3_000;
 /** The share of transactions that get a timeout of at most SHORT_TIMEOUT_MS, which often ends during the commit. */
 const SHORT_TIMEOUT_CHANCE = 0.1;
@@ -117,7 +115,7 @@ export class TransactionClients {
   async snapshot<R>(read: (snapshot: Reader) => Promise<R>): Promise<R> {
     const harness = this.#harness;
     try {
-      const snapshot = await harness.pick(this.#snapshotClients).snapshot({ timeoutMs: SNAPSHOT_TIMEOUT_MS });
+      const snapshot = await harness.pick(this.#snapshotClients).snapshot({ timeoutMs: TIMEOUT_MS });
       const result = await read(snapshot.keyspace(harness.options.keyspace)).finally(() => snapshot.close());
       this.counts.snapshots += 1;
       return result;
