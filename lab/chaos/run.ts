@@ -63,6 +63,7 @@ class Run<C extends ChaosCluster> {
   readonly monitor: Monitor;
   readonly leaderAckWrites = new LeaderAckWrites();
   readonly transactionClients: TransactionClients;
+  readonly #transfers: Transfers;
   readonly workloads: readonly Workload[];
   readonly rounds: Rounds<C>;
   uncompared = 0;
@@ -88,6 +89,7 @@ class Run<C extends ChaosCluster> {
       random: createRandom(seed),
     });
     this.transactionClients = new TransactionClients(this.harness);
+    this.#transfers = new Transfers(this.harness, this.transactionClients);
     this.workloads = [
       new Registers(),
       new Counters(),
@@ -95,7 +97,7 @@ class Run<C extends ChaosCluster> {
       new SaltedCounters(),
       new Inserts(SHORT_TIMEOUT_PREFIX),
       new Bank(),
-      new Transfers(this.harness, this.transactionClients),
+      this.#transfers,
       new ListAppend(this.harness, this.transactionClients),
       new Watchers(),
       new WeakReads(),
@@ -117,9 +119,10 @@ class Run<C extends ChaosCluster> {
         this.harness.addViolation('G9', key, 'was rejected with OVERLOADED but exists');
   }
 
-  /** Writes the large value that the abusive client of the `slow-reader` fault requests. */
+  /** Writes the large value that the abusive client of the `slow-reader` fault requests, and opens the bank. */
   async prepare(): Promise<void> {
     await this.harness.client(0).put(LARGE_VALUE_KEY, Buffer.alloc(LARGE_VALUE_BYTES, 'x').toString());
+    await this.#transfers.openAccounts();
   }
 
   async verify(): Promise<void> {

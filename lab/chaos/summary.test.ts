@@ -25,7 +25,16 @@ function runWith({ seconds = 4, kinds = ['kill-router'], residentMax = 0 }): Cha
       ...{ routerOutages: [window], leaderChanges: [], harnessStalls: [] },
     },
     leaderAckWrites: { lost: [] },
-    transactions: { committed: 1, readOnly: 0, conflicts: 0, unknown: 0, snapshots: 0, errors: {} },
+    transactions: {
+      committed: 1,
+      readOnly: 0,
+      conflicts: 0,
+      unknown: 0,
+      snapshots: 0,
+      transfers: 0,
+      audits: 0,
+      errors: {},
+    },
     ...{ minorityProbes: 0, floodRequests: 0, floodRefused: 0, uncompared: 0 },
     ...{ skipped: {}, unconfirmedKinds: [], certificates: null },
   } as unknown as ChaosRun;

@@ -19,7 +19,16 @@ const NOTHING: Evidence = {
   check: { result: 'ok', operations: 0, keys: [] },
   failedWrites: 0,
   increments: 0,
-  transactions: { committed: 0, readOnly: 0, conflicts: 0, unknown: 0, snapshots: 0, errors: {} },
+  transactions: {
+    committed: 0,
+    readOnly: 0,
+    conflicts: 0,
+    unknown: 0,
+    snapshots: 0,
+    transfers: 0,
+    audits: 0,
+    errors: {},
+  },
   answersWithoutRouter: 0,
   leaderAckLosses: 0,
   loggedLeaderAckLosses: 0,
@@ -59,7 +68,16 @@ const EVERYTHING: Evidence = {
   check: { result: 'ok', operations: 100, keys: [KEY] },
   failedWrites: 3,
   increments: 7,
-  transactions: { committed: 9, readOnly: 5, conflicts: 4, unknown: 2, snapshots: 3, errors: {} },
+  transactions: {
+    committed: 9,
+    readOnly: 5,
+    conflicts: 4,
+    unknown: 2,
+    snapshots: 3,
+    transfers: 6,
+    audits: 4,
+    errors: {},
+  },
   answersWithoutRouter: 4,
   minorityProbes: 9,
   floodRequests: 1_000,
@@ -128,7 +146,9 @@ describe('a verdict', () => {
   it('counts the transactions, and says if the cluster refused some for its older protocol', () => {
     const reasonOf = (evidence: Evidence): string =>
       judgeGuarantees(evidence).find(({ guarantee }) => guarantee === 'G11')!.reason;
-    expect(reasonOf(EVERYTHING)).toBe('9 committed, 5 read-only, 4 conflicts, 2 unknown, 3 snapshots');
+    expect(reasonOf(EVERYTHING)).toBe(
+      '9 committed, 5 read-only, 4 conflicts, 2 unknown, 3 snapshots (bank: 6 transfers, 4 audits)',
+    );
     const transactions = { ...NOTHING.transactions, errors: { VERSION_MISMATCH: 12 } };
     expect(reasonOf({ ...EVERYTHING, transactions })).toMatch(
       /^no transaction committed: .*; 12 calls were refused while the cluster ran a protocol without transactions$/,

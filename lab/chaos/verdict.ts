@@ -112,7 +112,7 @@ function linearizabilityCoverage({ check: { operations, keys }, faults }: Eviden
 
 /** Describes how the transactions and snapshots of a run ended, in one line. */
 export function describeTransactions(counts: TransactionCounts): string {
-  const { committed, readOnly, conflicts, unknown, snapshots, errors } = counts;
+  const { committed, readOnly, conflicts, unknown, snapshots, transfers, audits, errors } = counts;
   const ended = [
     formatCount(committed, 'committed'),
     formatCount(readOnly, 'read-only'),
@@ -120,9 +120,10 @@ export function describeTransactions(counts: TransactionCounts): string {
     formatCount(unknown, 'unknown'),
     formatCount(snapshots, 'snapshots'),
   ].join(', ');
-  if (errors.VERSION_MISMATCH === undefined) return ended;
+  const text = `${ended} (bank: ${formatCount(transfers, 'transfers')}, ${formatCount(audits, 'audits')})`;
+  if (errors.VERSION_MISMATCH === undefined) return text;
   const refused = formatCount(errors.VERSION_MISMATCH, 'calls');
-  return `${ended}; ${refused} were refused while the cluster ran a protocol without transactions`;
+  return `${text}; ${refused} were refused while the cluster ran a protocol without transactions`;
 }
 
 const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Coverage>> = {

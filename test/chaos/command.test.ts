@@ -66,8 +66,11 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
   expect(new Set(summary.kinds.map(({ kind }) => kind))).toEqual(new Set(['split-one', 'kill', 'pause']));
   expect(summary.totals.unconfirmed).toBe(0);
   expect(summary.totals.operations).toBeGreaterThan(1_000);
-  const { committed, readOnly, snapshots, anomalies } = summary.transactions;
-  expect(Math.min(committed, readOnly, snapshots), JSON.stringify(summary.transactions)).toBeGreaterThan(0);
+  const { committed, readOnly, snapshots, transfers, audits, anomalies } = summary.transactions;
+  expect(
+    Math.min(committed, readOnly, snapshots, transfers, audits),
+    JSON.stringify(summary.transactions),
+  ).toBeGreaterThan(0);
   expect(anomalies).toEqual([]);
   expect(summary.leaderChanges.length).toBeGreaterThan(0);
   expect(eventsOf(stderr).filter(({ event }) => event === 'over')).toHaveLength(summary.totals.faults);

@@ -85,11 +85,11 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
   },
   G11: {
     bug: {
-      name: 'a participant locks its keys without checking whether they were written since they were read',
-      edits: [{ in: 'ConcurrencyControl.checkPrepare', call: 'checkReads', to: 'null' }],
+      name: 'a leader finds no write among its recent ones that conflicts with the reads of a transaction',
+      edits: [{ in: 'RecentWrites.findConflict', returns: 'null' }],
     },
     faults: 'delay',
-    rounds: 1,
+    rounds: 2,
     key: /^list-\d+$/,
   },
   session: {

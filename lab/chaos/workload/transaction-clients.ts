@@ -3,7 +3,7 @@
  * have no recorder, because the history checker refuses keys that appear both in transactions and in other
  * operations.
  */
-import type { Snapshot, Transaction } from '#src/client/index.ts';
+import type { RingkeepClient, Transaction } from '#src/client/index.ts';
 import { type ErrorCode, RingkeepError } from '#src/common/errors.ts';
 import type { WorkloadHarness } from './harness.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
@@ -20,6 +20,9 @@ export interface TransactionCounts {
   unknown: number;
   /** The snapshots that were taken and read completely. */
   snapshots: number;
+  /** The bank's transfers that are known to have taken effect, and its audits. The counts above include them. */
+  transfers: number;
+  audits: number;
   /** The number of failed calls by error code. VERSION_MISMATCH means that the cluster ran an older protocol. */
   readonly errors: Partial<Record<ErrorCode, number>>;
 }
@@ -41,8 +44,6 @@ export interface CallOptions {
 const EXTRA_PAUSE_MS = 100;
 /** The mean pause between two snapshots of a workload. Snapshots are rare, because each one pauses all writes. */
 export const SNAPSHOT_PAUSE_MS = 2_000;
-/** The timeout of a transaction, and for taking a snapshot. It outlasts a failover. */
-const TIMEOUT_MS = 3_000;
 /** The share of transactions that get a timeout of at most SHORT_TIMEOUT_MS, which often ends during the commit. */
 const SHORT_TIMEOUT_CHANCE = 0.1;
 const SHORT_TIMEOUT_MS = 40;
@@ -58,11 +59,13 @@ export class TransactionClients {
     conflicts: 0,
     unknown: 0,
     snapshots: 0,
+    transfers: 0,
+    audits: 0,
     errors: {},
   };
   readonly #harness: WorkloadHarness;
   #clients: KeyspaceClient[] = [];
-  #snapshotClients: { snapshot(options: { timeoutMs: number }): Promise<Snapshot> }[] = [];
+  #snapshotClients: RingkeepClient[] = [];
 
   constructor(harness: WorkloadHarness) {
     this.#harness = harness;
@@ -91,7 +94,9 @@ export class TransactionClients {
     const { counts } = this;
     const harness = this.#harness;
     const isShort = !isReadOnly && harness.chance(SHORT_TIMEOUT_CHANCE);
-    const timeoutMs = isShort ? 1 + harness.options.random.integer(SHORT_TIMEOUT_MS) : TIMEOUT_MS;
+    const timeoutMs = isShort
+      ? 1 + harness.options.random.integer(SHORT_TIMEOUT_MS)
+      : harness.options.timeoutMs;
     let attempts = 0;
     const attempt = (tx: Transaction): Promise<R> => {
       attempts += 1;
@@ -115,7 +120,7 @@ export class TransactionClients {
   async snapshot<R>(read: (snapshot: Reader) => Promise<R>): Promise<R> {
     const harness = this.#harness;
     try {
-      const snapshot = await harness.pick(this.#snapshotClients).snapshot({ timeoutMs: TIMEOUT_MS });
+      const snapshot = await harness.pick(this.#snapshotClients).snapshot();
       const result = await read(snapshot.keyspace(harness.options.keyspace)).finally(() => snapshot.close());
       this.counts.snapshots += 1;
       return result;
@@ -151,7 +156,7 @@ export class TransactionClients {
         if (!(error instanceof RingkeepError)) throw error;
         // The hash tag names a key in the same partition that no transaction uses.
         await this.#clients[0]!.delete(`{${key}}`);
-        const text = `is still locked after all faults have ended: ${error.code}: ${error.message}`;
+        const text = `is still locked after all faults have ended: ${error.message}`;
         this.#harness.addViolation('G11', key, text);
         return false;
       }

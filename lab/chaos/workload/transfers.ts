@@ -46,7 +46,7 @@ export class Transfers implements Workload {
     const { paceMs } = this.#clients;
     const startWorker = (step: () => Promise<unknown>, pauseMs: number): void =>
       harness.startWorker(async () => this.#isOpen && step(), pauseMs);
-    harness.startWorker(async () => this.#isOpen || this.#openAccounts(), paceMs);
+    harness.startWorker(async () => this.#isOpen || this.openAccounts(), paceMs);
     for (let teller = 0; teller < TELLERS; teller += 1) startWorker(() => this.#transfer(teller), paceMs);
     startWorker(() => this.#auditInTransaction(), paceMs * PAUSE_FACTOR);
     startWorker(() => this.#auditSnapshot(), SNAPSHOT_PAUSE_MS);
@@ -56,12 +56,13 @@ export class Transfers implements Workload {
     );
   }
 
-  async #openAccounts(): Promise<void> {
-    await this.#clients.transaction(0, { isReadOnly: false }, async (tx) => {
+  /** Tries once to create the accounts. After a failure, a worker keeps trying. */
+  async openAccounts(): Promise<void> {
+    const outcome = await this.#call(0, async (tx) => {
       if ((await tx.get(ACCOUNTS[0]!)) !== undefined) return;
       for (const account of ACCOUNTS) await addTo(tx, account, OPENING_BALANCE);
     });
-    this.#isOpen = true;
+    this.#isOpen = outcome === 'applied';
   }
 
   async #transfer(teller: number): Promise<void> {
@@ -87,9 +88,10 @@ export class Transfers implements Workload {
         this.#failedMarkers.add(TRANSACTION_MARKER_PREFIX + idempotencyKey);
     }
     this.#ledger.end(teller, outcomes);
+    if (outcomes.includes('applied')) this.#clients.counts.transfers += 1;
   }
 
-  /** Calls a transfer once, and resolves with its outcome, which is `applied` if it succeeded. */
+  /** Calls a transaction once, and resolves with its outcome, which is `applied` if it succeeded. */
   async #call(
     worker: number,
     body: (tx: Transaction) => Promise<void>,
@@ -131,6 +133,7 @@ export class Transfers implements Workload {
   }
 
   #judge(audit: Audit, reader: string, values: readonly (number | undefined)[]): void {
+    this.#clients.counts.audits += 1;
     for (const violation of audit.judge(reader, values)) {
       if (!this.#reported.has(violation.key)) this.#harness.violations.push(violation);
       this.#reported.add(violation.key);
