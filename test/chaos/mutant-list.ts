@@ -84,13 +84,14 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
     key: /./,
   },
   G11: {
+    // The bug needs no race, so the bank meets it even on a busy machine.
     bug: {
-      name: 'a leader finds no write among its recent ones that conflicts with the reads of a transaction',
-      edits: [{ in: 'RecentWrites.findConflict', returns: 'null' }],
+      name: 'a participant confirms a commit but discards its writes',
+      edits: [{ in: 'Participant.onCommit', call: 'finish', to: 'this.finish(id, 0, 0)' }],
     },
     faults: 'delay',
-    rounds: 2,
-    key: /^list-\d+$/,
+    rounds: 1,
+    key: /^account-\d$/,
   },
   session: {
     bug: named('a session read does not wait for what the session has seen'),

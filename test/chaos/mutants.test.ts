@@ -86,14 +86,6 @@ describe('a chaos run finds', () => {
         expect(breach!.text).toContain(
           `on partition ${partitionOf(Buffer.from(breach!.key!), summary.partitions)} `,
         );
-      if (promise === 'G11') {
-        // The bank notices the bug as well as the list-append workload.
-        expect(
-          ruling!.breaches.some(({ key }) => key?.startsWith('account-')),
-          told,
-        ).toBe(true);
-        expect(page).toContain(`<h3>${summary.transactions.anomalies[0]!.kind}: `);
-      }
       if (promise !== 'G2') return;
       const shown = summary.illegal.find(({ key }) => mutant.key.test(key))!;
       expect(shown, told).toBeDefined();
