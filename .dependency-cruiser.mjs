@@ -69,7 +69,7 @@ const DIRECTIONS = {
     reads: ['replication', 'host', 'state'],
     'hot-keys': ['replication', 'host', 'state'],
     scrub: ['replication', 'host', 'state'],
-    transactions: ['reads', 'replication', 'host', 'state'],
+    transactions: ['hot-keys', 'reads', 'replication', 'host', 'state'],
   },
 
   'src/client': {

@@ -12,6 +12,9 @@ export const NARROWED = {
   'Receipt.durability': "'leader' | 'quorum' | 'all'",
   'TransactionConflict.reason': "'written' | 'locked' | 'reserved' | 'expired' | 'untracked'",
   'TransactionReply.state': "'' | 'aborted' | 'pending' | 'lost'",
+  'ConflictCount.reason': "TransactionConflict['reason']",
+  'ParticipantState.state': "'locked' | 'released' | 'unknown'",
+  'AwaitedPartition.reason': "'no_quorum' | 'no_leader' | 'no_answer' | 'decisions_lost' | 'slow'",
   'ReplicaReport.state': 'ReplicaState',
   'Security.tls': "'on' | 'both' | 'off'",
   'MoveTopologyReply.state': "'possible' | 'moved' | 'there'",
@@ -23,6 +26,7 @@ const OPTIONAL = {
   Welcome: ['term', 'standby'],
   Heartbeat: ['security', 'vitals'],
   NodeStatus: ['security', 'vitals'],
+  NodeVitals: ['oldLocks'],
   ServerMessage: ['routers'],
   ControllerMessage: ['routers'],
   Request: [

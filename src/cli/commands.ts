@@ -84,6 +84,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('upgrade', async () => (await import('./upgrade/command.ts')).addUpgradeCommand),
     quick('hot', async () => (await import('./admin/hot.ts')).addHotCommand),
     quick('salt unsalt', async () => (await import('./admin/salt.ts')).addSaltCommands),
+    quick('transactions', async () => (await import('./admin/transactions.ts')).addTransactionsCommand),
     quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),
     quick('damage', async () => (await import('./admin/damage.ts')).addDamageCommand),
     quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),

@@ -67,6 +67,8 @@ export {
 } from '../common/samples/index.ts';
 export type {
   ClusterStatus,
+  ConflictKeyFigures,
+  ConflictReason,
   HotFigures,
   HotKeyFigures,
   HotNodeFigures,
@@ -80,6 +82,12 @@ export type {
   SlowRequests,
   StatusNode,
   StatusRouter,
+  TransactionFigures,
+  TransactionKey,
+  TransactionObstacle,
+  TransactionParticipant,
+  WaitingTransaction,
+  WaitReason,
 } from '../wire/protocol/index.ts';
 export {
   type AccessOptions,
@@ -98,6 +106,7 @@ export {
   type SampleResult,
   type SlowOptions,
   type TlsOptions,
+  type TransactionFiguresOptions,
   type UnsaltOptions,
 } from './api/index.ts';
 export {

@@ -19,7 +19,8 @@ export type ClusterEventKind =
   | 'moves_finished'
   | 'controller_changed'
   | 'router_joined'
-  | 'router_left';
+  | 'router_left'
+  | 'transaction_settled';
 
 /** The severity of each kind of event. */
 export const EVENT_SEVERITIES: Readonly<Record<ClusterEventKind, ProblemSeverity>> = {
@@ -37,6 +38,7 @@ export const EVENT_SEVERITIES: Readonly<Record<ClusterEventKind, ProblemSeverity
   controller_changed: 'warning',
   router_joined: 'notice',
   router_left: 'warning',
+  transaction_settled: 'warning',
 };
 
 /** Something that happened to a cluster, as one router saw it. */
@@ -47,7 +49,7 @@ export interface ClusterEvent {
   readonly time: number;
   /** The stable name of this kind of event. Programs should test it rather than `message`. */
   readonly kind: ClusterEventKind;
-  /** `critical` if writes were interrupted, `warning` if a process was lost, and otherwise `notice`. */
+  /** `critical` if writes were interrupted, `warning` if a process or an outcome was lost, and otherwise `notice`. */
   readonly severity: ProblemSeverity;
   /** The id of the node or router that the event is about. Empty if there is no single one. */
   readonly subject: string;

@@ -691,6 +691,19 @@ export const RESERVATION_ID_LENGTH_MAX = 64;
  */
 export const SNAPSHOT_HOLD_MS = 100;
 export const SNAPSHOT_HOLD_MS_MAX = 1_000;
+/** The number of keys whose conflicts a node counts, and the most that it reports. Each may take a key's size. */
+export const CONFLICT_KEYS_MAX = 128;
+/** A transaction is listed as waiting once a node has seen its lock for this long. A commit takes milliseconds. */
+export const TRANSACTION_WAIT_MS = 500;
+/**
+ * Maximum number of locks, and of decisions, that a node lists, and of waiting transactions that a router lists.
+ * The oldest come first. Together with `LOCKED_KEYS_LISTED_MAX`, it bounds the size of the reply.
+ */
+export const TRANSACTIONS_LISTED_MAX = 200;
+/** The number of locked keys that are shown for a waiting transaction. */
+export const LOCKED_KEYS_LISTED_MAX = 3;
+/** The longest that a participant's leader waits for the decision of the entry that settles a transaction. */
+export const SETTLE_MS_MAX = 2_000;
 
 // ------------------------------------------------------------ latency and health
 
@@ -733,6 +746,8 @@ export const FOLLOWER_SILENCE_WARNING_MS = 5_000;
  * it has entries to commit and commits none for this long. A busy disk takes a small fraction of it.
  */
 export const WRITE_STALL_WARNING_MS = 5_000;
+/** A transaction that has held locks for this long is a health problem. A failover of its home takes less. */
+export const TRANSACTION_WAIT_WARNING_MS = 5_000;
 /** Health checks mention repaired damage for this long, so that a daily check sees it. */
 export const DAMAGE_NOTICE_MS = 24 * 3_600_000;
 /** An etcd member that does not serve a read within this time, including the connection, counts as down. */

@@ -368,7 +368,11 @@ class NodeShell {
       listen: options.httpListen,
       ...listenerOptions,
       registry: this.#metrics.registry,
-      health: () => ({ healthy: !this.#draining, ...this.#collectStats() }),
+      health: () => {
+        // The response is a flat object.
+        const { transactionConflicts: _, ...stats } = this.#collectStats();
+        return { healthy: !this.#draining, ...stats };
+      },
       pages: { '/hot': async () => formatHotJson(toHotFigures(buildHotReply(this.#runner, { limit: 0 }))) },
     });
   }

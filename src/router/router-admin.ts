@@ -27,8 +27,11 @@ import {
   type AddressProblem,
   type ClusterScrubs,
   type ControllerShell,
+  collectTransactions,
   type NodeProtocol,
   RecordsTag,
+  settleTransaction,
+  type TransactionSources,
 } from './shell/index.ts';
 
 /** The contents of `StatusReply.json` in a router's status reply. */
@@ -94,6 +97,7 @@ export interface AdminSources {
   sample(request: SampleCall, isClusterWide: boolean): Promise<SampleReply>;
   /** Returns the latest slow requests of this router, or of the whole cluster if `isClusterWide` is set. */
   slow(limit: number, isClusterWide: boolean): Promise<SlowReply>;
+  transactions(): TransactionSources;
 }
 
 /**
@@ -223,6 +227,12 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
     events: async (_peer, { after, limit }) => ({
       events: after === undefined ? events.latest(Date.now(), limit) : events.next(Date.now(), limit, after),
     }),
+    transactions: (_peer, request) => collectTransactions(sources.transactions(), request),
+    settle: async (_peer, order) => {
+      const reply = await settleTransaction(sources.transactions(), order);
+      events.recordSettlement(order.id, order.commit, reply.settled.length, Date.now());
+      return reply;
+    },
     scrub: (peer, request) =>
       runOnController(
         sources,

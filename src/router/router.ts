@@ -522,6 +522,13 @@ class Router {
       hot: (request) => this.#fetchHotKeys(request),
       sample: (request, isClusterWide) => this.#sample(request, isClusterWide),
       slow: (limit, isClusterWide) => this.#fetchSlowRequests(limit, isClusterWide),
+      transactions: () => ({
+        topology: this.#known.snapshot() ?? { nodes: [], records: [] },
+        report: (node, call, ms) =>
+          this.#polling.transactions(this.#addressOf(node), this.#hello(node.id), call, ms),
+        settle: (node, call, ms) =>
+          this.#connector.settle(this.#addressOf(node), this.#hello(node.id), call, ms),
+      }),
       addressOf: (process) => this.#addressOf(process),
       applyAccess: (access) => this.#applyAccess(access),
     };

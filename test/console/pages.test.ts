@@ -7,6 +7,7 @@ import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { HttpClient, openGateway } from '../support/gateway.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { conflictOnce, FOUR_NODES, keyIn, stallTransaction } from '../support/waiting-transaction.ts';
 import {
   button,
   card,
@@ -76,6 +77,24 @@ it('leads from the heat map to the hot key by keyboard, and salts and unsalts it
   const { width, height } = (await map.boundingBox())!;
   await map.click({ position: { x: width - 2, y: partition === 0 ? height - 2 : 2 } });
   await expectText(card(page, /^Busiest keys of/), 'No hot keys');
+});
+
+it('shows a transaction while it waits, and the keys of conflicts', async () => {
+  const cluster = await openCluster(FOUR_NODES);
+  const db = cluster.connect();
+  const page = await openConsole((await openGateway(cluster.url)).url);
+  const { waiting, home, participant, key, killed } = await stallTransaction(cluster, db, { prefix: MARKUP });
+  const contended = keyIn(participant, 'stock');
+  await conflictOnce(db, contended);
+  await goTo(page, 'Hot spots');
+  const waits = card(page, 'Waiting transactions');
+  for (const text of [waiting.id, key, `Partition ${home}, its home no quorum`])
+    await expectText(waits, text);
+  await expectText(card(page, 'Conflicts of transactions'), contended);
+  await expectNoMarkup(page);
+  await expectAccessible(page);
+  for (const node of killed) await node.restart();
+  await waits.waitFor({ state: 'detached' });
 });
 
 it('offers to spread the increments of a hot counter', async () => {

@@ -8,6 +8,7 @@ import { openCluster } from '../support/cluster.ts';
 import { type HttpClient, openGateway, type RequestOptions } from '../support/gateway.ts';
 import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
+import { conflictOnce, FOUR_NODES, stallTransaction } from '../support/waiting-transaction.ts';
 
 /** Returns helpers that check each response against its schema, in which no undocumented field is allowed. */
 async function checked(http: HttpClient) {
@@ -113,10 +114,29 @@ it('shows the failure of a node, and then of the router, in the status, the part
   expect(await stream.until(({ error }) => error)).toMatchObject(outage);
   expect(await (await live()).until(() => true)).toMatchObject(outage);
   expect(await status()).toMatchObject({ ...outage, moves: null });
-  for (const path of ['partitions', 'events', 'slow', 'hot'])
+  for (const path of ['partitions', 'events', 'slow', 'hot', 'transactions'])
     expect((await http.send('GET', `/v1/${path}`)).json).toMatchObject({ status: 503, code: 'UNAVAILABLE' });
   await cluster.router('r1');
   expect((await stream.until(({ error }) => !error)).events[0]).toMatchObject({ kind: 'router_joined' });
+});
+
+it('lists conflict keys and waiting transactions', async () => {
+  const cluster = await openCluster(FOUR_NODES);
+  const { get } = await checked((await openGateway(cluster.url)).http);
+  const db = cluster.connect();
+  const { waiting, key, killed } = await stallTransaction(cluster, db);
+  const report = await get('/transactions', 'TransactionReport');
+  expect(report.waiting).toMatchObject([{ id: waiting.id, keys: [{ key }], waitsFor: waiting.waitsFor }]);
+  expect(report.missing).toHaveLength(2);
+  for (const node of killed) await node.restart();
+  await conflictOnce(db, 'stock');
+  await soon(async () =>
+    expect(await get('/transactions?limit=1', 'TransactionReport')).toMatchObject({
+      keys: [{ key: 'stock' }],
+      waiting: [],
+    }),
+  );
+  expect(await db.get(key)).toBe(11);
 });
 
 it('leads from the rates of a partition to its hot key, and salts keys and counters', async () => {
@@ -240,7 +260,7 @@ it('needs the right to administer, and ends the live stream of a caller who lose
   const as = ({ token }: { token: string }) => ({ headers: { authorization: `Bearer ${token}` } });
   const reader = await cluster.user('ada', { rights: ['read', 'write'], keyspace: null, prefix: '' });
   const operator = await cluster.user('olga', { rights: ['administer'], keyspace: null, prefix: '' });
-  const reads = ['status', 'partitions', 'events', 'slow', 'hot'].map(
+  const reads = ['status', 'partitions', 'events', 'slow', 'hot', 'transactions'].map(
     (path) => ['GET', `/v1/${path}`] as const,
   );
   for (const [method, path] of [...reads, ['PUT', '/v1/salts/a'], ['DELETE', '/v1/salts/a']] as const) {

@@ -199,6 +199,15 @@ it.each([
   expectAlert(name, { [selector]: values }, { '35m': [], '45m': [labels], '55m': [] });
 });
 
+it('reports transactions that wait for minutes, and not those that wait for a failover', () => {
+  const problems = (values: string, kind = 'transactions_waiting') => ({
+    [`ringkeep_router_problems{kind="${kind}"}`]: values,
+  });
+  expectAlert('TransactionsWaiting', problems('0x4 1x4 0x4'), { '5m': [], '7m': ['a'], '11m': [] });
+  expectAlert('TransactionsWaiting', problems('0x4 1 0x4'), { '5m': [], '6m': [] });
+  expectAlert('TransactionsWaiting', problems('1x9', 'node_down'), { '5m': [] });
+});
+
 it('reports lost writes for an hour', () => {
   const input = { 'ringkeep_node_leader_writes_lost_total{node="n1"}': '0x9 3x90' };
   expectAlert('WritesLost', input, { '5m': [], '11m': ['a'], '1h15m': [] });

@@ -1,6 +1,12 @@
 /** Defines what pages poll from the cluster, and how often. Each poll runs only while a page shows its data. */
 import { requestJson } from '../api/http.ts';
-import type { HotResponse, PartitionsResponse, SlowResponse, StatusResponse } from '../api/types.ts';
+import type {
+  HotResponse,
+  PartitionsResponse,
+  SlowResponse,
+  StatusResponse,
+  TransactionsResponse,
+} from '../api/types.ts';
 import { definePoll } from './loading.ts';
 import { route } from './route.ts';
 
@@ -15,6 +21,10 @@ export const partitionsPoll = definePoll(POLL_MS, (signal) =>
 
 export const slowPoll = definePoll(POLL_MS, (signal) =>
   requestJson<SlowResponse>('/slow', { query: { limit: 48 }, signal }),
+);
+
+export const transactionsPoll = definePoll(POLL_MS, (signal) =>
+  requestJson<TransactionsResponse>('/transactions', { query: { limit: 16 }, signal }),
 );
 
 /** Returns the partition that the URL selects on the page Hot spots, or null. */

@@ -40,6 +40,7 @@ const EVENT_LABELS: Readonly<Record<ClusterEvent['kind'], string>> = {
   controller_changed: 'new controller',
   router_joined: '# joined',
   router_left: '# left',
+  transaction_settled: 'transaction settled',
 };
 
 /** Something that happened, for the list of events and for the marks on charts. */

@@ -19,6 +19,14 @@ groups:
           summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} are short of a replica."
           runbook_url: docs/RUNBOOKS.md#ringkeepunderreplicated
 
+      - alert: RingkeepTransactionsWaiting
+        expr: max by (cluster) (ringkeep_router_problems{kind="transactions_waiting"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Transactions of cluster {{ $labels.cluster }} do not finish, so requests for their keys fail."
+          runbook_url: docs/RUNBOOKS.md#ringkeeptransactionswaiting
+
       # `up` exists for every target, so this alert also fires if all routers are down.
       - alert: RingkeepNoController
         expr: group by (cluster) (up{job="ringkeep"}) unless on (cluster) ringkeep_router_is_controller == 1

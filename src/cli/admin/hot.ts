@@ -22,7 +22,8 @@ interface HotFlags extends ClusterOptions {
   readonly limit: number;
 }
 
-function formatRate(perSecond: number): string {
+/** Formats a rate, with one decimal below 100. */
+export function formatRate(perSecond: number): string {
   return perSecond >= 100 ? `${Math.round(perSecond)}` : perSecond.toFixed(1);
 }
 

@@ -1,7 +1,7 @@
 /**
  * Queries the processes of a cluster for the data that commands show: the status of each node and router, the
- * replica moves and the salted keys. A process that does not answer leaves a gap in the result instead of
- * causing an error.
+ * replica moves, the salted keys and the transactions. A process that does not answer leaves a gap in the result
+ * instead of causing an error.
  */
 import type { SaltedKeyFigures } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -15,7 +15,10 @@ import {
   makeHello,
   type StatusReply,
   summarizeMoves,
+  type TransactionFigures,
+  type TransactionsCall,
   toHotFigures,
+  toTransactionFigures,
 } from '../../wire/protocol/index.ts';
 import { type ClusterOptions, callCluster, statsFromStatus, statusAt } from '../shared/index.ts';
 import { isRouterStatus, mergeRouterStatus, type RouterSummary } from './format-routers.ts';
@@ -105,5 +108,29 @@ export async function fetchSalts(flags: ClusterOptions): Promise<readonly Salted
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
     return [];
+  }
+}
+
+/** Requests the report on transactions from a router. Rejects with RingkeepError. */
+export async function requestTransactions(
+  flags: ClusterOptions,
+  call: TransactionsCall,
+): Promise<TransactionFigures> {
+  const reply = await callCluster(flags, (address, ms, connector) =>
+    connector.transactions(address, makeHello({ role: 'client' }), call, ms),
+  );
+  return toTransactionFigures(reply);
+}
+
+/** Fetches the report on transactions with `limit` conflict keys. Returns null if the cluster does not report it. */
+export async function fetchTransactions(
+  flags: ClusterOptions,
+  limit: number,
+): Promise<TransactionFigures | null> {
+  try {
+    return await requestTransactions(flags, { limit });
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    return null;
   }
 }

@@ -77,8 +77,8 @@ export interface PartitionSummary {
 }
 
 /**
- * The output of `status --json`, except for the damage reports, replica moves and salted keys, which
- * status.ts adds.
+ * The output of `status --json`, except for the damage reports, replica moves, salted keys and transactions,
+ * which status.ts adds.
  */
 export interface StatusSummary extends HealthReport, ControlSummary {
   readonly clusterId: string;

@@ -32,12 +32,15 @@ import { movesLines, openMoveText } from './format-moves.ts';
 import { lacksController, routersIn } from './format-routers.ts';
 import { saltsTable, summarizeSalts } from './format-salts.ts';
 import { statusText } from './format-status.ts';
+import { summarizeTransactions, transactionLines } from './format-transactions.ts';
 import { requestMoves } from './moves.ts';
-import { fetchMoves, fetchSalts, queryNodes, queryRouters } from './query-processes.ts';
+import { fetchMoves, fetchSalts, fetchTransactions, queryNodes, queryRouters } from './query-processes.ts';
 import { summarizeStatus } from './status-summary.ts';
 
 /** The maximum number of cases of detected damage, and of lost key ranges, that `status` prints per node. */
 const DAMAGE_LINES_MAX = 3;
+/** The number of conflict keys that `status` names. */
+const CONFLICT_KEYS_SHOWN = 3;
 
 const CHECK_STATUSES: Readonly<Record<HealthState, number>> = { healthy: 0, degraded: 1, unavailable: 3 };
 
@@ -90,12 +93,22 @@ async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
     return { ...node, damage: nodeReply === undefined ? null : damageIn(nodeReply) };
   });
   const damage = nodes.flatMap((node) => damageLines(node.id, node.damage, DAMAGE_LINES_MAX));
-  const [moves, salts] = await Promise.all([hasNoController ? null : fetchMoves(flags), fetchSalts(flags)]);
+  const [moves, salts, figures] = await Promise.all([
+    hasNoController ? null : fetchMoves(flags),
+    fetchSalts(flags),
+    fetchTransactions(flags, CONFLICT_KEYS_SHOWN),
+  ]);
   const lines = [statusText(status, flags.partitions)];
   if (damage.length > 0) lines.push('', ...damage);
   if (salts.length > 0) lines.push('', saltsTable(salts));
+  if (figures !== null) lines.push(...transactionLines(figures));
   if (moves !== null) lines.push(...movesLines(moves));
-  await printResult(flags, { ...status, nodes, moves, salts: summarizeSalts(salts) }, lines.join('\n'));
+  const transactions = figures && summarizeTransactions(figures);
+  await printResult(
+    flags,
+    { ...status, nodes, moves, salts: summarizeSalts(salts), transactions },
+    lines.join('\n'),
+  );
   return status.health;
 }
 

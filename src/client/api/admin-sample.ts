@@ -1,14 +1,16 @@
-/** Implements `db.admin.sample` and `db.admin.events`, the calls that only a router can answer. */
+/** Implements `db.admin.sample`, `events` and `transactions`, the calls that only a router can answer. */
 import type { ClusterEvent } from '../../common/cluster-event.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { EVENTS_KEPT, HOT_REPORTED_MAX } from '../../common/limits.ts';
+import { CONFLICT_KEYS_MAX, EVENTS_KEPT, HOT_REPORTED_MAX } from '../../common/limits.ts';
 import type { ClusterSample } from '../../common/samples/index.ts';
 import {
   type Connector,
   type Hello,
   type HotKeyFigures,
   makeHello,
+  type TransactionFigures,
   toHotFigures,
+  toTransactionFigures,
 } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
@@ -20,6 +22,7 @@ const SAMPLE_NAMES: ReadonlySet<string> = new Set([
   'eventsAfter',
   'timeoutMs',
 ]);
+const TRANSACTIONS_NAMES: ReadonlySet<string> = new Set(['limit', 'timeoutMs']);
 const EVENTS_NAMES: ReadonlySet<string> = new Set(['after', 'limit', 'timeoutMs']);
 
 /** Options of `admin.sample`. */
@@ -54,14 +57,22 @@ export interface SampleResult extends ClusterSample {
   readonly events?: readonly ClusterEvent[];
 }
 
+/** Options of `admin.transactions`. */
+export interface TransactionFiguresOptions {
+  /** The maximum number of conflict keys to report: 1 to 128. Defaults to 10. */
+  readonly limit?: number;
+  /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
+  readonly timeoutMs?: number;
+}
+
 interface SamplerContext {
-  readonly transport: Pick<Connector, 'sample' | 'events'>;
+  readonly transport: Pick<Connector, 'sample' | 'events' | 'transactions'>;
   readonly runner: Pick<OperationRunner, 'cluster'>;
   readonly endpoints: readonly string[];
   readonly requestTimeoutMs: number;
 }
 
-/** Takes the samples of one client, and fetches its events. */
+/** Takes the samples of one client, and fetches its events and its report on transactions. */
 export class Sampler {
   readonly #context: SamplerContext;
   /** The endpoint that answered last. It is asked first, so that a dead one delays only one sample. */
@@ -106,6 +117,19 @@ export class Sampler {
       this.#context.transport.events(endpoint, hello, call, timeoutMs),
     );
     return events as ClusterEvent[];
+  }
+
+  /** See `ClientAdmin.transactions`. */
+  async transactions(options: TransactionFiguresOptions): Promise<TransactionFigures> {
+    checkOptionNames('transactions', options, TRANSACTIONS_NAMES);
+    const { limit = 0 } = options;
+    if (options.limit !== undefined && !isIntegerIn(limit, 1, CONFLICT_KEYS_MAX))
+      throw invalid(`limit must be a whole number from 1 to ${CONFLICT_KEYS_MAX}`);
+    const timeoutMs = timeoutOf(this.#context, options);
+    const reply = await this.#askRouter('transactions', (endpoint, hello) =>
+      this.#context.transport.transactions(endpoint, hello, { limit }, timeoutMs),
+    );
+    return toTransactionFigures(reply);
   }
 
   /** Resolves with the reply of the first router that answers. `subject` names the reply in an error. */

@@ -39,6 +39,7 @@ function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
     slow: () => Promise.reject(new Error('nobody asks for it')),
     sample: () => Promise.reject(new Error('nobody asks for it')),
     events: () => Promise.reject(new Error('nobody asks for it')),
+    transactions: () => Promise.reject(new Error('nobody asks for it')),
     moves: () => Promise.reject(new Error('nobody asks for it')),
     hot: async (address, _hello, { limit }, timeoutMs): Promise<HotReply> => {
       asked.push(`${address} ${limit} ${timeoutMs}`);
@@ -112,6 +113,7 @@ describe('the copies of a hot key', () => {
       slow: () => Promise.reject(new Error('nobody asks for it')),
       sample: () => Promise.reject(new Error('nobody asks for it')),
       events: () => Promise.reject(new Error('nobody asks for it')),
+      transactions: () => Promise.reject(new Error('nobody asks for it')),
       moves: () => Promise.reject(new Error('nobody asks for it')),
       adminStatus: async (address, ..._rest) => {
         if (address === 'away:1') throw new RingkeepError('UNAVAILABLE', 'away');

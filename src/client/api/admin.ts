@@ -1,6 +1,6 @@
 /**
- * Implements `db.admin`, which reports the cluster's health, state, events, hot keys and slow requests, and salts
- * or unsalts hot keys and counters.
+ * Implements `db.admin`, which reports the cluster's health, state, events, hot keys, slow requests and
+ * transactions, and salts or unsalts hot keys and counters.
  */
 
 import type { ClusterEvent } from '../../common/cluster-event.ts';
@@ -30,6 +30,7 @@ import {
   type SaltOperation,
   type SlowReply,
   type SlowRequests,
+  type TransactionFigures,
   toClusterStatus,
   toHotFigures,
   toPartitionStatuses,
@@ -51,7 +52,13 @@ import {
   timeoutOf,
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
-import { type EventsOptions, type SampleOptions, type SampleResult, Sampler } from './admin-sample.ts';
+import {
+  type EventsOptions,
+  type SampleOptions,
+  type SampleResult,
+  Sampler,
+  type TransactionFiguresOptions,
+} from './admin-sample.ts';
 import { Surveyor } from './admin-survey.ts';
 
 /**
@@ -337,6 +344,22 @@ export class ClientAdmin {
    */
   sample(options: SampleOptions = {}): Promise<SampleResult> {
     return this.#sampler.sample(options);
+  }
+
+  /**
+   * Resolves with the commits and conflicts of transactions, the keys with the most recent conflicts, and the
+   * transactions that hold locks while they wait for a partition (docs/TRANSACTIONS.md). One endpoint must be a
+   * router, which asks all nodes and lists those that do not answer within a second.
+   *
+   * Rejects with the same errors as `sample`.
+   *
+   * @example
+   * const { keys, waiting } = await db.admin.transactions({ limit: 3 });
+   * for (const { key, conflictsPerSecond } of keys) console.log(Buffer.from(key).toString(), conflictsPerSecond);
+   * for (const { id, ageMs, waitsFor } of waiting) console.log(id, ageMs, waitsFor);
+   */
+  transactions(options: TransactionFiguresOptions = {}): Promise<TransactionFigures> {
+    return this.#sampler.transactions(options);
   }
 
   /**

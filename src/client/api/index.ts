@@ -12,7 +12,12 @@ export {
   type SlowOptions,
   type UnsaltOptions,
 } from './admin.ts';
-export type { EventsOptions, SampleOptions, SampleResult } from './admin-sample.ts';
+export type {
+  EventsOptions,
+  SampleOptions,
+  SampleResult,
+  TransactionFiguresOptions,
+} from './admin-sample.ts';
 export { connectClient, createClient, RingkeepClient } from './client.ts';
 export type { ConnectOptions } from './connect-options.ts';
 export { type AccessOptions, credentialsOf, type TlsOptions } from './credentials.ts';

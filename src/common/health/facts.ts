@@ -22,6 +22,7 @@ export interface NodeVitalFacts {
   readonly damageFoundAt: number;
   readonly unsyncedMs: number;
   readonly stuck: readonly number[];
+  readonly oldLocks?: readonly { readonly partition: number; readonly ageMs: number }[] | undefined;
 }
 
 /** The observations about one member node. */

@@ -16,3 +16,4 @@ export {
   partitionsWith,
 } from './problems.ts';
 export { expiringTokens } from './security-checks.ts';
+export { durationText, partitionsText } from './wording.ts';

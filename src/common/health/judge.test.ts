@@ -213,6 +213,21 @@ describe('stalled writes', () => {
   });
 });
 
+describe('locks of transactions', () => {
+  const lockOf = (partition: number, ageMs: number) => vitals({ oldLocks: [{ partition, ageMs }] });
+
+  it('are a problem once a leader has held one for seconds', () => {
+    expect(outline({}, { n2: lockOf(1, 4_000) })).toEqual(['healthy']);
+    expect(outline({}, { n2: lockOf(1, 6_000) })).toEqual(['unavailable', 'transactions_waiting 1']);
+    expect(judge({}, { n2: lockOf(1, 6_000) }).problems[0]!.action).toContain('`ringkeep transactions`');
+  });
+
+  it('count on a follower only while its partition is unavailable', () => {
+    expect(outline({}, { n3: lockOf(1, 6_000) })).toEqual(['healthy']);
+    expect(outline({}, { n2: DOWN, n3: lockOf(1, 6_000) })).toContain('transactions_waiting 1');
+  });
+});
+
 describe('the control plane', () => {
   const router = { id: 'r2', store: 'etcd://e:1', storeTrouble: 'refused', certificateExpiresAt: null };
 

@@ -1,8 +1,13 @@
 /**
- * Finds the partitions that take no writes, and those with fewer working replicas than the replication factor.
+ * Finds the partitions that take no writes, those with fewer working replicas than the replication factor, and
+ * those in which transactions wait.
  * The controller only notices the loss of a leader, so the quorum of each partition is counted here.
  */
-import { FOLLOWER_SILENCE_WARNING_MS, WRITE_STALL_WARNING_MS } from '../limits.ts';
+import {
+  FOLLOWER_SILENCE_WARNING_MS,
+  TRANSACTION_WAIT_WARNING_MS,
+  WRITE_STALL_WARNING_MS,
+} from '../limits.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../topology.ts';
 import type { ClusterFacts, NodeFacts } from './facts.ts';
 import { isDiskStalled } from './node-checks.ts';
@@ -119,11 +124,31 @@ export function checkPartitions(facts: ClusterFacts): {
   return { unavailable, underReplicated, causes };
 }
 
-/** Returns the problems of the partitions of a formed cluster. A partition can have both kinds. */
+/** Reports old locks. A follower may be behind, so its locks count only if its partition is `unavailable`. */
+function transactionProblems(facts: ClusterFacts, unavailable: ReadonlyMap<number, string>): HealthProblem[] {
+  const leaders = new Map(facts.records.map(({ partition, leader }) => [partition, leader?.node]));
+  const locks = facts.nodes.flatMap(({ id, vitals }) =>
+    (vitals?.oldLocks ?? []).filter(
+      ({ partition, ageMs }) =>
+        ageMs >= TRANSACTION_WAIT_WARNING_MS && (leaders.get(partition) === id || unavailable.has(partition)),
+    ),
+  );
+  if (locks.length === 0) return [];
+  const partitions = [...new Set(locks.map(({ partition }) => partition))].sort((a, b) => a - b);
+  const duration = durationText(Math.max(...locks.map(({ ageMs }) => ageMs)));
+  const message = `Transactions have locked keys of ${partitionsText(partitions)} for up to ${duration}, so requests for those keys fail.`;
+  const action =
+    '`ringkeep transactions` lists the keys, and the partitions for which the transactions wait. ' +
+    'They finish by themselves once those partitions work again.';
+  return [{ kind: 'transactions_waiting', severity: 'critical', message, action, partitions }];
+}
+
+/** Returns the problems of the partitions of a formed cluster. A partition can have several kinds. */
 export function partitionProblems(facts: ClusterFacts): HealthProblem[] {
   const { unavailable, underReplicated, causes } = checkPartitions(facts);
   return [
     ...(unavailable.size > 0 ? [unavailableProblem(facts, unavailable)] : []),
     ...(underReplicated.length > 0 ? [underReplicatedProblem(facts, underReplicated, causes)] : []),
+    ...transactionProblems(facts, unavailable),
   ];
 }

@@ -24,6 +24,7 @@ export type ProblemKind =
   | 'cluster_not_formed'
   | 'partitions_unavailable'
   | 'data_lost'
+  | 'transactions_waiting'
   | 'no_controller'
   | 'node_down'
   | 'partitions_under_replicated'
@@ -50,25 +51,26 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   cluster_not_formed: 1,
   partitions_unavailable: 2,
   data_lost: 3,
-  no_controller: 4,
-  node_down: 5,
-  partitions_under_replicated: 6,
-  router_missing: 7,
-  router_address_unreachable: 8,
-  router_not_answering: 9,
-  store_unreachable: 10,
-  etcd_member_down: 11,
-  node_address_unreachable: 12,
-  follower_unreachable: 13,
-  replication_lag: 14,
-  disk_stalled: 15,
-  disk_full: 16,
-  disk_low: 17,
-  disk_filling: 18,
-  replicas_damaged: 19,
-  damage_repaired: 20,
-  certificate_expiring: 21,
-  token_expiring: 22,
+  transactions_waiting: 4,
+  no_controller: 5,
+  node_down: 6,
+  partitions_under_replicated: 7,
+  router_missing: 8,
+  router_address_unreachable: 9,
+  router_not_answering: 10,
+  store_unreachable: 11,
+  etcd_member_down: 12,
+  node_address_unreachable: 13,
+  follower_unreachable: 14,
+  replication_lag: 15,
+  disk_stalled: 16,
+  disk_full: 17,
+  disk_low: 18,
+  disk_filling: 19,
+  replicas_damaged: 20,
+  damage_repaired: 21,
+  certificate_expiring: 22,
+  token_expiring: 23,
 };
 
 /** All kinds of problems. They are also the label values of the metric `ringkeep_router_problems`. */

@@ -130,7 +130,8 @@ export interface ClusterEvent {
     | 'moves_finished'
     | 'controller_changed'
     | 'router_joined'
-    | 'router_left';
+    | 'router_left'
+    | 'transaction_settled';
   readonly severity: Severity;
   /** The id of a node or router. Empty if the event has no single subject. */
   readonly subject: string;
@@ -262,6 +263,37 @@ export interface HotResponse {
   readonly partitions: readonly (HotRates & { readonly partition: number })[];
   readonly nodes: readonly (HotRates & { readonly node: string; readonly problem: string })[];
   readonly salts: readonly SaltedKey[];
+}
+
+/** A transaction that holds locks and does not finish. */
+export interface WaitingTransaction {
+  readonly id: string;
+  readonly home: number;
+  readonly ageMs: number;
+  /** False means that the outcome is not known. */
+  readonly isCommitted: boolean;
+  readonly written: readonly number[];
+  readonly participants: readonly {
+    readonly partition: number;
+    readonly state: 'locked' | 'released' | 'unknown';
+  }[];
+  readonly keys: readonly NamedKey[];
+  readonly waitsFor: readonly {
+    readonly partition: number;
+    readonly reason: 'no_quorum' | 'no_leader' | 'no_answer' | 'decisions_lost' | 'slow';
+  }[];
+}
+
+/** The response of `GET /v1/transactions?limit=N`. `limit` restricts only `keys`. */
+export interface TransactionsResponse {
+  readonly commits: number;
+  readonly conflicts: Readonly<Record<string, number>>;
+  readonly commitsPerSecond: number;
+  readonly conflictsPerSecond: number;
+  readonly keys: readonly (NamedKey & { readonly conflictsPerSecond: number })[];
+  readonly waiting: readonly WaitingTransaction[];
+  readonly isTruncated: boolean;
+  readonly missing: SlowResponse['missing'];
 }
 
 /** The optional body of `PUT /v1/salts/{key}`. */

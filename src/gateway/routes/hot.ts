@@ -1,7 +1,8 @@
-/** Reports hot keys and partitions, and salts or unsalts a key or a counter. */
+/** Reports hot keys and partitions and the conflicts of transactions, and salts or unsalts a key or a counter. */
 import type { HotKeyFigures } from '../../client/index.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import {
+  CONFLICT_KEYS_MAX,
   HOT_REPORTED_DEFAULT,
   HOT_REPORTED_MAX,
   PARTITIONS_MAX,
@@ -11,10 +12,10 @@ import {
 import { type Call, defineOperation, invalid, type Operation, schema } from '../http/index.ts';
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
 import { TIMEOUT } from './call-options.ts';
-import type { HotResponse, SaltRequest, SaltResponse } from './cluster-types.ts';
+import type { HotResponse, SaltRequest, SaltResponse, TransactionsResponse } from './cluster-types.ts';
 import { DELTA, deltaIn } from './counters.ts';
 import { keyField } from './entries.ts';
-import { HOT_SPOTS, SALT_PLACEMENT } from './load-schemas.ts';
+import { HOT_SPOTS, SALT_PLACEMENT, TRANSACTION_REPORT } from './load-schemas.ts';
 
 interface SaltQuery {
   readonly timeoutMs?: number;
@@ -47,6 +48,28 @@ const GET_HOT_SPOTS = defineOperation<{ limit: number; partition?: number; timeo
         salted: salted.has(keyId({ ...hot, key })),
       })),
       salts: salts.map(({ key, ...salt }) => ({ ...keyField(key), ...salt })),
+    };
+  },
+});
+
+const GET_TRANSACTIONS = defineOperation<{ limit: number; timeoutMs: number }>({
+  id: 'getTransactions',
+  method: 'GET',
+  path: '/transactions',
+  tag: 'Hot spots',
+  summary: 'List the conflicts of transactions, and the transactions that wait',
+  query: { ...limitParameter('conflict keys', CONFLICT_KEYS_MAX, HOT_REPORTED_DEFAULT), ...ADMIN_TIMEOUT },
+  responses: okJson('The figures of all nodes.', TRANSACTION_REPORT),
+  async handle({ caller, query }): Promise<TransactionsResponse> {
+    const figures = await caller.db.admin.transactions({ ...query });
+    const named = <Row extends { readonly key: Uint8Array }>({ key, ...rest }: Row) => ({
+      ...keyField(key),
+      ...rest,
+    });
+    return {
+      ...figures,
+      keys: figures.keys.map(named),
+      waiting: figures.waiting.map((waiting) => ({ ...waiting, keys: waiting.keys.map(named) })),
     };
   },
 });
@@ -113,4 +136,4 @@ const UNSALT_KEY = defineOperation<SaltQuery>({
   handle: (call): Promise<SaltResponse> => call.caller.db.admin.unsalt(call.key, saltOptions(call)),
 });
 
-export const HOT_OPERATIONS: readonly Operation[] = [GET_HOT_SPOTS, SALT_KEY, UNSALT_KEY];
+export const HOT_OPERATIONS: readonly Operation[] = [GET_HOT_SPOTS, GET_TRANSACTIONS, SALT_KEY, UNSALT_KEY];

@@ -1,4 +1,4 @@
-/** Describes the responses about a cluster's load: live frames, slow requests and hot keys. cluster-types.ts has their types. */
+/** Describes the responses about a cluster's load: live frames, slow requests, hot keys and transactions. cluster-types.ts has their types. */
 import { CAUSES, STAGES } from '../../common/latency/index.ts';
 import { schema } from '../http/index.ts';
 import {
@@ -67,6 +67,14 @@ export const LIVE_FRAME = object('LiveFrame', {
   ),
 });
 
+const MISSING = list(
+  'The processes that did not answer.',
+  object('MissingProcess', {
+    process: text('The router or node.'),
+    problem: text('Why it did not answer.'),
+  }),
+);
+
 export const SLOW_REQUESTS = object('SlowRequests', {
   requests: list(
     'The slow requests, the newest first.',
@@ -95,13 +103,7 @@ export const SLOW_REQUESTS = object('SlowRequests', {
       calls: integer('The number of calls that were slow for the same reason at about the same time.'),
     }),
   ),
-  missing: list(
-    'The processes that did not answer.',
-    object('MissingProcess', {
-      process: text('The router or node.'),
-      problem: text('Why it did not answer.'),
-    }),
-  ),
+  missing: MISSING,
 });
 
 const RATE_FIELDS = { reads: number('Reads per second.'), writes: number('Writes per second.') };
@@ -156,6 +158,63 @@ export const HOT_SPOTS = object('HotSpots', {
     }),
   ),
   salts: list('The salted keys.', SALTED_KEY),
+});
+
+const WAITING_TRANSACTION = object('WaitingTransaction', {
+  id: text("The transaction's id."),
+  home: integer('The partition that decides the transaction.'),
+  ageMs: integer('How long the transaction has waited.'),
+  isCommitted: flag(
+    'True if a replica of the home has recorded the commit. False if the outcome is not known.',
+  ),
+  written: list('The partitions that the transaction is known to write.', PARTITION),
+  participants: list(
+    'The other partitions that it writes, or that hold a lock.',
+    object('TransactionParticipant', {
+      partition: PARTITION,
+      state: choice('A `released` participant has applied, dropped or never prepared its part.', [
+        'locked',
+        'released',
+        'unknown',
+      ]),
+    }),
+  ),
+  keys: list('Up to three of its locked keys.', object('LockedKey', PLACE_FIELDS, KEY_FIELDS)),
+  waitsFor: list(
+    'The partitions for which it waits.',
+    object('TransactionObstacle', {
+      partition: PARTITION,
+      reason: choice('What is wrong with the partition.', [
+        'no_quorum',
+        'no_leader',
+        'no_answer',
+        'decisions_lost',
+        'slow',
+      ]),
+    }),
+  ),
+});
+
+export const TRANSACTION_REPORT = object('TransactionReport', {
+  commits: integer('The committed transactions since each node started, without those that only read.'),
+  conflicts: {
+    type: 'object',
+    description: 'The conflicts since each node started, by reason, such as `written` or `locked`.',
+    additionalProperties: { type: 'integer' },
+  },
+  commitsPerSecond: number('The commits per second over about the last 30 seconds.'),
+  conflictsPerSecond: number('The conflicts per second over the same time.'),
+  keys: list(
+    'The keys with the most recent conflicts, in descending order.',
+    object(
+      'ConflictKey',
+      { ...PLACE_FIELDS, conflictsPerSecond: number('Conflicts per second.') },
+      KEY_FIELDS,
+    ),
+  ),
+  waiting: list('The transactions that hold locks and do not finish, the oldest first.', WAITING_TRANSACTION),
+  isTruncated: flag('True if more transactions may wait than are listed.'),
+  missing: MISSING,
 });
 
 export const SALT_PLACEMENT = object('SaltPlacement', {

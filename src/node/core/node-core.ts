@@ -45,7 +45,7 @@ import { Checkpoints, relayTargetOfReply } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import { type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
-import { ClusterSnapshots, TransactionUsage } from './transactions/index.ts';
+import { ClusterSnapshots, TransactionInspector, TransactionUsage } from './transactions/index.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
 import { checkClient, checkPartitions, checkRequest } from './validation.ts';
 
@@ -70,6 +70,7 @@ export class NodeCore implements Host {
   readonly options: NodeCoreOptions;
   readonly replicas: ReplicaSet;
   readonly scrubs: ScrubScheduler;
+  readonly transactions: TransactionInspector;
   now = 0;
   wallMs = 0;
   isIdleHeartbeatTick = false;
@@ -141,6 +142,11 @@ export class NodeCore implements Host {
       keyCopyBytes: 0,
     };
     this.replicas = new ReplicaSet(this, this.#shared, options.boot * GENERATIONS_PER_BOOT);
+    this.transactions = new TransactionInspector(
+      this,
+      this.#shared.transactions.counters,
+      this.replicas.drivers,
+    );
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
       this.#requests.oldestAgeMs(this.now),
@@ -506,6 +512,8 @@ export class NodeCore implements Host {
       roomForCopies: !this.diskHeadroom.isExhausted,
       sharedReads: this.#shared.sharedReads,
       scrubbedBytes: this.scrubs.bytesRead,
+      clusterSnapshots: this.#snapshots.taken,
+      ...this.transactions.stats(),
       ...this.hotKeys.shares(),
       ...collectLeaderStats(this.leaderships()),
       moveLimit,

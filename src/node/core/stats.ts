@@ -4,8 +4,9 @@
  */
 
 import type { Leadership } from './leadership.ts';
+import type { TransactionStats } from './transactions/index.ts';
 
-export interface CoreStats {
+export interface CoreStats extends TransactionStats {
   readonly replicas: number;
   readonly leaders: number;
   readonly openRequests: number;
@@ -38,6 +39,8 @@ export interface CoreStats {
   readonly expiryLatenessMs: number;
   /** The number of dedup sessions in memory, over all replicas. Archived sessions are not counted. */
   readonly dedupSessions: number;
+  /** The number of cluster snapshots in which this node has taken part. */
+  readonly clusterSnapshots: number;
   /** The total bytes of rows that scrubs have read. */
   readonly scrubbedBytes: number;
   /** The total bytes of snapshot rows that this node has sent. `receivedBytes` counts those received. */

@@ -22,6 +22,9 @@ const STATS: NodeStats = {
     scrubbedBytes: 123,
   },
   ...{ sentBytes: 70, receivedBytes: 5, sentLogBytes: 8, receivedLogBytes: 9 },
+  ...{ transactionCommits: 6, transactionLocks: 2, oldestLockMs: 7_500, lockWaiters: 3, reservations: 1 },
+  ...{ undeliveredDecisions: 4, clusterSnapshots: 5 },
+  transactionConflicts: { written: 8, locked: 1, reserved: 0, expired: 0, untracked: 0 },
 };
 const TABLES = {
   ...{ level0Files: 3, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 },

@@ -69,6 +69,28 @@ const NODE_METRICS: MetricTable<NodeStats> = {
     'expiryLatenessMs',
     'Longest delay in removing expired values among the partitions led by this node.',
   ],
+  transaction_commits_total: ['transactionCommits', 'Committed transactions whose home this node led.'],
+  transaction_locks: [
+    'transactionLocks',
+    'Parts of transactions that lock keys in partitions led by this node.',
+  ],
+  transaction_oldest_lock_seconds: [
+    'oldestLockMs',
+    'Age of the oldest lock of a waiting transaction in partitions led by this node; 0 if none waits.',
+  ],
+  transaction_lock_waiters: [
+    'lockWaiters',
+    'Requests that wait for the lock or reservation of a transaction.',
+  ],
+  transaction_reservations: ['reservations', 'Reservations of transactions that have conflicted repeatedly.'],
+  transaction_undelivered_decisions: [
+    'undeliveredDecisions',
+    'Committed transactions whose home this node leads, and that a participant has not confirmed.',
+  ],
+  cluster_snapshots_total: [
+    'clusterSnapshots',
+    'Snapshots of the whole cluster in which this node took part.',
+  ],
 };
 
 /** The storage metrics: bytes written and write amplification, disk usage, and write stalls. */
@@ -172,6 +194,13 @@ export class NodeMetrics {
         ];
       },
       ['direction', 'by'],
+    );
+    expose(
+      this.registry,
+      'ringkeep_node_transaction_conflicts_total',
+      'Conflicts of transactions that this node reported to clients, by reason.',
+      () => byLabel('reason', Object.entries(stats().transactionConflicts)),
+      ['reason'],
     );
     exposeAll(this.registry, NODE_METRICS, stats);
     exposeAll(this.registry, STORAGE_METRICS, storage);

@@ -2,13 +2,16 @@
  * Implements a node's services other than key-value requests: the topology watch for directly connected
  * clients, and administration.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
+import { SETTLE_MS_MAX, TICK_MS } from '../../common/limits.ts';
 import type { LocalSample, PartitionLag } from '../../common/samples/index.ts';
 import type { Topology } from '../../common/topology.ts';
 import {
   type AdminHandler,
   addRepairStatus,
+  type Hello,
   type HotCall,
   type HotReply,
   hotLimit,
@@ -16,6 +19,8 @@ import {
   type SaltedKey,
   type ScrubCall,
   type ScrubReply,
+  type SettleReply,
+  type SettleRequest,
   slowLimit,
   type TopologyHandler,
   type TopologyPush,
@@ -80,6 +85,26 @@ async function scrub(runner: CoreRunner, { run, partitions }: ScrubCall): Promis
   return { run: scrubId, partitions: found.map((result) => addRepairStatus(result, topology)) };
 }
 
+/** Refuses a call that a client must send to a router. `action` is what only a router can do. */
+function requireRouter({ role }: Hello, action: string): void {
+  if (role !== 'router')
+    throw new RingkeepError('INVALID_ARGUMENT', `a node cannot ${action}: send the request to a router`);
+}
+
+/** Ends one lock of a transaction in a partition that this node leads, and waits until that is decided. */
+async function settle(runner: CoreRunner, { id, commit, lock }: SettleRequest): Promise<SettleReply> {
+  if (!lock) throw new RingkeepError('INVALID_ARGUMENT', 'the request names no lock');
+  const { partition, index } = lock;
+  const leadership = runner.core.leadershipOf(partition);
+  if (!leadership?.leader.serving) return { settled: [], remaining: [partition] };
+  const { leader, transactions } = leadership;
+  runner.run(() => transactions.participant.settle(id, index, commit));
+  const isHeld = (): boolean => leader.replica.machine.transactions.locks.get(id)?.index === index;
+  const deadline = performance.now() + SETTLE_MS_MAX;
+  while (isHeld() && leader.isCurrent && performance.now() < deadline) await delay(TICK_MS);
+  return isHeld() ? { settled: [], remaining: [partition] } : { settled: [partition], remaining: [] };
+}
+
 /** Builds the report of the most frequently requested keys on this node. */
 export function buildHotReply({ core }: CoreRunner, { limit, partition }: HotCall): HotReply {
   const partitions = core.topology()?.partitions ?? 1;
@@ -106,7 +131,7 @@ function listSaltedKeys(core: CoreRunner['core']): SaltedKey[] {
 
 /**
  * Creates the node's admin service, which handles status, partition hashes, hot keys, slow requests,
- * samples, scrubs, and an operator's acceptance that damaged keys are lost.
+ * samples, transactions, scrubs, and an operator's acceptance that damaged keys are lost.
  */
 export function adminService(
   runner: CoreRunner,
@@ -149,11 +174,7 @@ export function adminService(
     hot: async (_peer, request) => buildHotReply(runner, request),
     slow: async (_peer, limit) => toSlowReply(runner.latency.slow.latest(slowLimit(limit))),
     sample: async ({ hello }, { hotKeys, partitionCounts, partitionLags }) => {
-      if (hello.role !== 'router')
-        throw new RingkeepError(
-          'INVALID_ARGUMENT',
-          'a node cannot sample the cluster: send the request to a router',
-        );
+      requireRouter(hello, 'sample the cluster');
       const { counters, ...rest } = runner.sampler.sample(runner.latency.requests, getStatus());
       const sample: LocalSample = {
         ...rest,
@@ -164,6 +185,14 @@ export function adminService(
       };
       const hot = hotKeys === 0 ? null : buildHotReply(runner, { limit: hotKeys });
       return { json: JSON.stringify(sample), hot, events: [] };
+    },
+    transactions: async ({ hello }, { limit, id }) => {
+      requireRouter(hello, 'list the transactions of the cluster');
+      return runner.core.transactions.report(hotLimit(limit), id);
+    },
+    settle: async ({ hello }, request) => {
+      requireRouter(hello, 'settle a transaction');
+      return settle(runner, request);
     },
     scrub: (_peer, request) => scrub(runner, request),
   };

@@ -1,7 +1,7 @@
 /**
  * Samples what a node reports for health checks: disk space and its trend, the lag of its followers, stalled
- * writes and damage. The node passes each sample to the controller with one heartbeat, so that the controller
- * can judge the cluster's health without asking the nodes.
+ * writes, waiting transactions and damage. The node passes each sample to the controller with one heartbeat, so
+ * that the controller can judge the cluster's health without asking the nodes.
  */
 import type { DamageReport } from '../../common/damage.ts';
 import { expose, type MetricSeries, type Registry } from '../../common/metrics.ts';
@@ -65,6 +65,7 @@ export class VitalsSampler {
       refusesWrites: core.diskFull,
       followers: this.#lag.sample(now, led),
       ...this.#progress.sample(now, core, leaders),
+      oldLocks: core.transactions.oldLocks(),
       ...damageVitals(damage()),
     };
     this.#isReported = false;

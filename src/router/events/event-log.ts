@@ -93,6 +93,14 @@ export class EventLog {
     for (const partition of reconfigured) moved.set(partition, '');
   }
 
+  /** Records that an operator has settled a transaction through this router, unless no partition was changed. */
+  recordSettlement(id: string, commit: boolean, partitionCount: number, now: number): void {
+    if (partitionCount === 0) return;
+    this.#endSummaries(now);
+    const message = `An operator ${commit ? 'committed' : 'aborted'} transaction ${id} in ${plural(partitionCount, 'partition')}.`;
+    this.#add({ kind: 'transaction_settled', subject: '', partitionCount, message }, now, now);
+  }
+
   /** Returns the latest `limit` events whose id is higher than `after`, the oldest first. A limit of 0 is the default. */
   latest(now: number, limit: number, after = 0): ClusterEvent[] {
     return this.#after(now, after).slice(-(limit || EVENTS_REPORTED_DEFAULT));

@@ -7,6 +7,7 @@ export { collectHotKeys } from './cluster-hot-keys.ts';
 export { collectSample } from './cluster-sample.ts';
 export { ClusterScrubs } from './cluster-scrubs.ts';
 export { collectSlowRequests } from './cluster-slow-requests.ts';
+export { collectTransactions, settleTransaction, type TransactionSources } from './cluster-transactions.ts';
 export { type ControllerTerm, ControlService } from './control-service.ts';
 export { ControllerAnnouncer } from './controller-announcer.ts';
 export { type ControllerCounts, ControllerShell, type NodeProtocol } from './controller-shell.ts';

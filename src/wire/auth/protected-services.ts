@@ -62,7 +62,7 @@ export async function auditChange<T>(
 
 function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   const { audit } = context;
-  const { giveUp, moveTopology } = admin;
+  const { giveUp, moveTopology, settle } = admin;
   const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
     auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
   return {
@@ -83,6 +83,10 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
     },
     ...(giveUp && {
       giveUp: (peer, partitions) => record(peer, 'GiveUp', { partitions }, giveUp(peer, partitions)),
+    }),
+    ...(settle && {
+      settle: (peer, order) =>
+        record(peer, 'Settle', { ...order, lock: order.lock ?? undefined }, settle(peer, order)),
     }),
     ...(moveTopology && {
       moveTopology: (peer, move) => {

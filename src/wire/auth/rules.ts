@@ -54,6 +54,8 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Slow': ADMINISTER,
   'Admin/Sample': ADMINISTER,
   'Admin/Events': ADMINISTER,
+  'Admin/Transactions': ADMINISTER,
+  'Admin/Settle': ADMINISTER,
   'Admin/GiveUp': ADMINISTER,
   'Admin/MoveTopology': ADMINISTER,
   'Admin/Access': { user: 'per command', members: ['router'] },

@@ -4,7 +4,13 @@
  * proto/ringkeep.proto, a row here, and its handlers.
  * Every call rejects with RingkeepError. Handlers receive requests that are decoded but not validated.
  */
-import { EVENTS_PROTOCOL, SAMPLE_PROTOCOL, SCRUB_PROTOCOL, SLOW_LOG_PROTOCOL } from '../../common/limits.ts';
+import {
+  EVENTS_PROTOCOL,
+  SAMPLE_PROTOCOL,
+  SCRUB_PROTOCOL,
+  SLOW_LOG_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+} from '../../common/limits.ts';
 import type { Hello, Rpcs } from './messages.ts';
 
 /** The options of one admin call, all of which are optional. */
@@ -80,6 +86,22 @@ export const ADMIN_CALLS = {
     since: EVENTS_PROTOCOL,
     isLongRead: true,
     ifUnhandled: 'a node records no cluster events: send the request to a router',
+  },
+  /** Returns the conflicts and the waiting transactions of the cluster to a client, or of a node to a router. */
+  transactions: {
+    defaults: { limit: 0, id: '' },
+    since: TRANSACTION_PROTOCOL,
+    isLongRead: true,
+    ifUnhandled: 'this process does not report transactions',
+  },
+  /**
+   * Commits or aborts a waiting transaction in its participants. Resolves once that is decided, or has failed, in
+   * each. Rejects with INVALID_ARGUMENT if `findSettleRefusal` objects.
+   */
+  settle: {
+    defaults: { lock: null },
+    since: TRANSACTION_PROTOCOL,
+    ifUnhandled: 'this process does not settle transactions',
   },
   /**
    * Starts a scrub, which compares the replicas of partitions by hashing their data, or polls the scrub whose
@@ -160,6 +182,10 @@ export type HotCall = Fields<'hot'>;
 export type SampleCall = Fields<'sample'>;
 /** A request for cluster events. */
 export type EventsCall = Fields<'events'>;
+/** A request for conflicts and waiting transactions. */
+export type TransactionsCall = Fields<'transactions'>;
+/** An order to commit or abort a waiting transaction. */
+export type SettleCall = Fields<'settle'>;
 /** A request to move the topology: the target store, and whether it is a dry run. */
 export type TopologyMove = Fields<'moveTopology'>;
 /**

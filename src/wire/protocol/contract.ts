@@ -162,7 +162,7 @@ export interface Subscription {
  * twice, so `moves` must be used only with commands that change nothing.
  */
 export interface PollingCaller
-  extends Pick<AdminCaller, 'adminStatus' | 'moves' | 'hot' | 'slow' | 'sample' | 'events'> {
+  extends Pick<AdminCaller, 'adminStatus' | 'moves' | 'hot' | 'slow' | 'sample' | 'events' | 'transactions'> {
   /** Closes the idle connections. Later calls still work, each on a connection of its own. */
   close(): void;
 }

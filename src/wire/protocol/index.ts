@@ -23,6 +23,7 @@ export * from './salt-hints.ts';
 export * from './scrub.ts';
 export * from './sizes.ts';
 export * from './timing.ts';
+export * from './transaction-figures.ts';
 export * from './transactions.ts';
 export * from './transfer-monitor.ts';
 export * from './versions.ts';

@@ -450,6 +450,12 @@ export interface NodeVitals {
   damageFoundAt: number; // When this process last found damage, in ms since 1970. 0 if it has found none.
   unsyncedMs: number; // Age of the oldest WAL record that is not yet fsynced. 0 while the disk is full.
   stuck: number[]; // Led partitions that have had uncommitted entries, and committed none, for 5 s.
+  oldLocks?: OldLock[]; // The replicas, also followers, in which a transaction waits. Since protocol 7.
+}
+/** The oldest lock of a transaction in one replica. */
+export interface OldLock {
+  partition: number;
+  ageMs: number;
 }
 /** How far a follower node is behind a leader node, in the worst of their common partitions. */
 export interface FollowerLag {
@@ -815,6 +821,91 @@ export interface EventEntry {
   message: string;
   partitionCount: number;
 }
+export interface TransactionsRequest {
+  hello: Hello | null;
+  limit: number; // Maximum number of conflict keys to return. 0 means 10.
+  id: string; // Selects one transaction, however young it is. Empty selects all that wait.
+}
+/** Counts are cumulative since each node started. Rates cover about the last 30 seconds. */
+export interface TransactionsReply {
+  commits: number;
+  conflicts: ConflictCount[];
+  commitsPerSecond: number;
+  conflictsPerSecond: number;
+  keys: ConflictedKey[]; // The keys with the most recent conflicts, in descending order.
+  waiting: TransactionWait[]; // From a router. The oldest first.
+  isTruncated: boolean; // True if waiting transactions were left out.
+  missing: MissingProcess[];
+  local: LocalTransactions | null; // From a node.
+}
+export interface ConflictCount {
+  reason: TransactionConflict['reason']; // As in TransactionConflict.
+  count: number;
+}
+export interface ConflictedKey {
+  keyspace: string;
+  key: Uint8Array;
+  partition: number;
+  conflictsPerSecond: number;
+}
+/** A transaction that holds locks and does not finish. See WaitingTransaction in src/wire/protocol/transaction-figures.ts for the fields. */
+export interface TransactionWait {
+  id: string;
+  home: number;
+  ageMs: number;
+  isCommitted: boolean;
+  written: number[];
+  participants: ParticipantState[];
+  keys: LockedKey[];
+  waitsFor: AwaitedPartition[];
+}
+export interface ParticipantState {
+  partition: number;
+  state: 'locked' | 'released' | 'unknown'; // One of: locked, released, unknown.
+}
+export interface LockedKey {
+  keyspace: string;
+  key: Uint8Array;
+  partition: number;
+}
+export interface AwaitedPartition {
+  partition: number;
+  reason: 'no_quorum' | 'no_leader' | 'no_answer' | 'decisions_lost' | 'slow'; // One of: no_quorum, no_leader, no_answer, decisions_lost, slow.
+}
+/** What the replicas of one node, leaders and followers, have decided about unfinished transactions. */
+export interface LocalTransactions {
+  locks: LocalLock[];
+  decisions: LocalDecision[];
+  serving: number[]; // The partitions that the node leads, and in which a quorum answers it.
+  isolated: number[]; // The partitions that the node leads, but in which no quorum answers it.
+}
+export interface LocalLock {
+  id: string; // Id of the transaction.
+  partition: number;
+  index: number; // Index of the `prepare` entry.
+  ageMs: number;
+  written: number[]; // All partitions that the transaction writes.
+  keys: LockedKey[]; // The first few keys. Written keys come first.
+  isHomeLost: boolean; // True if the home has told this leader that it has lost its decisions.
+  home: number;
+}
+/** A home's record that a transaction has committed. */
+export interface LocalDecision {
+  id: string;
+  ageMs: number;
+  votes: LogPosition[]; // The `prepare` entry of each participant that writes.
+  home: number;
+}
+export interface SettleRequest {
+  hello: Hello | null;
+  id: string; // Id of the transaction.
+  commit: boolean; // True applies the prepared parts. False drops them.
+  lock: LogPosition | null; // From a router: the `prepare` entry whose lock the node ends.
+}
+export interface SettleReply {
+  settled: number[]; // The participants whose locks have ended.
+  remaining: number[]; // The participants that may still hold a lock. Repeat the call for them.
+}
 export interface HotRequest {
   hello: Hello | null;
   limit: number; // Maximum number of keys, and of partitions, to return. 0 means 10.
@@ -984,6 +1075,8 @@ export interface Rpcs {
   slow: { request: SlowLogRequest; response: SlowReply };
   sample: { request: SampleRequest; response: SampleReply };
   events: { request: EventsRequest; response: EventsReply };
+  transactions: { request: TransactionsRequest; response: TransactionsReply };
+  settle: { request: SettleRequest; response: SettleReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
   moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
   access: { request: AccessRequest; response: AccessReply };

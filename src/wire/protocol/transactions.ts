@@ -26,6 +26,12 @@ export function describeOlderServer(server: string): string {
   );
 }
 
+/** Throws INVALID_ARGUMENT unless `id` has the form of a transaction's id. */
+export function checkTransactionId(id: string): void {
+  if (!/^\d{1,5}\.\d{1,16}\.\d{1,16}$/.test(id))
+    throw new RingkeepError('INVALID_ARGUMENT', 'the id of a transaction is three numbers, such as 3.1.42');
+}
+
 /** Returns the partition in which a key or a range was read. */
 export function partitionOfRead(
   { isRange, partition = 0, key }: TransactionRead,

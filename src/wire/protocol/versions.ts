@@ -23,6 +23,7 @@
  *         version 7
  *         Also PeerMessage.transaction_request and transaction_reply. They are sent under every version, so
  *         that nodes with `--protocol-max` finish the transactions that have begun. Earlier builds ignore them
+ *         Also Admin.Transactions, Admin.Settle and NodeVitals.old_locks
  *
  * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
  * (docs/UPGRADES.md).

@@ -1,4 +1,7 @@
-/** The page Hot spots: a heat map of the partitions, which leads to the busiest keys and to salting them. */
+/**
+ * The page Hot spots: a heat map of the partitions, which leads to the busiest keys and to salting them, and the
+ * conflicts and waits of transactions.
+ */
 import { useState } from 'preact/hooks';
 import type { HotKey, HotResponse } from '../../api/types.ts';
 import { span } from '../../charts/canvas.ts';
@@ -15,6 +18,7 @@ import { type Column, Table } from '../../ui/table.tsx';
 import { type Measure, ROWS_MAX } from './heat-grid.ts';
 import { HeatMap } from './heat-map.tsx';
 import { idOf, KEY_COLUMN, labelOf, SaltDialog, SaltedKeys } from './salting.tsx';
+import { Transactions } from './transactions.tsx';
 
 const select = (partition: number | null) => location.assign(linkTo('hot', { partition }));
 
@@ -133,6 +137,7 @@ export function HotPage() {
         </Card>
       </div>
       {data !== null && data.salts.length > 0 && <SaltedKeys salts={data.salts} />}
+      <Transactions />
     </>
   );
 }

@@ -19,6 +19,9 @@ const COPIES = Object.fromEntries([1, 2, 3, 4, 5, 6, 7, 8].map((count) => [count
 export const labelOf = (row: NamedKey): string => formatKey(keyOf(row));
 /** Identifies a row. */
 export const idOf = (row: NamedKey): string => JSON.stringify([row.keyspace, labelOf(row)]);
+/** Names the partition and the keyspace of a row. */
+export const placeOf = ({ partition, keyspace }: NamedKey): string =>
+  `partition ${partition}${keyspace === '' ? '' : `, keyspace ${keyspaceLabel(keyspace)}`}`;
 
 /** The column that names a key and links to its value. */
 export const KEY_COLUMN: Column<NamedKey> = {
@@ -29,10 +32,7 @@ export const KEY_COLUMN: Column<NamedKey> = {
       <a class="clipped" href={linkToKeys({ keyspace: row.keyspace, key: labelOf(row) })}>
         <code>{labelOf(row)}</code>
       </a>
-      <small>
-        partition {row.partition}
-        {row.keyspace !== '' && `, keyspace ${keyspaceLabel(row.keyspace)}`}
-      </small>
+      <small>{placeOf(row)}</small>
     </>
   ),
 };

@@ -59,6 +59,7 @@ export const CORE_EVENTS = [
   'snapshot_given_up',
   'snapshot_installed',
   'snapshot_started',
+  'transaction_settled',
   'view_revoked',
   'writers_not_slowed',
   'writers_slowed',

@@ -84,6 +84,8 @@ export class ClusterSnapshots {
   readonly #holds = new Map<string, Hold>();
   /** Since when commits have been paused without a break, in ms on the core's clock. */
   #pausedSince = 0;
+  /** The number of views that this node has handed to clients since process start. */
+  taken = 0;
 
   constructor(host: Host, views: ReadViews, leaderships: () => readonly HeldLeadership[]) {
     this.#host = host;
@@ -222,6 +224,7 @@ export class ClusterSnapshots {
     else if (release === null || !this.#host.isOpen(release.handle)) this.#views.close(id, user);
     if (release === null) return;
     const confirmed = isOpen ? [...release.confirmed] : [];
+    if (confirmed.length > 0) this.taken++;
     this.#reply(
       release.handle,
       id,

@@ -2,9 +2,11 @@
 
 import type { Host } from '../host/index.ts';
 import type { Leader, ReadIndex, Replica, WritePath } from '../replication/index.ts';
+import { TransactionCounters } from './counters.ts';
 
-/** The memory that transactions use in all partitions that a node leads. */
+/** The use that transactions make of all partitions that a node leads: their results, and their memory. */
 export class TransactionUsage {
+  readonly counters = new TransactionCounters();
   /** The approximate size of all locks and reservations. */
   lockBytes = 0;
   /** The number of leaders that list their recent writes. They share `RECENT_WRITES_BYTES_MAX` equally. */

@@ -264,7 +264,8 @@ export class Coordinator {
     conflict: Conflict | null,
     parts: readonly Pick<Vote, 'partition' | 'items'>[],
   ): void {
-    const { host } = this.#context;
+    const { host, usage } = this.#context;
+    if (conflict !== null && !receipt.duplicate) usage.counters.countConflict(host.now, conflict);
     host.succeed(proposal.handle, {
       ...receipt,
       conditionFailed: conflict === null,
@@ -327,11 +328,12 @@ export class Coordinator {
 
   /** Replies with the result of the request, which may be that of another attempt. */
   #onResult(run: Run, result: DecidedWrite, receipt: Receipt): void {
-    const { host, replica } = this.#context;
+    const { host, replica, usage } = this.#context;
     this.#end(run);
     const { id = '', votes = [], conflict = null } = result.transaction ?? {};
     const parts = [...votes, { partition: replica.partition, items: result.items ?? [] }];
     if (result.kind === 'condition') return this.#replyRefused(run, receipt, conflict, parts);
+    if (!receipt.duplicate) usage.counters.countCommit(host.now);
     // The receipt belongs to this request alone, and a copy with an added field would be slow.
     receipt.items = mergeItems(run.request.transact!.items, parts, host.partitionCount);
     receipt.transaction = { id, positions: [], conflict: null };

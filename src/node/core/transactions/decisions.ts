@@ -49,9 +49,9 @@ export class Decisions {
     return this.#stored.size + this.#extra.size + this.#finishedIds.length === 0;
   }
 
-  /** Returns the partitions that have not confirmed a stored decision. */
-  unconfirmed(id: string): number[] {
-    return [...(this.#stored.get(id)?.requests.keys() ?? [])];
+  /** The number of stored decisions that some participant has not confirmed. */
+  get undelivered(): number {
+    return this.#stored.size;
   }
 
   /** Delivers a decision that is in the replicated state, and then forgets it. */

@@ -47,6 +47,10 @@ export class LockTable {
     for (const { command, index } of log.entriesAbove(machine.decidedIndex)) this.onAppended(command, index);
   }
 
+  get size(): number {
+    return this.#byId.size;
+  }
+
   get isEmpty(): boolean {
     return this.#byId.size + this.#finishing.size === 0;
   }

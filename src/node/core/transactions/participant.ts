@@ -5,7 +5,7 @@
  * is always safe, because it is resent.
  * INVARIANT: a vote is sent only for a decided `prepare` entry, and a commit is confirmed only once the vote and
  * the `finish` entry are decided.
- * INVARIANT: a lock ends only on the word of its home.
+ * INVARIANT: a lock ends only on the word of its home, or of an operator who settles the transaction.
  */
 
 import type { ErrorCode } from '../../../common/errors.ts';
@@ -197,21 +197,35 @@ export class Participant {
       ({ request }) => request.allVoters !== incoming.request.allVoters,
     );
     this.#committing.set(id, [...others, incoming]);
-    if (this.#control.locks.get(id)?.index === vote) this.finish(id, vote, commitIndex);
+    if (this.#control.locks.get(id)?.index === vote) this.#finish(id, vote, commitIndex);
   }
 
   /** Unlocks a part without applying it, and ends the wait of a part that is not locked yet. */
   abort(id: string): void {
     this.#preparing.delete(id);
     this.#waitTokens.delete(id);
-    this.finish(id, 0, 0);
+    this.#finish(id, 0, 0);
+  }
+
+  /**
+   * Ends the lock that the entry at `index` has taken, on an operator's order. Does nothing if that lock has ended.
+   * A home that returns finds the part finished, whatever it has decided.
+   */
+  settle(id: string, index: number, commit: boolean): void {
+    const { leader, replica } = this.#context;
+    const held = this.#control.locks.get(id);
+    const isDecided = replica.machine.transactions.locks.get(id)?.index === index;
+    if (held?.index !== index || !isDecided || leader.isPaused) return;
+    replica.event('warn', 'transaction_settled', { transaction: id, outcome: commit ? 'commit' : 'abort' });
+    // A part that only reads has no future values to apply.
+    this.#finish(id, commit && held.footprint.writes.length > 0 ? index : 0, 0);
   }
 
   /**
    * Appends the `finish` entry of a held lock, also on a full disk, because reads and writes wait for it. A
    * paused leader leaves that to its successor.
    */
-  finish(id: string, vote: number, commitIndex: number): void {
+  #finish(id: string, vote: number, commitIndex: number): void {
     const { leader } = this.#context;
     const held = this.#control.locks.get(id);
     if (held === undefined || leader.isPaused) return;

@@ -16,6 +16,7 @@ import type {
 import type { RequestHandle } from '../host/index.ts';
 import type { LockedReads } from '../reads/index.ts';
 import {
+  type Conflict,
   type Entry,
   type Lock,
   type NameRange,
@@ -75,15 +76,20 @@ export class Transactions implements LockedReads {
 
   /** Checks the reads of a transaction that writes nothing, with the guarantee of a linearizable read. */
   validate(handle: RequestHandle, { reads, reservation }: ValidateOperation): void {
-    const { host, readIndex } = this.#context;
     const readSet = toReadSet(reads);
     const check = (): void => {
       if (this.control.coversSaltedCounter(toFootprint(readSet))) this.#refuse(handle, 'COUNTER_SALTED');
-      else host.succeed(handle, emptyReceipt(this.#context, this.control.checkReads(readSet)));
+      else this.#replyValidated(handle, this.control.checkReads(readSet));
       this.control.reservations.release(reservation);
     };
     if (reads.length === 0) check();
-    else readIndex.read(handle, check);
+    else this.#context.readIndex.read(handle, check);
+  }
+
+  #replyValidated(handle: RequestHandle, conflict: Conflict | null): void {
+    const { host, usage } = this.#context;
+    if (conflict !== null) usage.counters.countConflict(host.now, conflict);
+    host.succeed(handle, emptyReceipt(this.#context, conflict));
   }
 
   reserve(handle: RequestHandle, { reservation, reads, writes, durationMs }: ReserveOperation): void {
