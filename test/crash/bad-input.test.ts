@@ -9,6 +9,7 @@ import { expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { crc32c } from '../../src/common/crc32c.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
+import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Hello } from '../../src/wire/protocol/messages.ts';
@@ -66,7 +67,7 @@ it('callers of another cluster, version or address are refused, on every service
   const pids = cluster.processes.map(({ pid }) => pid);
   const hellos: [Partial<Hello>, string][] = [
     [{ clusterId: 'another' }, 'WRONG_CLUSTER'],
-    [{ protocolMin: 7, protocolMax: 9 }, 'VERSION_MISMATCH'],
+    [{ protocolMin: PROTOCOL_MAX + 1, protocolMax: PROTOCOL_MAX + 3 }, 'VERSION_MISMATCH'],
     [{ expectedNode: 'n9' }, 'WRONG_NODE'],
     [{ clientId: Buffer.alloc(3) }, 'INVALID_ARGUMENT'],
   ];

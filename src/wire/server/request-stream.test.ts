@@ -116,7 +116,11 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
   });
 
   it.each<[string, Partial<Hello>, string]>([
-    ['another protocol', { protocolMin: 7, protocolMax: 9 }, 'VERSION_MISMATCH'],
+    [
+      'another protocol',
+      { protocolMin: PROTOCOL_MAX + 1, protocolMax: PROTOCOL_MAX + 3 },
+      'VERSION_MISMATCH',
+    ],
     ['no protocol', { protocolMin: 0 }, 'INVALID_ARGUMENT'],
     ['another cluster', { clusterId: 'cluster-2' }, 'WRONG_CLUSTER'],
     ['another node', { expectedNode: 'node-2' }, 'WRONG_NODE'],
