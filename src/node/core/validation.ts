@@ -4,7 +4,7 @@
  * Nothing is applied before every check has passed, so a refusal here is always `not_applied`.
  */
 
-import { asBuffer, bytesEqual, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { asBuffer, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
 import {
@@ -13,38 +13,38 @@ import {
   BATCH_OPERATIONS_MAX,
   CLIENT_ID_BYTES,
   COALESCED_OPERATIONS_MAX,
-  CODEC_TAG_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
-  KEY_BYTES_MIN,
   KEYSPACE_BYTES_MAX,
-  RESERVATION_ID_LENGTH_MAX,
-  RESERVATION_MS_MAX,
   SALT_COPIES_MAX,
-  SNAPSHOT_HOLD_MS_MAX,
-  TTL_MS_MAX,
 } from '../../common/limits.ts';
-import { CODEC_COUNTER, isInt64, parseCounter } from '../../common/text.ts';
 import {
   type AckName,
-  type BatchItem,
   batchBytes,
-  checkTransactionSize,
   dependsOnValue,
   isDeduplicatedOperation,
-  partitionOfRead,
   type Request,
   type SessionMark,
-  type TransactionRead,
 } from '../../wire/protocol/index.ts';
-import type { KeyOperation } from './replication/index.ts';
-import { userKey } from './state/index.ts';
+import {
+  checkItem,
+  checkKey,
+  checkKeyCommand,
+  checkKeyspace,
+  INVALID_DELTA_MESSAGE,
+  invalidArgument,
+  isNonNegativeInteger,
+  isValidDelta,
+} from './validation-fields.ts';
+import {
+  checkReadPartitions,
+  checkReadSet,
+  checkSnapshot,
+  checkTransact,
+  isTrackable,
+} from './validation-transactions.ts';
 
 const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_LEADER', 'ACK_QUORUM', 'ACK_ALL', 'ACK_DEFAULT']);
-
-function invalidArgument(message: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', message);
-}
 
 /** Runs all checks of a request that need no state. Returns the error, or null if the request is valid. */
 export function checkRequest(request: Request, valueBytesMax: number): RingkeepError | null {
@@ -66,12 +66,6 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
   if (operation === 'gets') return checkGets(request);
   if (operation === 'salt') return checkSalt(request);
   return checkWrite(request, valueBytesMax);
-}
-
-const INVALID_DELTA_MESSAGE = 'the delta is not a 64-bit integer';
-
-function isNonNegativeInteger(number: number): boolean {
-  return Number.isSafeInteger(number) && number >= 0;
 }
 
 function checkGet({ get, saltIn }: Request): RingkeepError | null {
@@ -172,33 +166,6 @@ function checkWrite(request: Request, valueBytesMax: number): RingkeepError | nu
     : checkKeyCommand(request, valueBytesMax);
 }
 
-/** Checks a write of a single key, either standalone or as an item of a batch. */
-function checkKeyCommand(
-  { operation, condition, put, increment, touch }: KeyOperation,
-  valueBytesMax: number,
-): RingkeepError | null {
-  const problem = checkCondition(operation, condition);
-  if (problem !== null) return problem;
-  if (operation === 'put') {
-    if (!put) return invalidArgument('the put request has no operation');
-    if (put.value.length > valueBytesMax) {
-      return new RingkeepError(
-        'VALUE_TOO_LARGE',
-        `a value has at most ${valueBytesMax} bytes, not ${put.value.length}`,
-      );
-    }
-    // Codec tag 0 is valid: a client in another language may leave the codec unset, and the value is then
-    // read as bytes.
-    if (put.codec > CODEC_TAG_MAX) return invalidArgument(`codec tags are 0 to ${CODEC_TAG_MAX}`);
-    if (put.codec === CODEC_COUNTER && parseCounter(put.value) === null)
-      return invalidArgument('a counter value must be the digits of a 64-bit integer');
-  }
-  if (operation === 'increment' && !(increment && isValidDelta(increment.delta)))
-    return invalidArgument(INVALID_DELTA_MESSAGE);
-  if (operation === 'touch' && !touch) return invalidArgument('the touch request has no operation');
-  return checkTtl(put?.ttlMs ?? increment?.ttlMs ?? touch?.ttlMs ?? 0);
-}
-
 function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): RingkeepError | null {
   const items = batch?.items ?? [];
   if (condition && condition.kind !== 'CONDITION_NONE') {
@@ -236,149 +203,11 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
   return null;
 }
 
-function isTrackable({ get, gets, scan, saltIn }: Request): boolean {
-  if (scan) return !scan.allKeyspaces && !scan.view && (scan.viewUse ?? 'VIEW_NONE') === 'VIEW_NONE';
-  return !saltIn && (Boolean(gets) || get?.level === 'READ_LINEARIZABLE');
-}
-
-function checkTransact(
-  { transact, key, keyspace, condition, ack, idempotencyKey }: Request,
-  valueBytesMax: number,
-): RingkeepError | null {
-  const first = transact?.items[0];
-  if (!transact || first === undefined) return invalidArgument('the transaction has no operations');
-  if (first.keyspace !== keyspace || !bytesEqual(first.key, key))
-    return invalidArgument('the key and keyspace of a transaction must be those of its first item');
-  if (condition && condition.kind !== 'CONDITION_NONE')
-    return invalidArgument('a transaction cannot have a condition: set conditions on its operations');
-  if (idempotencyKey?.length)
-    return invalidArgument(
-      'a transaction cannot have an idempotency key: add a put of a marker key that must be absent',
-    );
-  if (ack === 'ACK_LEADER')
-    return new RingkeepError(
-      'CONDITION_UNSUPPORTED',
-      'a transaction needs the acknowledgement level quorum or all',
-    );
-  const { items, reads, reservation } = transact;
-  const tooLarge = checkTransactionSize(items, reads) ?? checkReads(reads, reservation);
-  if (tooLarge !== null) return tooLarge;
-  const names = new Set<string>();
-  for (const item of items) {
-    if (item.operation === undefined) return invalidArgument('the transaction contains an empty operation');
-    const problem = checkKey(item.key) ?? checkKeyspace(item.keyspace) ?? checkItem(item, valueBytesMax);
-    if (problem !== null) return problem;
-    names.add(toLatin1(userKey(item.keyspace, item.key)));
-  }
-  return names.size < items.length ? invalidArgument('the transaction contains the same key twice') : null;
-}
-
-function checkReads(reads: readonly TransactionRead[], reservation: string): RingkeepError | null {
-  if (reservation.length > RESERVATION_ID_LENGTH_MAX)
-    return invalidArgument(`the id of a reservation has at most ${RESERVATION_ID_LENGTH_MAX} characters`);
-  for (const { keyspace, key, index, isRange, to = NO_BYTES } of reads) {
-    if (!isNonNegativeInteger(index))
-      return invalidArgument('the log index of a read must be a non-negative integer');
-    if (isRange && Math.max(key.length, to.length) > KEY_BYTES_MAX + 1)
-      return invalidArgument('a range bound exceeds the maximum key length');
-    const problem = checkKeyspace(keyspace) ?? (isRange ? null : checkKey(key));
-    if (problem !== null) return problem;
-  }
-  return null;
-}
-
-function checkReadSet({ validate, reserve, saltIn }: Request): RingkeepError | null {
-  const operation = validate ?? reserve;
-  if (!operation || saltIn) return invalidArgument('the request has no operation, or names a key copy');
-  const { reads, reservation } = operation;
-  const { writes = [], durationMs = 0 } = reserve ?? {};
-  if (
-    reserve &&
-    (reservation === '' || durationMs > RESERVATION_MS_MAX || writes.some(({ isRange }) => isRange))
-  )
-    return invalidArgument(
-      `a reservation needs an id, lasts at most ${RESERVATION_MS_MAX} ms, and writes no ranges`,
-    );
-  const asItems = writes.map(({ keyspace, key }) => ({ keyspace, key, operation: 'delete' as const }));
-  return checkTransactionSize(asItems, reads) ?? checkReads([...reads, ...writes], reservation);
-}
-
-function checkSnapshot({ snapshot, saltIn }: Request): RingkeepError | null {
-  if (!snapshot || saltIn) return invalidArgument('the request has no operation, or names a key copy');
-  const { step, holdMs = 0, counter, transaction = '' } = snapshot;
-  if (holdMs > SNAPSHOT_HOLD_MS_MAX)
-    return invalidArgument(`a snapshot pauses commits for at most ${SNAPSHOT_HOLD_MS_MAX} ms`);
-  if (transaction.length > RESERVATION_ID_LENGTH_MAX)
-    return invalidArgument('the id of the transaction is too long');
-  if (step !== 'SNAPSHOT_READ_SUB_COUNTER') return null;
-  if (
-    !counter?.salts ||
-    !isNonNegativeInteger(counter.salts.set ?? 0) ||
-    !isValidDelta(counter.salts.delta ?? 0)
-  )
-    return invalidArgument('the request names no valid set of sub-counters');
-  return checkKey(counter.key) ?? checkKeyspace(counter.keyspace);
-}
-
-function checkItem(item: BatchItem, valueBytesMax: number): RingkeepError | null {
-  if (item.operation !== 'check') return checkKeyCommand(item, valueBytesMax);
-  if (item.condition && item.condition.kind !== 'CONDITION_NONE')
-    return checkCondition('check', item.condition);
-  return invalidArgument('a check requires a condition');
-}
-
-function checkKey(key: Uint8Array): RingkeepError | null {
-  if (key.length >= KEY_BYTES_MIN && key.length <= KEY_BYTES_MAX) return null;
-  const text = `a key has ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} bytes, not ${key.length}`;
-  return new RingkeepError('KEY_TOO_LARGE', text);
-}
-
-function checkKeyspace(keyspace: string): RingkeepError | null {
-  if (Buffer.byteLength(keyspace) <= KEYSPACE_BYTES_MAX) return null;
-  return invalidArgument(`a keyspace name has at most ${KEYSPACE_BYTES_MAX} bytes`);
-}
-
-function isValidDelta(delta: number | bigint): boolean {
-  return typeof delta === 'bigint' ? isInt64(delta) : Number.isSafeInteger(delta);
-}
-
-function checkTtl(ttlMs: number): RingkeepError | null {
-  if (isNonNegativeInteger(ttlMs) && ttlMs <= TTL_MS_MAX) return null;
-  return invalidArgument(`a time to live has at most ${TTL_MS_MAX} ms`);
-}
-
-const CONDITIONAL: ReadonlySet<string> = new Set(['put', 'delete', 'touch', 'check']);
-
-function checkCondition(
-  operation: BatchItem['operation'] | Request['operation'],
-  condition: Request['condition'],
-): RingkeepError | null {
-  if (!condition || condition.kind === 'CONDITION_NONE') return null;
-  if (!CONDITIONAL.has(operation)) {
-    return invalidArgument('only a put, a delete, a touch and a check may have a condition');
-  }
-  const { kind, version } = condition;
-  if (operation === 'touch' && kind === 'CONDITION_ABSENT') {
-    return invalidArgument('a touch cannot require the key to be absent');
-  }
-  if (kind === 'CONDITION_ABSENT' || kind === 'CONDITION_EXISTS') return null;
-  if (kind !== 'CONDITION_VERSION') return invalidArgument('unknown condition');
-  if (Number.isSafeInteger(version) && version >= 1) return null;
-  return invalidArgument('the version in a condition must be an integer of at least 1');
-}
-
 /** Checks that the keys of a request lie in the partitions in which they must. `home` is the request's own. */
-export function checkPartitions(
-  { batch, gets, transact, validate, reserve }: Request,
-  home: number,
-  partitions: number,
-): RingkeepError | null {
+export function checkPartitions(request: Request, home: number, partitions: number): RingkeepError | null {
+  const { batch, gets } = request;
   const isElsewhere = (key: Uint8Array): boolean => partitionOf(key, partitions) !== home;
   if (gets?.keys.some(isElsewhere) || (batch?.run && batch.items.some(({ key }) => isElsewhere(key))))
     return new RingkeepError('CROSS_PARTITION', 'all keys of a coalesced request must be in one partition');
-  if (transact?.reads.some((read) => partitionOfRead(read, partitions) >= partitions))
-    return invalidArgument(`the partition of a range must be below ${partitions}`);
-  const reads = reserve ? [...reserve.reads, ...reserve.writes] : validate?.reads;
-  if (!reads?.some((read) => partitionOfRead(read, partitions) !== home)) return null;
-  return new RingkeepError('CROSS_PARTITION', `all keys and ranges must be in partition ${home}`);
+  return checkReadPartitions(request, home, partitions);
 }
