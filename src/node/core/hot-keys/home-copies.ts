@@ -26,6 +26,7 @@ import {
   checkedKeys,
   type Entry,
   isExpired,
+  isTransactionCommand,
   type Machine,
   type SaltSet,
   touchedKeys,
@@ -195,7 +196,8 @@ export class HomeCopies {
   /** The salted keys that a command may change if it is appended now. */
   #changedBy(command: Command): SaltedKey[] {
     const written = touchedKeys(command).flatMap((key) => this.#find(key) ?? []);
-    if (!this.#leader.checksExpiry) return written;
+    // Unlike a batch, a transaction does not remove the expired keys that it checks.
+    if (!this.#leader.checksExpiry || isTransactionCommand(command)) return written;
     const { clock } = this.#leader;
     const checked = checkedKeys(command).flatMap((key) => this.#find(key) ?? []);
     // A key that is only checked is changed if it has expired. If all its copies are dropped, the command

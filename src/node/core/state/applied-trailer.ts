@@ -9,6 +9,7 @@
  */
 
 import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
+import { DamagedRowError } from './layout.ts';
 import { SaltSets } from './salt-sets.ts';
 import { TransactionState } from './transaction-state.ts';
 
@@ -36,6 +37,7 @@ export function decodeTrailer(bytes: Uint8Array = NO_BYTES): AppliedTrailer {
   const buffer = asBuffer(bytes);
   const hasTransactions = buffer.length >= HEADER_BYTES && buffer.readUInt32LE(0) === MARKER;
   const end = hasTransactions ? HEADER_BYTES + buffer.readUInt32LE(4) : 0;
+  if (end > buffer.length) throw new DamagedRowError('the locks and decisions of transactions are cut short');
   return {
     transactions: TransactionState.decode(buffer.subarray(Math.min(HEADER_BYTES, end), end)),
     salts: SaltSets.decode(buffer.subarray(end)),

@@ -43,7 +43,9 @@ export function endsLock({ vote }: Step<'finish'>, lock: Pick<Lock, 'index'>): b
 
 /** Returns true if an entry must apply future values whose row the store has lost. */
 export function lacksPreparedRow({ command }: Entry, values: Values, state: TransactionState): boolean {
-  if (command.kind !== 'finish' || state.locks.get(command.id)?.index !== command.vote) return false;
+  if (command.kind !== 'finish') return false;
+  const lock = state.locks.get(command.id);
+  if (lock?.index !== command.vote || lock.footprint.writes.length === 0) return false;
   return values.current(preparedRowKey(command.id)) === null;
 }
 

@@ -37,7 +37,7 @@ interface Hold {
   readonly id: string;
   readonly user: number;
   readonly leaderships: readonly HeldLeadership[];
-  /** When the hold lapses, and after its release when the reply is due, in ms on the core's clock. */
+  /** When the hold lapses, and once commits have resumed when the reply is due, in ms on the core's clock. */
   endsAt: number;
   isPaused: boolean;
   /** The description of each partition in the view. Null until all of them have decided what is committed. */
@@ -159,7 +159,6 @@ export class ClusterSnapshots {
     if (hold === undefined || hold.release !== null) return this.#reply(handle, id, []);
     const confirmed = new Set<Leader>();
     hold.release = { handle, confirmed };
-    hold.endsAt = this.#host.now + CONFIRM_MS;
     for (const { leader, readIndex } of hold.leaderships)
       if (leader.isCurrent) readIndex.confirm(() => confirmed.add(leader));
   }
@@ -170,6 +169,7 @@ export class ClusterSnapshots {
       const current = hold.leaderships.filter(({ leader }) => leader.isCurrent);
       if (hold.captured === null) this.#tryCapture(hold, current);
       if (hold.captured === null || hold.release === null) continue;
+      if (hold.isPaused) hold.endsAt = this.#host.now + CONFIRM_MS;
       this.#resume(hold);
       const { confirmed } = hold.release;
       if (hold.isOpen && current.every(({ leader }) => confirmed.has(leader))) this.#finish(hold);

@@ -9,6 +9,8 @@
  * entry is decided. It is never aborted after that entry was appended.
  * INVARIANT: if an earlier attempt of a request may still arrive, its refusal is decided in the log. The client
  * would otherwise run its function again, and both runs could commit.
+ * INVARIANT: a failed condition or increment is reported only after all partitions have found their reads valid.
+ * The value that has failed may otherwise come from a write that has also changed what the transaction read.
  */
 
 import type { ErrorCode } from '../../../common/errors.ts';
@@ -86,6 +88,8 @@ interface Run {
   /** `refused` means that the participants were released, and that the refusal is yet to be reported. */
   phase: 'new' | 'voting' | 'voted' | 'appended' | 'refused' | 'ended';
   readonly votes: Vote[];
+  /** The error of an increment that a participant could not apply, or an empty string. */
+  code: ErrorCode | '';
   /** The number of the unanswered request to each participant, by partition. */
   readonly requests: Map<number, number>;
   /** Until when the run may wait for locks while it is new, and afterwards for votes. */
@@ -142,6 +146,7 @@ export class Coordinator {
       proposal,
       phase: 'new',
       votes: [],
+      code: '',
       requests: new Map(),
       deadline,
     };
@@ -160,6 +165,9 @@ export class Coordinator {
       return this.#wait(run, obstacle);
     if (obstacle !== null) return this.#report(run, this.#abort(run, { conflict: obstacle.conflict }));
     if (run.phase === 'new' && run.others.size > 0) return this.#collectVotes(run);
+    const failed = run.votes.filter(({ index }) => index === 0);
+    if (failed.length > 0) return this.#report(run, this.#abort(run, { votes: failed }));
+    if (run.code !== '') return this.#report(run, this.#abort(run, { code: run.code }));
     run.phase = 'appended';
     this.#running.set(run.id, run);
     return { ...(command as Commit), votes: run.votes };
@@ -212,19 +220,14 @@ export class Coordinator {
     const part = run.others.get(partition)!;
     run.requests.delete(partition);
     if (conflict) return this.#refuse(run, { conflict: fromSentConflict(conflict) });
-    if (code === 'NOT_A_COUNTER' || code === 'COUNTER_OVERFLOW') return this.#refuse(run, { code });
-    if (code !== '') {
+    if (code === 'NOT_A_COUNTER' || code === 'COUNTER_OVERFLOW') run.code = code;
+    else if (code !== '') {
       this.#fail(run, isErrorCode(code) ? code : 'INTERNAL', partition);
       return;
+    } else {
+      const results = items.map((item, at) => fromReceiptItem(item, part.items[at]));
+      run.votes.push({ partition, index, writes: hasWrites(part), items: results });
     }
-    const vote = {
-      partition,
-      index,
-      writes: hasWrites(part),
-      items: items.map((item, at) => fromReceiptItem(item, part.items[at])),
-    };
-    if (index === 0) return this.#refuse(run, { votes: [vote] });
-    run.votes.push(vote);
     if (run.requests.size > 0) return;
     run.phase = 'voted';
     const { host, writes } = this.#context;
@@ -251,7 +254,8 @@ export class Coordinator {
   /** Answers the first attempt of a request with its refusal. For any other, returns the entry that records it. */
   #report(run: Run, refusal: Commit): Commit | null {
     run.phase = 'ended';
-    if (run.request.attempt > 1) return refusal;
+    // A client that does not number its attempts sends 0, also when it retries.
+    if (run.request.attempt !== 1) return refusal;
     const { code, conflict, votes } = refusal;
     if (code !== '') return this.#fail(run, code);
     this.#replyRefused(run, emptyReceipt(this.#context), conflict, votes);
