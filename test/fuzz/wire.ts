@@ -4,9 +4,11 @@ import { fileURLToPath } from 'node:url';
 import { loadSync } from '@grpc/proto-loader';
 import fc from 'fast-check';
 import { RingkeepError } from '../../src/common/errors.ts';
+import { partitionOf } from '../../src/common/hash.ts';
 import { createHandle } from '../../src/node/core/open-requests.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/state/entry.ts';
-import { checkClient, checkRequest } from '../../src/node/core/validation.ts';
+import { splitByPartition, toPart, toReadSet } from '../../src/node/core/transactions/parts.ts';
+import { checkClient, checkPartitions, checkRequest } from '../../src/node/core/validation.ts';
 import { checkForwarded } from '../../src/router/proxy/proxy.ts';
 import { compiledCodecs, failureCodec } from '../../src/wire/codecs/compiled-codecs.ts';
 import { services } from '../../src/wire/codecs/services.ts';
@@ -48,8 +50,13 @@ function validRequests(): Request[] {
     { key: key('b'), operation: 'delete', delete: {}, condition },
     { key: key('c'), operation: 'increment', increment: { delta: -(2n ** 63n), ttlMs: 9 } },
   ] as const;
-  const drawn = draw(request, 60);
+  const drawn = draw(request, 120);
   const range = { partition: 3, from: key('a'), to: key('z'), allKeyspaces: false };
+  const partition = partitionOf(key(''), NODE.partitions);
+  const read = { keyspace: 's', key: key('r'), index: 4 };
+  const reads = [read, { ...read, isRange: true, to: key('z'), partition }];
+  const items = writes.map((write) => ({ ...write, keyspace: 's' }));
+  const counter = { ...read, salts: { partitions: [1], set: 2, delta: 1 } };
   return [
     ...writes.map((write) => ({ ...head, ...write })),
     {
@@ -72,6 +79,24 @@ function validRequests(): Request[] {
       },
     },
     { ...head, operation: 'watch', watch: { ...drawn.find(({ watch }) => watch)!.watch!, ...range } },
+    {
+      ...head,
+      key: key('a'),
+      idempotencyKey: Buffer.alloc(0),
+      operation: 'transact',
+      transact: { items, reads, reservation: 'r' },
+    },
+    { ...head, operation: 'validate', validate: { partition, reads, reservation: 'r' } },
+    {
+      ...head,
+      operation: 'reserve',
+      reserve: { partition, reads, writes: [read], reservation: 'r', durationMs: 9 },
+    },
+    {
+      ...head,
+      operation: 'snapshot',
+      snapshot: { step: 'SNAPSHOT_READ_SUB_COUNTER', partition, view: 'n1/v', counter },
+    },
   ];
 }
 
@@ -88,7 +113,11 @@ function admit(hello: Hello | null, asked: readonly Request[]): void {
     // A router passes on what only the node refuses.
     sent(null, one);
     if (problem !== null) throw problem;
-    partitionOfRequest(one, NODE.partitions);
+    const misplaced = checkPartitions(one, partitionOfRequest(one, NODE.partitions), NODE.partitions);
+    if (misplaced !== null) throw misplaced;
+    if (one.transact)
+      for (const part of splitByPartition(one.transact, NODE.partitions).values()) toPart(part, 0);
+    toReadSet((one.validate ?? one.reserve)?.reads ?? []);
     createHandle(1, one, 0, NODE.valueBytesMax);
   }
 }

@@ -1,6 +1,11 @@
 /** Arbitrary entries of a partition's log, as properties (fast-check) draw them. */
 import fc from 'fast-check';
-import { type Entry, FINGERPRINT_BYTES } from '../../../src/node/core/state/entry.ts';
+import {
+  type Entry,
+  FINGERPRINT_BYTES,
+  type TransactionCommand,
+} from '../../../src/node/core/state/entry.ts';
+import type { CommitDecision, Lock } from '../../../src/node/core/state/transaction-state.ts';
 
 const safe = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 const bytes = fc.uint8Array({ maxLength: 300 });
@@ -30,7 +35,57 @@ const keyCommand = fc.oneof(
 const check = fc.record({ kind: fc.constant('check' as const), key: bytes, condition });
 const items = fc.array(fc.oneof(keyCommand, check), { maxLength: 5 });
 const write = fc.oneof(keyCommand, fc.record({ kind: fc.constant('batch' as const), items }));
+const name = bytes.map((key) => Buffer.from(key).toString('latin1'));
+const id = fc.tuple(fc.nat(4_095), safe, safe).map((parts) => parts.join('.'));
+const partitions = fc.array(fc.nat(4_095), { maxLength: 3 });
+const reads = {
+  reads: fc.array(name, { maxLength: 3 }),
+  ranges: fc.array(fc.record({ from: name, to: name }), { maxLength: 2 }),
+};
+const results = fc.array(fc.record({ failed: fc.boolean(), version: safe, counter: fc.option(int64) }), {
+  maxLength: 3,
+});
+/** The locks of a prepared part of a transaction. */
+export const locks: fc.Arbitrary<Lock> = fc.record({
+  ...{ id, index: safe, timestamp: safe, written: partitions, items: results },
+  footprint: fc.record({ writes: fc.array(name, { maxLength: 3 }), ...reads }),
+});
+/** The record that a transaction has committed. */
+export const decisions: fc.Arbitrary<CommitDecision> = fc.record({
+  ...{ id, index: safe, timestamp: safe },
+  votes: fc.array(fc.record({ partition: fc.nat(4_095), index: safe }), { maxLength: 3 }),
+});
+/** The commands of the four steps of a transaction. */
+export const transactionCommands: fc.Arbitrary<TransactionCommand> = fc.oneof(
+  fc.record({ kind: fc.constant('prepare' as const), id, written: partitions, ...reads, items }),
+  fc.record({
+    kind: fc.constant('commit' as const),
+    code: fc.constantFrom('' as const, 'NOT_A_COUNTER' as const),
+    id,
+    votes: fc.array(
+      fc.record({ partition: fc.nat(4_095), index: safe, writes: fc.boolean(), items: results }),
+      { maxLength: 3 },
+    ),
+    conflict: fc.option(
+      fc.record({ key: bytes, reason: fc.constantFrom('written' as const, 'locked' as const) }),
+    ),
+    items,
+  }),
+  fc.record({
+    kind: fc.constant('finish' as const),
+    id,
+    vote: safe,
+    commitIndex: safe,
+    items: fc.constant([]),
+  }),
+  fc.record({
+    kind: fc.constant('forget' as const),
+    ids: fc.array(id, { maxLength: 3 }),
+    items: fc.constant([]),
+  }),
+);
 const command = fc.oneof(
+  { arbitrary: transactionCommands, weight: 2 },
   fc.constantFrom({ kind: 'establish' } as const, { kind: 'tick' } as const, { kind: 'scrub' } as const),
   write,
   fc.record({

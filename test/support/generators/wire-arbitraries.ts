@@ -7,6 +7,9 @@ import type {
   PeerMessage,
   Reply,
   Request,
+  SnapshotStep,
+  TransactionItem,
+  TransactionStep,
 } from '../../../src/wire/protocol/messages.ts';
 
 export const uint64 = fc.oneof(
@@ -58,6 +61,7 @@ const head = {
   userId: uint64,
   timed: fc.boolean(),
   traceLinks: text,
+  tracked: fc.boolean(),
 };
 const condition = fc.option(
   fc.record({
@@ -112,6 +116,37 @@ const item: fc.Arbitrary<BatchItem> = fc.oneof(
   }),
   fc.record({ key: bytes, condition, operation: fc.constant('check' as const), check: fc.constant({}) }),
 );
+const salts = fc.option(
+  fc.record({ partitions: fc.array(uint32, { maxLength: 8 }), set: uint64, delta: int64, index: uint64 }),
+);
+const few = <T>(element: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(element, { maxLength: 3 });
+const reads = few(
+  fc.record({
+    keyspace: text,
+    key: bytes,
+    index: uint64,
+    isRange: fc.boolean(),
+    to: bytes,
+    partition: uint32,
+  }),
+);
+const transactionItem = fc
+  .tuple(item, text)
+  .map(([fields, keyspace]): TransactionItem => ({ ...fields, keyspace }));
+const transact = fc.record({ items: few(transactionItem), reads, reservation: text });
+const counter = fc.record({ keyspace: text, key: bytes, salts });
+const snapshot = fc.record({
+  step: fc.constantFrom<SnapshotStep>(
+    'SNAPSHOT_LOCATE',
+    'SNAPSHOT_HOLD',
+    'SNAPSHOT_RELEASE',
+    'SNAPSHOT_READ_PREPARED',
+    'SNAPSHOT_READ_SUB_COUNTER',
+    'SNAPSHOT_RENEW',
+    'SNAPSHOT_CLOSE',
+  ),
+  ...{ partition: uint32, view: text, holdMs: uint32, transaction: text, counter: fc.option(counter) },
+});
 export const request: fc.Arbitrary<Request> = fc.oneof(
   fc.record({
     ...head,
@@ -158,10 +193,27 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     operation: fc.constant('salt' as const),
     salt: fc.record({ copies: uint32, counter: fc.boolean(), delta: int64 }),
   }),
+  fc.record({ ...head, operation: fc.constant('transact' as const), transact }),
+  fc.record({
+    ...head,
+    operation: fc.constant('validate' as const),
+    validate: fc.record({ partition: uint32, reads, reservation: text }),
+  }),
+  fc.record({
+    ...head,
+    operation: fc.constant('reserve' as const),
+    reserve: fc.record({ partition: uint32, reads, writes: reads, reservation: text, durationMs: uint32 }),
+  }),
+  fc.record({ ...head, operation: fc.constant('snapshot' as const), snapshot }),
 );
 
-const salts = fc.option(
-  fc.record({ partitions: fc.array(uint32, { maxLength: 8 }), set: uint64, delta: int64, index: uint64 }),
+const receiptItems = few(fc.record({ conditionFailed: fc.boolean(), version: uint64, counter: int64 }));
+const conflict = fc.option(
+  fc.record({
+    keyspace: text,
+    key: bytes,
+    reason: fc.constantFrom('written' as const, 'untracked' as const),
+  }),
 );
 export const receiptOf = fc.record({
   salts,
@@ -174,10 +226,11 @@ export const receiptOf = fc.record({
   counter: int64,
   conditionFailed: fc.boolean(),
   index: uint64,
-  items: fc.array(fc.record({ conditionFailed: fc.boolean(), version: uint64, counter: int64 }), {
-    maxLength: 3,
-  }),
+  items: receiptItems,
   repeated: fc.boolean(),
+  transaction: fc.option(
+    fc.record({ id: text, positions: few(fc.record({ partition: uint32, index: uint64 })), conflict }),
+  ),
 });
 export const blankReceipt = {
   ...{ partition: 1, epoch: 2, version: 3, durability: 'quorum' as const, logTime: 4 },
@@ -222,6 +275,15 @@ const change = fc.record({
   codec: uint32,
   expiresAt: uint64,
   touched: fc.boolean(),
+  transaction: text,
+});
+const parts = few(fc.record({ transaction: text, partition: uint32, index: uint64 }));
+const snapshotPartition = fc.record({
+  partition: uint32,
+  index: uint64,
+  prepared: parts,
+  committed: parts,
+  counters: few(counter),
 });
 const timing = fc.option(
   fc.record({
@@ -264,6 +326,12 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
     end: fc.boolean(),
     result: fc.constant('changes' as const),
     changes: fc.record({ changes: fc.array(change, { maxLength: 4 }), index: uint64, more: fc.boolean() }),
+  }),
+  fc.record({
+    id: uint64,
+    end: fc.boolean(),
+    result: fc.constant('snapshot' as const),
+    snapshot: fc.record({ view: text, partitions: few(snapshotPartition) }),
   }),
 );
 
@@ -406,6 +474,28 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
       done: fc.boolean(),
       checksum: uint32,
       gone: fc.boolean(),
+    }),
+  }),
+  fc.record({
+    ...peerHead,
+    body: fc.constant('transactionRequest' as const),
+    transactionRequest: fc.record({
+      step: fc.constantFrom<TransactionStep>(
+        'TRANSACTION_PREPARE',
+        'TRANSACTION_COMMIT',
+        'TRANSACTION_ABORT',
+        'TRANSACTION_ASK',
+      ),
+      ...{ sender: uint32, number: uint64, id: text, part: fc.option(transact), written: few(uint32) },
+      ...{ mayWait: fc.boolean(), vote: uint64, commitIndex: uint64, allVoters: fc.boolean() },
+    }),
+  }),
+  fc.record({
+    ...peerHead,
+    body: fc.constant('transactionReply' as const),
+    transactionReply: fc.record({
+      ...{ number: uint64, senderEpoch: uint64, index: uint64, items: receiptItems, conflict, code: text },
+      state: fc.constantFrom('' as const, 'aborted' as const, 'pending' as const, 'lost' as const),
     }),
   }),
 );

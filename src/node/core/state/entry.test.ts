@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { entries } from '../../../../test/support/generators/entry-arbitraries.ts';
+import { entries, transactionCommands } from '../../../../test/support/generators/entry-arbitraries.ts';
 import { touchedKeys } from './apply.ts';
 import {
   decodeEntry,
@@ -71,6 +71,23 @@ describe('the entry codec', () => {
     for (let length = 0; length < encoded.byteLength; length++) {
       expect(() => decodeEntry(encoded.subarray(0, length)), `${length} bytes`).toThrow(UnknownEntryError);
     }
+  });
+
+  it("refuses a transaction's step whose fields are not MessagePack, or begin before the entry", () => {
+    fc.assert(
+      fc.property(transactionCommands, (command) => {
+        const encode = (): Buffer =>
+          encodeEntry({ epoch: 3, index: 9, timestamp: 5, ack: 'all', requestId: null, command });
+        const [longer, garbled] = [encode(), encode()];
+        const end = longer.length - 4;
+        const start = end - longer.readUInt32LE(end);
+        longer.writeUInt32LE(longer.length, end);
+        // This byte announces an array of up to 65,535 elements.
+        garbled.fill(0xdc, start, end);
+        for (const bytes of [longer, garbled]) expect(() => decodeEntry(bytes)).toThrow(UnknownEntryError);
+      }),
+      { numRuns: 50 },
+    );
   });
 
   it('refuses commands within commands that no version writes, and what is cut short there', () => {

@@ -1,0 +1,200 @@
+/** The four steps of a transaction in the state machine, and the state that they leave in the store. */
+import { describe, expect, it } from 'vitest';
+import { increment, key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
+import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+import { dedupLimits } from './dedup-table.ts';
+import type { Command, KeyCommand, TransactionCommand } from './entry.ts';
+import { preparedRowKey, TABLE_VALUES } from './layout.ts';
+import { readState } from './recovery.ts';
+import type { WriteResult } from './result.ts';
+
+type Commit = Extract<TransactionCommand, { kind: 'commit' }>;
+
+const ID = '2.1.1';
+const VOTE = { partition: 3, index: 9, writes: true, items: [] };
+const ABSENT = { kind: 'absent' } as const;
+
+class Bench extends MachineBench {
+  /** Decides a command, writes its effects to the store, and returns its result. */
+  run(command: Command): WriteResult | null | undefined {
+    const isRequest = command.kind === 'commit' || 'key' in command;
+    this.append(command, isRequest ? {} : null);
+    this.advance();
+    this.store();
+    this.machine.flush();
+    this.store();
+    return this.results[this.log.lastIndex - 1];
+  }
+
+  prepare(items: Command[], reads: string[] = []): WriteResult | null | undefined {
+    const names = reads.map((name) => toLatin1(key(name)));
+    return this.run({
+      kind: 'prepare',
+      id: ID,
+      written: [1, 2],
+      items: items as KeyCommand[],
+      reads: names,
+      ranges: [],
+    });
+  }
+
+  commit(items: Command[], fields: Partial<Commit> = {}): WriteResult | null | undefined {
+    return this.run({
+      kind: 'commit',
+      id: ID,
+      items: items as KeyCommand[],
+      votes: [VOTE],
+      conflict: null,
+      code: '',
+      ...fields,
+    });
+  }
+
+  finish(vote: number): void {
+    this.run({ kind: 'finish', id: ID, vote, commitIndex: vote && 5, items: [] });
+  }
+
+  get preparedRow(): string {
+    return toLatin1(this.machine.keyOf(TABLE_VALUES, preparedRowKey(ID)));
+  }
+
+  /** True if a lock or future values remain. */
+  get isPrepared(): boolean {
+    return this.machine.transactions.locks.size > 0 || this.rows.has(this.preparedRow);
+  }
+}
+
+describe('a prepared part', () => {
+  function prepared(): { bench: Bench; vote: number } {
+    const bench = new Bench();
+    bench.run(increment('count', 5n));
+    bench.run(put('gone', 'old'));
+    const remove: Command = { kind: 'delete', key: key('gone'), condition: { kind: 'exists' } };
+    const result = bench.prepare([put('text', 'new'), increment('count', 2n), remove], ['read']);
+    expect(result).toMatchObject({ kind: 'applied', items: [{}, { counter: 7n }, {}] });
+    return { bench, vote: bench.log.lastIndex };
+  }
+
+  it('locks its keys, and changes none before its finish', () => {
+    const { bench } = prepared();
+    const { transactions } = bench.machine;
+    expect([bench.read('text'), bench.read('gone')]).toEqual([null, 'old']);
+    expect(['text', 'read', 'other'].map((name) => transactions.writeLockOf(key(name))?.id)).toEqual([
+      ID,
+      undefined,
+      undefined,
+    ]);
+    expect(['text', 'read', 'other'].map((name) => transactions.isLocked(toLatin1(key(name))))).toEqual([
+      true,
+      true,
+      false,
+    ]);
+  });
+
+  it('is applied from the store once, and only by a finish with its vote', () => {
+    const { bench, vote } = prepared();
+    bench.finish(vote - 1);
+    expect([bench.isPrepared, bench.read('text')]).toEqual([true, null]);
+    bench.finish(vote);
+    expect([bench.isPrepared, bench.read('text'), bench.read('gone')]).toEqual([false, 'new', null]);
+    expect(bench.run(increment('count', 1n))).toMatchObject({ counter: 8n });
+    bench.finish(vote);
+    expect(bench.run(increment('count', 1n))).toMatchObject({ counter: 9n });
+    expect(bench.damage).toEqual([]);
+  });
+
+  it('is dropped by a finish without a vote', () => {
+    const { bench } = prepared();
+    bench.finish(0);
+    expect([bench.isPrepared, bench.read('text'), bench.read('gone')]).toEqual([false, null, 'old']);
+  });
+
+  it('is reported as damage, and not skipped, if the store has lost its writes', () => {
+    const { bench, vote } = prepared();
+    bench.rows.delete(bench.preparedRow);
+    bench.finish(vote);
+    expect(bench.damage[0]).toContain('lost the prepared writes');
+    expect(bench.machine.decidedIndex).toBe(vote);
+  });
+
+  it('that only reads is unlocked by a finish with its vote', () => {
+    const bench = new Bench();
+    bench.prepare([], ['read']);
+    bench.finish(bench.log.lastIndex);
+    expect([bench.isPrepared, bench.damage]).toEqual([false, []]);
+  });
+
+  it('is recovered from the store, together with the decisions', () => {
+    const { bench } = prepared();
+    bench.commit([], { id: '1.1.4' });
+    const { machine, rows } = bench;
+    const { transactions } = readState(
+      (table) => rows.get(toLatin1(machine.keyOf(table, NO_BYTES))),
+      dedupLimits({ sessionWindowMs: 10_000 }),
+    );
+    expect([...transactions.locks.keys(), ...transactions.decisions.keys()]).toEqual([ID, '1.1.4']);
+    expect(transactions.locks).toEqual(machine.transactions.locks);
+    expect(transactions.writeLockOf(key('text'))?.id).toBe(ID);
+  });
+});
+
+describe.each(['prepare', 'commit'] as const)('a %s entry has no effect', (step) => {
+  it.each([
+    [
+      'a condition fails',
+      put('text', 'new', ABSENT),
+      { kind: 'condition', items: [{ failed: false }, { failed: true, version: 1 }] },
+    ],
+    ['an increment fails', increment('text', 1n), { kind: 'refused', code: 'NOT_A_COUNTER' }],
+    [
+      'a condition meets an expired value',
+      put('expired', 'new', ABSENT),
+      { kind: 'condition', transaction: { conflict: { reason: 'expired' } } },
+    ],
+    [
+      'an increment meets an expired value',
+      increment('expired', 1n),
+      { kind: 'condition', transaction: { conflict: { reason: 'expired' } } },
+    ],
+  ])('if %s', (_, item, result) => {
+    const bench = new Bench();
+    bench.run(put('text', 'old'));
+    bench.run({ ...put('expired', 'old'), expiresAt: 100 } as Command);
+    bench.clock = 100;
+    expect(bench[step]([put('other', 'new'), item])).toMatchObject(result);
+    expect(['other', 'text', 'expired'].map((name) => bench.read(name))).toEqual([null, 'old', 'old']);
+    expect(bench.machine.transactions.isEmpty).toBe(true);
+  });
+});
+
+describe('a commit entry', () => {
+  it("applies the home's part, and keeps the votes of the writers until they are forgotten", () => {
+    const bench = new Bench();
+    const { transactions } = bench.machine;
+    bench.commit([put('text', 'new')], { votes: [VOTE, { ...VOTE, partition: 4, writes: false }] });
+    expect(bench.read('text')).toBe('new');
+    expect(transactions.decisions.get(ID)).toMatchObject({ index: 1, votes: [{ partition: 3, index: 9 }] });
+    bench.run({ kind: 'forget', ids: ['unknown', ID, ID], items: [] });
+    expect([transactions.isEmpty, transactions.decisionBytes, transactions.encoded.length]).toEqual([
+      true,
+      0,
+      0,
+    ]);
+  });
+
+  it('keeps no decision if no participant writes', () => {
+    const bench = new Bench();
+    expect(bench.commit([put('text', 'new')], { votes: [{ ...VOTE, writes: false }] })?.kind).toBe('applied');
+    expect(bench.machine.transactions.isEmpty).toBe(true);
+  });
+
+  it.each<[string, Partial<Commit>, string]>([
+    ['a conflict', { conflict: { key: key('read'), reason: 'written' } }, 'condition'],
+    ['a failed vote', { votes: [{ ...VOTE, index: 0 }] }, 'condition'],
+    ['an error', { code: 'COUNTER_OVERFLOW' }, 'refused'],
+  ])('only records %s', (_, fields, kind) => {
+    const bench = new Bench();
+    expect(bench.commit([put('text', 'new')], fields)?.kind).toBe(kind);
+    expect([bench.read('text'), bench.machine.transactions.isEmpty]).toEqual([null, true]);
+  });
+});

@@ -1,0 +1,69 @@
+/** Compares the index of claims with a search of all holders and keys. */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { coversName, type Footprint, KeyClaims } from './key-claims.ts';
+
+const NAMES = [...'abcdefgh'];
+
+const footprints: fc.Arbitrary<Footprint> = fc
+  .tuple(
+    fc.subarray(NAMES, { maxLength: 2 }),
+    fc.subarray(NAMES, { maxLength: 2 }),
+    fc.subarray(NAMES, { maxLength: 6 }),
+  )
+  .map(([writes, reads, bounds]) => ({
+    writes,
+    reads: reads.filter((name) => !writes.includes(name)),
+    ranges: bounds.flatMap((to, at) => (at % 2 === 1 ? { from: bounds[at - 1]!, to } : [])),
+  }));
+
+function uses({ writes, reads, ranges }: Footprint, name: string): boolean {
+  return [...writes, ...reads].includes(name) || ranges.some(({ from, to }) => from <= name && name < to);
+}
+
+function conflictsOn(a: Footprint, b: Footprint, name: string): boolean {
+  return (a.writes.includes(name) && uses(b, name)) || (b.writes.includes(name) && uses(a, name));
+}
+
+it('a footprint covers its keys, and the keys from the start of a range to just before its end', () => {
+  fc.assert(
+    fc.property(footprints, (footprint) => {
+      expect(NAMES.filter((name) => coversName(footprint, name))).toEqual(
+        NAMES.filter((name) => uses(footprint, name)),
+      );
+    }),
+  );
+});
+
+it('finds a conflict exactly if one side writes a key that the other uses, and forgets removed holders', () => {
+  const holders = fc.array(
+    fc.record({ footprint: footprints, isRemoved: fc.boolean(), isWanted: fc.boolean() }),
+    { maxLength: 6 },
+  );
+  fc.assert(
+    fc.property(holders, footprints, (all, asked) => {
+      const claims = new KeyClaims<(typeof all)[number]>();
+      for (const holder of all) claims.add(holder);
+      for (const holder of all) if (holder.isRemoved) claims.delete(holder);
+      const held = all.filter(({ isRemoved }) => !isRemoved);
+      const rivals = held.filter(
+        ({ footprint, isWanted }) => isWanted && NAMES.some((name) => conflictsOn(footprint, asked, name)),
+      );
+      const found = claims.findConflict(asked, ({ isWanted }) => isWanted);
+      if (found === null) expect(rivals).toEqual([]);
+      else
+        expect([
+          rivals.includes(found.holder),
+          conflictsOn(found.holder.footprint, asked, found.name),
+        ]).toEqual([true, true]);
+
+      for (const holder of held) claims.delete(holder);
+      expect([
+        claims.size,
+        ...claims.writtenNames(),
+        ...NAMES.filter((name) => claims.holderOf(name)),
+      ]).toEqual([0]);
+    }),
+    { numRuns: 500 },
+  );
+});
