@@ -39,6 +39,8 @@ export class LockWaiters {
   /** The claims of the overdue waiters. */
   readonly claims = new KeyClaims<LockWaiter>();
   size = 0;
+  /** The number of claims that have ended so far. */
+  endedClaims = 0;
 
   constructor(host: Host) {
     this.#host = host;
@@ -66,7 +68,9 @@ export class LockWaiters {
 
   #forget(waiter: LockWaiter): void {
     this.size--;
-    if (this.#overdue.delete(waiter)) this.claims.delete(waiter);
+    if (!this.#overdue.delete(waiter)) return;
+    this.claims.delete(waiter);
+    this.endedClaims++;
   }
 
   /** Resumes the waiters of a blocker that has ended. Each keeps its claim until it is its turn. */

@@ -106,4 +106,14 @@ describe('a reservation', () => {
     bench.release('2');
     expect([bench.granted('3'), bench.summary(write)]).toEqual([['3'], 'ok']);
   });
+
+  it('does not overtake an overdue plain write that waits for the lock of the previous transaction', () => {
+    const bench = new Bench();
+    const commit = bench.lock([putItem(Y, 'transaction')]);
+    const write = bench.write(Y, 'plain');
+    bench.advance(20);
+    const reserve = bench.reserve('r', { writes: [Y] });
+    commit();
+    expect([bench.summary(write), bench.summary(reserve), bench.granted('r')]).toEqual(['ok', 'ok', ['r']]);
+  });
 });

@@ -56,6 +56,8 @@ export class Reservations {
   readonly #draining = new Set<Reservation>();
   /** True if a reservation has begun or ended since the queue was last examined. */
   #hasChanged = false;
+  /** The value of `LockWaiters.endedClaims` at that time. */
+  #endedClaims = 0;
 
   constructor(context: TransactionContext, locks: LockTable, waiters: LockWaiters) {
     this.#context = context;
@@ -118,8 +120,9 @@ export class Reservations {
 
   /** Grants the queued reservations that need not wait any longer, and answers those that are ready. */
   flush(): void {
-    while (this.#hasChanged) {
+    while (this.#hasChanged || this.#endedClaims !== this.#waiters.endedClaims) {
       this.#hasChanged = false;
+      this.#endedClaims = this.#waiters.endedClaims;
       for (const reservation of [...this.#queue]) this.#tryGrant(reservation);
     }
     const { log, machine } = this.#context.replica;
@@ -152,6 +155,15 @@ export class Reservations {
     const isOlder = ({ id }: Reservation): boolean => id < reservation.id;
     if (this.#queued.findConflict(reservation.footprint, isOlder) ?? this.#findRival(reservation, isOlder))
       return;
+    // An overdue call would never get a turn if each lock were followed at once by the next reservation. Waiting
+    // for it cannot deadlock, because a transaction that holds a lock never waits for a reservation.
+    if (
+      this.#waiters.claims.findConflict(
+        reservation.footprint,
+        ({ blocker }) => !(blocker instanceof Reservation),
+      )
+    )
+      return;
     const isYounger = ({ id }: Reservation): boolean => id > reservation.id;
     for (
       let rival = this.#findRival(reservation, isYounger);
@@ -177,9 +189,7 @@ export class Reservations {
       if (endsAt <= host.now || isAbandoned) this.release(id);
     }
     // An overdue write that has kept a reservation in the queue may have timed out.
-    if (this.#queue.length === 0) return;
-    this.#hasChanged = true;
-    this.#context.replica.markDirty();
+    if (this.#queue.length > 0) this.#context.replica.markDirty();
   }
 
   end(): void {
