@@ -171,6 +171,17 @@ describe('a transaction', () => {
     expect(runs).toBe(2);
   });
 
+  it('runs again if its result cannot be stored because it comes from an inconsistent state', async () => {
+    const space = fresh<number>();
+    let runs = 0;
+    const body = async (tx: Transaction<number>): Promise<unknown> => {
+      const x = await tx.get(X);
+      if (++runs === 1) await space.transaction((other) => transfer(other, X, Y));
+      return (x ?? 0) + ((await tx.get(Y)) ?? 0) === 0 ? 'balanced' : Symbol('not storable');
+    };
+    expect(await space.transaction(body, { idempotencyKey: 'audit' })).toBe('balanced');
+  });
+
   it('ends with CONFLICT, which names the key, when its time is up', async () => {
     const space = fresh();
     // The write waits until the transaction's reservation lapses, so every attempt conflicts.

@@ -168,10 +168,10 @@ class Run<R> {
       if (marker?.found)
         return { value: this.#decodeMarker(marker), isRepeat: true, receipt: null, isFenced: false };
       value = await this.#body(attempt);
+      if (this.#marker !== null) attempt.write(this.#encodeMarker(value));
     } catch (error) {
       return this.#onBodyError(attempt, error);
     }
-    if (this.#marker !== null) attempt.write(this.#encodeMarker(value));
     attempt.end();
     const items = [...attempt.writes.values(), ...this.#fenceChecks];
     if (items.length === 0)
