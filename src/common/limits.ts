@@ -683,6 +683,17 @@ export const RECENT_WRITES_BYTES_MAX = 64 * 1024 * 1024;
 export const LOCK_WAITERS_MAX = 1_024;
 /** Maximum time for which a reservation keeps other writers away, so that a dead client holds nothing. */
 export const RESERVATION_MS_MAX = 1_000;
+/**
+ * A node accepts no reservation while its locks and reservations have this size. The rest of
+ * `NODE_LOCK_BYTES_MAX` is kept for locks, because commits need those, whereas reservations are only advice.
+ */
+export const NODE_RESERVATION_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * The time for which a user may reserve keys of one partition that the user may not write: this many ms per
+ * second, and this many at once. The right to read would otherwise suffice to delay every write.
+ */
+export const READER_RESERVATION_MS_PER_SECOND = 100;
+export const READER_RESERVATION_BURST_MS = 2_000;
 /** Maximum length of a reservation's id. */
 export const RESERVATION_ID_LENGTH_MAX = 64;
 /**

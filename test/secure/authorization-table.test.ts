@@ -37,6 +37,7 @@ const REQUESTS: Record<string, [object, Right[]]> = {
   Delete: [{ request: { keyspace: KEYSPACE, key } }, ['write']],
   Increment: [{ request: { keyspace: KEYSPACE, key, increment: { delta: 1 } } }, ['write', 'read']],
   Batch: [{ request: { keyspace: KEYSPACE, key, batch: { items: [{ key, put }] } } }, ['write']],
+  Transact: [{ request: { transact: { items: [{ keyspace: KEYSPACE, key, put }] } } }, ['write']],
 };
 
 function allMethods(): Method[] {

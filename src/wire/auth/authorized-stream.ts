@@ -20,17 +20,20 @@ import {
   type StreamHandle,
   sizeOfReply,
   toFailure,
+  transactionKeyBytes,
 } from '../protocol/index.ts';
 import { userIdOf } from '../server/index.ts';
 import type { Actor, AuditLog } from './audit.ts';
 import type { AuthenticatedUser } from './authenticator.ts';
-import { type RateLimiter, type RateLimits, tryAcquire } from './rates.ts';
+import { type Cost, type RateLimiter, type RateLimits, tryAcquire } from './rates.ts';
 import { isReadOnlyBatch, missingRight, refusalHint, restrictKeyspaceListing } from './request-rights.ts';
+import type { ReservationBudget } from './reservation-budget.ts';
 
 /** The state that all authorized streams of a process share. */
 export interface AuthContext {
   readonly audit: AuditLog;
   readonly rates: RateLimits;
+  readonly reservations: ReservationBudget;
   readonly streams: Set<AuthorizedStream>;
   /**
    * Returns the user's rights under the current policy, or null if the user's credentials have expired or
@@ -46,6 +49,25 @@ function markIfProbe({ batch, attempt }: Request): void {
   if (batch?.items.length !== 1 || attempt <= 1) return;
   const { check, condition } = batch.items[0]!;
   if (check && condition?.kind === 'CONDITION_EXISTS') batch.probe = true;
+}
+
+/**
+ * Returns the cost of a commit, validation or reservation in each keyspace. Every key and range counts as a call,
+ * because the leaders lock or check each of them. Returns null for a request without such keys.
+ */
+function transactionCosts({ transact, validate, reserve }: Request): Map<string, Cost> | null {
+  const operation = transact ?? validate ?? reserve;
+  if (!operation) return null;
+  const costs = new Map<string, Cost>();
+  const add = (keyspace: string, addedBytes: number): void => {
+    const { calls = 0, bytes = 0 } = costs.get(keyspace) ?? {};
+    costs.set(keyspace, { calls: calls + 1, bytes: bytes + addedBytes });
+  };
+  for (const item of transact?.items ?? [])
+    add(item.keyspace, transactionKeyBytes(item) + (item.put?.value.length ?? 0));
+  for (const read of [...operation.reads, ...(reserve?.writes ?? [])])
+    add(read.keyspace, transactionKeyBytes(read));
+  return costs.size > 0 ? costs : null;
 }
 
 /** Checks each request on one user's stream against that user's rights and rate limits. */
@@ -156,6 +178,8 @@ export class AuthorizedStream {
     request.sharedReads = 0;
     restrictKeyspaceListing(this.#rights, request);
     const error = this.#checkRights(request) ?? this.#checkRate(request);
+    if (error === null && request.reserve)
+      this.#context.reservations.restrict(this.user.name, this.#rights, request.reserve, performance.now());
     if (error === null && !request.salt) return true;
     const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
     if (error === null) {
@@ -178,20 +202,19 @@ export class AuthorizedStream {
 
   #checkRate(request: Request): RingkeepError | null {
     const { rates } = this.#context;
-    if (rates.isEmpty) return null;
+    // Refusing a step of a snapshot would prolong the pause of commits, or leave its views open.
+    if (rates.isEmpty || request.snapshot) return null;
     const now = performance.now();
-    const limitersOf = ({ keyspace }: { keyspace: string }) =>
-      rates.limitersFor(this.user.name, keyspace, now);
-    // A transaction counts in full against the limit of every keyspace that it writes.
-    const limiters = request.transact
-      ? [...new Set(request.transact.items.flatMap(limitersOf))]
-      : limitersOf(request);
+    const isRetry = request.attempt > 1;
+    const costs = transactionCosts(request);
+    if (costs !== null) return rates.tryAcquireByKeyspace(this.user.name, costs, isRetry, now);
+    const limiters = rates.limitersFor(this.user.name, request.keyspace, now);
     if (limiters.length === 0) return null;
     const cost = {
-      calls: (request.batch ?? request.transact)?.items.length || countCalls(request) || 1,
+      calls: request.batch?.items.length || countCalls(request) || 1,
       bytes: requestMemoryBytes(request),
     };
-    const refusal = tryAcquire(limiters, { ...cost, isRetry: request.attempt > 1 }, now);
+    const refusal = tryAcquire(limiters, { ...cost, isRetry }, now);
     if (refusal === null && limiters.some(({ countsBytes }) => countsBytes))
       this.#replyLimiters.set(request.id, limiters);
     return refusal;

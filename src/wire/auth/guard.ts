@@ -25,6 +25,7 @@ import type { AuthContext, AuthorizedStream } from './authorized-stream.ts';
 import { OwnCertificate, type SecurityOptions } from './own-certificate.ts';
 import { auditName, isUser, protectServices } from './protected-services.ts';
 import { RateLimits } from './rates.ts';
+import { ReservationBudget } from './reservation-budget.ts';
 import { CALLS, type CallRule } from './rules.ts';
 
 const ANONYMOUS: Caller = { kind: 'anonymous', name: '' };
@@ -71,6 +72,7 @@ function forwardedHost({ connection, hello }: AuthRequest): string | null {
 export class ClusterGuard implements Guard, AuthContext {
   readonly audit: AuditLog;
   readonly rates = new RateLimits();
+  readonly reservations = new ReservationBudget();
   readonly streams = new Set<AuthorizedStream>();
   readonly authenticator = new Authenticator();
   /** Opens connections to other processes with this process's certificate. */

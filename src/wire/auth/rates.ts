@@ -54,6 +54,12 @@ export class RateLimiter {
   }
 }
 
+/** What a request, or a part of it, costs. */
+export interface Cost {
+  readonly calls: number;
+  readonly bytes: number;
+}
+
 const NONE: readonly RateLimiter[] = [];
 
 /** Holds the rate limiters of all users and keyspaces. */
@@ -82,6 +88,23 @@ export class RateLimits {
     return ofKeyspace.length === 0 ? ofUser : [...ofUser, ...ofKeyspace];
   }
 
+  /**
+   * Works like `tryAcquire` for a request of `user` that has a cost in each of several keyspaces. The user's
+   * limits are charged the sum.
+   */
+  tryAcquireByKeyspace(
+    user: string,
+    costs: ReadonlyMap<string, Cost>,
+    isRetry: boolean,
+    now: number,
+  ): RingkeepError | null {
+    const amounts = new Map<RateLimiter, number>();
+    for (const [keyspace, { calls, bytes }] of costs)
+      for (const limiter of this.limitersFor(user, keyspace, now))
+        amounts.set(limiter, (amounts.get(limiter) ?? 0) + (limiter.countsBytes ? bytes : calls));
+    return chargeAll([...amounts.keys()], (limiter) => amounts.get(limiter)!, isRetry, now);
+  }
+
   #limitersOfSubject(subject: string, defaultRate: Rate | undefined, now: number): readonly RateLimiter[] {
     const rate = this.#rates.get(subject) ?? defaultRate;
     if (rate === undefined) return NONE;
@@ -94,19 +117,28 @@ export class RateLimits {
   }
 }
 
+function chargeAll(
+  limiters: readonly RateLimiter[],
+  amountOf: (limiter: RateLimiter) => number,
+  isRetry: boolean,
+  now: number,
+): RingkeepError | null {
+  for (const limiter of limiters) {
+    const refusal = limiter.check(amountOf(limiter), isRetry, now);
+    if (refusal !== null) return refusal;
+  }
+  for (const limiter of limiters) limiter.take(amountOf(limiter), now);
+  return null;
+}
+
 /**
  * Charges a request to all limiters and returns null. If any limiter refuses, charges none and returns that
  * limiter's error.
  */
 export function tryAcquire(
   limiters: readonly RateLimiter[],
-  { calls, bytes, isRetry }: { calls: number; bytes: number; isRetry: boolean },
+  { calls, bytes, isRetry }: Cost & { readonly isRetry: boolean },
   now: number,
 ): RingkeepError | null {
-  for (const limiter of limiters) {
-    const refusal = limiter.check(limiter.countsBytes ? bytes : calls, isRetry, now);
-    if (refusal !== null) return refusal;
-  }
-  for (const limiter of limiters) limiter.take(limiter.countsBytes ? bytes : calls, now);
-  return null;
+  return chargeAll(limiters, ({ countsBytes }) => (countsBytes ? bytes : calls), isRetry, now);
 }

@@ -11,6 +11,8 @@ const put = { value: own, codec: 1, ttlMs: 0 };
 const range = { from: Buffer.from('a/'), to: Buffer.from('a0') };
 const request = (fields: object) =>
   ({ operation: Object.keys(fields)[0], keyspace: 'shop', key: own, ...fields }) as unknown as Request;
+const [ownKey, otherKey] = [own, other].map((key) => ({ keyspace: 'shop', key }));
+const ownRange = { keyspace: 'shop', isRange: true, key: range.from, to: range.to };
 const ALL: Right[] = ['read', 'write', 'watch', 'administer'];
 
 it.each<[object, Right[]]>([
@@ -34,6 +36,11 @@ it.each<[object, Right[]]>([
   [{ scan: { viewUse: 'VIEW_CLOSE', view: 'v' } }, ['read']],
   [{ watch: range }, ['watch']],
   [{ salt: {} }, ['administer']],
+  [{ transact: { items: [{ ...ownKey, put }], reads: [] } }, ['write']],
+  [{ transact: { items: [{ ...ownKey, check: {} }], reads: [] } }, ['read']],
+  [{ transact: { items: [{ ...ownKey, put }], reads: [ownRange] } }, ['write', 'read']],
+  [{ validate: { reads: [ownKey, ownRange] } }, ['read']],
+  [{ reserve: { reads: [ownRange], writes: [ownKey] } }, ['write', 'read']],
   [{ get: {}, put }, ['read', 'write']],
 ])('%j needs exactly %j', (fields, needed) => {
   expect(missingRight(only(needed), request(fields))).toBeNull();
@@ -53,6 +60,12 @@ it.each<object>([
   { scan: { viewUse: 'VIEW_CLOSE' } },
   { scan: { ...range, allKeyspaces: true } },
   { watch: { ...range, allKeyspaces: true } },
+  { transact: { items: [ownKey, otherKey].map((key) => ({ ...key, put })), reads: [] } },
+  { transact: { items: [{ ...ownKey, put }], reads: [otherKey] } },
+  { transact: { items: [{ ...ownKey, put }], reads: [{ ...ownRange, to: undefined }] } },
+  { validate: { reads: [ownKey, otherKey] } },
+  { reserve: { reads: [], writes: [otherKey] } },
+  { snapshot: { step: 'SNAPSHOT_HOLD' } },
   { teleport: {} },
   {},
 ])('%j reaches beyond a prefix', (fields) => {

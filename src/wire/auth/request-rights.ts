@@ -35,7 +35,8 @@ export const REQUEST_RIGHTS: Readonly<Record<Operation, string>> = {
     'the rights that each of its items needs in its keyspace, and `read` on each key and range that it has read',
   validate: '`read` on each key and range',
   reserve: '`read` on each key and range to be read, and `write` on each key to be written',
-  snapshot: '`administer` on the cluster; its scans need the rights of a scan',
+  snapshot:
+    '`administer` on the cluster; reading it needs the rights of a scan, and is allowed only to the user who took it',
 };
 
 type Write = Partial<
@@ -105,31 +106,35 @@ function readsNoKeys({
   return !allKeyspaces && to.length > 0 && Buffer.compare(from, to) >= 0;
 }
 
-function missingReadRight(rights: Rights, reads: readonly TransactionRead[]): Right | null {
-  const mayRead = ({ keyspace, key, isRange, to }: TransactionRead) =>
-    isRange ? rights.roleForRange('read', keyspace, key, to) : rights.roleForKey('read', keyspace, key);
-  return reads.every(mayRead) ? null : 'read';
+/** Returns whether a right is granted for a key, or for a whole range, that a transaction has read. */
+export function coversKeys(
+  rights: Rights,
+  right: Right,
+  { keyspace, key, isRange, to }: TransactionRead,
+): boolean {
+  const role = isRange
+    ? rights.roleForRange(right, keyspace, key, to)
+    : rights.roleForKey(right, keyspace, key);
+  return role !== undefined;
 }
 
 function missingTransactionRight(
   rights: Rights,
   { transact, validate, reserve, snapshot }: Request,
 ): Right | null {
-  if (snapshot && !rights.roleForRange('administer', null)) return 'administer';
+  if (snapshot && !rights.isAdmin) return 'administer';
   for (const item of transact?.items ?? []) {
     const missing = missingWriteRight(rights, item.keyspace, item.key, item);
     if (missing !== null) return missing;
   }
   if (reserve?.writes.some(({ keyspace, key }) => !rights.roleForKey('write', keyspace, key))) return 'write';
-  return missingReadRight(
-    rights,
-    [transact, validate, reserve].flatMap((operation) => operation?.reads ?? []),
-  );
+  const reads = [transact, validate, reserve].flatMap((operation) => operation?.reads ?? []);
+  return reads.every((read) => coversKeys(rights, 'read', read)) ? null : 'read';
 }
 
 /**
- * Returns whether the request is a batch or a transaction of whose keys the caller may write none. Such a batch is allowed
- * only if all its items are checks.
+ * Returns whether the request is a batch or a transaction of whose keys the caller may write none. Such a
+ * request is allowed only if all its items are checks.
  */
 export function isReadOnlyBatch(rights: Rights, { keyspace, batch, transact }: Request): boolean {
   if (transact) return transact.items.every((item) => !rights.roleForKey('write', item.keyspace, item.key));
@@ -146,18 +151,24 @@ function mayStoreRecord(rights: Rights, request: Request): boolean {
   return !isReadOnlyBatch(rights, request);
 }
 
+/** Returns whether the request has the marker key of a transaction that the caller may not both read and write. */
+function lacksMarkerRight(rights: Rights, request: Request): boolean {
+  return (request.transact?.items ?? [request]).some(
+    ({ keyspace, key }) =>
+      toLatin1(key.subarray(0, TRANSACTION_MARKER_PREFIX.length)) === TRANSACTION_MARKER_PREFIX &&
+      !(rights.roleForKey('read', keyspace, key) && rights.roleForKey('write', keyspace, key)),
+  );
+}
+
 /** Returns advice for a refusal whose cause the caller cannot see from its own call, or the empty string. */
 export function refusalHint(rights: Rights, request: Request): string {
   const { idempotencyKey, key } = request;
   if (idempotencyKey?.length && missingRight(rights, { ...request, idempotencyKey: NO_BYTES }) === null)
     return '; an idempotency key is stored, so omit it from a batch that only checks keys';
+  if (request.snapshot) return '; it must be granted for all keyspaces, without a prefix';
+  if (lacksMarkerRight(rights, request))
+    return `; a transaction's idempotency key needs read and write on its key, which starts with ${TRANSACTION_MARKER_PREFIX}`;
   const keys = [key, ...((request.batch ?? request.transact)?.items ?? []).map((item) => item.key)];
-  if (
-    keys.some(
-      (each) => toLatin1(each.subarray(0, TRANSACTION_MARKER_PREFIX.length)) === TRANSACTION_MARKER_PREFIX,
-    )
-  )
-    return `; a transaction's idempotency key needs grants for the keys that start with ${TRANSACTION_MARKER_PREFIX}`;
   return keys.some((each) => /^@(lock|fence):/.test(toLatin1(each.subarray(0, 7))))
     ? '; a lock needs grants for its keys, which start with @lock: and @fence: (see docs/USERS.md)'
     : '';

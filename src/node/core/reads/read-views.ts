@@ -133,13 +133,17 @@ export class ReadViews {
   }
 
   /**
-   * Closes a read view at a user's request. Unknown ids and the views of other users are ignored. Requests
-   * that pass through a router of an earlier version name no user, so NO_USER matches every user.
+   * Returns true if the view is open and this user has opened it. Requests that pass through a router of an
+   * earlier version name no user, so NO_USER matches every user.
    */
+  belongsTo(id: string, user: number): boolean {
+    const owner = this.#views.get(id)?.user;
+    return owner !== undefined && (owner === user || owner === NO_USER || user === NO_USER);
+  }
+
+  /** Closes a read view at a user's request. Unknown ids and the views of other users are ignored. */
   close(id: string, user: number): void {
-    const retained = this.#views.get(id);
-    if (retained === undefined) return;
-    if (retained.user === user || retained.user === NO_USER || user === NO_USER) this.#close(id, retained);
+    if (this.belongsTo(id, user)) this.#close(id, this.#views.get(id)!);
   }
 
   #close(id: string, retained: RetainedView): void {

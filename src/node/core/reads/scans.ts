@@ -169,6 +169,11 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
   }
   const state = views.pin(id, partition);
   if (state === undefined) return host.fail(handle, viewGoneError(partition));
+  // A snapshot of the cluster needs the right `administer`, which its id must not pass on to other users.
+  if (state.keyspace === null && !views.belongsTo(id, handle.user)) {
+    views.unpin(id);
+    return host.fail(handle, viewGoneError(partition));
+  }
   if (state.keyspace !== null && state.keyspace !== request.keyspace) {
     views.unpin(id);
     return host.fail(

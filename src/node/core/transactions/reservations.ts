@@ -7,7 +7,7 @@
  * that sorts first is older.
  */
 
-import { LOCK_WAITERS_MAX, NODE_LOCK_BYTES_MAX } from '../../../common/limits.ts';
+import { LOCK_WAITERS_MAX, NODE_RESERVATION_BYTES_MAX } from '../../../common/limits.ts';
 import type { RequestHandle } from '../host/index.ts';
 import { type Footprint, footprintBytes, KeyClaims, type Overlap } from '../state/index.ts';
 import type { TransactionContext } from './context.ts';
@@ -83,7 +83,10 @@ export class Reservations {
   reserve(handle: RequestHandle, id: string, footprint: Footprint, durationMs: number): void {
     const { host, usage, replica } = this.#context;
     this.release(id);
-    if (this.size >= LOCK_WAITERS_MAX || usage.lockBytes >= NODE_LOCK_BYTES_MAX) return this.#reply(handle);
+    // A reservation without keys needs no rights, so it must not take up a place.
+    const isEmpty = footprint.writes.length + footprint.reads.length + footprint.ranges.length === 0;
+    if (isEmpty || this.size >= LOCK_WAITERS_MAX || usage.lockBytes >= NODE_RESERVATION_BYTES_MAX)
+      return this.#reply(handle);
     const reservation = new Reservation(id, footprint, handle, durationMs, host.now);
     this.#byId.set(id, reservation);
     usage.lockBytes += footprintBytes(footprint);
