@@ -38,7 +38,8 @@ export const ERROR_CODES = {
   COUNTER_OVERFLOW: 'The counter would leave the signed 64-bit range.',
   COUNTER_SALTED: 'The counter is salted and does not support this operation until it is unsalted.',
   NOT_A_COUNTER: 'The key holds a value that is not a counter.',
-  CROSS_PARTITION: 'The keys of a batch have different hash tags; use the same `{tag}` in all of them.',
+  CROSS_PARTITION:
+    'The keys of a batch have different hash tags; use the same `{tag}` in all of them, or a transaction.',
   BATCH_TOO_LARGE: 'The batch or transaction has more operations or bytes than the limit.',
   IDEMPOTENCY_CONFLICT: 'Another write of this key, or hash tag, has used the same idempotency key.',
   CONFLICT: 'Other writes kept changing the keys of the transaction; nothing was written.',

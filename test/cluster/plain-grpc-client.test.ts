@@ -2,6 +2,7 @@
  * Ringkeep as any gRPC client in any language sees it: the schema file, unary calls, statuses with the failure in the
  * trailer, the standard health and reflection services. Nothing of src/ is used here.
  */
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -16,8 +17,9 @@ import {
   status as Status,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { keyPerPartition } from '../support/transaction-requests.ts';
 
 const SCHEMA = fileURLToPath(new URL('../../proto/ringkeep.proto', import.meta.url));
 const require = createRequire(import.meta.url);
@@ -106,6 +108,7 @@ async function putGetDelete(address: string): Promise<void> {
   const apart = { key, batch: { items } };
   expect(await failureOf(call(client, 'Batch', { request: apart }))).toMatchObject({
     ...{ status: Status.INVALID_ARGUMENT, code: 'CROSS_PARTITION', outcome: 'not_applied' },
+    message: expect.stringContaining('Transact'),
   });
   const batch = { key: counter, batch: { items: [items[0]] }, idempotencyKey: Buffer.from('once') };
   const counted = { items: [{ conditionFailed: false, counter: 42 }] };
@@ -156,6 +159,62 @@ it('a router and a leading node serve any gRPC client', async () => {
     await putGetDelete(address);
     await describeItself(address);
   }
+});
+
+it('a transaction writes several partitions and keyspaces, unless a condition fails or a read is stale', async () => {
+  const cluster = await openCluster({ partitions: 3 });
+  const db = cluster.connect();
+  const client = stub(SCHEMA, 'ringkeep.v1.KeyValue', cluster.address);
+  onTestFinished(() => client.close());
+  const [x, y, z] = keyPerPartition(3).map((key) => Buffer.from(key)) as [Buffer, Buffer, Buffer];
+  const transact = (items: object[], reads: object[] = [], more = {}) =>
+    call(client, 'Transact', { request: { transact: { items, reads }, ...more } });
+  const count = { keyspace: 'stock', key: x, increment: { delta: -2 } };
+  const insert = {
+    key: y,
+    put: { value: Buffer.from('tea'), codec: 2 },
+    condition: { kind: 'CONDITION_ABSENT' },
+  };
+  expect(await transact([count, insert])).toMatchObject({
+    ...{ conditionFailed: false, items: [{ counter: -2 }, { conditionFailed: false }] },
+    transaction: { id: expect.stringMatching(/./), positions: [{ partition: 1 }] },
+  });
+  const { value, version } = (await db.getEntry(y))!;
+  expect(value).toBe('tea');
+  expect(await transact([count, insert])).toMatchObject({
+    conditionFailed: true,
+    items: [{ conditionFailed: false }, { conditionFailed: true, version }],
+  });
+
+  const { seenIndex: index } = await call(client, 'Get', { request: { key: z, tracked: true } });
+  expect(await transact([count], [{ key: z, index }])).toMatchObject({ items: [{ counter: -4 }] });
+  await db.put(z, 'changed');
+  expect(await failureOf(transact([count], [{ key: z, index }]))).toMatchObject({
+    ...{ status: Status.ABORTED, code: 'CONFLICT', outcome: 'not_applied' },
+    message: expect.stringContaining(`the key "${z}"`),
+  });
+
+  // A caller with its own client id repeats a call safely.
+  const id = { clientId: randomBytes(16), sequence: 1 };
+  const { logTime: sessionTime } = await failureOf(transact([count, { key: y, delete: {} }], [], id));
+  for (const duplicate of [false, true])
+    expect(await transact([count, { key: y, delete: {} }], [], { ...id, sessionTime })).toMatchObject({
+      duplicate,
+      items: [{ counter: -6 }, {}],
+    });
+
+  for (const [items, more, text] of [
+    [[], {}, 'no operations'],
+    [[insert], { keyspace: 'stock' }, 'each item names its own keyspace'],
+    [[count, count], {}, 'the same key twice'],
+    [[count], { idempotencyKey: x }, 'marker key'],
+    [[count], { ack: 'ACK_LEADER' }, 'quorum or all'],
+  ] as const)
+    expect(await failureOf(transact([...items], [], more))).toMatchObject({
+      ...{ status: Status.INVALID_ARGUMENT, outcome: 'not_applied' },
+      message: expect.stringContaining(text),
+    });
+  expect([await db.keyspace('stock').get(x), await db.get(y)]).toEqual([-6, undefined]);
 });
 
 it('a node that does not lead names the leader in the trailer', async () => {

@@ -53,7 +53,7 @@ describe.each([
     for (const service of services) expect(described).toContain(`${service} is a service`);
   });
 
-  it.each(['Request', 'PutOperation', 'MoveChange', 'Ack'])(
+  it.each(['Request', 'PutOperation', 'TransactOperation', 'MoveChange', 'Ack'])(
     'describes %s as the .proto file does',
     async (name) => {
       const symbol = `ringkeep.v1.${name}`;
@@ -79,6 +79,21 @@ describe.each([
     expect(await call('ringkeep.v1.Admin/Status', { hello: HELLO })).toHaveProperty('topology');
     expect(await call('grpc.health.v1.Health/Check')).toEqual({ status: 'SERVING' });
     expect(await call('grpc.health.v1.Health/List')).toEqual({ statuses: { '': { status: 'SERVING' } } });
+  });
+
+  it('commits a transaction over two keyspaces, and reports a failed condition', async () => {
+    const key = btoa(`order of the ${role}`);
+    const items = [
+      { key, increment: { delta: -2 } },
+      { keyspace: 'orders', key, put: { value: btoa('tea') }, condition: { kind: 'CONDITION_ABSENT' } },
+    ];
+    const transact = () => call('ringkeep.v1.KeyValue/Transact', { request: { transact: { items } } });
+    expect(await transact()).toMatchObject({
+      items: [{ counter: '-2' }, {}],
+      transaction: { id: expect.any(String) },
+    });
+    expect(await transact()).toMatchObject({ conditionFailed: true, items: [{}, { conditionFailed: true }] });
+    expect(await call('ringkeep.v1.KeyValue/Get', { request: { key } })).toMatchObject({ value: btoa('-2') });
   });
 
   it('answers streaming calls', async () => {

@@ -194,7 +194,8 @@ function checkKeys(items: readonly BatchItem[], first: Uint8Array): void {
     if (keyText(hashTag(key)) !== tag) {
       const text =
         `${keyText(first)} and ${keyText(key)} have different hash tags, so they may be in different partitions; ` +
-        'use the same {tag} in every key of a batch';
+        'use the same {tag} in every key of a batch, or use a transaction: `transact` in the SDK, ' +
+        '`ringkeep batch --transaction`, or POST /v1/transaction';
       throw new RingkeepError('CROSS_PARTITION', text);
     }
     names.add(keyText(key));

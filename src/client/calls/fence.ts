@@ -93,7 +93,7 @@ export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): Ba
   if (keyText(hashTag(key)) !== tag) {
     const text =
       `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} does not have; ` +
-      'use the same {tag} in the key and in the name of the lock';
+      'use the same {tag} in the key and in the name of the lock, or use a transaction';
     throw new RingkeepError('CROSS_PARTITION', text);
   }
   return checks;

@@ -41,7 +41,9 @@ export function checkTransact(
   const first = transact?.items[0];
   if (!transact || first === undefined) return invalidArgument('the transaction has no operations');
   if (first.keyspace !== keyspace || !bytesEqual(first.key, key))
-    return invalidArgument('the key and keyspace of a transaction must be those of its first item');
+    return invalidArgument(
+      'the key and keyspace of a transaction must be those of its first item; each item names its own keyspace',
+    );
   if (condition && condition.kind !== 'CONDITION_NONE')
     return invalidArgument('a transaction cannot have a condition: set conditions on its operations');
   if (idempotencyKey?.length)

@@ -194,7 +194,8 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
     const problem = checkKey(item.key) ?? checkItem(item, valueBytesMax);
     if (problem !== null) return problem;
     if (!batch?.run && !tag.equals(hashTag(item.key))) {
-      const text = 'all keys of a batch must have the same hash tag: include the same {tag} in each key';
+      const text =
+        'all keys of a batch must have the same hash tag: include the same {tag} in each key, or call Transact';
       return new RingkeepError('CROSS_PARTITION', text);
     }
     names.add(toLatin1(item.key));

@@ -68,9 +68,10 @@ const LIMITS: readonly (readonly [measure: keyof TransactionSize, limit: number,
 
 /** Returns a `BATCH_TOO_LARGE` error that names a limit which the transaction exceeds, or null. */
 export function checkTransactionLimits(size: TransactionSize): RingkeepError | null {
-  const [measure, limit, unit] = LIMITS.find(([each, max]) => size[each] > max) ?? [];
-  if (measure === undefined) return null;
-  const text = `a transaction has at most ${limit} ${unit}, not ${size[measure]}; split it into smaller ones`;
+  const [, limit, unit] = LIMITS.find(([each, max]) => size[each] > max) ?? [];
+  if (limit === undefined) return null;
+  // The message omits the actual size, because the SDK stops counting at the first excess.
+  const text = `a transaction has at most ${limit} ${unit}; split it into smaller ones`;
   return new RingkeepError('BATCH_TOO_LARGE', text);
 }
 

@@ -37,6 +37,7 @@ import {
   type Request,
   type RequestSink,
   type StatusReply,
+  type TransactOperation,
   toFailure,
   type UnaryRequest,
   type Value,
@@ -137,6 +138,19 @@ type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch' | 'transact';
 const KINDS_WITH_ARGUMENTS: readonly UnaryKind[] = ['put', 'increment', 'batch', 'transact'];
 
 /**
+ * Returns the key and keyspace of a transaction's request, which default to those of its first item. Values that
+ * the caller has set are kept, so that the node refuses a keyspace which the caller has meant for all items.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+function homeOf(
+  { key, keyspace }: Request,
+  { items: [first] }: TransactOperation,
+): Pick<Request, 'key' | 'keyspace'> {
+  if (first === undefined) throw new RingkeepError('INVALID_ARGUMENT', 'the transaction has no operations');
+  return { key: key.length > 0 ? key : first.key, keyspace: keyspace || first.keyspace };
+}
+
+/**
  * Validates a unary request for the operation `kind`, and fills in the fields that the caller omitted.
  * @throws RingkeepError INVALID_ARGUMENT
  */
@@ -155,11 +169,10 @@ export function completeRequest(
   const requestedMs = received.timeLeftMs > 0 ? received.timeLeftMs : (deadlineMs ?? REQUEST_TIMEOUT_MS);
   const timeLeftMs = Math.min(requestedMs, deadlineMs ?? requestedMs, REQUEST_TIMEOUT_MS_MAX);
   const operation = received[kind] ? {} : { [kind]: kind === 'get' ? LINEARIZABLE_GET : {} };
-  const first = received.key.length === 0 ? received.transact?.items[0] : undefined;
   return {
     ...received,
     ...operation,
-    ...(first && { keyspace: first.keyspace, key: first.key }),
+    ...(received.transact && homeOf(received, received.transact)),
     id: 1,
     timeLeftMs,
     attempt: Math.max(1, received.attempt),
