@@ -61,8 +61,11 @@ export const PROBLEM_SCHEMA = object(
     failed: {
       type: 'array',
       items: { type: 'integer' },
-      description: 'The indexes of the failed operations of a batch.',
+      description: 'The indexes of the failed operations of a batch or a transaction.',
     },
+    keyspace: text('For `CONFLICT`: the keyspace of the key on which the transaction last conflicted.'),
+    key: text('For `CONFLICT`: that key, if it is UTF-8 text.'),
+    keyBase64: text('For `CONFLICT`: the bytes of any other key.', { contentEncoding: 'base64' }),
   },
 );
 
@@ -73,6 +76,9 @@ export interface ProblemDetails {
   readonly partition?: number | undefined;
   readonly retryAfterMs?: number | undefined;
   readonly failed?: readonly number[];
+  readonly keyspace?: string;
+  readonly key?: string;
+  readonly keyBase64?: string;
   readonly rate?: RingkeepError['rate'];
 }
 

@@ -23,7 +23,7 @@ function refuseUnsupportedConditions({ method, headers = {} }: Operation, { requ
   if (method === 'GET' || method === 'HEAD' || 'If-Match' in headers) return;
   if ((request.headers['if-match'] ?? request.headers['if-none-match']) !== undefined)
     throw invalid(
-      'this operation does not support If-Match or If-None-Match; a batch has its conditions in its body',
+      'this operation does not support If-Match or If-None-Match; a batch or a transaction has its conditions in its body',
     );
 }
 

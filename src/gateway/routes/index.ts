@@ -9,6 +9,7 @@ import { LIVE_OPERATION } from './live.ts';
 import { LOGIN_OPERATIONS } from './login.ts';
 import { PLAYGROUND_OPERATIONS } from './playground.ts';
 import { RANGE_OPERATIONS } from './ranges.ts';
+import { TRANSACTION_OPERATION } from './transaction.ts';
 import { WATCH_OPERATION } from './watch.ts';
 
 export type * from './playground-types.ts';
@@ -17,6 +18,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...KEY_OPERATIONS,
   COUNTER_OPERATION,
   BATCH_OPERATION,
+  TRANSACTION_OPERATION,
   ...RANGE_OPERATIONS,
   WATCH_OPERATION,
   ...LOGIN_OPERATIONS,

@@ -32,7 +32,11 @@ const CHANGE = schema.object(
     partition: schema.integer('The partition. Changes are in order within one partition.'),
     initial: schema.flag('True if the entry belongs to the snapshot.'),
   },
-  { ...KEY_FIELDS, ...VALUE_FIELDS },
+  {
+    ...KEY_FIELDS,
+    ...VALUE_FIELDS,
+    transaction: schema.text('If a transaction made the change: its id, which all its changes share.'),
+  },
 );
 
 async function sendChanges(
@@ -47,12 +51,19 @@ async function sendChanges(
     POSITION_MS,
   );
   try {
-    for await (const { keyBytes, type, version, expiresAt, partition, initial, value } of watch) {
+    for await (const {
+      keyBytes,
+      type,
+      version,
+      expiresAt,
+      partition,
+      initial,
+      transaction,
+      value,
+    } of watch) {
+      const fields = { type, version, expiresAt, partition, initial, transaction };
       // In valid JSON, a line break can only be whitespace.
-      const data = formatEntry(keyBytes, { type, version, expiresAt, partition, initial }, value).replace(
-        /[\r\n]/g,
-        ' ',
-      );
+      const data = formatEntry(keyBytes, fields, value).replace(/[\r\n]/g, ' ');
       if (!response.write(`${hasIds ? `id: ${watch.token}\n` : ''}data: ${data}\n\n`))
         await drain(response, signal);
     }

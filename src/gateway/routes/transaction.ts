@@ -1,0 +1,79 @@
+/** Checks and writes keys of any partitions and keyspaces atomically. */
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { GATEWAY_BATCH_BYTES_MAX, IDEMPOTENCY_KEY_BYTES_MAX } from '../../common/limits.ts';
+import { toJson } from '../../common/text.ts';
+import { defineOperation, JSON_TYPE, Problem, schema } from '../http/index.ts';
+import { type OperationsBody, operationsFailed, operationsIn, operationsSchema } from './batch-operations.ts';
+import { RECEIPT_FIELDS, SESSION_HEADER, TIMEOUT, type WriteQuery, write } from './call-options.ts';
+import { COUNTER_VALUE } from './counters.ts';
+import { keyField } from './entries.ts';
+
+const TRANSACTION = operationsSchema(
+  'Transaction',
+  [
+    { type: 'increment', key: 'balance:ada', delta: -10 },
+    { type: 'increment', key: 'balance:alan', delta: 10 },
+    { type: 'put', keyspace: 'audit', key: 'payment:7', value: { paid: 10 } },
+  ],
+  {
+    keyspace: schema.text(
+      "The key's keyspace. Defaults to that of the request. Empty for the default keyspace.",
+    ),
+  },
+);
+const RECEIPT = schema.object('TransactionReceipt', {
+  id: schema.orNull(
+    schema.text("The transaction's id, which watches report with its changes. Null if `repeated` is true."),
+  ),
+  repeated: RECEIPT_FIELDS.repeated,
+  results: schema.list(
+    'One result for each operation.',
+    schema.object('TransactionResult', {}, COUNTER_VALUE),
+  ),
+});
+
+/** Rethrows an error. A conflict becomes a problem that has its key in fields of their own. */
+function throwWithConflictKey(error: unknown): never {
+  if (!(error instanceof RingkeepError) || error.code !== 'CONFLICT') throw error;
+  const details = { keyspace: error.keyspace!, ...keyField(error.key!) };
+  throw new Problem(409, 'CONFLICT', messageWithoutCode(error), details);
+}
+
+export const TRANSACTION_OPERATION = defineOperation<WriteQuery, OperationsBody>({
+  id: 'writeTransaction',
+  method: 'POST',
+  path: '/transaction',
+  tag: 'Keys',
+  isInKeyspace: true,
+  summary: 'Check and write any keys atomically',
+  description:
+    'The keys may have any hash tags and keyspaces. A `value` is stored as JSON by default. ' +
+    'Conflicts with other transactions are retried until the timeout, and then reported with the code `CONFLICT`.',
+  query: {
+    ack: schema.choice(
+      'Whose disks must have the writes, in every partition. Defaults to at least `quorum`.',
+      ['quorum', 'all'],
+    ),
+    ...TIMEOUT,
+  },
+  headers: {
+    'Idempotency-Key': schema.text(
+      `Up to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours after the transaction has taken effect, repeating the request writes nothing. The results of a repeat have no counter values.`,
+    ),
+    ...SESSION_HEADER,
+  },
+  body: { json: TRANSACTION, bytesMax: GATEWAY_BATCH_BYTES_MAX },
+  responses: {
+    200: { description: 'All operations have taken effect.', content: { 'application/json': RECEIPT } },
+  },
+  problems: [409, 412, 422, 507],
+  async handle(call) {
+    const operations = operationsIn(call, 'transaction');
+    const { applied, id, repeated, results } = await write(call, (options) =>
+      call.keyspace.transact(operations, options),
+    ).catch(throwWithConflictKey);
+    if (!applied) throw operationsFailed(results);
+    const values = results.map(({ exact }) => ({ value: exact ?? undefined }));
+    return call.reply.type(JSON_TYPE).send(toJson({ id, repeated, results: values }));
+  },
+});
