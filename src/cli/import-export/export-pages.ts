@@ -52,6 +52,9 @@ export interface ExportOptions {
   readonly gzip: boolean;
 }
 
+/** What an export reads from: a client, or a snapshot of its cluster. */
+type PageSource = Pick<RingkeepClient, 'partitions' | 'pages'>;
+
 /** A non-empty page of scanned rows, and the position from which the export continues after this page. */
 interface Page {
   readonly rows: readonly ScanRow[];
@@ -59,16 +62,16 @@ interface Page {
 }
 
 async function* pagesFrom(
-  client: RingkeepClient,
+  source: PageSource,
   keyspace: string | undefined,
   start: ExportPosition,
   signal?: AbortSignal,
 ): AsyncGenerator<Page> {
-  const partitions = await client.partitions();
+  const partitions = await source.partitions();
   let rowCount = start.rows;
   for (let partition = start.partition; partition < partitions; partition++) {
     const from = partition === start.partition ? start.cursor : NO_BYTES;
-    for await (const { rows, cursor } of client.pages({
+    for await (const { rows, cursor } of source.pages({
       partition,
       cursor: from,
       ...omitUndefined({ keyspace, signal }),
@@ -85,14 +88,14 @@ async function* pagesFrom(
  * CANCELLED soon after `signal` aborts.
  */
 export async function* exportChunks(
-  client: RingkeepClient,
+  source: PageSource,
   { keyspace, allKeyspaces, withKeys, gzip }: ExportOptions,
   start = EXPORT_START,
   signal?: AbortSignal,
 ): AsyncGenerator<ExportChunk> {
   const lineOf = (row: ScanRow & Row): string =>
     `${withKeys ? rowLine(row, allKeyspaces) : valueLine(row)}\n`;
-  const pages = pagesFrom(client, allKeyspaces ? undefined : keyspace, start, signal);
+  const pages = pagesFrom(source, allKeyspaces ? undefined : keyspace, start, signal);
   let next = await pages.next();
   if (next.done && withKeys && start.rows > 0)
     throw invalidArgument(

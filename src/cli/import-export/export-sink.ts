@@ -13,6 +13,8 @@ import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition
 /** The options of `ringkeep export` that affect how the output is written. */
 export interface SinkFlags extends ExportOptions {
   readonly resume: boolean;
+  /** If true, the export reads a snapshot, which ends with the command, so that it cannot be resumed. */
+  readonly snapshot: boolean;
   readonly allowEmpty: boolean;
 }
 
@@ -40,7 +42,7 @@ function hasData(path: string, { gzip }: ExportOptions): boolean {
   return size > 0 && !(gzip && size === gzipSync('').length);
 }
 
-/** Writes an export to a regular file. Ctrl-C leaves a partial file that `--resume` can continue. */
+/** Writes an export to a regular file. Ctrl-C leaves a partial file if `--resume` can continue it. */
 async function writeToFile(
   path: string,
   flags: SinkFlags,
@@ -57,8 +59,8 @@ async function writeToFile(
     for await (const chunk of chunks(file.position, stop.signal)) await file.add(chunk);
   } catch (error) {
     if (!stop.signal.aborted) return file.abandon().then(() => Promise.reject(error));
-    await file.interrupt(identity);
-    return file.isResumable ? 'interrupted' : 'discarded';
+    await (flags.snapshot ? file.abandon() : file.interrupt(identity));
+    return file.isResumable && !flags.snapshot ? 'interrupted' : 'discarded';
   }
   if (file.position.rows === 0 && !flags.allowEmpty && hasData(path, flags)) {
     await file.abandon();
@@ -81,6 +83,8 @@ async function writeToStream(path: string | null, chunks: ChunkSource): Promise<
 
 /** Checks the destination that the user named, and returns its sink. Throws the operating system's errors. */
 export function openSink(name: string, flags: SinkFlags, command: Command): Sink {
+  if (flags.resume && flags.snapshot)
+    command.error('error: --resume cannot continue a snapshot, which ends with its export; omit --resume');
   const path = STDOUT_PATHS.includes(name) ? name : followLinks(name);
   const isStdout = STDOUT_PATHS.includes(path);
   if (!isStdout && !isDescriptorPath(path)) {

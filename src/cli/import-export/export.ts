@@ -1,7 +1,7 @@
 /**
  * Implements `ringkeep export`, which writes every value of one keyspace, or of all keyspaces, as JSON Lines,
- * partition by partition. Each page of the scan is a linearizable read, but the export as a whole is not a
- * snapshot.
+ * partition by partition. Each page of the scan is a linearizable read, but the export as a whole shows one
+ * moment only with `--snapshot`.
  */
 import { type Command, Option } from 'commander';
 import { countPartition, listKeyspaces } from '../../client/features/index.ts';
@@ -22,6 +22,7 @@ import {
 } from '../shared/index.ts';
 import { EXPORT_START, type ExportChunk, type ExportPosition, exportChunks } from './export-pages.ts';
 import { type ExportOutcome, openSink, type Sink, type SinkFlags } from './export-sink.ts';
+import { exportSnapshotChunks } from './export-snapshot.ts';
 
 interface ExportFlags extends KeyspaceFlags, SinkFlags {}
 
@@ -42,7 +43,7 @@ Bytes are printed as {"$base64": "..."}. A replaced file keeps its mode, owner a
 
 const EXAMPLES = [
   'export backup.jsonl --all-keyspaces',
-  'export backup.jsonl.gz --all-keyspaces --gzip',
+  'export backup.jsonl.gz --all-keyspaces --snapshot --gzip',
   'export users.jsonl --keyspace users',
 ];
 
@@ -67,6 +68,12 @@ function showExportProgress(
   return showProgress(() => ({ count: position().rows, of: 'records', total }));
 }
 
+/** Returns the rights that the export's options need, for the message of a refusal. */
+function rightsAdvice({ snapshot, allKeyspaces }: ExportFlags): string | null {
+  if (snapshot) return '--snapshot needs administer on the cluster, and read on all that it exports';
+  return allKeyspaces ? '--all-keyspaces needs read on all keyspaces; export your own with --keyspace' : null;
+}
+
 /** Writes the export, and resolves with its outcome and the number of rows written. */
 async function writeExport(
   client: RingkeepClient,
@@ -81,7 +88,10 @@ async function writeExport(
     // them.
     if (isProgressVisible() && !(sink.isStdout && process.stdout.isTTY))
       hide = showExportProgress(client, flags, () => position);
-    for await (const chunk of exportChunks(client, flags, start, signal)) {
+    const source = flags.snapshot
+      ? exportSnapshotChunks(client, flags, signal)
+      : exportChunks(client, flags, start, signal);
+    for await (const chunk of source) {
       yield chunk;
       position = chunk.position;
     }
@@ -90,9 +100,9 @@ async function writeExport(
     const outcome = await sink.write(chunks, client.context.cluster.clusterId);
     return { outcome, rows: position.rows };
   } catch (error) {
-    if (!flags.allKeyspaces || !(error instanceof RingkeepError) || error.code !== 'PERMISSION_DENIED')
+    const advice = rightsAdvice(flags);
+    if (advice === null || !(error instanceof RingkeepError) || error.code !== 'PERMISSION_DENIED')
       throw error;
-    const advice = '--all-keyspaces needs read on all keyspaces; export your own with --keyspace';
     throw new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice}`);
   } finally {
     hide();
@@ -138,10 +148,11 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
     const { outcome, rows } = await writeExport(client, sink, flags);
     const values = `${rows.toLocaleString('en')} ${rows === 1 ? 'value' : 'values'}`;
     if (outcome === 'interrupted' || outcome === 'discarded') {
+      const obstacle = flags.snapshot ? 'its snapshot has ended' : `the directory of ${name} is not writable`;
       const next =
         outcome === 'interrupted'
           ? 'the same command with --resume continues from there'
-          : `the export cannot be resumed, because the directory of ${name} is not writable`;
+          : `the export cannot be resumed, because ${obstacle}`;
       printNote(
         flags.json ? JSON.stringify({ event: 'interrupted', rows }) : `stopped after ${values}; ${next}`,
       );
@@ -184,6 +195,7 @@ export function addExportCommand(program: Command, setStatus: SetStatus): void {
         .default(false)
         .conflicts('keyspace'),
     )
+    .option('--snapshot', 'export one moment of the whole cluster; needs the right administer', false)
     .option('--gzip', 'compress the output', false)
     .option('--allow-empty', 'replace an existing file even if there are no keys to export', false)
     .option('--resume', 'continue an export to this file that was interrupted by Ctrl-C', false)

@@ -1,19 +1,23 @@
 /**
  * Implements `ringkeep batch`, which reads operations as JSON lines and applies them atomically to keys with
- * the same hash tag. Values are stored with the `json` codec, and their numbers are kept exactly as written.
+ * the same hash tag or, as a transaction, to any keys. Values are stored with the `json` codec, and their
+ * numbers are kept exactly as written.
  */
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { JsonText } from '../../client/calls/index.ts';
-import type { BatchOperation, BatchReceipt } from '../../client/index.ts';
+import type { BatchReceipt, TransactOperation, TransactReceipt } from '../../client/index.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { compactJson, fieldSource, parseExact, parseJson } from '../../common/json-source.ts';
 import { toJson } from '../../common/text.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import {
   EXIT,
+  escapeText,
   inKeyspace,
   invalidArgument,
+  plural,
   print,
   printNote,
   requireFile,
@@ -23,55 +27,95 @@ import {
 } from '../shared/index.ts';
 import { DURABILITY_TEXT, formatKeyState, type WriteFlags, withWrite, writeOptions } from './writes.ts';
 
+interface BatchFlags extends WriteFlags {
+  readonly transaction: boolean;
+}
+
 const HELP = `
 Each line is one operation: put (value, ttlMs), delete, increment (delta, ttlMs) or check, with a key.
 Any operation except increment can have a condition: ifAbsent, ifExists or ifVersion.
-All keys must have the same {tag}.
+All keys must have the same {tag}. With --transaction they need not, and an operation can name its keyspace.
 
-Example:
+Examples:
   ringkeep batch - <<END
   {"type":"increment","key":"stock:{tea}","delta":-2}
   {"type":"put","key":"order:{tea}:7","value":{"amount":2},"ifAbsent":true}
   END
 
-Exit status: 0 if it was written; 1 if a condition did not hold; 4 after an error.
+  ringkeep batch --transaction - <<END
+  {"type":"put","keyspace":"emails","key":"ada@example.com","value":"user:1","ifAbsent":true}
+  {"type":"put","key":"user:1","value":{"email":"ada@example.com"}}
+  END
+
+Exit status: 0 if it was written; 1 if a condition did not hold; 4 after an error, such as CONFLICT.
 `;
 
-function parseOperation(line: string, number: number): BatchOperation {
-  const operation = parseJson(line) as { value?: unknown; delta?: unknown } | null | undefined;
+function parseOperation(line: string, number: number, { transaction }: BatchFlags): TransactOperation {
+  const operation = parseJson(line) as Record<string, unknown> | null | undefined;
   if (operation === undefined)
     throw invalidArgument(`line ${number} is not JSON; write each operation on one line`);
+  if (operation?.keyspace !== undefined && !transaction)
+    throw invalidArgument(
+      `line ${number} names a keyspace; add --transaction, or use --keyspace for all lines`,
+    );
   if (operation?.value !== undefined) operation.value = new JsonText(compactJson(fieldSource(line, 'value')));
   if (typeof operation?.delta === 'number') operation.delta = parseExact(fieldSource(line, 'delta'));
-  return operation as BatchOperation;
+  return operation as TransactOperation;
 }
 
 /** Parses one batch operation per line. The SDK validates the operations later. */
-function parseOperations(input: Uint8Array): BatchOperation[] {
+function parseOperations(input: Uint8Array, flags: BatchFlags): TransactOperation[] {
   const text = decodeText(input);
   if (text === null) throw invalidArgument('the batch is not UTF-8 text, nor UTF-16; save it as UTF-8');
   const lines = text.split(text.includes('\n') ? '\n' : '\r');
-  return lines.flatMap((line, at) => (line.trim() === '' ? [] : parseOperation(line, at + 1)));
+  return lines.flatMap((line, at) => (line.trim() === '' ? [] : parseOperation(line, at + 1, flags)));
 }
 
-async function printReceipt(operations: readonly BatchOperation[], receipt: BatchReceipt): Promise<void> {
-  const { applied, version, durability, results } = receipt;
-  if (applied)
-    await print(`wrote ${operations.length} keys (version ${version}, on ${DURABILITY_TEXT[durability]})`);
-  for (const [at, { key, type }] of operations.entries()) {
-    const { failed, version: currentVersion, exact } = results[at]!;
-    if (failed) printNote(`not written: ${formatKeyState(key, currentVersion)}`);
-    else if (applied && type === 'increment' && exact !== null) await print(`${key} ${exact}`);
+/** Returns the line that reports a batch or a transaction whose conditions have held. */
+function formatSummary(
+  operations: readonly TransactOperation[],
+  receipt: BatchReceipt | TransactReceipt,
+): string {
+  if ('durability' in receipt)
+    return `wrote ${operations.length} keys (version ${receipt.version}, on ${DURABILITY_TEXT[receipt.durability]})`;
+  if (receipt.repeated) return 'repeated request: the transaction has already been applied';
+  const writes = operations.filter(({ type }) => type !== 'check').length;
+  return writes === 0 ? 'all conditions hold' : `wrote ${plural(writes, 'key')} (transaction ${receipt.id})`;
+}
+
+async function printReceipt(
+  operations: readonly TransactOperation[],
+  receipt: BatchReceipt | TransactReceipt,
+): Promise<void> {
+  const { applied, results } = receipt;
+  if (applied) await print(formatSummary(operations, receipt));
+  for (const [at, { key, keyspace, type }] of operations.entries()) {
+    const { failed, version, exact } = results[at]!;
+    const name = escapeText(keyspace === undefined ? `${key}` : `${key} (keyspace ${keyspace || "''"})`);
+    if (failed) printNote(`not written: ${formatKeyState(name, version)}`);
+    else if (applied && type === 'increment' && exact !== null) await print(`${name} ${exact}`);
   }
 }
 
-async function batch(file: string, flags: WriteFlags): Promise<number> {
+/** Rethrows an error. A conflict gets advice for the command line. */
+function throwWithAdvice(error: unknown): never {
+  if (!(error instanceof RingkeepError) || error.code !== 'CONFLICT') throw error;
+  const advice = 'nothing was written, so repeat the command or raise --timeout';
+  throw new RingkeepError(error.code, `${escapeText(messageWithoutCode(error))}; ${advice}`);
+}
+
+async function batch(file: string, flags: BatchFlags): Promise<number> {
   if (file !== '-') requireFile(file);
-  const operations = parseOperations(file === '-' ? await buffer(process.stdin) : await readFile(file));
+  const operations = parseOperations(
+    file === '-' ? await buffer(process.stdin) : await readFile(file),
+    flags,
+  );
   return inKeyspace(
     flags,
     async (keys, client) => {
-      const receipt = await keys.batch(operations, writeOptions(flags));
+      const receipt = flags.transaction
+        ? await keys.transact(operations, writeOptions(flags)).catch(throwWithAdvice)
+        : await keys.batch(operations, writeOptions(flags));
       if (flags.json) await print(toJson({ ...receipt, session: client.defaultSession.token }));
       else await printReceipt(operations, receipt);
       return receipt.applied ? EXIT.OK : EXIT.FAILED;
@@ -83,9 +127,10 @@ async function batch(file: string, flags: WriteFlags): Promise<number> {
 /** Adds the command `batch`. */
 export function addBatchCommand(program: Command, setStatus: SetStatus): void {
   withWrite(withKeyspace(program.command('batch')))
-    .description('atomically write keys with the same hash tag; exit status 1 if a condition fails')
+    .description('atomically write several keys; exit status 1 if a condition fails')
     .argument('<file>', 'lines of JSON; - reads them from stdin')
+    .option('--transaction', 'allow keys with any hash tags, in any keyspaces', false)
     .addHelpText('after', HELP)
     .hook('preAction', reserveExitOne)
-    .action(async (file: string, flags: WriteFlags) => setStatus(await batch(file, flags)));
+    .action(async (file: string, flags: BatchFlags) => setStatus(await batch(file, flags)));
 }

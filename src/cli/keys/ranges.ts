@@ -95,11 +95,12 @@ async function printChanges(
   { json, limit = Number.POSITIVE_INFINITY }: WatchFlags,
 ): Promise<void> {
   let printed = 0;
-  for await (const { type, partition, initial, ...entry } of changes) {
+  for await (const { type, partition, initial, transaction, ...entry } of changes) {
     const line = escapeJsonControls(entryLine(entry, json));
     if (json) {
       const more = `"type":"${type}","partition":${partition},"initial":${initial},"token":"${changes.token}"`;
-      await print(`{${more},${line.slice(1)}`);
+      const cause = transaction === undefined ? '' : `,"transaction":${JSON.stringify(transaction)}`;
+      await print(`{${more}${cause},${line.slice(1)}`);
     } else await print(`${type}\t${line}`);
     printed += 1;
     if (printed >= limit) return;
@@ -149,6 +150,7 @@ export function addRangeCommands(program: Command): void {
       'after',
       '\nEach line has `put` or `delete`, the key and the value, separated by tabs.\n' +
         'The resume token is printed at the end, and in every line of --json.\n' +
+        'With --json, the changes that a transaction has made have its id in the field `transaction`.\n' +
         '\nExamples:\n  ringkeep watch user:\n  ringkeep watch --snapshot --keyspace orders --json\n',
     )
     .action(watch);

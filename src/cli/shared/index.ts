@@ -19,6 +19,7 @@ export {
 export * from './local-clusters.ts';
 export * from './options.ts';
 export {
+  cleanUpBeforeExit,
   confirm,
   EXIT,
   exitOnClosedOutput,

@@ -50,6 +50,8 @@ const ERASE = '\r\u001b[K';
 
 let isLineShown = false;
 let errorStatus: number = EXIT.FAILED;
+/** The work that must be done before the process exits because its stdout has failed, if any. */
+let pendingCleanUp: (() => Promise<void>) | null = null;
 
 /**
  * Reserves exit status 1 for the command's negative answer, such as `get` finding no key. After this call, an
@@ -124,10 +126,31 @@ export function showStatusLine(text: () => string): () => void {
 /** Makes the process exit quietly when the reader of its stdout closes the pipe. */
 export function exitOnClosedOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'EPIPE') process.exit(EXIT.OK);
-    process.exit(printError(error, process.argv.includes('--json')));
+    const exit = (): never =>
+      process.exit(error.code === 'EPIPE' ? EXIT.OK : printError(error, process.argv.includes('--json')));
+    if (pendingCleanUp === null) exit();
+    else void pendingCleanUp().then(exit);
   });
   process.stderr.on('error', () => {});
+}
+
+/**
+ * Makes the process wait for `cleanUp` before it exits because its stdout has failed, or because of one of
+ * `signals`. A second signal of the same kind ends the process at once. `cleanUp` must not reject. Returns a
+ * function that undoes this call.
+ */
+export function cleanUpBeforeExit(
+  cleanUp: () => Promise<void>,
+  signals: readonly NodeJS.Signals[],
+): () => void {
+  const onSignal = (signal: NodeJS.Signals): void =>
+    void cleanUp().then(() => process.kill(process.pid, signal));
+  pendingCleanUp = cleanUp;
+  for (const signal of signals) process.once(signal, onSignal);
+  return () => {
+    pendingCleanUp = null;
+    for (const signal of signals) process.off(signal, onSignal);
+  };
 }
 
 /**
