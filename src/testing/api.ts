@@ -40,7 +40,7 @@ export interface ClusterOptions {
 /** The options of `loseNextReply`: which write loses its reply, and whether the client's retry succeeds. */
 export interface LossOptions {
   /**
-   * Drops only the reply to a write of this key, sent alone or in a batch. By default any write matches,
+   * Drops only the reply to a write of this key, sent alone, in a batch or in a transaction. By default any write matches,
    * including the acquisition of a lock.
    */
   readonly key?: Key;

@@ -4,7 +4,7 @@
  * up, and every partition that can have a leader has one.
  */
 import { type NodeRecord, type PartitionRecord, quorumSize, type Topology } from '../common/topology.ts';
-import type { Leader, Salting } from '../node/core/index.ts';
+import type { Leader, Salting, Transactions } from '../node/core/index.ts';
 import type { CoreRunner } from '../node/shell/index.ts';
 import { type Network, ROUTER } from './network.ts';
 import type { LocalNode } from './node.ts';
@@ -14,6 +14,7 @@ export interface ServingPartition {
   readonly runner: CoreRunner;
   readonly leadership: Leader;
   readonly salting: Salting;
+  readonly transactions: Transactions;
 }
 
 export class ClusterMonitor {
@@ -97,8 +98,8 @@ export class ClusterMonitor {
     const runner = this.#runnerOf(leader.node)!;
     const serving = runner.core.leadershipOf(partition);
     if (serving === null) return null;
-    const { leader: leadership, salting } = serving;
+    const { leader: leadership, salting, transactions } = serving;
     const isServing = leadership.epoch === epoch && leadership.serving && leadership.pauseTarget === '';
-    return isServing && leadership.hasQuorumContact() ? { runner, leadership, salting } : null;
+    return isServing && leadership.hasQuorumContact() ? { runner, leadership, salting, transactions } : null;
   }
 }

@@ -67,7 +67,9 @@ export class LostReplies {
     const write = writes.get(reply.id);
     writes.delete(reply.id);
     if (write === undefined || reply.receipt?.conditionFailed !== false) return reply;
-    const items = write.batch?.items ?? [write];
+    // A transaction that has conflicted has written nothing.
+    if (reply.receipt.transaction?.conflict) return reply;
+    const items = (write.batch ?? write.transact)?.items ?? [write];
     const loss = this.pendingLosses.find(
       ({ key }) => key === null || items.some((item) => bytesEqual(item.key, key)),
     );

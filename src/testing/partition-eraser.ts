@@ -2,14 +2,16 @@
  * Inspects and empties a partition directly on its leader. Keys are deleted through ordinary log entries, so
  * followers, watches and later leaders process the deletions like any others. Progress is polled instead of
  * awaited, because the leader can lose its leadership at any time.
+ * INVARIANT: no key is deleted while a transaction has locked or reserved it.
  */
 import { randomBytes } from 'node:crypto';
-import { keyAfter, NO_BYTES } from '../common/bytes.ts';
+import { keyAfter, NO_BYTES, toLatin1 } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
 import {
   type Command,
   expiryRow,
-  isArchivedSessionKey,
+  isBookkeepingKey,
+  type Leader,
   NO_CONDITION,
   SUB_COUNTER_PREFIX,
   storeKey,
@@ -21,6 +23,8 @@ import type { Page, PageRange } from '../node/store/index.ts';
 import type { ServingPartition } from './cluster-monitor.ts';
 
 const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };
+/** A lock that is older than this is assumed to wait for the end of a fault. That is longer than a failover. */
+const STUCK_LOCK_MS = 2_000;
 
 /**
  * Reads a page of rows directly from the partition's leader. The rows reflect all log entries whose results
@@ -45,11 +49,19 @@ function isDecided({ leadership: { replica } }: ServingPartition, index: number)
   return replica.machine.decidedIndex >= index;
 }
 
-/** Returns true if the partition still stores values that expire at or before `time`. */
+/**
+ * Returns true if the partition still stores values that expire at or before `time`. Values that cannot be removed
+ * because a transaction waits for the end of a fault do not count.
+ */
 export async function hasExpiredValues(serving: ServingPartition, time: number): Promise<boolean> {
   const { partition, generation } = serving.leadership.replica.machine;
   const bound = (at: number) => storeKey(partition, generation, TABLE_EXPIRIES, expiryRow(at, NO_BYTES));
-  return (await readPage(serving, { from: bound(0), to: bound(time + 1), bytesMax: 1 })).rows.length > 0;
+  const { rows } = await readPage(serving, { ...PAGE, from: bound(0), to: bound(time + 1) });
+  const keyOffset = bound(0).length;
+  return rows.some(({ key }) => {
+    const lock = serving.transactions.control.locks.claims.holderOf(toLatin1(key.subarray(keyOffset)));
+    return lock === undefined || serving.runner.core.now - lock.since < STUCK_LOCK_MS;
+  });
 }
 
 export class PartitionEraser {
@@ -62,6 +74,10 @@ export class PartitionEraser {
    */
   async *empty(serving: ServingPartition): AsyncGenerator<string, void> {
     const { log, machine, partition } = serving.leadership.replica;
+    // A transaction that has committed may not have created its keys here yet.
+    const { locks } = serving.transactions.control;
+    for (const lock of [...locks.all()])
+      while (locks.get(lock.id) === lock) yield `transaction ${lock.id} has not finished`;
     // Wait until the leader has committed and executed its whole log. Writes with `ack: 'leader'` are
     // acknowledged before that, and their keys would otherwise be missed.
     let last = log.lastIndex;
@@ -74,26 +90,61 @@ export class PartitionEraser {
       const { rows, more }: Page = await readPage(serving, { ...PAGE, from, to });
       yield 'some keys are not deleted yet';
       // Archived dedup sessions are kept, like the sessions in memory, so that no retry is applied twice.
+      // The rows of prepared transactions end with their locks.
       const keys = rows
         .map(({ key }) => key.subarray(range.from.length))
-        .filter((key) => !isArchivedSessionKey(key));
-      const items = keys.map((key) => ({ kind: 'delete', key, condition: NO_CONDITION }) as const);
-      if (items.length > 0) last = this.#append(serving, { kind: 'batch', items });
+        .filter((key) => !isBookkeepingKey(key));
+      if (keys.length > 0) last = yield* this.#delete(serving, keys);
       while (!isDecided(serving, last)) yield 'the deletions are not committed';
       from = more ? keyAfter(rows.at(-1)!.key) : null;
     }
     while (serving.leadership.minVoterMatch() < last) yield 'a follower is behind';
     // Followers serve stale reads and learn of a commit only with the next entry, so append one more entry to
     // make the deletions visible there.
-    this.#append(serving, { kind: 'tick' });
+    serving.runner.run(() => serving.leadership.append({ kind: 'tick' }));
   }
 
-  #append({ runner, leadership }: ServingPartition, command: Command): number {
+  /**
+   * Appends the deletion of keys, and returns its log index. Like a plain write, it queues behind locks and
+   * reservations, so that a steady stream of transactions cannot keep it waiting.
+   */
+  *#delete(
+    { runner, leadership, transactions }: ServingPartition,
+    keys: Uint8Array[],
+  ): Generator<string, number> {
+    const { locks, reservations, waiters } = transactions.control;
+    const footprint = { writes: keys.map(toLatin1), reads: [], ranges: [] };
+    const items = keys.map((key) => ({ kind: 'delete', key, condition: NO_CONDITION }) as const);
+    let index = 0;
+    let isQueued = false;
+    const giveUp = (): void => {
+      isQueued = false;
+    };
+    const resume = (): void => {
+      const blocker = (locks.claims.findConflict(footprint) ?? reservations.findConflict(footprint))?.holder;
+      isQueued = blocker !== undefined;
+      if (blocker === undefined) index = this.#append(leadership, { kind: 'batch', items });
+      else
+        waiters.add({
+          blocker,
+          footprint,
+          since: 0,
+          deadline: Infinity,
+          isWanted: () => true,
+          resume,
+          giveUp,
+        });
+    };
+    for (;;) {
+      if (index === 0 && !isQueued) runner.run(resume);
+      if (index > 0) return index;
+      yield 'a transaction has locked or reserved some keys';
+    }
+  }
+
+  #append(leadership: Leader, command: Command): number {
     const sequence = ++this.#sequence;
-    runner.run(() => {
-      const id = { client: this.#client, sequence, lowWater: sequence, sessionTime: leadership.clock };
-      leadership.append(command, command.kind === 'tick' ? null : id);
-    });
-    return leadership.replica.log.lastIndex;
+    const id = { client: this.#client, sequence, lowWater: sequence, sessionTime: leadership.clock };
+    return leadership.append(command, id);
   }
 }

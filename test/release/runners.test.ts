@@ -62,7 +62,7 @@ const RUNNERS = [
     args: ['--test', '--test-reporter=tap'],
     head: "import { after, before, beforeEach, mock, test } from 'node:test';",
     fake: 'mock.timers.enable();',
-    passed: /# pass 7\n/,
+    passed: /# pass 8\n/,
   },
   {
     name: 'Vitest',
@@ -120,13 +120,13 @@ function write(runner: (typeof RUNNERS)[number], name: string, source: string, f
 it.each(DOM_RUNNERS)('the recipes pass under $name', { timeout: 120_000 }, async (runner) => {
   const args = write(runner, 'dom', RECIPES + MORE + IN_DOM);
   const { status, stdout, stderr } = await runProgram(process.execPath, args, { cwd, env });
-  expect(stdout + stderr).toMatch(/Tests:? +8 passed/);
+  expect(stdout + stderr).toMatch(/Tests:? +9 passed/);
   expect(stdout + stderr).not.toMatch(/still open|did not exit|torn down/);
   expect(status, stdout + stderr).toBe(0);
 });
 
 describe.each(RUNNERS)('under $name', { timeout: 120_000 }, (runner) => {
-  const { fake, passed = /Tests:? +7 passed/ } = runner;
+  const { fake, passed = /Tests:? +8 passed/ } = runner;
 
   it.each([
     ['real', ''],

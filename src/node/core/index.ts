@@ -41,7 +41,7 @@ export {
   generationOf,
   hasLostKeys,
   initialState,
-  isArchivedSessionKey,
+  isBookkeepingKey,
   isLost,
   isTransactionCommand,
   keyCommands,
@@ -77,3 +77,4 @@ export {
   verifyRow,
 } from './state/index.ts';
 export type { CoreStats } from './stats.ts';
+export type { Transactions } from './transactions/index.ts';

@@ -58,6 +58,7 @@ export {
   generationOf,
   INTERNAL_KEY_PREFIX,
   isArchivedSessionKey,
+  isBookkeepingKey,
   LOST_DECISIONS_KEY,
   PREPARED_ROWS_RANGE,
   preparedRowKey,
