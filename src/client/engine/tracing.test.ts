@@ -370,6 +370,8 @@ describe('docs/DIAGNOSTICS-CHANNELS.md', () => {
       'asyncStart',
       'asyncEnd',
       ...Object.keys(seen.at(-1)![1]),
+      // Only a step of a transaction has this field; see test/cluster/transaction-tracing.test.ts.
+      'conflict',
     ]);
   });
 });

@@ -13,6 +13,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import type { Outcome, RingkeepError } from '../../common/errors.ts';
 import { combineTraceParents, isSampled, type RequestTraceContext } from '../../common/trace-parent.ts';
+import type { Receipt } from '../../wire/protocol/index.ts';
 import {
   ACKS,
   type Ack,
@@ -37,7 +38,7 @@ export interface OperationTrace {
   readonly keyspace: string;
   /** The size of the keys and values that are sent, in bytes. */
   readonly bytes: number;
-  /** The number of operations in a batch. 1 for all other kinds. */
+  /** The number of operations in a batch or in a transaction's commit. 1 for all other kinds. */
   readonly batchSize: number;
   /** The read level of a get. Null for all other kinds. */
   readonly read: ReadLevel | null;
@@ -66,6 +67,11 @@ export interface OperationTrace {
   readonly outcome: 'ok' | Outcome | null;
   /** The error that the caller receives. Present only after the operation has failed. */
   readonly error?: RingkeepError;
+  /**
+   * Present only after a `transact` or `validate` has ended with a conflict, which is not an error: `written`,
+   * `locked`, `reserved`, `expired` or `untracked`. The SDK then runs the transaction again, if it has time.
+   */
+  readonly conflict?: string;
 }
 
 /**
@@ -224,9 +230,12 @@ class Trace implements RequestTrace {
     this.#caller.runInAsyncScope(retries.publish, retries, retry);
   }
 
-  /** Publishes the end of the operation. `error` is null on success. */
-  ended({ partition }: TracedOperation, error: RingkeepError | null): void {
+  /** Publishes the end of the operation. `error` is null if it has a result. */
+  ended({ partition, spec }: TracedOperation, error: RingkeepError | null, result?: unknown): void {
     const operation = this.#message;
+    const mayConflict = error === null && (spec.kind === 'transact' || spec.kind === 'validate');
+    const conflict = mayConflict ? (result as Receipt).transaction?.conflict : null;
+    if (conflict) operation.conflict = conflict.reason;
     if (partition >= 0) operation.partition = partition;
     operation.outcome = error === null ? 'ok' : error.outcome;
     if (error !== null) {
@@ -290,7 +299,7 @@ function runTraced<T>(
     operations.end.publish(message);
     return promise.then(
       (result) => {
-        trace.ended(operation, null);
+        trace.ended(operation, null, result);
         return result;
       },
       (error: RingkeepError) => {

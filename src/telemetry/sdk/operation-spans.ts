@@ -26,10 +26,18 @@ function hasSampledFlag({ traceFlags }: SpanContext): boolean {
   return (traceFlags & TraceFlags.SAMPLED) !== 0;
 }
 
-function attributesOf({ attempts, partition, address, batchSize, error }: OperationTrace): Attributes {
+function attributesOf({
+  attempts,
+  partition,
+  address,
+  batchSize,
+  conflict,
+  error,
+}: OperationTrace): Attributes {
   const attributes: Attributes = { 'ringkeep.attempts': attempts };
   if (partition !== null) attributes['ringkeep.partition'] = partition;
   if (batchSize > 1) attributes['db.operation.batch.size'] = batchSize;
+  if (conflict !== undefined) attributes['ringkeep.conflict'] = conflict;
   const [, host, port] = ADDRESS.exec(address ?? '') ?? [];
   if (host !== undefined) Object.assign(attributes, { 'server.address': host, 'server.port': Number(port) });
   if (error) Object.assign(attributes, { 'error.type': error.code, 'ringkeep.outcome': error.outcome });
