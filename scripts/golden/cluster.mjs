@@ -22,7 +22,7 @@ export class GoldenCluster {
   /**
    * `name` is the folder below test/golden, which must not exist. `options` has the built `checkout` that runs the
    * cluster, the `protocol` version that it speaks, the number of `partitions`, and `nodeFlags`. With `withoutRouter`, the
-   * router's directory is not stored.
+   * router's directory is not stored. `preload` is the URL of a module that may patch the checkout's classes.
    */
   constructor(name, options) {
     this.#target = join(ROOT, 'test/golden', name);
@@ -72,9 +72,10 @@ export class GoldenCluster {
   }
 
   async #startProcess(name, args) {
-    const { checkout, protocol } = this.#options;
+    const { checkout, protocol, preload } = this.#options;
     const place = ['--data', join(this.directory, name), '--listen', '127.0.0.1:0'];
     const command = [
+      ...(preload ? ['--import', preload] : []),
       join(checkout, 'bin/ringkeep.js'),
       ...args,
       ...place,
@@ -82,7 +83,8 @@ export class GoldenCluster {
       `${protocol}`,
       '--json',
     ];
-    const child = spawn(process.execPath, command, { stdio: ['ignore', 'pipe', 'ignore'] });
+    const env = { ...process.env, ...(preload && { RINGKEEP_UNBUNDLED: '1' }) };
+    const child = spawn(process.execPath, command, { env, stdio: ['ignore', 'pipe', 'ignore'] });
     this.#children.push(child);
     let text = '';
     for await (const chunk of child.stdout.iterator({ destroyOnReturn: false })) {

@@ -166,9 +166,13 @@ export async function putBasics(db) {
   await putCounters(db);
 }
 
-/** Writes until everything so far is in tables, and then some keys that are only in the logs if the cluster is killed at once. */
-export async function putTablesAndTail(db) {
+/**
+ * Writes until everything so far is in tables, and then some keys that are only in the logs if the cluster is killed at once.
+ * `beforeTail` runs in between.
+ */
+export async function putTablesAndTail(db, beforeTail) {
   await fill(db);
   await delay(CHECKPOINT_MS);
+  await beforeTail?.();
   await putTail(db);
 }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
 import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../support/in-process-cluster.ts';
-import { keyIn, stallCommit } from '../support/stalled-commits.ts';
+import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 
 const HELD = { protocolMax: UNGATED_PROTOCOL };
 

@@ -3,13 +3,29 @@
  * their makers and then process after process to the present one, under load; and straight with the present build. Everything that the
  * manifest names is read, and the replicas agree.
  */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Level } from 'level';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
+import { NO_BYTES } from '../../src/common/bytes.ts';
+import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
+import {
+  appliedMarkTrailer,
+  decodeEntry,
+  decodeTrailer,
+  relativeKey,
+  stripRowChecksum,
+  TABLE_META,
+} from '../../src/node/core/index.ts';
 import { FORMAT_VERSION } from '../../src/node/meta/format.ts';
+import { dumpWal } from '../../src/node/wal/dump.ts';
+import { HEADER_BYTES } from '../../src/node/wal/record.ts';
+import { segmentName } from '../../src/node/wal/segment.ts';
 import { runCommand } from '../support/command.ts';
 import { Load } from '../support/generators/load.ts';
 import { expectGolden, type Golden, goldenDirectories, unpackGolden } from '../support/golden.ts';
@@ -47,6 +63,11 @@ function open(cluster: ProcessCluster): RingkeepClient {
 async function expectAll(client: RingkeepClient, golden: Golden): Promise<void> {
   await expectGolden(client, golden, 'linearizable');
   await expectGolden(client, golden, 'quorum');
+}
+
+async function expectTransactionsFinished(client: RingkeepClient, { stalled = {} }: Golden): Promise<void> {
+  const values = await client.keyspace('stalled').getMany(Object.keys(stalled), { timeoutMs: 60_000 });
+  expect(values.map((value) => value ?? null)).toEqual(Object.values(stalled));
 }
 
 async function expectScrubAgrees(cluster: ProcessCluster, golden: Golden): Promise<void> {
@@ -117,6 +138,31 @@ it.each(GOLDEN)('format $format has tables, and a log that holds what was writte
   }
 });
 
+it.each(GOLDEN.filter(({ stalled }) => stalled !== undefined))(
+  'format $format has all entries of transactions in its logs, and locks and decisions in its tables',
+  async (golden) => {
+    const { cluster } = await unpacked(golden);
+    const { data } = cluster.node('n1');
+    const kinds = [...dumpWal(new NodeDisk(data), 'wal')].flatMap((line) => {
+      if (line.kind !== 'record' || line.type !== 'entry' || line.copy) return [];
+      const bytes = readFileSync(join(data, 'wal', segmentName(line.segment))).subarray(
+        line.offset + HEADER_BYTES,
+      );
+      return decodeEntry(bytes.subarray(0, line.payloadBytes)).command.kind;
+    });
+    expect(kinds).toEqual(expect.arrayContaining(['prepare', 'commit', 'finish', 'forget']));
+    const level = new Level<Buffer, Buffer>(join(data, 'store'), {
+      keyEncoding: 'buffer',
+      valueEncoding: 'buffer',
+    });
+    const marks = (await level.iterator().all()).filter(([key]) => relativeKey(key)[0] === TABLE_META);
+    await level.close();
+    const states = marks.map(([, row]) => decodeTrailer(appliedMarkTrailer(stripRowChecksum(NO_BYTES, row))));
+    expect(states.flatMap(({ transactions }) => [...transactions.locks]).length).toBeGreaterThanOrEqual(3);
+    expect(states.flatMap(({ transactions }) => [...transactions.decisions])).not.toEqual([]);
+  },
+);
+
 function segment(record: Record<string, unknown>): number {
   return Number(record.segment);
 }
@@ -140,6 +186,7 @@ it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
     expect(await peerProtocols(cluster)).toEqual(Array(6).fill(golden.protocol));
     const client = open(cluster);
     await expectAll(client, golden);
+    await expectTransactionsFinished(client, golden);
     const once = () => client.increment('counted once', 5, { idempotencyKey: 'before the upgrade' });
     const first = await once();
     expect(first).toMatchObject({ repeated: false, value: 5 });
@@ -195,6 +242,7 @@ it.each(GOLDEN)(
     await cluster.whenHealthy();
     const client = open(cluster);
     await expectAll(client, golden);
+    await expectTransactionsFinished(client, golden);
     await expectScrubAgrees(cluster, golden);
     await expectNobodyCondemned(cluster);
     // It goes on from there.

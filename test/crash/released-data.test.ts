@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { EXPIRY_PROTOCOL } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
@@ -43,7 +43,7 @@ it('opens every kind of data, and goes on from there', async () => {
   const { salts } = await db.admin.hot();
   expect(salts.map(({ key }) => Buffer.from(key).toString()).sort()).toEqual(['salted', 'salted counter']);
 
-  await soon(async () => expect((await cluster.topology()).protocolGate).toBe(EXPIRY_PROTOCOL));
+  await soon(async () => expect((await cluster.topology()).protocolGate).toBe(PROTOCOL_MAX));
   await db.put('salted', 'new');
   await db.add('salted counter');
   await db.admin.unsalt('salted counter');

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
-import { EXPIRY_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';
 import {
   type ClusterProcess,
@@ -17,6 +17,7 @@ import {
   prepareCluster,
 } from '../support/processes.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
+import { keyIn } from '../support/unfinished-transactions.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 
 const PARTITIONS = 3;
@@ -154,7 +155,7 @@ it('keeps replicas equal through an upgrade, and raises the gate after the last 
     expect(await mixed.gate()).toBe(UNGATED_PROTOCOL);
   }
   await Promise.all([mixed.change(cluster.node('n3'), []), mixed.write()]);
-  await mixed.whenGate(EXPIRY_PROTOCOL);
+  await mixed.whenGate(PROTOCOL_MAX);
   await mixed.expectAgreement();
   await mixed.expectExpiredAbsent();
 
@@ -171,7 +172,7 @@ it('refuses an old node while the gate is raised, and serves without it', {
 }, async () => {
   const mixed = await MixedCluster.start([]);
   const { cluster } = mixed;
-  expect(await mixed.gate()).toBe(EXPIRY_PROTOCOL);
+  expect(await mixed.gate()).toBe(PROTOCOL_MAX);
   const n3 = cluster.node('n3');
   await expect(mixed.restart(n3, 'old')).rejects.toThrow('exited before it was ready');
   await n3.wipe();
@@ -191,10 +192,14 @@ it('goes back to the old build by the documented steps, and forward again', {
   const mixed = await MixedCluster.start([]);
   const { cluster, client } = mixed;
   await mixed.write();
+  // This client's session keeps the stored results of its transactions.
+  const accounts = [0, 1, 2].map((partition) => keyIn(partition, 'account', PARTITIONS));
+  const deposit = () => client.transaction((tx) => accounts.forEach((key) => void tx.increment(key)));
+  await Promise.all([deposit(), deposit()]);
 
   await mixed.change(cluster.router, HELD);
   await mixed.whenGate(UNGATED_PROTOCOL);
-  // The flag alone leaves the entries of protocol 6 in the log.
+  // The flag alone leaves the entries of protocols 6 and 7 in the log.
   await mixed.change(cluster.node('n1'), HELD);
   await expect(mixed.restart(cluster.node('n1'), 'old')).rejects.toThrow('exited before it was ready');
   for (const node of cluster.nodes) await mixed.change(node, [...HELD, ...SHORT_LOG]);
@@ -207,12 +212,16 @@ it('goes back to the old build by the documented steps, and forward again', {
   for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, 'old');
   await mixed.expectAgreement();
   expect(await client.get('session:0')).toBe(2);
+  expect(await client.getMany(accounts)).toEqual([2, 2, 2]);
+  await expect(deposit()).rejects.toMatchObject({ code: 'VERSION_MISMATCH', outcome: 'not_applied' });
 
   await mixed.change(cluster.router, []);
   expect(await mixed.gate()).toBe(UNGATED_PROTOCOL);
   for (const node of cluster.nodes) await mixed.change(node, []);
-  await mixed.whenGate(EXPIRY_PROTOCOL);
+  await mixed.whenGate(PROTOCOL_MAX);
   await mixed.expectAgreement();
+  await deposit();
+  expect(await client.getMany(accounts)).toEqual([3, 3, 3]);
 });
 
 it('serves again after the old build was tried on all nodes without the steps', {

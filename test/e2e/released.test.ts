@@ -1,14 +1,18 @@
 /** Each released build as it was packed, in one cluster with the present one: nodes, routers, clients and commands of both. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { COALESCING_PROTOCOL } from '../../src/common/limits.ts';
+import { ConcurrencyControl } from '../../src/node/core/transactions/concurrency-control.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { soon } from '../support/in-process-cluster.ts';
+import { expectTransactionsRefused } from '../support/older-servers.ts';
 import { type ClusterProcess, prepareCluster, whenSpread } from '../support/processes.ts';
 import { RELEASES } from '../support/releases.ts';
+import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 import { cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
@@ -44,6 +48,23 @@ if (step === 'write') {
   console.log(new Set(receipts.map(({ partition, version }) => partition + ' ' + version)).size < keys.length);
 }
 assert.deepStrictEqual(await db.getMany(keys), keys.map((_, at) => (at % 7 ? at : undefined)));
+await client.close();`;
+
+/** Reads and writes keys that a transaction has locked, in a cluster with two partitions. */
+const AT_LOCKS = `
+import { connect } from 'ringkeep';
+const [url, mode, read, written] = process.argv.slice(1);
+const client = connect(url, { mode, requestTimeoutMs: 60_000 });
+const db = client.keyspace(mode);
+async function scan(prefix, options) {
+  const rows = [];
+  for await (const { key, value } of db.scan(prefix, options)) rows.push(key.slice(-1) + '=' + value);
+  return rows.join(' ');
+}
+const prefix = read.slice(0, -1);
+const calls = [db.get(read), db.get(read, { read: 'quorum' }), db.put(written, 2, { ifAbsent: true }).then(({ applied }) => applied), db.count(prefix)];
+calls.push(scan(prefix), scan(prefix, { reverse: true }), scan(prefix, { gt: prefix + 'a' }));
+console.log(JSON.stringify(await Promise.all(calls)));
 await client.close();`;
 
 let project: string;
@@ -109,6 +130,38 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     expect(status).toBeOneOf([1, 2]);
     expect(await cluster.connect().count()).toBe(0);
   });
+
+  it.each(['routed', 'direct'])('the released client only waits at locked keys, in %s mode', async (mode) => {
+    const cluster = await openCluster({ nodes: 1, partitions: 2 });
+    const db = cluster.connect().keyspace(mode);
+    const tag = `{${keyIn(1, 'tag', 2)}}`;
+    await db.putMany(['a', 'z'].map((name) => [`${tag}row-${name}`, 0]));
+    const resume = await stallCommit(db, [keyIn(0, 'home', 2), `${tag}row-m`, `${tag}text`], 1);
+    const waits = vi.spyOn(ConcurrencyControl.prototype, 'wait');
+    onTestFinished(() => waits.mockRestore());
+    const args = ['--input-type=module', '-e', AT_LOCKS, cluster.url, mode, `${tag}row-m`, `${tag}text`];
+    const printed = runIn(released, process.execPath, args);
+    // The first page of each scan ends before the lock, and that of the last scan is empty.
+    await Promise.race([printed, soon(() => expect(waits.mock.calls.length).toBeGreaterThanOrEqual(7))]);
+    resume();
+    expect(JSON.parse(await printed)).toEqual([1, 1, false, 3, 'a=0 m=1 z=0', 'z=0 m=1 a=0', 'm=1 z=0']);
+  });
+
+  it.each(['router', 'n1'])(
+    'transactions are refused at once while %s runs the released build',
+    async (name) => {
+      const cluster = await prepareCluster({ partitions: PARTITIONS });
+      cluster.processes
+        .find((member) => member.name === name)!
+        .wrapLaunch((launch) => ({
+          ...launch,
+          args: launch.args.with(0, join(released, 'bin/ringkeep.js')),
+        }));
+      await cluster.start();
+      await whenSpread(cluster);
+      await expectTransactionsRefused(cluster.url, PARTITIONS, name === 'router' ? 'router' : 'node');
+    },
+  );
 
   it('serves both builds in a cluster of both, while each process changes to the other one', {
     timeout: 300_000,

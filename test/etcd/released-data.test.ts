@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
-import { EXPIRY_PROTOCOL } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
@@ -34,7 +34,7 @@ async function restore(): Promise<{ site: InProcessCluster; topology: string }> 
 /** Expects the controller `router` to serve the stored cluster: the same store, settings, nodes, replicas and data. */
 async function expectTakenOver(site: InProcessCluster, router: string, url: string): Promise<void> {
   await soon(async () => expect(await site.waitUntilSettled(router)).toBe(router));
-  await soon(async () => expect((await site.status(router)).topology?.protocolGate).toBe(EXPIRY_PROTOCOL));
+  await soon(async () => expect((await site.status(router)).topology?.protocolGate).toBe(PROTOCOL_MAX));
   const topology = (await site.status(router)).topology!;
   const { clusterId, partitions, replicationFactor, acks } = stored('cluster');
   expect(topology).toMatchObject({ clusterId, partitions, replicationFactor, acks });

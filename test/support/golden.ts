@@ -38,6 +38,8 @@ export interface Golden {
   readonly partitions: number;
   readonly nodes: readonly string[];
   readonly entries: readonly GoldenEntry[];
+  /** The values of the keyspace `stalled` once its unfinished transactions are finished. Null is absent. */
+  readonly stalled?: Readonly<Record<string, unknown>>;
 }
 
 /** Returns the golden directory with this name. `Facts` are the further fields of its manifest. */

@@ -1,6 +1,6 @@
 /** Stops transactions between their decision and its delivery, in all nodes of the test's own process. */
 import { expect, onTestFinished, vi } from 'vitest';
-import type { RingkeepClient } from '../../src/client/index.ts';
+import type { Keyspace } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { soon } from './in-process-cluster.ts';
@@ -16,7 +16,7 @@ export function keyIn(partition: number, prefix: string, partitions = 4): string
  * and the other partitions keep their locks, until the returned function is called.
  */
 export async function stallCommit(
-  db: RingkeepClient,
+  db: Pick<Keyspace, 'transact'>,
   keys: readonly string[],
   value: unknown,
 ): Promise<() => void> {

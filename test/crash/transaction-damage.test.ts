@@ -9,7 +9,7 @@ import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { PeerRequests } from '../../src/node/core/transactions/peer-requests.ts';
 import { runCommand } from '../support/command.ts';
 import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../support/in-process-cluster.ts';
-import { keyIn, stallCommit } from '../support/stalled-commits.ts';
+import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
 const DAMAGED = { code: 'DAMAGED', message: expect.stringContaining('ringkeep damage') };

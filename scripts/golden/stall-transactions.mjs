@@ -1,0 +1,18 @@
+/**
+ * Is loaded into the nodes of a golden cluster. A participant never finishes a part that writes a key of the keyspace
+ * `stalled`, so its lock and the home's decision are still there when the cluster is killed.
+ */
+import { Participant } from '../../dist/node/core/transactions/participant.js';
+
+const stalled = new Set();
+const { onPrepare, finish } = Participant.prototype;
+
+Participant.prototype.onPrepare = function (incoming) {
+  const { id, part } = incoming.request;
+  if (part?.items.some(({ keyspace }) => keyspace === 'stalled')) stalled.add(id);
+  onPrepare.call(this, incoming);
+};
+
+Participant.prototype.finish = function (id, ...rest) {
+  if (!stalled.has(id)) finish.call(this, id, ...rest);
+};
