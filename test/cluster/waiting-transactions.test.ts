@@ -5,6 +5,7 @@ import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { type OperatedCluster, openCluster } from '../support/cluster.ts';
 import { CLIENT, soon } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { stallCommit } from '../support/unfinished-transactions.ts';
 import { conflictOnce, FOUR_NODES, keyIn, stallTransaction } from '../support/waiting-transaction.ts';
 
 async function scrape(addresses: readonly (string | null)[]): Promise<string> {
@@ -162,6 +163,22 @@ it('commits a part that only reads by unlocking it', async () => {
   const reply = await grpcConnector.settle(cluster.address, CLIENT, { id: waiting.id, commit: true }, 30_000);
   expect(reply).toEqual({ settled: [participant], remaining: [] });
   expect((await db.increment(key)).value).toBe(2);
+});
+
+it('refuses to settle a transaction whose home has a leader', async () => {
+  const cluster = await openCluster({ partitions: FOUR_NODES.partitions });
+  const db = cluster.connect();
+  const keys = [keyIn(0, 'key'), keyIn(1, 'key')];
+  const resume = await stallCommit(db, keys, 'committed');
+  const { id } = await soon(async () => {
+    const { waiting } = await db.admin.transactions();
+    expect(waiting).toMatchObject([{ isCommitted: true, waitsFor: [{ partition: 1, reason: 'slow' }] }]);
+    return waiting[0]!;
+  });
+  const order = grpcConnector.settle(cluster.address, CLIENT, { id, commit: false }, 30_000);
+  await expect(order).rejects.toThrow('can still decide');
+  resume();
+  expect(await db.getMany(keys)).toEqual(['committed', 'committed']);
 });
 
 it('lets only administrators list and settle, and audits the command', async () => {

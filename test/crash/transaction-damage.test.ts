@@ -131,4 +131,16 @@ it('never says that a transaction was aborted after its home has lost the decisi
   expect(await db.transact(refused, PATIENT)).toMatchObject({ applied: false });
   expect(await db.get(z, PATIENT)).toBeUndefined();
   expect(replies.mock.calls.map(([, { state }]) => state)).toContain('aborted');
+
+  // Only an operator can end the first transaction.
+  const { id } = await soon(async () => {
+    const { waiting } = await db.admin.transactions();
+    expect(waiting).toMatchObject([{ waitsFor: [{ partition: home, reason: 'decisions_lost' }] }]);
+    return waiting[0]!;
+  });
+  expect(await run(site, 'transactions', 'settle', id, '--commit', '--yes')).toMatchObject({ status: 0 });
+  expect(await db.get(y, PATIENT)).toBe('committed');
+  expect(site.logged('transaction_settled')).toMatchObject([
+    { partition: participant, transaction: id, outcome: 'commit' },
+  ]);
 });

@@ -1,19 +1,17 @@
 /** Makes the transactions that operators have to look at: one that conflicts, and one whose home has no quorum. */
 import { expect } from 'vitest';
 import type { Keyspace, RingkeepClient, WaitingTransaction } from '../../src/client/index.ts';
-import { partitionOf } from '../../src/common/hash.ts';
 import type { ClusterOptions, TestNode } from '../../src/testing/index.ts';
 import type { OperatedCluster } from './cluster.ts';
 import { soon } from './in-process-cluster.ts';
+import { keyIn as keyInPartition } from './unfinished-transactions.ts';
 
 /** A cluster in which one partition can lose its quorum while another keeps it. */
 export const FOUR_NODES = { nodes: 4, partitions: 8 } satisfies ClusterOptions;
 
 /** Returns the first key of a partition of `FOUR_NODES` that begins with `prefix`. */
 export function keyIn(partition: number, prefix: string): string {
-  for (let number = 0; ; number++)
-    if (partitionOf(Buffer.from(`${prefix}${number}`), FOUR_NODES.partitions) === partition)
-      return `${prefix}${number}`;
+  return keyInPartition(partition, prefix, FOUR_NODES.partitions);
 }
 
 /** Runs a transaction that conflicts once on `key`, and then commits a write of `written`. */

@@ -13,7 +13,6 @@ import type {
   WaitReason,
 } from '../../wire/protocol/index.ts';
 import { escapeJsonControls, escapeText, formatTable, plural } from '../shared/index.ts';
-import { formatRate } from './hot.ts';
 
 const WAIT_REASONS: Readonly<Record<WaitReason, string>> = {
   no_quorum: 'has no quorum',
@@ -22,6 +21,11 @@ const WAIT_REASONS: Readonly<Record<WaitReason, string>> = {
   decisions_lost: 'has lost its decisions through damage',
   slow: 'works, but has not finished its step',
 };
+
+/** Formats a rate with two significant digits below 10, so that rare conflicts do not show as 0. */
+function formatRate(perSecond: number): string {
+  return `${perSecond >= 10 ? Math.round(perSecond) : Number(perSecond.toPrecision(2))}`;
+}
 
 function keyText({ keyspace, key }: TransactionKey): string {
   return `${escapeJsonControls(keyJson(key))}${keyspace === '' ? '' : ` in ${escapeText(keyspace)}`}`;

@@ -22,8 +22,7 @@ interface HotFlags extends ClusterOptions {
   readonly limit: number;
 }
 
-/** Formats a rate, with one decimal below 100. */
-export function formatRate(perSecond: number): string {
+function formatRate(perSecond: number): string {
   return perSecond >= 100 ? `${Math.round(perSecond)}` : perSecond.toFixed(1);
 }
 

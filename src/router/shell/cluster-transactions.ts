@@ -4,7 +4,7 @@
  * INVARIANT: a transaction is settled only if a survey that was taken for that order finds that its home cannot
  * decide it, and only the locks that this survey has found are ended.
  */
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import {
   SAMPLE_DEAD_NODE_TIMEOUT_MS,
   SAMPLE_PROCESS_TIMEOUT_MS,
@@ -13,6 +13,7 @@ import {
 import type { NodeRecord, Topology } from '../../common/topology.ts';
 import {
   checkTransactionId,
+  connectionFailureReason,
   findSettleRefusal,
   hotLimit,
   type LocalLock,
@@ -45,7 +46,7 @@ async function askNodes(
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       const isTooOld = error.code === 'VERSION_MISMATCH';
-      const problem = isTooOld ? 'its version is too old for transactions' : messageWithoutCode(error);
+      const problem = isTooOld ? 'its version is too old for transactions' : connectionFailureReason(error);
       return [{ process: node.id, problem }];
     }
   };

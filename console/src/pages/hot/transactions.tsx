@@ -22,6 +22,11 @@ const WAIT_REASONS: Readonly<Record<WaitingTransaction['waitsFor'][number]['reas
   slow: 'slow',
 };
 
+/** Formats a rate so that rare conflicts do not show as 0. */
+function formatRate(perSecond: number): string {
+  return perSecond > 0 && perSecond < 0.1 ? '< 0.1' : formatNumber(perSecond);
+}
+
 const WAITING_COLUMNS: readonly Column<WaitingTransaction>[] = [
   {
     title: 'Transaction',
@@ -61,7 +66,7 @@ function Conflicts({ data, problem }: { data: TransactionsResponse; problem: str
   const { keys, commitsPerSecond, conflictsPerSecond } = data;
   const columns: Column<TransactionsResponse['keys'][number]>[] = [
     KEY_COLUMN,
-    { title: 'Conflicts/s', kind: 'number', cell: (row) => formatNumber(row.conflictsPerSecond) },
+    { title: 'Conflicts/s', kind: 'number', cell: (row) => formatRate(row.conflictsPerSecond) },
     {
       title: 'Share of conflicts',
       cell: (row) => {
@@ -70,7 +75,7 @@ function Conflicts({ data, problem }: { data: TransactionsResponse; problem: str
       },
     },
   ];
-  const rates = `${formatNumber(conflictsPerSecond)} conflicts and ${formatNumber(commitsPerSecond)} commits per second`;
+  const rates = `${formatRate(conflictsPerSecond)} conflicts and ${formatRate(commitsPerSecond)} commits per second`;
   return (
     <Card
       title="Conflicts of transactions"
@@ -101,7 +106,7 @@ export function Transactions() {
       {waiting.length > 0 && (
         <Card
           title="Waiting transactions"
-          note={`${count}. Each keeps its keys locked until its partitions work again. If its home is lost for good, see ringkeep transactions.`}
+          note={`${count}. Each keeps its keys locked until its partitions work again. If its home is lost for good, settle it with the command “ringkeep transactions”.`}
         >
           <Table
             noun="waiting transactions"
