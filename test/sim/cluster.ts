@@ -33,12 +33,14 @@ import { Invariants } from './checks/invariants.ts';
 import { RangeChecks } from './checks/range-checks.ts';
 import { RowChecks } from './checks/row-checks.ts';
 import { EQUAL_PREFIX, MIXED_PREFIX } from './checks/salted-counter-checks.ts';
+import { TransactionHistory } from './checks/transaction-history.ts';
 import { CacheClient, hasNearCache } from './clients/cache-client.ts';
 import { RangeReaders } from './clients/range-readers.ts';
 import { hasSalting, Salter } from './clients/salter.ts';
 import { TAGGED_COUNTERS, TAGGED_KEYS } from './clients/sim-batch.ts';
 import { ACKS, SimClient } from './clients/sim-client.ts';
 import { SimRoutedClient } from './clients/sim-routed-client.ts';
+import { TransactionWorkload } from './clients/transaction-workload.ts';
 import type { Workload, WorkloadClient } from './clients/workload.ts';
 import { Network, type NetworkProfile } from './network.ts';
 import { ControlLinks } from './servers/control-links.ts';
@@ -71,6 +73,8 @@ export interface ClusterShape {
   /** Deduplication window, ms of log time. */
   readonly sessionWindowMs: number;
   readonly idempotencyMs: number;
+  /** True if some clients run transactions and take snapshots. */
+  readonly transactions?: boolean;
 }
 
 /** Numbers that a test sets; the others are drawn from the seed. */
@@ -121,6 +125,24 @@ export function drawLease(world: World): Partial<ClusterShape> {
     controllers: world.pick([2, 2, 3]),
     zones: world.pick([1, 2, 3, 3]),
     routedClients: world.pick([1, 1, 2]),
+  };
+}
+
+/**
+ * Returns true if a seed has transactions by default. Four of seventeen seeds above 500 do. The remainders are chosen so
+ * that no seed that a test names is among them.
+ */
+export function hasTransactions(seed: number): boolean {
+  return seed > 500 && [1, 3, 5, 7].includes(seed % 17);
+}
+
+/** Draws what transactions change of the shape: several partitions, and few plain clients. */
+export function drawTransactionShape(world: World): Partial<ClusterShape> {
+  return {
+    transactions: true,
+    partitions: world.pick([2, 3, 3]),
+    clients: 2,
+    routedClients: world.pick([0, 1]),
   };
 }
 
@@ -176,6 +198,8 @@ export class Cluster {
   readonly readers = new RangeReaders();
   /** Null in most seeds. */
   cacheClient: CacheClient | null = null;
+  /** Null unless the shape has transactions. */
+  transactionClients: TransactionWorkload | null = null;
   private readonly overrides: ClusterOverrides;
 
   constructor(world: World, shape: ClusterShape, overrides: ClusterOverrides = {}) {
@@ -201,7 +225,7 @@ export class Cluster {
       { length: shape.partitions },
       (_, partition) => new GhostPartition(world, partition, new DedupTable(limits)),
     );
-    this.versions = new Versions(world);
+    this.versions = new Versions(world, shape.transactions === true);
     for (const ghost of this.ghosts)
       ghost.onEntry = (where, entry) => this.versions.onCommitted(where, entry);
     this.invariants = new Invariants(world, this.ghosts);
@@ -227,8 +251,8 @@ export class Cluster {
             ...keysFor(MIXED_PREFIX, 1, shape.partitions).slice(0, 1),
           ]
         : [],
-      concurrency: 8,
-      thinkMs: world.pick(hasSalting(world) ? [1, 2, 4] : [2, 4, 8]),
+      concurrency: shape.transactions ? 2 : 8,
+      thinkMs: world.pick(hasSalting(world) ? [1, 2, 4] : [2, 4, 8]) * (shape.transactions ? 8 : 1),
       // A key that is written all the time has no copies.
       reads: hasSalting(world) ? 0.93 : 0.35,
       hot: hasSalting(world) ? 0.6 : 0,
@@ -288,6 +312,25 @@ export class Cluster {
     const writer = this.addClient('cache-writer', 0, false, true);
     const routers = this.routers.map(({ id }) => id);
     this.cacheClient = new CacheClient({ world, sessions, nodes, routers, workload, ghosts, checks, writer });
+  }
+
+  /** Starts the clients that run transactions, if the shape has them. */
+  startTransactionClients(): void {
+    const { world, sessions, nodes, workload, ghosts, checks } = this;
+    if (!this.shape.transactions) return;
+    this.transactionClients = new TransactionWorkload({
+      ...{ world, sessions, nodes, workload, checks, routers: this.routers.map(({ id }) => id) },
+      ranges: new RangeChecks(world, ghosts, checks),
+      history: new TransactionHistory(world, ghosts, checks.transactions),
+    });
+  }
+
+  /**
+   * True if every other node speaks an old protocol to clients and routers, which has neither coalesced requests nor
+   * transactions. That is so in every fifth seed, and more rarely in seeds with transactions.
+   */
+  get hasOldSessions(): boolean {
+    return this.world.seed % (this.shape.transactions ? 25 : 5) === 0;
   }
 
   /** Crashes a node together with its clients' connections. */
@@ -398,8 +441,7 @@ export class Cluster {
     const { world, sessions, shape } = this;
     const inFlightMax = world.pick([3, 20, 2_048]);
     for (const [at, node] of this.nodes.entries()) {
-      // In every fifth seed, every other node knows no runs.
-      const protocolMax = world.seed % 5 === 0 && at % 2 === 1 ? COALESCING_PROTOCOL - 1 : PROTOCOL_MAX;
+      const protocolMax = this.hasOldSessions && at % 2 === 1 ? COALESCING_PROTOCOL - 1 : PROTOCOL_MAX;
       sessions.add(nodeServer(world, node, inFlightMax, shape.partitions, protocolMax));
     }
     // Sometimes so tight that requests are refused.

@@ -1,15 +1,16 @@
 /**
- * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--minutes M] [--jobs J] [--hashes]`: runs seeds in child
+ * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--transactions] [--minutes M] [--jobs J] [--hashes]`: runs seeds in child
  * processes (this file again, with `--child`), and sums up what they did. The summary is the last line. Exit status 1 on a
  * violation, which is shrunk and printed first, and 2 on a wrong command line. `--hashes` prints the hash of every trace. `--keep LIST` (places in the plan of the
- * faults) and `--clients N` repeat what the shrinker has left of a run. `--leased` gives the controller of every seed a lease.
+ * faults) and `--clients N` repeat what the shrinker has left of a run. `--leased` gives the controller of every seed a lease, and
+ * `--transactions` gives every seed transactions. `--no-shrink` prints a failure without shrinking it.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { type SimulationOptions, simulate } from './run.ts';
 import { onlyFaults, shrink } from './shrink.ts';
-import { findCoverageGaps, Summary } from './summary.ts';
+import { findCoverageGaps, findTransactionGaps, Summary } from './summary.ts';
 import { SimulationFailure } from './world.ts';
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
@@ -34,6 +35,8 @@ const { values } = parseArgs({
     steps: { type: 'boolean', default: false },
     faults: { type: 'string' },
     leased: { type: 'boolean', default: false },
+    transactions: { type: 'boolean', default: false },
+    'no-shrink': { type: 'boolean', default: false },
     minutes: { type: 'string' },
     jobs: { type: 'string' },
     keep: { type: 'string' },
@@ -65,6 +68,8 @@ function runOptions(): SimulationOptions {
   const given = Object.entries({ faults, keep, clients }).filter(([, value]) => value !== undefined);
   options.flags = given.map(([name, value]) => ` --${name} ${value}`).join('');
   if (values.leased) Object.assign(options, { leased: true, flags: `${options.flags} --leased` });
+  if (values.transactions)
+    Object.assign(options, { transactions: true, flags: `${options.flags} --transactions` });
   return options;
 }
 
@@ -90,7 +95,7 @@ function runSeed(seed: number): Report {
     return { kind: 'seed', result: { ...result, counts: [...result.counts] } };
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
-    const smaller = values.keep === undefined ? shrink(seed, options) : null;
+    const smaller = values.keep === undefined && !values['no-shrink'] ? shrink(seed, options) : null;
     const shrinkReport =
       smaller === null
         ? ''
@@ -168,7 +173,9 @@ async function main(): Promise<void> {
   const seconds = (performance.now() - startedAt) / 1_000;
   process.stdout.write(`${summary.describe()}\n`);
   const isPlain = values.faults === undefined && values.keep === undefined && !values.leased;
-  const missing = isPlain ? findCoverageGaps(summary) : [];
+  const missing = isPlain
+    ? [...(values.transactions ? [] : findCoverageGaps(summary)), ...findTransactionGaps(summary)]
+    : [];
   for (const text of missing) process.stdout.write(`${text}\n`);
   process.stdout.write(`${summary.formatLine(seconds)}\n`);
   // A range drawn at random may miss a rare path by chance, so only the fixed ranges fail for that.

@@ -5,14 +5,23 @@
  * A failure is thrown as a `SimulationFailure` that names the seed and the command that repeats it.
  */
 import { partitionOf } from '../../src/common/hash.ts';
-import { MOVE_BYTES_PER_SECOND_MIN } from '../../src/common/limits.ts';
+import { MOVE_BYTES_PER_SECOND_MIN, PROTOCOL_MAX, TRANSACTION_PROTOCOL } from '../../src/common/limits.ts';
 import type { PartitionRecord } from '../../src/common/topology.ts';
+import type { Leadership } from '../../src/node/core/leadership.ts';
 import { isMember } from '../../src/router/controller/state/index.ts';
 import { checkHistory, describeKey } from './checks/history.ts';
 import { hasRangeReaders } from './clients/range-readers.ts';
 import type { WorkloadClient } from './clients/workload.ts';
 import { DEFAULT_READ, SINGLE_KEY } from './clients/workload.ts';
-import { Cluster, type ClusterShape, drawLease, drawShape, isLeased } from './cluster.ts';
+import {
+  Cluster,
+  type ClusterShape,
+  drawLease,
+  drawShape,
+  drawTransactionShape,
+  hasTransactions,
+  isLeased,
+} from './cluster.ts';
 import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
 import { SimulationFailure, World } from './world.ts';
 
@@ -21,6 +30,8 @@ export interface SimulationOptions {
   readonly shape?: Partial<ClusterShape>;
   /** Whether the controller has a lease; the default depends on the seed. */
   readonly leased?: boolean;
+  /** Whether some clients run transactions; the default depends on the seed. */
+  readonly transactions?: boolean;
   readonly faults?: Partial<FaultWeights>;
   /** How long faults are injected. */
   readonly faultMs?: number;
@@ -47,6 +58,8 @@ export interface SimulationResult {
 
 /** With a lease, as many faults are spread over so much more time: a takeover takes its own. */
 const LEASED_STRETCH = 1.6;
+/** A run with transactions injects faults for this share of the usual time, so that thousands of seeds are affordable. */
+const TRANSACTION_SHARE = 0.5;
 /** After healing, the router that has the seat is the only controller within so many leases, and a second. */
 const ELECTION_LEASES = 3;
 /** A new cluster serves within this. */
@@ -65,11 +78,17 @@ const ROUTERS_MS = 5_000;
 /** Runs one simulation to its end. Throws a `SimulationFailure`. */
 export function simulate(seed: number, options: SimulationOptions = {}): SimulationResult {
   const world = new World(seed, options.print ?? null, options.flags);
-  const { leased = isLeased(seed) } = options;
-  const cluster = new Cluster(world, drawShape(world, { ...(leased && drawLease(world)), ...options.shape }));
+  const { leased = isLeased(seed), transactions = hasTransactions(seed) } = options;
+  const shape = {
+    ...(leased && drawLease(world)),
+    ...(transactions && drawTransactionShape(world)),
+    ...options.shape,
+  };
+  const cluster = new Cluster(world, drawShape(world, shape));
   const weights = { ...weightsOf(seed, leased), ...options.faults };
   const stretch = leased ? LEASED_STRETCH : 1;
-  const durationMs = options.faultMs ?? world.between(1_500, 3_500) * stretch;
+  const durationMs =
+    options.faultMs ?? world.between(1_500, 3_500) * stretch * (transactions ? TRANSACTION_SHARE : 1);
   const plan = planFaults(
     seed,
     weights,
@@ -118,19 +137,34 @@ function run(
       at <= routedClients,
       at <= Math.max(1, routedClients),
     );
-  cluster.startReaders();
-  cluster.startCacheClient();
+  // Watches are expensive, so half of the seeds with transactions go without them.
+  if (!cluster.shape.transactions || world.seed % 16 >= 8) {
+    cluster.startReaders();
+    cluster.startCacheClient();
+  }
+  cluster.startTransactionClients();
+  if (cluster.shape.transactions) upgradeOldNodes(cluster, durationMs / 2);
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
   world.run(world.now + durationMs);
   nemesis.heal();
   requireController(cluster);
   requireProgress(cluster);
+  requireTransactionProgress(cluster);
   settle(cluster);
+  cluster.transactionClients?.check();
   cluster.checks.counterChecks.finish();
   cluster.checks.checkPutsOnce();
   for (const key of checkHistory(cluster.checks.history)) world.check(false, () => describeKey(key));
   world.counts.set('operation lost', cluster.checks.lostWrites().length);
   world.trace(`end after ${world.events} events`);
+}
+
+/** Restarts each node that has no transactions at a random time, so that the protocol gate can rise during the run. */
+function upgradeOldNodes({ world, nodes }: Cluster, withinMs: number): void {
+  for (const node of nodes)
+    world.schedule(world.between(0, withinMs), () => {
+      if (node.core !== null && !node.paused && node.protocol < TRANSACTION_PROTOCOL) node.restart();
+    });
 }
 
 function requireController(cluster: Cluster): void {
@@ -184,13 +218,51 @@ function requireProgress(cluster: Cluster): void {
   );
 }
 
+/** A transaction and a snapshot succeed while the workload goes on, unless old versions forbid them. */
+function requireTransactionProgress(cluster: Cluster): void {
+  const { transactionClients, hasOldSessions } = cluster;
+  if (transactionClients === null) return;
+  let isDone = false;
+  transactionClients.probe(
+    () =>
+      !hasOldSessions &&
+      (cluster.controller?.topology()?.protocolGate ?? PROTOCOL_MAX) >= TRANSACTION_PROTOCOL,
+    () => {
+      isDone = true;
+    },
+  );
+  runUntil(cluster, RECOVERY_MS, 'invariant 13: transactions and snapshots succeed again', () => isDone);
+}
+
+/** No lock, decision, waiter, reservation or hold remains. Then all lists are read once more. */
+function endTransactions(cluster: Cluster): void {
+  const { transactionClients: clients, ghosts, checks, nodes } = cluster;
+  if (clients === null) return;
+  const isIdle = ({ leader, transactions }: Leadership): boolean =>
+    transactions.isIdle && leader.commitHolds === 0;
+  runUntil(
+    cluster,
+    SETTLE_MS,
+    'invariant 13: transactions leave nothing behind',
+    () =>
+      checks.transactions.decisions.size === 0 &&
+      ghosts.every(({ locks }) => locks.size === 0) &&
+      nodes.every(({ core }) => core?.leaderships().every(isIdle) ?? true),
+  );
+  clients.readAllLists();
+  runUntil(cluster, SETTLE_MS, 'all lists are read', () => clients.open === 0);
+}
+
 /** Clients stop; every voter then applies the whole committed log, and every copy equals the ghost's. */
 function settle(cluster: Cluster): void {
-  const clients = [...cluster.clients, ...(cluster.cacheClient === null ? [] : [cluster.cacheClient])];
+  const clients = [...cluster.clients, cluster.cacheClient, cluster.transactionClients].filter(
+    (client) => client !== null,
+  );
   const world: World = cluster.world;
   for (const client of clients) client.stop();
   cluster.salter.stop();
   runUntil(cluster, SETTLE_MS, 'all operations end', () => clients.every(({ open }) => open === 0));
+  endTransactions(cluster);
   if (hasRangeReaders(world)) endReaders(cluster);
   // Each request got its one last reply, and none is counted any more.
   runUntil(cluster, ROUTERS_MS, 'no router holds anything', () => cluster.routers.every(({ idle }) => idle));
@@ -313,6 +385,12 @@ function describeCluster(cluster: Cluster): string {
       `p${partition}: ${length} committed, record ${JSON.stringify(cluster.invariants.record(partition))}`,
     );
   }
+  const locks = cluster.ghosts.flatMap((ghost) =>
+    [...ghost.locks.keys()].map((id) => `${id} in p${ghost.partition}`),
+  );
+  lines.push(
+    `locks: ${locks.join(', ')}; decisions: ${[...cluster.checks.transactions.decisions.keys()].join(', ')}`,
+  );
   for (const node of cluster.nodes) {
     lines.push(`${node.id}: ${node.running ? '' : 'down '}${node.paused ? 'paused ' : ''}boot ${node.boot}`);
     for (const report of node.core?.reportAll() ?? []) lines.push(`  ${JSON.stringify(report)}`);

@@ -150,6 +150,12 @@ export const PATHS: readonly string[] = [
   'wiped',
 ];
 
+/** The paths of transactions and snapshots that most seeds with transactions take. */
+export const COMMON_TRANSACTION_PATHS: readonly string[] = ['snapshot read'];
+
+/** What many seeds with transactions must have exercised between them. */
+const TRANSACTION_PATHS: readonly string[] = [...COMMON_TRANSACTION_PATHS];
+
 export class Summary {
   seeds = 0;
   operations = 0;
@@ -216,6 +222,12 @@ function countCompleted(total: (name: string) => number): number {
 
 /** What many seeds must do, on average or in a part of them; less proves too little. */
 const COVERAGE_MIN = { operations: 300, leaders: 2, faultKinds: 3, partWithFault: 0.05 };
+
+/** Returns the paths of transactions that no seed has taken, if enough seeds had transactions. */
+export function findTransactionGaps({ counts }: Summary): string[] {
+  if ((counts.get('transaction client started')?.seeds ?? 0) < COVERAGE_SEEDS_MIN) return [];
+  return TRANSACTION_PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
+}
 
 /** What seeds have left out that they should have done, when there were enough of them: empty if nothing. */
 export function findCoverageGaps({ seeds, counts, eligibleSeeds }: Summary): string[] {

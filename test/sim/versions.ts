@@ -1,12 +1,13 @@
 /**
  * Protocol versions of the simulated processes, and the checks of the protocol gate. In most seeds all processes are current. In the others
  * some nodes start with the version before the gate and are upgraded by their next restart, and some controller runs are held at that
- * version. So the gate rises and falls during the run, and one log has entries of both kinds.
+ * version. So the gate rises and falls during the run, and one log has entries of both kinds. In seeds with transactions, half of the
+ * old processes have the last version without transactions instead.
  */
-import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { NodeRecord } from '../../src/common/topology.ts';
-import { type Entry, keyCommands } from '../../src/node/core/state/entry.ts';
+import { type Entry, isTransactionCommand, keyCommands } from '../../src/node/core/state/entry.ts';
 import type { World } from './world.ts';
 
 /** The chance that a node starts old, or that a controller run is held, in a seed with mixed versions. */
@@ -25,16 +26,17 @@ export class Versions {
   private readonly nodeVersions = new Map<string, number>();
   private readonly joined = new Set<string>();
   private highestGate = UNGATED_PROTOCOL;
+  private readonly hasTransactions: boolean;
 
-  constructor(world: World) {
+  constructor(world: World, hasTransactions: boolean) {
     this.world = world;
+    this.hasTransactions = hasTransactions;
     this.random = createRandom(world.seed * 7 + 6);
   }
 
   private draw(): number {
-    return hasMixedVersions(this.world.seed) && this.random.next() < OLD_CHANCE
-      ? UNGATED_PROTOCOL
-      : PROTOCOL_MAX;
+    if (!hasMixedVersions(this.world.seed) || this.random.next() >= OLD_CHANCE) return PROTOCOL_MAX;
+    return this.hasTransactions && this.random.next() < 0.5 ? TRANSACTION_PROTOCOL - 1 : UNGATED_PROTOCOL;
   }
 
   /** Returns the version of a node's process that starts now. */
@@ -69,6 +71,12 @@ export class Versions {
       this.world.check(
         this.highestGate > UNGATED_PROTOCOL,
         () => `protocol gate: ${where} archives sessions, but the gate was never raised`,
+      );
+    if (isTransactionCommand(command))
+      return this.world.check(
+        this.highestGate >= TRANSACTION_PROTOCOL,
+        () =>
+          `protocol gate: ${where} is a ${command.kind} entry, but the gate never passed ${this.highestGate}`,
       );
     if (requestId === null) return;
     const isPlain =

@@ -86,6 +86,15 @@ export async function sendToViews(
   );
 }
 
+/** Returns the prepared parts of a snapshot's partitions whose transactions have committed in the snapshot. */
+export function findUnfinishedParts(partitions: readonly SnapshotPartition[]): SnapshotPart[] {
+  // A part counts only with the vote that its home has recorded, because a late request can prepare it again.
+  const voteOf = ({ transaction, partition, index }: SnapshotPart): string =>
+    `${transaction} ${partition} ${index}`;
+  const committed = new Set(partitions.flatMap((partition) => partition.committed.map(voteOf)));
+  return partitions.flatMap(({ prepared }) => prepared.filter((part) => committed.has(voteOf(part))));
+}
+
 type Captured = SnapshotPartition & { readonly view: string };
 
 class SnapshotTaker {
@@ -162,11 +171,6 @@ class SnapshotTaker {
         this.#deadline.nextOptions,
       );
     const all = [...captured.values()];
-    // A part counts only with the vote that its home has recorded, because a late request can prepare it again.
-    const voteOf = ({ transaction, partition, index }: SnapshotPart): string =>
-      `${transaction} ${partition} ${index}`;
-    const committed = new Set(all.flatMap((partition) => partition.committed.map(voteOf)));
-    const unfinished = all.flatMap(({ prepared }) => prepared.filter((part) => committed.has(voteOf(part))));
     const readPart = async ({ partition, transaction }: SnapshotPart): Promise<void> => {
       const { changes } = await read({ step: 'SNAPSHOT_READ_PREPARED', partition, transaction });
       for (const { keyspace, key, deleted, value, codec, expiresAt } of changes!.changes) {
@@ -174,7 +178,7 @@ class SnapshotTaker {
         add(partition, { keyspace, key: detachBytes(key), apply: () => content });
       }
     };
-    await mapBounded(unfinished, readPart, READS_AT_A_TIME);
+    await mapBounded(findUnfinishedParts(all), readPart, READS_AT_A_TIME);
     const counters = all.flatMap(({ partition, counters: salted }) =>
       salted.map((counter) => ({ home: partition, counter })),
     );

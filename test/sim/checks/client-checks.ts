@@ -6,7 +6,7 @@
  * It keeps the history of all operations for checkers that know nothing of logs.
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
-import type { ErrorCode } from '../../../src/common/errors.ts';
+import type { ErrorCode, Outcome } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { HistoryOutput } from '../../../src/common/history.ts';
 import { decodeEntry, keyCommands } from '../../../src/node/core/state/entry.ts';
@@ -19,12 +19,14 @@ import type {
   Request,
   Value,
 } from '../../../src/wire/protocol/messages.ts';
+import { isDeduplicatedOperation } from '../../../src/wire/protocol/operations.ts';
 import type { World } from '../world.ts';
 import { Floors } from './floors.ts';
-import { type GhostPartition, type KeyState, requestName } from './ghost.ts';
+import { type GhostEntry, type GhostPartition, type KeyState, requestName } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
 import { isSaltedCounter, type Pin, SaltedCounterChecks } from './salted-counter-checks.ts';
 import { SeenIndexChecks } from './seen-index.ts';
+import { TransactionChecks, userName } from './transaction-checks.ts';
 
 /** By how much an acknowledgement tells. */
 const ACK_RANK = { leader: 0, quorum: 1, all: 2 } as const;
@@ -129,6 +131,7 @@ export class ClientChecks {
   private readonly losses = new Set<string>();
   readonly floors: Floors;
   readonly seenIndex: SeenIndexChecks;
+  readonly transactions: TransactionChecks;
 
   constructor(world: World, ghosts: readonly GhostPartition[], invariants: Invariants) {
     this.world = world;
@@ -137,6 +140,7 @@ export class ClientChecks {
     this.counterChecks = new SaltedCounterChecks(world, ghosts);
     this.floors = new Floors(world, ghosts.length);
     this.seenIndex = new SeenIndexChecks(world, ghosts);
+    this.transactions = new TransactionChecks(world, ghosts);
   }
 
   /** Starts an operation; `inputs`: those of a batch. */
@@ -220,6 +224,18 @@ export class ClientChecks {
     }
   }
 
+  /** Ends one write of a transaction. `version` is the index at which it was applied, if the outcome is `applied`. */
+  onTransactionWrite(operation: Operation, outcome: Outcome, version: number): void {
+    this.end(operation, { result: outcome });
+    if (isSaltedCounter(operation.key)) return this.counterChecks.onEnd(operation, outcome);
+    if (outcome !== 'applied') return;
+    this.world.check(
+      version > operation.floor,
+      () => `invariant 10: ${describe(operation)} has version ${version}, floor ${operation.floor}`,
+    );
+    this.floors.raise(operation.key, version);
+  }
+
   /** Ends a write or read without a result. */
   onFailed(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown', code: ErrorCode): void {
     if (isSaltedCounter(operation.key)) return this.onCounterFailed(operation, outcome, code);
@@ -280,6 +296,16 @@ export class ClientChecks {
     const { client, key, seen } = operation;
     const get = { keyspace: '', key: Buffer.from(key), sessionIndex: seen?.sessionIndex ?? 0 };
     this.seenIndex.check(client, get, value);
+    if (operation.level === 'linearizable' || operation.level === 'quorum') {
+      const name = userName(key);
+      this.transactions.checkFresh(
+        client,
+        operation.call,
+        value.partition,
+        value.seenIndex,
+        (each) => each === name,
+      );
+    }
     this.onReadResult(operation, value);
   }
 
@@ -350,12 +376,8 @@ export class ClientChecks {
     const applyCounts = new Map<string, number>();
     for (const ghost of this.ghosts) {
       for (let index = 1; index <= ghost.length; index += 1) {
-        const { entry, effect } = ghost.at(index)!;
-        for (const command of effect === 'applied' ? keyCommands(entry.command) : []) {
-          if (command.kind !== 'put') continue;
-          const value = toLatin1(command.value);
+        for (const value of valuesPutBy(ghost.at(index)!))
           applyCounts.set(value, (applyCounts.get(value) ?? 0) + 1);
-        }
       }
     }
     for (const operation of this.history) {
@@ -372,13 +394,19 @@ export class ClientChecks {
   /** A node answers a request. Checked when the reply leaves: a later commit is no excuse. */
   onReply(node: string, request: Request, clientId: Uint8Array, reply: Reply): void {
     this.seenIndex.onReply(node, request, reply);
-    if (reply.result !== 'receipt' || reply.receipt == null || request.operation === 'salt') return;
+    this.world.check(
+      reply.failure?.code !== 'CONFLICT' &&
+        (!reply.receipt?.transaction || Boolean(request.transact ?? request.validate ?? request.reserve)),
+      () => `${node} answers a ${request.operation} with CONFLICT or with the receipt of a transaction`,
+    );
+    if (reply.receipt == null || !isDeduplicatedOperation(request.operation)) return;
     const { receipt } = reply;
     const ghost = this.ghost(receipt.partition);
     const name = requestName(toLatin1(clientId), request.sequence);
     const label = `${node} acknowledges ${receipt.durability} ${name} as p${receipt.partition}/${receipt.version}`;
     const partition = request.saltSet ? request.saltIn! - 1 : partitionOf(request.key, this.ghosts.length);
     this.world.check(receipt.partition === partition, () => `${label}: the key is in p${partition}`);
+    if (request.transact) return this.checkTransactionReceipt(label, name, request, receipt);
     if (receipt.durability === 'leader') {
       this.checkLeaderAck(node, receipt, request.sequence, label);
       return;
@@ -423,6 +451,13 @@ export class ClientChecks {
       if (item.operation === 'increment') checkCounter(item.key, receipt.items[at]!.counter);
     }
     if (receipt.durability === 'all') this.checkAckAll(receipt, epoch, label);
+  }
+
+  private checkTransactionReceipt(label: string, name: string, request: Request, receipt: Receipt): void {
+    this.transactions.onReceipt(label, name, request, receipt);
+    const commit = this.transactions.commitOf(receipt.partition, name);
+    if (commit === undefined || receipt.durability !== 'all') return;
+    this.checkAckAll(receipt, this.ghost(commit.home).epochAt(commit.index)!, label);
   }
 
   /** A stale read shows all that was acknowledged longer before its call than the bound that it tells. */
@@ -494,6 +529,13 @@ export class ClientChecks {
     this.world.check(ghost !== undefined, () => `partition ${partition} does not exist`);
     return ghost;
   }
+}
+
+/** Returns the values, as latin1, that a committed entry has put. */
+function valuesPutBy({ entry: { command }, effect, changes }: GhostEntry): string[] {
+  if (command.kind === 'finish') return changes.map(({ state }) => state.content);
+  if (effect !== 'applied') return [];
+  return keyCommands(command).flatMap((item) => (item.kind === 'put' ? toLatin1(item.value) : []));
 }
 
 function lossKey({ client, partition }: Operation, epoch: number): string {

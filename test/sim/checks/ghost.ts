@@ -7,20 +7,24 @@
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { SUB_COUNTER_RETENTION_MS } from '../../../src/common/limits.ts';
+import { CODEC_COUNTER } from '../../../src/common/text.ts';
 import type { DedupTable } from '../../../src/node/core/state/dedup-table.ts';
 import {
   type Command,
   decodeEntry,
   type Entry,
+  encodeItems,
   isSaltCommand,
   isSessionCommand,
   type KeyCommand,
   keyCommands,
+  NO_CONDITION,
   type SaltCommand,
   type SessionCommand,
+  type TransactionCommand,
 } from '../../../src/node/core/state/entry.ts';
 import { encodeRecord } from '../../../src/node/core/state/idempotency.ts';
-import { archivedSessionKey, type DueKey } from '../../../src/node/core/state/layout.ts';
+import { archivedSessionKey, type DueKey, preparedRowKey } from '../../../src/node/core/state/layout.ts';
 import type { ItemResult, WriteResult } from '../../../src/node/core/state/result.ts';
 import { isSubCounterSet, type SubCounterSet } from '../../../src/node/core/state/salt-sets.ts';
 import { closedSubCounterKey, openSubCounterKey } from '../../../src/node/core/state/sub-counter-rows.ts';
@@ -58,7 +62,22 @@ export interface WriteOutcome {
   readonly items: readonly ItemResult[];
 }
 
+/** The part of a transaction that a committed `prepare` entry has locked in one partition. */
+export interface GhostPart {
+  readonly id: string;
+  readonly partition: number;
+  /** The index of the `prepare` entry. */
+  readonly index: number;
+  /** The states that the part's written keys get if the transaction commits, by latin1 user key. */
+  readonly future: ReadonlyMap<string, KeyState>;
+  /** Returns true if the part has locked a latin1 user key, for reading or for writing. */
+  locks(key: string): boolean;
+  /** The index of the `finish` entry that has ended the lock. Infinity while it is held. */
+  endIndex: number;
+}
+
 type Once = Extract<Command, { kind: 'once' }>;
+type Step<Kind> = Extract<TransactionCommand, { kind: Kind }>;
 
 function isBlind(command: KeyCommand): boolean {
   return (command.kind === 'put' || command.kind === 'delete') && command.condition.kind === 'none';
@@ -86,6 +105,21 @@ function conditionHolds(command: KeyCommand, current: KeyState): boolean {
   return isPresent === (condition.kind === 'exists');
 }
 
+/** Returns the unconditional write with which a prepared part stores a future state. */
+function toBlindWrite(command: KeyCommand, { kind, content, expiresAt }: KeyState): KeyCommand {
+  const { key } = command;
+  if (kind === 'absent') return { kind: 'delete', key, condition: NO_CONDITION };
+  const codec = command.kind === 'put' ? command.codec : CODEC_COUNTER;
+  return {
+    kind: 'put',
+    key,
+    codec,
+    value: Buffer.from(content, 'latin1'),
+    expiresAt,
+    condition: NO_CONDITION,
+  };
+}
+
 /** Committed log and state of one partition. */
 export class GhostPartition {
   readonly partition: number;
@@ -107,6 +141,12 @@ export class GhostPartition {
   private readonly sessions: DedupTable;
   /** Told of every entry before it is committed. */
   onEntry: (where: string, entry: Entry) => void = () => {};
+  /** Called after each entry is committed. */
+  afterEntry: (entry: GhostEntry) => void = () => {};
+  /** All parts of transactions that were ever locked here, in log order. */
+  readonly parts: GhostPart[] = [];
+  /** The parts that are locked after the last entry, by transaction id. */
+  readonly locks = new Map<string, GhostPart>();
   /** Of salted counters. */
   private readonly subSets = new Map<string, SubCounterSet>();
   /** Requests that were told `not_applied`, by name. */
@@ -142,6 +182,7 @@ export class GhostPartition {
     this.changes = [];
     const effect = this.applyEntry(entry);
     this.log.push({ entry, hash, effect, changes: this.changes });
+    this.afterEntry(this.log.at(-1)!);
   }
 
   /** The index at which a request took effect. */
@@ -212,6 +253,8 @@ export class GhostPartition {
     if (isSessionCommand(command)) this.moveSessions(entry, command);
     if (command.kind === 'expireKeys') this.expire(entry, command.due);
     if (isSaltCommand(command)) this.salt(entry, command);
+    if (command.kind === 'prepare') this.prepare(entry, command);
+    if (command.kind === 'finish') this.finish(entry, command);
     if (requestId === null) return 'none';
     const name = requestName(requestId.client, requestId.sequence);
     this.checkNotArchived(entry, requestId.client);
@@ -221,7 +264,7 @@ export class GhostPartition {
     this.sessions.record(
       requestId,
       entry.index,
-      command.kind === 'once' || !keyCommands(command).every(hasNoResult),
+      command.kind === 'once' || command.kind === 'commit' || !keyCommands(command).every(hasNoResult),
       entry.timestamp,
     );
     const before = this.effects.get(name) ?? this.refusals.get(name)?.index;
@@ -230,6 +273,7 @@ export class GhostPartition {
       before === undefined,
       () => `invariant 11: ${name} takes effect twice: ${before} and ${where}`,
     );
+    if (command.kind === 'commit') return this.commit(name, entry, command);
     if (entry.checksExpiry !== true) return this.applyRequest(name, entry);
     const named = keyCommands(command).map(({ key }) => key);
     const expired = (command.kind === 'once' ? [command.record, ...named] : named)
@@ -244,6 +288,57 @@ export class GhostPartition {
     // What the write has not replaced is removed, and watches are told so after its other changes.
     for (const key of this.expiredKeys) this.push(key, { ...ABSENT, index: entry.index });
     return effect;
+  }
+
+  /** Returns true if an item of a transaction depends on a value that has expired but is still stored. */
+  private dependsOnExpired({ command, timestamp }: Entry): boolean {
+    return keyCommands(command).some((item) => {
+      const { expiresAt } = this.lastOf(toLatin1(item.key));
+      return !hasNoResult(item) && expiresAt > 0 && expiresAt <= timestamp;
+    });
+  }
+
+  private prepare(entry: Entry, { id, items, reads, ranges }: Step<'prepare'>): void {
+    const { index } = entry;
+    if (
+      this.dependsOnExpired(entry) ||
+      items.some((item) => !conditionHolds(item, this.stateOf(item, index)))
+    )
+      return this.world.count('transaction part refused by its entry');
+    const writes = items.filter(({ kind }) => kind !== 'check');
+    const future = new Map(writes.map((item) => [toLatin1(item.key), this.stateAfter(item, index)]));
+    const named = new Set([...reads, ...items.map(({ key }) => toLatin1(key))]);
+    const locks = (key: string): boolean =>
+      named.has(key) || ranges.some(({ from, to }) => from <= key && key < to);
+    for (const other of this.locks.values())
+      this.world.check(
+        other.id !== id && ![...future.keys()].some(other.locks) && ![...other.future.keys()].some(locks),
+        () =>
+          `transaction invariant 2: p${this.partition}/${index} locks keys for ${id} that ${other.id} holds`,
+      );
+    const part = { id, partition: this.partition, index, future, locks, endIndex: Number.POSITIVE_INFINITY };
+    this.parts.push(part);
+    this.locks.set(id, part);
+    if (writes.length === 0) return;
+    const row = encodeItems(writes.map((item) => toBlindWrite(item, future.get(toLatin1(item.key))!)));
+    this.push(toLatin1(preparedRowKey(id)), { index, kind: 'value', content: toLatin1(row), expiresAt: 0 });
+  }
+
+  private commit(name: string, entry: Entry, command: Step<'commit'>): GhostEntry['effect'] {
+    if (command.code !== '') return 'refused';
+    const isRefused = command.conflict !== null || command.votes.some(({ index }) => index === 0);
+    if (!isRefused && !this.dependsOnExpired(entry)) return this.execute(name, entry, command);
+    this.refusals.set(name, { index: entry.index, version: 0, items: [] });
+    return 'condition';
+  }
+
+  private finish({ index }: Entry, { id, vote }: Step<'finish'>): void {
+    const part = this.locks.get(id);
+    if (part === undefined || (vote > 0 && vote !== part.index)) return;
+    this.locks.delete(id);
+    part.endIndex = index;
+    if (vote > 0) for (const [key, state] of part.future) this.push(key, { ...state, index });
+    if (part.future.size > 0) this.push(toLatin1(preparedRowKey(id)), { ...ABSENT, index });
   }
 
   private moveSessions({ index, timestamp }: Entry, command: SessionCommand): void {
@@ -311,7 +406,8 @@ export class GhostPartition {
         () => `invariant 11: ${name} was told not_applied, takes effect at p${this.partition}/${index}`,
       );
       this.effects.set(name, index);
-      for (const command of commands) this.write(command, index);
+      for (const command of commands)
+        if (command.kind !== 'check') this.push(toLatin1(command.key), this.stateAfter(command, index));
     }
     const items = commands.map((command, at): ItemResult => {
       if (isFailed) return { failed: failed[at]!, version: failed[at]! ? versions[at]! : 0, counter: null };
@@ -412,6 +508,12 @@ export class GhostPartition {
   }
 
   private push(key: string, state: KeyState): void {
+    for (const { id, locks } of this.locks.values())
+      this.world.check(
+        !locks(key),
+        () =>
+          `transaction invariant 2: p${this.partition}/${state.index} writes ${key.slice(1)}, which ${id} has locked`,
+      );
     this.expiredKeys.delete(key);
     this.changes.push({ key, state });
     const states = this.keys.get(key);
@@ -419,22 +521,22 @@ export class GhostPartition {
     else states.push(state);
   }
 
-  private write(command: KeyCommand, index: number): void {
-    const key = toLatin1(command.key);
+  /** Returns the state that a command leaves its key in, if the entry at `index` applies it. */
+  private stateAfter(command: KeyCommand, index: number): KeyState {
     const last = this.stateOf(command, index);
+    if (command.kind === 'check') return last;
+    if (command.kind === 'delete') return { ...ABSENT, index };
+    const { expiresAt } = command;
+    if (command.kind === 'touch') return { ...last, index, expiresAt };
     if (command.kind === 'put') {
-      const { expiresAt } = command;
-      this.push(key, { index, kind: 'value', content: toLatin1(command.value), expiresAt });
-    } else if (command.kind === 'delete') this.push(key, { ...ABSENT, index });
-    else if (command.kind === 'touch') this.push(key, { ...last, index, expiresAt: command.expiresAt });
-    else if (command.kind === 'increment') {
-      this.world.check(
-        last.kind !== 'value',
-        () => `the workload increments a value at p${this.partition}/${index}`,
-      );
-      const sum = (last.kind === 'counter' ? BigInt(last.content) : 0n) + command.delta;
-      const expiresAt = last.kind === 'counter' ? last.expiresAt : command.expiresAt;
-      this.push(key, { index, kind: 'counter', content: String(sum), expiresAt });
+      const kind = command.codec === CODEC_COUNTER ? 'counter' : 'value';
+      return { index, kind, content: toLatin1(command.value), expiresAt };
     }
+    this.world.check(
+      last.kind !== 'value',
+      () => `the workload increments a value at p${this.partition}/${index}`,
+    );
+    if (last.kind === 'absent') return { index, kind: 'counter', content: String(command.delta), expiresAt };
+    return { ...last, index, content: String(BigInt(last.content) + command.delta) };
   }
 }

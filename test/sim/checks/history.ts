@@ -19,7 +19,7 @@ const LIMITS = {
 };
 
 /** Microseconds; what the clock cannot tell apart counts as concurrent. */
-function toMicros(ms: number): number {
+export function toMicros(ms: number): number {
   return Math.floor(ms * 1_000);
 }
 

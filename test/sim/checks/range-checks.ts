@@ -30,6 +30,8 @@ export interface ScanState {
   readonly view: number | null;
   /** User keys that were told or counted, in order. */
   readonly seenKeys: string[];
+  /** The cursor of the last page, as latin1. Absent before the first page. */
+  cursor?: string;
   /** What the first and the last page were as of. */
   first: number;
   last: number;
@@ -74,15 +76,20 @@ export class RangeChecks {
         `invariant 10: ${label}, ${view === null ? 'shown before were' : 'its view is of'} ${view ?? floor}`,
     );
     if (view === null) this.clients.floors.raisePartition(partition, page.index);
-    const last = seenKeys.at(-1);
-    const remaining = ghost
-      .presentKeys(page.index)
-      .filter((key) => isInRange(key, scan) && (last === undefined || (reverse ? key < last : key > last)))
-      .sort();
+    const { cursor: start } = scanState;
+    const cursor = toLatin1(page.cursor);
+    const isBefore = (key: string, bound: string): boolean => (reverse ? key >= bound : key < bound);
+    const isRemaining = (key: string): boolean =>
+      isInRange(key, scan) && (start === undefined || !isBefore(key, start));
+    const isCovered = (key: string): boolean => isRemaining(key) && (isLastPage || isBefore(key, cursor));
+    const remaining = ghost.presentKeys(page.index).filter(isRemaining).sort();
     if (reverse) remaining.reverse();
     const count = content === 'SCAN_COUNT' ? page.count : page.rows.length;
     const expected = remaining.slice(0, count);
-    const isComplete = isLastPage ? remaining.length === count : count > 0 && remaining.length > count;
+    const isCut = !isLastPage && isWriteLocked(ghost, reverse ? cursor.slice(0, -1) : cursor, page.index);
+    const isComplete =
+      remaining.filter(isCovered).length === count &&
+      (isLastPage || isCut || (count > 0 && remaining.length > count));
     const names = page.rows.map(nameOf);
     const isExpected =
       content === 'SCAN_COUNT' || names.every((name, position) => name === expected[position]);
@@ -93,7 +100,14 @@ export class RangeChecks {
     );
     for (const [position, row] of page.rows.entries())
       this.row(scanState, ghost, page, row, expected[position]!, at);
+    if (view === null) {
+      // A new view must also be current for the keys that only its later pages show.
+      const covers = scan.viewUse === 'VIEW_OPEN' ? () => true : isCovered;
+      this.clients.transactions.checkFresh(client, at, partition, page.index, covers);
+    }
+    if (isCut) world.count('scan stopped at a lock');
     seenKeys.push(...expected);
+    scanState.cursor = cursor;
     if (scanState.first === 0) scanState.first = page.index;
     scanState.last = page.index;
     world.count(`scan ${reverse ? 'back' : 'on'}`);
@@ -206,6 +220,11 @@ function isInRange(name: string, { from, to, allKeyspaces }: ScanOperation | Wat
   return key >= toLatin1(from ?? new Uint8Array(0)) && (!to?.length || key < toLatin1(to));
 }
 
+/** Returns true if a transaction held a write lock on a latin1 user key after the entry at `index`. */
+function isWriteLocked({ parts }: GhostPartition, name: string, index: number): boolean {
+  return parts.some((part) => part.index <= index && index < part.endIndex && part.future.has(name));
+}
+
 function nameOf({ keyspace, key }: { readonly keyspace: string; readonly key: Uint8Array }): string {
   return toLatin1(userKey(keyspace, key));
 }
@@ -227,7 +246,10 @@ function matchesChange(
 ): boolean {
   const command = keyCommands(entry.command).find((candidate) => toLatin1(candidate.key) === key);
   const isTouch = command?.kind === 'touch' && state.kind !== 'absent';
+  const transaction =
+    entry.command.kind === 'commit' || entry.command.kind === 'finish' ? entry.command.id : '';
   return (
+    (change.transaction ?? '') === transaction &&
     change.touched === isTouch &&
     nameOf(change) === key &&
     change.version === entry.index &&

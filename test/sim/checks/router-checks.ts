@@ -46,8 +46,16 @@ type OpenRequests = Map<number, TrackedRequest>;
 const SWEEP_MS = 20;
 const GRACE_MS = 100;
 
-/** Operations that change nothing, however often they are sent. */
-const READS: ReadonlySet<Request['operation']> = new Set(['get', 'gets', 'scan', 'watch']);
+/** Operations that change no data, however often they are sent. */
+const READS: ReadonlySet<Request['operation']> = new Set([
+  'get',
+  'gets',
+  'scan',
+  'watch',
+  'validate',
+  'reserve',
+  'snapshot',
+]);
 
 /** Longer than any request of a simulated client takes, ms. */
 const SHARED_MS = 10_000;

@@ -134,7 +134,9 @@ export class SaltedCounterChecks {
         (sum, increment) => sum + increment.delta * this.checkEffects(increment),
         0,
       );
-      const found = this.valueOf(key, first.operation.partition);
+      const home = first.operation.partition;
+      const own = this.ghosts[home]!.lastOf(toLatin1(userKey('', Buffer.from(key))));
+      const found = Number(own.content) + this.subCounterSum(key, home);
       this.world.check(
         found === expected,
         () => `invariant 11: ${key} has come to ${found}, and increments to ${expected}`,
@@ -142,12 +144,12 @@ export class SaltedCounterChecks {
     }
   }
 
-  /** What a counter and its sub-counters hold. */
-  private valueOf(key: string, home: number): number {
+  /** Returns the sum of a counter's sub-counters after the last committed entries. */
+  subCounterSum(key: string, home: number): number {
     const user = userKey('', Buffer.from(key));
     const contentOf = (partition: number, row: Uint8Array): number =>
       Number(this.ghosts[partition]!.lastOf(toLatin1(row)).content);
-    let sum = contentOf(home, user);
+    let sum = 0;
     const set = this.ghosts[home]!.subSetOf(toLatin1(user));
     for (const partition of set?.partitions ?? []) {
       const { counter } = set!;

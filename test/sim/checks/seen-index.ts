@@ -27,7 +27,9 @@ export class SeenIndexChecks {
   }
 
   /** Checks the values in a node's reply, if it has any. */
-  onReply(node: string, { keyspace, key, get, gets }: Request, reply: Reply): void {
+  onReply(node: string, { keyspace, key, get, gets, snapshot }: Request, reply: Reply): void {
+    // The value in a snapshot's reply is a sub-counter, which snapshot-reader.ts checks.
+    if (snapshot) return;
     const sessionIndex = get?.level === 'READ_SESSION' ? get.sessionIndex : 0;
     if (reply.value != null) this.check(node, { keyspace, key, sessionIndex }, reply.value);
     for (const [at, value] of (reply.values?.values ?? []).entries())

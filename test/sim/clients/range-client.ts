@@ -1,6 +1,6 @@
 /**
  * A simulated client that reads ranges of keys and watches them: the production engine on virtual time, through routers or straight to the nodes. What is asked and
- * what the answers mean is for scanner.ts, watcher.ts and cache-client.ts.
+ * what the answers mean is for scanner.ts, watcher.ts, cache-client.ts and transaction-client.ts.
  */
 
 import type { ScanPage } from '../../../src/client/calls/results.ts';
@@ -11,9 +11,10 @@ import { RETRY_DEFAULTS } from '../../../src/client/engine/retry-policy.ts';
 import { OperationRunner } from '../../../src/client/engine/runner.ts';
 import { asPage } from '../../../src/client/features/scan.ts';
 import { asChanges } from '../../../src/client/features/watch-feed.ts';
-import { NO_BYTES } from '../../../src/common/bytes.ts';
+import { NO_BYTES, toLatin1 } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
 import type { Changes, ScanOperation, Value, WatchOperation } from '../../../src/wire/protocol/messages.ts';
+import { requestName } from '../checks/ghost.ts';
 import { runGuarded, simClock } from '../sim-clock.ts';
 import type { World } from '../world.ts';
 import { type DirectDeps, directTransport } from './direct-transport.ts';
@@ -25,6 +26,9 @@ export interface RangeClientDeps extends DirectDeps {
   readonly routers: readonly string[];
 }
 
+/** The fields of an operation that differ from the defaults. */
+export type CallSpec = Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Operation['spec']>;
+
 const CONNECT_MS = 500;
 
 /** Asks one question at a time, or many. */
@@ -34,19 +38,23 @@ export class RangeClient {
   open = 0;
   private readonly world: World;
   private readonly runner: OperationRunner;
+  private readonly deps: RangeClientDeps;
+  private readonly clientId: Uint8Array;
 
   constructor(id: string, deps: RangeClientDeps) {
     const { world, sessions, routers, nodes } = deps;
     this.id = id;
     this.world = world;
+    this.deps = deps;
+    this.clientId = Buffer.from(`${id}-range-client`.slice(0, 16).padEnd(16));
     const isRouted = routers.length > 0;
     const options = {
       transport: isRouted ? sessions.connector(id) : directTransport(id, deps),
       reporter: new ClientReporter(undefined),
       recorder: null,
       retry: RETRY_DEFAULTS,
-      clientId: Buffer.from(`${id}-range-client`.slice(0, 16).padEnd(16)),
-      ackAllClientId: Buffer.from(`${id}-never-writes`.slice(0, 16).padEnd(16)),
+      clientId: this.clientId,
+      ackAllClientId: Buffer.from(`${id}-ack-all-client`.slice(0, 16).padEnd(16)),
       connectTimeoutMs: CONNECT_MS,
       operationsMax: 1_000,
       operationBytesMax: 1_000_000,
@@ -83,11 +91,23 @@ export class RangeClient {
     this.send({ kind: 'get', resultOf: asStored, key }, timeoutMs, done);
   }
 
-  private send<T>(
-    spec: Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Operation['spec']>,
+  /** Ends the client's process: its connections break, and all its calls fail with CLOSED from now on. */
+  kill(): void {
+    this.deps.sessions.stopped(this.id);
+    runGuarded(this.world, this.id, () => this.runner.destroy());
+  }
+
+  /** Returns the name of the request id that a write has been sent with. */
+  requestNameOf({ sequences, sequence }: Operation): string {
+    return requestName(toLatin1(sequences?.clientId.length ? sequences.clientId : this.clientId), sequence);
+  }
+
+  /** Sends any operation, likewise, and returns it. */
+  send<T>(
+    spec: CallSpec,
     timeoutMs: number,
     done: (result: T | null, error: RingkeepError | null) => void,
-  ): void {
+  ): Operation {
     const { world, id, runner } = this;
     const deadline = world.now + timeoutMs;
     const operation = new Operation({
@@ -102,5 +122,6 @@ export class RangeClient {
     operation.reject = (error) => end(null, error);
     this.open += 1;
     runGuarded(world, id, () => runner.start(operation));
+    return operation;
   }
 }

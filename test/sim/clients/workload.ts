@@ -46,7 +46,7 @@ export interface WorkloadClient {
 }
 
 /** Draws the condition of a write; `version` is the one that was last shown of its key. */
-function nextCondition(world: World, version: number, kind: OperationSpec['kind']): Condition {
+export function nextCondition(world: World, version: number, kind: OperationSpec['kind']): Condition {
   const roll = world.random.next();
   if (roll < 0.3 && kind !== 'touch') return { kind: 'CONDITION_ABSENT', version: 0 };
   if (roll < 0.5) return { kind: 'CONDITION_EXISTS', version: 0 };

@@ -132,5 +132,9 @@ export function describeMessage(message: PeerMessage): string {
   if (appendReply != null) return `${head} ${appendReply.success} ${appendReply.matchIndex}`;
   if (confirm != null) return `${head} r${confirm.round}`;
   if (confirmReply != null) return `${head} r${confirmReply.round} ${confirmReply.granted}`;
+  const { transactionRequest: request, transactionReply: reply } = message;
+  if (request != null) return `${head} #${request.number} ${request.step} ${request.id}`;
+  if (reply != null)
+    return `${head} #${reply.number} ${reply.state || reply.code || reply.conflict?.reason || reply.index}`;
   return head;
 }

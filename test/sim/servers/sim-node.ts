@@ -68,7 +68,7 @@ export class SimNode {
   private wal: Wal | null = null;
   private readonly deps: NodeDeps;
   /** The highest protocol version of this process, as the controller is told. */
-  private protocol = 0;
+  protocol = 0;
   private startId = 0;
   private startedAt = 0;
   private inbox: (() => void)[] = [];
@@ -287,7 +287,7 @@ export class SimNode {
   }
 
   /** The process ends by itself, and is started again. */
-  private restart(): void {
+  restart(): void {
     if (this.core !== null) this.deps.stopNode(this);
     const { startId } = this;
     this.deps.world.schedule(20, () => {
@@ -541,10 +541,11 @@ export class SimNode {
   }
 
   private sendPeers(sent: Effects['peers']): void {
-    const { invariants, peers, world } = this.deps;
+    const { invariants, clients, peers, world } = this.deps;
     const batches = new Map<string, PeerMessage[]>();
     for (const { node, message } of sent) {
       invariants.onSent(this.id, message);
+      clients.transactions.onSent(message);
       world.count(`peer ${message.body}`);
       const batch = batches.get(node);
       if (batch === undefined) batches.set(node, [message]);
