@@ -13,6 +13,7 @@ import { READ_MUTANTS } from './reads.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
 import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
+import { TRANSACTION_MUTANTS } from './transactions.ts';
 
 /** Every mutant that a unit test or the simulation catches. */
 export const MUTANTS: readonly Mutant[] = [
@@ -26,4 +27,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUIESCENCE_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...SESSION_ARCHIVE_MUTANTS,
+  ...TRANSACTION_MUTANTS,
 ];

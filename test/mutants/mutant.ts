@@ -50,6 +50,7 @@ export const SCENARIOS = {
     shape: { nodes: 4 },
     faults: { wipe: 20, damage: 4, move: 10 },
   },
+  transactions: { leased: false, transactions: true },
   seats: {
     leased: true,
     faultEveryMs: 200,

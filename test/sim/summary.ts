@@ -150,11 +150,50 @@ export const PATHS: readonly string[] = [
   'wiped',
 ];
 
-/** The paths of transactions and snapshots that most seeds with transactions take. */
-export const COMMON_TRANSACTION_PATHS: readonly string[] = ['snapshot read'];
+/** The paths of transactions and snapshots that a dozen seeds with transactions take between them. */
+export const COMMON_TRANSACTION_PATHS: readonly string[] = [
+  'snapshot added sub-counters',
+  'snapshot lacked a partition',
+  'snapshot read',
+  'transaction client got CLOSED',
+  'transaction committed in one partition',
+  'transaction committed in several partitions',
+  'transaction committed with a participant that only reads',
+  'transaction condition failed',
+  'transaction conflict logged',
+  'transaction conflict: locked',
+  'transaction conflict: untracked',
+  'transaction conflict: written',
+  'transaction decision resumed',
+  'transaction failed with the outcome unknown',
+  'transaction lock inherited',
+  'transaction part dropped',
+  'transaction read back in its session',
+  'transaction succeeded after a reservation',
+  'transaction summed the accounts',
+  'transaction validated',
+];
 
 /** What many seeds with transactions must have exercised between them. */
-const TRANSACTION_PATHS: readonly string[] = [...COMMON_TRANSACTION_PATHS];
+const TRANSACTION_PATHS: readonly string[] = [
+  ...COMMON_TRANSACTION_PATHS,
+  'scan stopped at a lock',
+  'snapshot added a part',
+  'transaction ask answered aborted',
+  'transaction ask answered pending',
+  'transaction client got COUNTER_SALTED',
+  'transaction client got VERSION_MISMATCH',
+  'transaction conflict: expired',
+  'transaction conflict: reserved',
+  'transaction part refused by its entry',
+  'transaction request relayed',
+  'transaction was a duplicate',
+  'watch told commit',
+  'watch told finish',
+];
+
+/** The number of seeds with transactions from which on a path of theirs that was never taken counts as missing. */
+const TRANSACTION_SEEDS_MIN = 100;
 
 export class Summary {
   seeds = 0;
@@ -225,7 +264,7 @@ const COVERAGE_MIN = { operations: 300, leaders: 2, faultKinds: 3, partWithFault
 
 /** Returns the paths of transactions that no seed has taken, if enough seeds had transactions. */
 export function findTransactionGaps({ counts }: Summary): string[] {
-  if ((counts.get('transaction client started')?.seeds ?? 0) < COVERAGE_SEEDS_MIN) return [];
+  if ((counts.get('transaction client started')?.seeds ?? 0) < TRANSACTION_SEEDS_MIN) return [];
   return TRANSACTION_PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
 }
 
