@@ -66,7 +66,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'a node takes a run with a key of another partition',
     breaks: ['G1', 'G2'],
-    edits: [{ in: 'hasCrossPartitionKey', returns: 'false' }],
+    edits: [{ in: 'checkPartitions', variable: 'isElsewhere', to: '() => false' }],
     test: 'is refused with a key of another partition',
   },
   {
@@ -96,7 +96,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'a run of gets shows a part of a salted counter',
     breaks: ['G2', 10],
-    edits: [{ in: 'readCoalescedGets', variable: 'firstCounter', to: '-1' }],
+    edits: [{ in: 'readCoalescedGets', call: 'subCounterSetOf', to: 'null' }],
     test: 'is answered only up to a salted counter',
   },
   {
