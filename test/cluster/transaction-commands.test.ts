@@ -124,7 +124,7 @@ describe('export --snapshot', () => {
 
   /** Starts an export that has printed its first rows, and waits because nobody reads them. */
   async function startBlockedExport(): Promise<ChildProcessWithoutNullStreams> {
-    await db.putMany(KEYS.map((key) => [key, 'x'.repeat(500_000)]));
+    await db.putMany(KEYS.map((key) => [key, 'x'.repeat(100_000)]));
     const child = startExport();
     await once(child.stdout, 'readable');
     expect(openViews()).toBe(cluster.nodes.length);
