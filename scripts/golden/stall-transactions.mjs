@@ -5,7 +5,7 @@
 import { Participant } from '../../dist/node/core/transactions/participant.js';
 
 const stalled = new Set();
-const { onPrepare, finish } = Participant.prototype;
+const { onPrepare, onCommit, abort } = Participant.prototype;
 
 Participant.prototype.onPrepare = function (incoming) {
   const { id, part } = incoming.request;
@@ -13,6 +13,10 @@ Participant.prototype.onPrepare = function (incoming) {
   onPrepare.call(this, incoming);
 };
 
-Participant.prototype.finish = function (id, ...rest) {
-  if (!stalled.has(id)) finish.call(this, id, ...rest);
+Participant.prototype.onCommit = function (incoming) {
+  if (!stalled.has(incoming.request.id)) onCommit.call(this, incoming);
+};
+
+Participant.prototype.abort = function (id) {
+  if (!stalled.has(id)) abort.call(this, id);
 };

@@ -4,9 +4,11 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
-import { preparedRowKey, rowKey } from '../../src/node/core/state/index.ts';
+import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { preparedRowKey, rowKey, userKey } from '../../src/node/core/state/index.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { PeerRequests } from '../../src/node/core/transactions/peer-requests.ts';
+import { readTopology } from '../../src/node/meta/index.ts';
 import { runCommand } from '../support/command.ts';
 import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../support/in-process-cluster.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
@@ -18,13 +20,13 @@ function run(site: InProcessCluster, ...args: string[]) {
   return runCommand([...args, '--url', site.url('r1')]);
 }
 
-/** Flips a bit in each row of future values in the store of a stopped node. Returns their number. */
-async function corruptPreparedRows(site: InProcessCluster, node: string): Promise<number> {
+/** Flips a bit in each row whose key has this prefix, in the store of a stopped node. Returns their number. */
+async function corruptRows(site: InProcessCluster, node: string, prefix: Uint8Array): Promise<number> {
   const options = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
   const level = new Level<Buffer, Buffer>(join(site.directory, node, 'store'), options);
-  const isPrepared = ([key]: [Buffer, Buffer]): boolean =>
-    preparedRowKey('').equals(rowKey(key).subarray(0, 2));
-  const rows = (await level.iterator().all()).filter(isPrepared);
+  const isHit = ([key]: [Buffer, Buffer]): boolean =>
+    Buffer.compare(prefix, rowKey(key).subarray(0, prefix.length)) === 0;
+  const rows = (await level.iterator().all()).filter(isHit);
   for (const [key, value] of rows) await level.put(key, value.with(-1, value.at(-1)! ^ 1) as Buffer);
   await level.close();
   // LevelDB's log becomes a table when the store is opened again.
@@ -80,7 +82,7 @@ it('reports the keys of a part whose future values are corrupt in the only repli
   const resume = await stallCommit(db, [x, y], 'committed');
   await shortenLogs(site, db, ['n1']);
   await site.nodes.get('n1')!.stop();
-  expect(await corruptPreparedRows(site, 'n1')).toBe(1);
+  expect(await corruptRows(site, 'n1', preparedRowKey(''))).toBe(1);
   resume();
   await site.startNodes(['r1'], ['n1'], SHORT_LOG);
 
@@ -91,6 +93,23 @@ it('reports the keys of a part whose future values are corrupt in the only repli
   expect(await db.get(y)).toBe('old');
   await db.transaction((tx) => [x, y].forEach((key) => void tx.put(key, 'again')), PATIENT);
   expect(await db.getMany([x, y])).toEqual(['again', 'again']);
+});
+
+it('keeps an intact lock while the loss of other keys is accepted, and then finishes its transaction', async () => {
+  const [site, db] = await startUnreplicated(['n1']);
+  const [x, y, corrupt] = [keyIn(0, 'key'), keyIn(1, 'key'), keyIn(1, 'corrupt')];
+  await db.put(corrupt, 'value', PATIENT);
+  const resume = await stallCommit(db, [x, y], 'committed');
+  await shortenLogs(site, db, ['n1']);
+  await site.nodes.get('n1')!.stop();
+  expect(await corruptRows(site, 'n1', userKey('', Buffer.from(corrupt)))).toBe(1);
+  await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+
+  await expect(db.get(corrupt, PATIENT)).rejects.toMatchObject(DAMAGED);
+  expect(await run(site, 'damage', '--give-up', '--yes')).toMatchObject({ status: 0 });
+  await expect(db.get(y, { timeoutMs: 1_000 })).rejects.toThrow(/UNAVAILABLE|DEADLINE_EXCEEDED/);
+  resume();
+  expect(await db.getMany([x, y, corrupt], PATIENT)).toEqual(['committed', 'committed', undefined]);
 });
 
 it('never says that a transaction was aborted after its home has lost the decision, also after a move', async () => {
@@ -106,11 +125,14 @@ it('never says that a transaction was aborted after its home has lost the decisi
     replies.mockClear();
     await soon(() => expect(replies.mock.calls.map(([, { state }]) => state)).toContain('lost'));
   };
+  // Without its log, the node learns from its saved topology which replicas it had.
+  const disk = new NodeDisk(join(site.directory, 'n1'));
+  await soon(() => expect(readTopology(disk)?.records.filter(({ led }) => led)).toHaveLength(4));
   await site.nodes.get('n1')!.stop();
   for (const folder of ['store', 'wal']) rmSync(join(site.directory, 'n1', folder), { recursive: true });
-  resume();
   await site.startNodes(['r1'], ['n1'], SHORT_LOG);
   await expectLostAnswer();
+  resume();
   expect(await run(site, 'damage', '--give-up', '--yes')).toMatchObject({ status: 0 });
   await expectLostAnswer();
 
