@@ -51,6 +51,7 @@ const READS_AT_A_TIME = 8;
 const TRANSIENT: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
+  'NOT_READY',
   'NO_QUORUM',
   'OVERLOADED',
   'SHUTTING_DOWN',

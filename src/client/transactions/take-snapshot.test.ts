@@ -1,0 +1,30 @@
+/** Tests which errors make the SDK try a snapshot again. Each step has a shorter timeout than the whole call. */
+import { expect, it } from 'vitest';
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import type { SnapshotReply } from '../../wire/protocol/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import { takeSnapshot } from './take-snapshot.ts';
+
+/** Returns a cluster of one partition whose first request fails with `code`. */
+function failingOnce(code: ErrorCode): KeyspaceContext {
+  const partitions = [{ partition: 0, index: 1, prepared: [], committed: [], counters: [] }];
+  let requests = 0;
+  const submit = async (): Promise<SnapshotReply> => {
+    if (++requests === 1) throw new RingkeepError(code, 'the first step fails');
+    return { view: 'view', partitions };
+  };
+  return { name: '', cluster: { partitions: 1 }, runner: { submit } } as unknown as KeyspaceContext;
+}
+
+it.each(['UNAVAILABLE', 'NOT_READY', 'NO_QUORUM'] as const)(
+  'tries again after a step has timed out with %s',
+  async (code) => {
+    const views = await takeSnapshot(failingOnce(code), { timeoutMs: 60_000 });
+    expect(views.get(0)?.view).toBe('view');
+  },
+);
+
+it('does not try again after an error that waiting cannot cure', async () => {
+  const taking = takeSnapshot(failingOnce('VERSION_MISMATCH'), { timeoutMs: 60_000 });
+  await expect(taking).rejects.toMatchObject({ code: 'VERSION_MISMATCH' });
+});
