@@ -292,4 +292,11 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     simulation: 'transactions',
     reason: /^snapshot: /,
   },
+  {
+    name: 'a decision is never forgotten',
+    breaks: ['G9', 13],
+    edits: [{ in: 'Decisions.tick', call: 'append', to: 'undefined' }],
+    simulation: 'transactions',
+    reason: /transactions leave nothing behind/,
+  },
 ];

@@ -6,6 +6,7 @@
  */
 import type { ScanPage, ScanRow } from '../../../src/client/calls/results.ts';
 import { asReceipt } from '../../../src/client/calls/specs.ts';
+import { retryClass } from '../../../src/client/engine/retry-policy.ts';
 import { spanOfPage } from '../../../src/client/transactions/patches.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../../src/common/errors.ts';
@@ -36,18 +37,20 @@ const CLIENTS = 2;
 const WORKERS_PER_CLIENT = 2;
 /** The mean lifetime of a client, in ms. */
 const LIFETIME_MS = 1_200;
-/** The errors that faults, old versions and salted counters may cause. Any other means a malformed request or a bug. */
-const EXPECTED_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  ...(['CLOSED', 'CONFLICT', 'COUNTER_SALTED', 'VERSION_MISMATCH', 'VIEW_GONE', 'ACK_NOT_REACHED'] as const),
-  ...([
-    'DEADLINE_EXCEEDED',
-    'UNAVAILABLE',
-    'NO_QUORUM',
-    'OVERLOADED',
-    'DISK_FULL',
-    'SESSION_EXPIRED',
-  ] as const),
-  ...(['SHUTTING_DOWN', 'DAMAGED'] as const),
+/**
+ * The errors that faults, old versions and salted counters may cause, besides those that the engine retries. Any other
+ * error means a malformed request or a bug.
+ */
+const EXPECTED_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  'ACK_NOT_REACHED',
+  'CLOSED',
+  'CONFLICT',
+  'COUNTER_SALTED',
+  'DEADLINE_EXCEEDED',
+  'DISK_FULL',
+  'SESSION_EXPIRED',
+  'VERSION_MISMATCH',
+  'VIEW_GONE',
 ]);
 
 type Stored = Pick<ScanRow, 'value'>;
@@ -174,7 +177,7 @@ export class TransactionWorkload {
     const error = yield* settled(task);
     if (!(error instanceof RingkeepError)) return true;
     this.#world.check(
-      EXPECTED_ERRORS.has(error.code),
+      EXPECTED_ERRORS.has(error.code) || retryClass(error.code) !== 'never',
       () => `a transaction client gets ${error.code}: ${error.message}`,
     );
     this.#world.trace(`a transaction client gets ${error.code}: ${error.message}`);
