@@ -140,6 +140,17 @@ describe('a transaction', () => {
     expect([runs, ...(await space.getMany([X, Z]))]).toEqual([2, 7, 1]);
   });
 
+  it('validates even a single get, because a deposed leader may have answered it', async () => {
+    const space = fresh<number>();
+    let runs = 0;
+    const seen = await space.transaction(async (tx) => {
+      const value = await tx.get(X);
+      if (++runs === 1) await space.put(X, 7);
+      return value;
+    });
+    expect(seen).toBe(7);
+  });
+
   it('lets only one of several insert into a range that all found empty', async () => {
     const space = fresh();
     const insert = (key: string): Promise<boolean> =>

@@ -111,7 +111,9 @@ export class HistoryRecorder implements Recorder {
    * that it was built from.
    */
   succeeded(operation: Operation, result: unknown, reply: Reply): void {
-    const { kind, unread, resultOf } = operation.spec;
+    const { kind, unread, resultOf, transactional } = operation.spec;
+    // The get of a transaction is not linearizable by itself. The transaction conflicts if it was outdated.
+    if (kind === 'get' && transactional !== null) return;
     if (kind === 'scan') this.#addRows(operation, (result as ScanPage).rows);
     else if (reply.value) {
       if (!reply.value.found) return this.#add(operation, { result: 'ok', found: false });

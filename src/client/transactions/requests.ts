@@ -88,8 +88,8 @@ export class TransactionRequests {
 
   /** Resolves with null if all reads showed one state of the cluster, and otherwise with a conflict. */
   async validate(reads: readonly TransactionRead[]): Promise<TransactionConflict | null> {
-    // A single read is linearizable by itself.
-    if (reads.length <= 1) return null;
+    // A single page is linearizable by itself. A get is not, because a deposed leader may have answered it.
+    if (reads.length === 1 && reads[0]!.isRange) return null;
     const receipts = await Promise.all(
       [...this.#byPartition(reads)].map(([partition, group]) =>
         this.#sendValidate(partition, group, this.#deadline.nextOptions),

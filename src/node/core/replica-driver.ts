@@ -79,10 +79,13 @@ export class ReplicaDriver {
     if (request.tracked && !transactions.trackRead(handle, request)) return;
     if (operation === 'get') {
       const key = userKey(keyspace, request.key);
+      if (request.tracked && transactions.mayGetUnconfirmed) return this.#gets.add(handle, key);
       return readIndex.read(handle, () => this.#gets.add(handle, key));
     }
-    if (operation === 'gets')
-      return readIndex.read(handle, () => readCoalescedGets(this.replica, salting, handle, request));
+    if (operation === 'gets') {
+      const read = (): void => readCoalescedGets(this.replica, salting, handle, request);
+      return request.tracked && transactions.mayGetUnconfirmed ? read() : readIndex.read(handle, read);
+    }
     if (operation === 'scan')
       return readIndex.read(handle, () =>
         scan(this.replica, leadership, this.#shared.views, handle, request),

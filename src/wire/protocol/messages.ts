@@ -108,7 +108,7 @@ export interface Request {
   userId?: number; // Set by the server that authenticated the caller: a hash of the user's name, by which nodes share their limits among users. It grants no rights. 0 in an open cluster. Since protocol 6; older nodes ignore it.
   timed?: boolean; // Asks for Reply.timing. Since protocol 6; older servers ignore it.
   traceLinks?: string; // For a request that serves several sampled calls: the `traceparent` of up to 32 calls other than that of trace_parent, separated by commas. Since protocol 6; older servers ignore it.
-  tracked?: boolean; // For a linearizable get, gets or scan of a transaction: makes the leader keep a list of recent writes, against which the read can be validated later. Since protocol 7.
+  tracked?: boolean; // For a linearizable get, gets or scan of a transaction: makes the leader keep a list of recent writes, against which the read can be validated later. Such a get may be outdated, so rely on it only after a commit or a validation has listed it. Since protocol 7.
 }
 /** The condition that a key must meet for a put or delete to take effect. An unmet condition is not an error: nothing is written, and the receipt has `condition_failed` set. */
 export type ConditionKind = 'CONDITION_NONE' | 'CONDITION_ABSENT' | 'CONDITION_EXISTS' | 'CONDITION_VERSION';

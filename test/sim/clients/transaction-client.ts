@@ -168,7 +168,8 @@ export class TransactionClient {
     const value = yield* this.call<Value>(spec, deadline);
     seenIndex.check(this.id, { keyspace: '', key: spec.key, sessionIndex: 0 }, value);
     const name = userName(key);
-    if (fields.level !== 'READ_SESSION')
+    // A transaction's get may be outdated. The history shows whether such a transaction has succeeded.
+    if (fields.level !== 'READ_SESSION' && !fields.transactional)
       transactions.checkFresh(this.id, calledAt, value.partition, value.seenIndex, (each) => each === name);
     return value;
   }
@@ -279,7 +280,7 @@ export class TransactionClient {
 
   *#validate(run: Run, { reads, steps }: Attempt, calledAt: number): Task<TransactionConflict | null> {
     const { checks, history } = this.deps;
-    if (reads.length > 1) {
+    if (reads.length > 1 || reads.some(({ isRange }) => !isRange)) {
       const moment = checks.transactions.now();
       const receipts = yield* all(
         this.partitions.flatMap((partition) => {

@@ -70,6 +70,16 @@ export class Transactions implements LockedReads {
     return false;
   }
 
+  /**
+   * True if a transaction's get is answered without asking a quorum to confirm this leader. That is safe, because
+   * the commit or the validation finds any later write of the key. A leader that is new, or that has lost contact
+   * with its followers, asks all the same, because its state is likely to be outdated.
+   */
+  get mayGetUnconfirmed(): boolean {
+    const { leader, replica } = this.#context;
+    return replica.machine.mark.epoch === leader.epoch && leader.hasQuorumContact();
+  }
+
   #refuse(handle: RequestHandle, code: 'VERSION_MISMATCH' | 'COUNTER_SALTED'): void {
     this.#context.replica.refuse(handle, code, PART_REFUSALS[code]!);
   }
