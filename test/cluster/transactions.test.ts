@@ -304,7 +304,7 @@ describe('a transaction', () => {
     const keyspace = space.name;
     await space.put(Y, 'old');
     await db.admin.salt(Y, { keyspace, copies: 2 });
-    await db.admin.saltCounter(Z, { keyspace, copies: 2 });
+    for (const key of [Z, `{${Z}}:total`]) await db.admin.saltCounter(key, { keyspace, copies: 2 });
     for (let read = 0; read < 50; read++) await space.get(Y);
     await space.transaction((tx) => [X, Y].forEach((key) => void tx.put(key, 'new')));
     expect(new Set(await Promise.all(Array.from({ length: 50 }, () => space.get(Y))))).toEqual(
@@ -315,6 +315,7 @@ describe('a transaction', () => {
       (tx) => tx.increment(Z),
       (tx) => [X, Z].forEach((key) => void tx.increment(key)),
       (tx) => keysOf(tx.scan()),
+      (tx) => keysOf(tx.scan(`{${Z}}`)),
     ];
     for (const use of uses)
       await expect(space.transaction(use)).rejects.toMatchObject({ code: 'COUNTER_SALTED' });

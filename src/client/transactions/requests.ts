@@ -26,6 +26,8 @@ import type { CallDeadline, KeyspaceContext } from '../features/index.ts';
 
 /** The longest wait for a reservation. It exceeds the time for which a leader queues one. */
 const RESERVE_TIMEOUT_MS = 2_500;
+/** A reservation of several partitions is requested once more if it took longer than this to get. */
+const RESERVE_AGAIN_MS = 100;
 
 const asWireReceipt: ResultOf<Receipt> = (reply, operation) =>
   reply.receipt?.transaction ? reply.receipt : throwUnexpectedReply(reply, operation);
@@ -88,8 +90,6 @@ export class TransactionRequests {
 
   /** Resolves with null if all reads showed one state of the cluster, and otherwise with a conflict. */
   async validate(reads: readonly TransactionRead[]): Promise<TransactionConflict | null> {
-    // A single page is linearizable by itself. A get is not, because a deposed leader may have answered it.
-    if (reads.length === 1 && reads[0]!.isRange) return null;
     const receipts = await Promise.all(
       [...this.#byPartition(reads)].map(([partition, group]) =>
         this.#sendValidate(partition, group, this.#deadline.nextOptions),
@@ -119,8 +119,8 @@ export class TransactionRequests {
     const read = this.#byPartition([...reads, ...items.filter(({ check }) => check).map(toRead)]);
     const written = this.#byPartition(items.filter(({ check }) => !check).map(toRead));
     const durationMs = Math.ceil(Math.min(RESERVATION_MS_MAX, RESERVATION_MS_MAX / 4 + 4 * attemptMs));
-    const timeoutMs = Math.max(1, Math.min(RESERVE_TIMEOUT_MS, this.#deadline.remainingMs / 2));
     const reserveIn = (partition: number): Promise<Receipt> => {
+      const timeoutMs = Math.max(1, Math.min(RESERVE_TIMEOUT_MS, this.#deadline.remainingMs / 2));
       this.#reserved.add(partition);
       const keys = { reads: read.get(partition) ?? [], writes: written.get(partition) ?? [] };
       const reserve = { partition, reservation: this.#reservation, durationMs, ...keys };
@@ -128,7 +128,13 @@ export class TransactionRequests {
         this.#spec('reserve', { reserve }, { ...this.#deadline.nextOptions, timeoutMs }),
       );
     };
-    await Promise.allSettled([...new Set([...read.keys(), ...written.keys()])].map(reserveIn));
+    const partitions = [...new Set([...read.keys(), ...written.keys()])];
+    const startedAt = performance.now();
+    await Promise.allSettled(partitions.map(reserveIn));
+    // While it waited in one partition, the reservation may have lapsed or been revoked in another. Asking again
+    // is cheaper than an attempt that conflicts.
+    if (partitions.length > 1 && performance.now() - startedAt > RESERVE_AGAIN_MS)
+      await Promise.allSettled(partitions.map(reserveIn));
   }
 
   /** Ends the remaining reservations in the background. They would lapse by themselves a little later. */

@@ -71,6 +71,8 @@ export interface Outcome<R> {
 /** A transaction reserves its keys after this many conflicts, or after one if an attempt is this slow. */
 const RESERVE_AFTER_CONFLICTS = 2;
 const SLOW_ATTEMPT_MS = 100;
+/** Beyond this many conflicts, a transaction pauses before it reserves its keys again. */
+const UNPAUSED_CONFLICTS_MAX = 6;
 /** The maximum random pause after a conflict. */
 const PAUSE_MS_MAX = 50;
 /**
@@ -141,15 +143,21 @@ class Run<R> {
       const attemptMs = performance.now() - startedAt;
       this.#lastConflict = result.conflict;
       this.#conflicts++;
-      const pauseMs = Math.random() * Math.min(PAUSE_MS_MAX, 2 ** this.#conflicts);
-      if (!(await this.#deadline.pause(pauseMs))) throw conflictError(result.conflict, this.#conflicts);
+      const reserves = this.#conflicts >= RESERVE_AFTER_CONFLICTS || attemptMs >= SLOW_ATTEMPT_MS;
+      // Others wait behind a reservation, so pause only if the last few have not helped.
+      if (!reserves || this.#conflicts > UNPAUSED_CONFLICTS_MAX) await this.#pause(result.conflict);
       this.#checkTime();
       const { reads, writes } = attempt;
-      if (this.#conflicts >= RESERVE_AFTER_CONFLICTS || attemptMs >= SLOW_ATTEMPT_MS)
+      if (reserves)
         await this.#requests.reserve(reads, [...writes.values(), ...this.#fenceChecks], attemptMs);
       attempt = new Attempt(this.#context, this.#deadline);
       attempt.prefetch(reads);
     }
+  }
+
+  async #pause(conflict: TransactionConflict): Promise<void> {
+    const pauseMs = Math.random() * Math.min(PAUSE_MS_MAX, 2 ** this.#conflicts);
+    if (!(await this.#deadline.pause(pauseMs))) throw conflictError(conflict, this.#conflicts);
   }
 
   /** Throws if it is too late to commit. */

@@ -280,7 +280,7 @@ export class TransactionClient {
 
   *#validate(run: Run, { reads, steps }: Attempt, calledAt: number): Task<TransactionConflict | null> {
     const { checks, history } = this.deps;
-    if (reads.length > 1 || reads.some(({ isRange }) => !isRange)) {
+    if (reads.length > 0) {
       const moment = checks.transactions.now();
       const receipts = yield* all(
         this.partitions.flatMap((partition) => {
