@@ -136,7 +136,12 @@ describe('a verdict', () => {
     ['G9', { faults: [fault('flood', 'clients', { confirmed: false })] }],
     ['G10', { faults: [fault('kill', 'process')] }],
     ['G10', { answersWithoutRouter: 0 }],
-    ['G11', { transactions: { ...EVERYTHING.transactions, committed: 0 } }],
+    ['G11', { transactions: NOTHING.transactions }],
+    // Only the transaction that opens the bank's accounts has committed.
+    [
+      'G11',
+      { transactions: { ...NOTHING.transactions, committed: 1, audits: 1, errors: { INTERNAL: 900 } } },
+    ],
   ] as const)('does not hold %s without what could have broken it', (guarantee, without) => {
     expect(resultOf(judgeGuarantees({ ...EVERYTHING, ...without } as Evidence), guarantee)).toBe(
       'not exercised',
@@ -151,7 +156,7 @@ describe('a verdict', () => {
     );
     const transactions = { ...NOTHING.transactions, errors: { VERSION_MISMATCH: 12 } };
     expect(reasonOf({ ...EVERYTHING, transactions })).toMatch(
-      /^no transaction committed: .*; 12 calls were refused while the cluster ran a protocol without transactions$/,
+      /^no transfer committed: .*; 12 calls were refused while the cluster ran a protocol without transactions$/,
     );
   });
 

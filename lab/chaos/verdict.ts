@@ -226,7 +226,8 @@ const COVERAGE: Readonly<Record<GeneralGuarantee, (evidence: Evidence) => Covera
   },
   G11: ({ transactions }) => {
     const counts = describeTransactions(transactions);
-    return coveredIfAny(transactions.committed, counts, `no transaction committed: ${counts}`);
+    // `committed` includes the transaction that opens the accounts before the workloads start.
+    return coveredIfAny(transactions.transfers, counts, `no transfer committed: ${counts}`);
   },
   session: ({ exercised }) => {
     const count = exercised.get('session') ?? 0;
