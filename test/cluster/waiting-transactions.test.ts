@@ -109,10 +109,9 @@ it('reports a transaction whose home has no quorum, aborts it on request, and su
     stdout: `Aborted transaction ${id} in partition ${participant}.\n`,
   });
   expect(await db.get(key)).toBe(1);
-  expect(await settle(cluster, id, '--abort', '--yes')).toMatchObject({
-    status: 0,
-    stdout: expect.stringContaining('nothing to settle'),
-  });
+  const repeated = await settle(cluster, id, '--abort', '--yes');
+  expect(repeated).toMatchObject({ status: 0, stdout: expect.stringContaining('nothing to settle') });
+  for (const node of killed) expect(repeated.stdout).toContain(`No data from ${node.id}`);
   expect((await db.admin.events()).filter(({ kind }) => kind === 'transaction_settled')).toMatchObject([
     { message: `An operator aborted transaction ${id} in 1 partition.` },
   ]);

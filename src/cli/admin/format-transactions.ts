@@ -76,6 +76,10 @@ export function transactionLines(figures: TransactionFigures): string[] {
   ];
 }
 
+function missingLines({ missing }: TransactionFigures): string[] {
+  return missing.map(({ process, problem }) => escapeText(`No data from ${process}: ${problem}`));
+}
+
 function waitingTable(waiting: readonly WaitingTransaction[]): string {
   const rows = waiting.map((each) => [
     ...[escapeText(each.id), durationText(each.ageMs), each.isCommitted ? 'committed' : 'unknown'],
@@ -88,14 +92,14 @@ function waitingTable(waiting: readonly WaitingTransaction[]): string {
 
 /** Formats the report as the readable text of `ringkeep transactions`. */
 export function transactionsText(figures: TransactionFigures): string {
-  const { conflicts, keys, waiting, isTruncated, missing } = figures;
+  const { conflicts, keys, waiting, isTruncated } = figures;
   const reasons = Object.entries(conflicts).flatMap(([reason, count]) =>
     count > 0 ? `${count} ${reason}` : [],
   );
   const head = [
     ratesText(figures),
     ...(reasons.length > 0 ? [`Conflicts by reason: ${escapeText(reasons.join(', '))}.`] : []),
-    ...missing.map(({ process, problem }) => escapeText(`No data from ${process}: ${problem}`)),
+    ...missingLines(figures),
   ];
   const keyRows = keys.map((key) => [keyText(key), `${key.partition}`, formatRate(key.conflictsPerSecond)]);
   const count = `${isTruncated ? 'At least ' : ''}${plural(waiting.length, 'transaction waits', 'transactions wait')}:`;
@@ -107,6 +111,16 @@ export function transactionsText(figures: TransactionFigures): string {
     ...(keys.length > 0 ? [formatTable([['KEY', 'PARTITION', 'CONFLICTS/S'], ...keyRows])] : []),
     ...(waiting.length > 0 ? [count, waitingTable(waiting), advice] : ['No transaction waits.']),
   ].join('\n\n');
+}
+
+/** Says that no lock of a transaction was found, and names the nodes that could not be asked. */
+export function nothingToSettleText(id: string, figures: TransactionFigures): string {
+  const missing = missingLines(figures);
+  const advice = 'If a partition has all its replicas on these nodes, repeat this command when it returns.';
+  return [
+    `No reachable partition holds a lock of transaction ${id}, so there is nothing to settle.`,
+    ...(missing.length > 0 ? [...missing, advice] : []),
+  ].join('\n');
 }
 
 function evidenceLines(waiting: WaitingTransaction): string[] {

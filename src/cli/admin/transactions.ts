@@ -21,7 +21,12 @@ import {
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
-import { settleWarning, summarizeTransactions, transactionsText } from './format-transactions.ts';
+import {
+  nothingToSettleText,
+  settleWarning,
+  summarizeTransactions,
+  transactionsText,
+} from './format-transactions.ts';
 import { requestTransactions } from './query-processes.ts';
 
 interface TransactionsFlags extends ClusterOptions {
@@ -35,7 +40,7 @@ const HELP = `A transaction waits, and keeps its keys locked, while one of its p
 when that partition returns. If its home, the partition that decides it, is lost for good, \`settle\` commits or
 aborts it in the other partitions. That can leave half a transaction, so the command first says what is at risk.
 
-Exit status of settle: 0 if no lock is left; 1 if it is refused or not confirmed; 3 if it must be repeated.`;
+Exit status of settle: 0 if no reachable node has a lock left; 1 if it is refused or not confirmed; 3 if it must be repeated.`;
 
 async function list(flags: TransactionsFlags): Promise<void> {
   const figures = await requestTransactions(flags, { limit: flags.limit });
@@ -57,10 +62,12 @@ async function settle(id: string, flags: TransactionsFlags): Promise<number> {
   const { commit, yes, json, timeout } = flags;
   const outcome = commit ? 'commit' : 'abort';
   checkTransactionId(id);
-  const [waiting] = (await requestTransactions(flags, { limit: 1, id })).waiting;
+  const figures = await requestTransactions(flags, { limit: 1, id });
+  const [waiting] = figures.waiting;
+  const { missing } = figures;
   if (waiting === undefined) {
-    const text = `No reachable partition holds a lock of transaction ${id}, so there is nothing to settle.`;
-    await printResult(flags, { id, outcome, settled: [], remaining: [] }, text);
+    const result = { id, outcome, settled: [], remaining: [], missing };
+    await printResult(flags, result, nothingToSettleText(id, figures));
     return EXIT.OK;
   }
   const refusal = findSettleRefusal(waiting, commit);
@@ -79,7 +86,7 @@ async function settle(id: string, flags: TransactionsFlags): Promise<number> {
     lines.push(
       `Not settled in ${partitionsText(remaining)}. Repeat this command when \`ringkeep status\` shows a leader there.`,
     );
-  await printResult(flags, { id, outcome, settled, remaining }, lines.join('\n'));
+  await printResult(flags, { id, outcome, settled, remaining, missing }, lines.join('\n'));
   return remaining.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
 }
 
