@@ -30,7 +30,7 @@ export type TransactResult = BatchItemResult;
 export interface TransactReceipt {
   /** False if a condition did not hold, so that nothing was written. */
   readonly applied: boolean;
-  /** The transaction's id, which watches report with its changes. Null if this call has written nothing. */
+  /** The transaction's id, which watches report with its changes. Null if it was not applied, or is a repeat. */
   readonly id: string | null;
   /**
    * One result per operation, in order. If conditions fail in several partitions, those of at least one are
@@ -42,7 +42,10 @@ export interface TransactReceipt {
    * counter values.
    */
   readonly repeated: boolean;
-  /** Present only if the call had `ifFence`. True if the lock was no longer held, so that nothing was written. */
+  /**
+   * Present only if the call had `ifFence`. True if the lock was no longer held, so that nothing was written. If
+   * the condition of an operation has failed, the lock may not have been checked.
+   */
   readonly fenced?: boolean;
 }
 
