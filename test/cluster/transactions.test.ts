@@ -212,6 +212,13 @@ describe('a transaction', () => {
     expect(await space.get(X)).toBeUndefined();
   });
 
+  it('does not run its function once its signal is aborted', async () => {
+    let runs = 0;
+    const call = fresh().transaction(() => ++runs, { signal: AbortSignal.abort() });
+    await expect(call).rejects.toMatchObject({ code: 'CANCELLED', outcome: 'not_applied' });
+    expect(runs).toBe(0);
+  });
+
   it('commits 1,000 reads beside steady writers of those keys', async () => {
     const space = fresh<number>();
     const keys = Array.from({ length: 1_000 }, (_, number) => `key:${number}`);

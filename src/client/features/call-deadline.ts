@@ -7,17 +7,20 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { CallOptions } from '../calls/index.ts';
 
+function cancelled({ reason: cause }: AbortSignal): RingkeepError {
+  return new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause });
+}
+
 /** The deadline shared by all operations of one call. */
 export class CallDeadline {
-  readonly #options: Pick<CallOptions, 'signal' | 'session'>;
+  readonly #signal: CallOptions['signal'];
+  readonly #session: CallOptions['session'];
   /** The time at which the call times out, in ms on the monotonic clock. */
   readonly #deadline: number;
 
   constructor({ signal, session }: CallOptions, timeoutMs: number) {
-    this.#options = {
-      ...(signal === undefined ? {} : { signal }),
-      ...(session === undefined ? {} : { session }),
-    };
+    this.#signal = signal;
+    this.#session = session;
     this.#deadline = performance.now() + timeoutMs;
   }
 
@@ -28,7 +31,17 @@ export class CallDeadline {
 
   /** The options for the call's next operation, with the remaining time as `timeoutMs`. */
   get nextOptions(): CallOptions {
-    return { timeoutMs: Math.max(1, this.remainingMs), ...this.#options };
+    const options: { -readonly [Name in keyof CallOptions]: CallOptions[Name] } = {
+      timeoutMs: Math.max(1, this.remainingMs),
+    };
+    if (this.#signal !== undefined) options.signal = this.#signal;
+    if (this.#session !== undefined) options.session = this.#session;
+    return options;
+  }
+
+  /** Throws CANCELLED (`not_applied`) if the caller has aborted. */
+  throwIfAborted(): void {
+    if (this.#signal?.aborted) throw cancelled(this.#signal);
   }
 
   /**
@@ -37,14 +50,13 @@ export class CallDeadline {
    */
   async pause(ms: number): Promise<boolean> {
     if (performance.now() + ms >= this.#deadline) return false;
-    const { signal } = this.#options;
+    const signal = this.#signal;
     await new Promise<void>((resolve, reject) => {
       const end = (): void => {
         clearTimeout(timer);
         signal?.removeEventListener('abort', end);
-        if (!signal?.aborted) return resolve();
-        const { reason: cause } = signal;
-        reject(new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause }));
+        if (signal?.aborted) reject(cancelled(signal));
+        else resolve();
       };
       const timer = setTimeout(end, ms);
       if (signal?.aborted) end();

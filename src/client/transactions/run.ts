@@ -137,6 +137,7 @@ class Run<R> {
   async #repeat(): Promise<Outcome<R>> {
     let attempt = new Attempt(this.#context, this.#deadline);
     for (;;) {
+      this.#deadline.throwIfAborted();
       const startedAt = performance.now();
       const result = await this.#runAttempt(attempt);
       if (!('conflict' in result)) return result;

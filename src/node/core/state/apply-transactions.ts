@@ -80,7 +80,8 @@ function findExpired({ command, timestamp }: Entry, values: Values): Conflict | 
 
 function toBlindWrite(key: Uint8Array, stored: StoredValue | null): KeyCommand {
   if (stored === null) return { kind: 'delete', key, condition: NO_CONDITION };
-  return { kind: 'put', key, ...toClientValue(stored), expiresAt: stored.expiresAt, condition: NO_CONDITION };
+  const { value, codec } = toClientValue(stored);
+  return { kind: 'put', key, value, codec, expiresAt: stored.expiresAt, condition: NO_CONDITION };
 }
 
 function applyPrepare(

@@ -84,12 +84,14 @@ export function decodeStep(kind: TransactionStep['kind'], bytes: Uint8Array): Tr
 function stepOf(kind: TransactionStep['kind'], fields: unknown): TransactionStep {
   switch (kind) {
     case 'prepare': {
-      const [id, reads, ranges, written] = fields as [string, ...PackedReads, number[]];
-      return { kind, id, written, ...unpackReads(reads, ranges) };
+      const [id, packedReads, packedRanges, written] = fields as [string, ...PackedReads, number[]];
+      const { reads, ranges } = unpackReads(packedReads, packedRanges);
+      return { kind, id, written, reads, ranges };
     }
     case 'commit': {
       const [result, code] = fields as [PackedTransaction, ErrorCode | ''];
-      return { kind, code, ...unpackTransaction(result) };
+      const { id, votes, conflict } = unpackTransaction(result);
+      return { kind, code, id, votes, conflict };
     }
     case 'finish': {
       const [id, vote, commitIndex] = fields as [string, number, number];
