@@ -112,6 +112,7 @@ export class MoveCommands {
    * longer possible.
    */
   abort(): void {
+    this.#context.pending.planRequested = false;
     this.#context.pending.abortRequested = true;
   }
 

@@ -54,6 +54,23 @@ describe('a node that joins', () => {
   });
 });
 
+describe('a plan that the topology store fails to save', () => {
+  it.each([true, false])('is made again, with automatic moves set to %s', (automatic) => {
+    const one = createMovesFixture([...THREE, 'n4']);
+    const { cluster, controller } = one;
+    controller.moves.configure({ automatic });
+    cluster.until('stored', () => controller.moves.isConfigurationStored);
+    let failures = 0;
+    cluster.store.script = () => (countPlans(cluster) > 0 && failures++ === 0 ? 'unknown-not-applied' : 'ok');
+    controller.moves.setMembership(cluster.now, 'n1', 'NODE_LEAVING');
+    cluster.until('stored', () => controller.moves.isConfigurationStored);
+    if (!automatic) controller.moves.run();
+    waitForRebalance(one);
+    expect(countPlans(cluster)).toBe(2);
+    expect(countVoters(cluster).n1).toBe(0);
+  });
+});
+
 describe('a node that leaves', () => {
   it('gives everything away, leaderships too, and gets nothing back', () => {
     const one = createMovesFixture([...THREE, 'n4']);

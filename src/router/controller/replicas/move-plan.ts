@@ -181,14 +181,15 @@ function planIfNeeded(context: Context, now: number, last: MovePlan | null): voi
     // After an operator has aborted a plan, plan again only on an operator's request, or when the eligible
     // nodes or the replication factor change.
     if (last?.state === 'aborted' && sameGoal(last.goal, goal)) return;
-    const key = planningKey(context, goal);
-    if (key === planner.checkedKey || now - planner.checkedAt < options.planEveryMs) return;
-    planner.checkedKey = key;
+    if (now - planner.checkedAt < options.planEveryMs) return;
+    if (planningKey(context, goal) === planner.checkedKey) return;
     planner.checkedAt = now;
   }
   const found = planFor(context, goal);
-  pending.planRequested = false;
+  // The write of a plan can fail. So only a check that finds nothing to move counts as done.
   if (found.moves.length === 0) {
+    pending.planRequested = false;
+    planner.checkedKey = planningKey(context, goal);
     planner.settledGoal = goal;
     return;
   }

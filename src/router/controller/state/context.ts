@@ -187,7 +187,7 @@ class PendingCommands {
 class MovePlannerState {
   /**
    * When the move planner last checked whether replicas need to move. `checkedKey` identifies the partitions'
-   * voters and the eligible nodes at that check, so that the check is not repeated with the same inputs.
+   * voters and the eligible nodes at the last check that found no move, so that it is not repeated.
    */
   checkedAt = Number.NEGATIVE_INFINITY;
   checkedKey = '';
