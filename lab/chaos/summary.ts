@@ -4,7 +4,7 @@
  */
 
 import type { HistoryEvent } from '#src/common/history.ts';
-import type { Counterexample, KeyOperations, TransactionAnomaly } from '../check/index.ts';
+import type { Counterexample, KeyOperations, ReportedAnomaly } from '../check/index.ts';
 import { type Bound, judgeBounds, measureBounds } from './bounds.ts';
 import type { RenewalStats } from './cluster/index.ts';
 import type { LeaderChange } from './monitor.ts';
@@ -94,7 +94,7 @@ export interface ChaosSummary {
     readonly leaderChanges: number;
   };
   /** How the transactions and snapshots ended, and the anomalies that the history checker found among them. */
-  readonly transactions: TransactionCounts & { readonly anomalies: readonly TransactionAnomaly[] };
+  readonly transactions: TransactionCounts & { readonly anomalies: readonly ReportedAnomaly[] };
   readonly calm: PhaseStats;
   readonly kinds: readonly KindSummary[];
   readonly faults: readonly FaultRecord[];

@@ -1,6 +1,5 @@
 /** Formats a chaos run for a terminal: one line for each progress event, and the verdict at the end. */
-import { escapeText } from '#src/cli/shared/index.ts';
-import { formatAnomaly } from '../check/index.ts';
+import { escapeText } from '#src/common/text.ts';
 import { alignColumns } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import type { ChaosEvent } from './run-result.ts';
@@ -46,7 +45,7 @@ function formatBounds({ bounds: all = [] }: ChaosSummary): string[] {
 function formatAnomalies({ transactions: { anomalies } }: ChaosSummary): string[] {
   return anomalies
     .filter(({ kind }, at) => kind !== anomalies[at - 1]?.kind)
-    .flatMap((anomaly) => [...formatAnomaly(anomaly).map(escapeText), '']);
+    .flatMap(({ lines }) => [...lines.map(escapeText), '']);
 }
 
 /** Formats the verdict of a run as human-readable lines. */

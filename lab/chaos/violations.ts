@@ -8,7 +8,7 @@
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
-import { type CheckReport, formatAnomaly } from '../check/index.ts';
+import type { CheckReport } from '../check/index.ts';
 import type { Window } from './stats.ts';
 import type { Violation } from './workload/index.ts';
 
@@ -31,7 +31,7 @@ export function findTransactionAnomalies({ transactions }: Pick<CheckReport, 'tr
   return (transactions?.anomalies ?? []).map((anomaly) => ({
     guarantee: 'G11',
     key: anomaly.keys[0]?.key ?? null,
-    text: formatAnomaly(anomaly)[0]!,
+    text: anomaly.lines[0]!,
   }));
 }
 

@@ -5,6 +5,9 @@
 export { type CheckReport, checkHistory } from './check.ts';
 export type { Counterexample } from './key-check.ts';
 export { type KeyOperations, renderIllegal, renderOperations, renderTransactions } from './timeline.ts';
-export type { AnomalyKind, DependencyKind, TransactionAnomaly } from './transactions/anomalies.ts';
-export { checkTransactions, formatTransactionReport, type TransactionReport } from './transactions/check.ts';
-export { formatAnomaly } from './transactions/describe.ts';
+export {
+  checkTransactions,
+  formatTransactionReport,
+  type ReportedAnomaly,
+  type TransactionReport,
+} from './transactions/check.ts';

@@ -19,7 +19,6 @@ import {
 import { interpret } from './interpret.ts';
 import type { Counterexample, KeyReport } from './key-check.ts';
 import { summarizeTransactions, type TransactionReport } from './transactions/check.ts';
-import { formatAnomaly } from './transactions/describe.ts';
 
 /** The maximum number of operations in a drawing. A larger drawing would be unreadable. */
 const DRAWN_MAX = 400;
@@ -255,7 +254,7 @@ export function renderOperations({ keyspace, key, reason, events, earlier }: Key
 /** Renders the summary and the anomalies of a transaction report as HTML. */
 export function renderTransactions(report: TransactionReport): string {
   const anomalies = report.anomalies.map((anomaly) => {
-    const [heading, ...lines] = formatAnomaly(anomaly).map((line) => escapeHtml(line.trim()));
+    const [heading, ...lines] = anomaly.lines.map((line) => escapeHtml(line.trim()));
     return [`<h3>${heading}</h3>`, ...lines.map((line) => `<p class="mono">${line}</p>`)].join('\n');
   });
   return [`<p class="${report.result}">${escapeHtml(summarizeTransactions(report))}</p>`, ...anomalies].join(

@@ -100,8 +100,9 @@ export interface ErrorDetails {
    * voters.
    */
   readonly voters?: number | undefined;
-  /** For CONFLICT, the keyspace and the bytes of the key on which the transaction last conflicted. */
+  /** For CONFLICT, the keyspace of `key`. */
   readonly keyspace?: string | undefined;
+  /** For CONFLICT, the bytes of the key on which the transaction last conflicted. */
   readonly key?: Uint8Array | undefined;
   /** For RATE_LIMITED, the limit of the user or keyspace that was exceeded, if the server reports it. */
   readonly rate?:

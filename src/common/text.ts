@@ -95,3 +95,8 @@ export function keyText(key: Uint8Array): string {
   const text = textOf(key);
   return text === null || text.startsWith('0x') ? `0x${Buffer.from(key).toString('hex')}` : text;
 }
+
+/** Escapes control and invisible characters, so that untrusted text is safe to print to a terminal. */
+export function escapeText(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
+}

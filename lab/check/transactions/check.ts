@@ -16,6 +16,12 @@ import { findLostAppends } from './lost-appends.ts';
 import { observe } from './observations.ts';
 import { recoverVersionOrder } from './version-order.ts';
 
+/** An anomaly in a report. */
+export interface ReportedAnomaly extends TransactionAnomaly {
+  /** The anomaly as text, beginning with its name. Keys and names are not escaped. */
+  readonly lines: readonly string[];
+}
+
 /** The result of checking the transactions of a history. */
 export interface TransactionReport {
   readonly result: 'ok' | 'illegal';
@@ -26,7 +32,7 @@ export interface TransactionReport {
   /** The number of anomalies of each kind that was found. Cycles that share transactions count as one. */
   readonly counts: Readonly<Partial<Record<AnomalyKind, number>>>;
   /** The first few anomalies of each kind. */
-  readonly anomalies: readonly TransactionAnomaly[];
+  readonly anomalies: readonly ReportedAnomaly[];
 }
 
 /**
@@ -45,7 +51,7 @@ export function checkTransactions(events: Iterable<TransactionEvent>): Transacti
   for (const key of keys) recoverVersionOrder(key, log);
   const lost = findLostAppends(observations, log);
   findCycles(buildDependencyGraph(observations, lost), transactions, log);
-  const anomalies = log.examples();
+  const anomalies = log.examples().map((anomaly) => ({ ...anomaly, lines: formatAnomaly(anomaly) }));
   return {
     result: anomalies.length === 0 ? 'ok' : 'illegal',
     total: transactions.length,
@@ -67,6 +73,6 @@ export function summarizeTransactions({ result, total, committed, counts }: Tran
  * caller must escape them for a terminal or a page.
  */
 export function formatTransactionReport(report: TransactionReport): string[] {
-  const anomalies = report.anomalies.flatMap((anomaly) => [...formatAnomaly(anomaly), '']);
+  const anomalies = report.anomalies.flatMap(({ lines }) => [...lines, '']);
   return [...anomalies, `transactions: ${summarizeTransactions(report)}`];
 }

@@ -28,11 +28,6 @@ export function formatHelp(examples: readonly string[], help = ''): string {
   return `${help === '' ? '' : `\n${help}\n`}\nExamples:\n${lines}`;
 }
 
-/** Escapes control and invisible characters, so that untrusted text is safe to print to a terminal. */
-export function escapeText(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
-}
-
 /**
  * Escapes DEL and the C1 control characters, which `JSON.stringify` leaves as they are although a terminal may
  * execute them. The result parses to the same value.

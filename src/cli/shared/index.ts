@@ -2,6 +2,8 @@
  * Exports the code that commands share: common options, cluster connections, output and exit statuses. This
  * module defines no commands.
  */
+
+export { escapeText } from '../../common/text.ts';
 export * from './config.ts';
 export * from './connection.ts';
 export * from './endpoint.ts';
@@ -9,7 +11,6 @@ export { nullIfMissing, requireFile, requireWritable } from './files.ts';
 export {
   asError,
   escapeJsonControls,
-  escapeText,
   formatHelp,
   formatTime,
   invalidArgument,

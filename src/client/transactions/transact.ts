@@ -17,11 +17,11 @@ import type { Attempt } from './attempt.ts';
 import { nameOf } from './patches.ts';
 import { runAttempts, type TransactionOptions } from './run.ts';
 
-/**
- * One operation of `transact`: that of a batch, with any hash tag and in any `keyspace`. The keyspace defaults to
- * that of the call, and the empty name stands for the default keyspace.
- */
-export type TransactOperation<T = unknown> = BatchOperation<T> & { readonly keyspace?: string };
+/** One operation of `transact`: that of a batch, with any hash tag and in any keyspace. */
+export type TransactOperation<T = unknown> = BatchOperation<T> & {
+  /** Defaults to the keyspace of the call. The empty name stands for the default keyspace. */
+  readonly keyspace?: string;
+};
 
 /** The result of one operation of `transact`. Its `version` is 0 unless the operation's condition has failed. */
 export type TransactResult = BatchItemResult;

@@ -96,7 +96,12 @@ export interface TransactionFigures {
   /** True if more transactions may wait than are listed. */
   readonly isTruncated: boolean;
   /** The nodes that did not answer, and are missing from all figures. */
-  readonly missing: readonly { readonly process: string; readonly problem: string }[];
+  readonly missing: readonly {
+    /** The id of the node. */
+    readonly process: string;
+    /** Why the node did not answer. */
+    readonly problem: string;
+  }[];
 }
 
 /** Returns a count of 0 for each reason of a conflict. */
