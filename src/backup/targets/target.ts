@@ -1,0 +1,32 @@
+/**
+ * Defines a target: the place where backups are stored, such as a directory or a prefix in an S3 bucket. It holds
+ * files that are read and written whole. A name consists of ASCII letters, digits, `.`, `-` and `_`, with `/`
+ * between its parts.
+ * INVARIANT: a reader sees a file completely or not at all, whenever its writer is killed.
+ */
+
+/** A file in a listing. */
+export interface ListedFile {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+/**
+ * Stores files. Every method retries transient errors for a bounded time, and then rejects with a
+ * `RingkeepError`: UNAVAILABLE if trying again later may help, and another code if the operator must act. Aborting
+ * the signal that the target was opened with rejects all calls with CANCELLED.
+ */
+export interface Target {
+  /** The directory or URL, for messages. It contains no credentials. */
+  readonly location: string;
+  /** Creates or replaces a file, and resolves once it is durable. */
+  put(name: string, bytes: Uint8Array): Promise<void>;
+  /** Reads a file. Resolves with null if it does not exist. */
+  get(name: string): Promise<Buffer | null>;
+  /** Lists all files below a folder such as `data/`, or all files for `''`, in ascending order of their names. */
+  list(folder: string): Promise<ListedFile[]>;
+  /** Deletes files. Ignores those that do not exist. */
+  delete(names: readonly string[]): Promise<void>;
+  /** Closes connections. */
+  close(): void;
+}
