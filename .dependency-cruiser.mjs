@@ -15,7 +15,8 @@ const DIRECTIONS = {
     testing: ['client', 'router', 'node', 'wire', 'common'],
     telemetry: ['client', 'common'],
     gateway: ['client', 'wire', 'common'],
-    cli: ['gateway', 'telemetry', 'client', 'router', 'node', 'wire', 'common'],
+    backup: ['client', 'wire', 'common'],
+    cli: ['backup', 'gateway', 'telemetry', 'client', 'router', 'node', 'wire', 'common'],
   },
 
   'src/gateway': {
@@ -146,11 +147,12 @@ const OWNERS = [
   [library('@peculiar'), '^src/cli/certs/'],
   [library('@opentelemetry'), '^src/telemetry/'],
   [library('fastify|@fastify|ajv'), '^src/gateway/'],
+  [library('@aws-sdk|@smithy'), '^src/backup/targets/'],
   [library('pino'), '^src/common/log'],
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(common/disk/(directories|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(backup/targets/|common/disk/(directories|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

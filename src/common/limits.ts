@@ -858,6 +858,18 @@ export const PLAYGROUND_REPLY_MS = 30_000;
 /** A gateway relays only this many characters of a token to `up`, whose own token is shorter. */
 export const PLAYGROUND_TOKEN_LENGTH_MAX = 128;
 
+/** How long a request to a backup target is retried after its first error. It outlasts the restart of a server. */
+export const TARGET_RETRY_MS = 60_000;
+/** The longest pause between two attempts of a request to a backup target. */
+export const TARGET_BACKOFF_MS_MAX = 5_000;
+/** Maximum number of files that one call to a backup target deletes or inspects at a time. */
+export const TARGET_CONCURRENCY = 16;
+/**
+ * A temporary file of this age in a backup directory is removed. No write takes that long, and the clocks of
+ * machines that share the directory differ by less.
+ */
+export const TARGET_TEMPORARY_AGE_MS = 24 * 3_600_000;
+
 /** The port on which a gateway listens by default. */
 export const GATEWAY_PORT = 7480;
 /**

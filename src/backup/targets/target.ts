@@ -1,7 +1,7 @@
 /**
  * Defines a target: the place where backups are stored, such as a directory or a prefix in an S3 bucket. It holds
  * files that are read and written whole. A name consists of ASCII letters, digits, `.`, `-` and `_`, with `/`
- * between its parts.
+ * between its parts. No part begins with `.`.
  * INVARIANT: a reader sees a file completely or not at all, whenever its writer is killed.
  */
 

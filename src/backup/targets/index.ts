@@ -1,0 +1,17 @@
+/** Opens the places where backups are stored: directories and S3 buckets. */
+import { openDirectory } from './directory.ts';
+import { parseLocation } from './location.ts';
+import type { TargetOptions } from './options.ts';
+import type { Target } from './target.ts';
+
+export type { S3Options, TargetOptions } from './options.ts';
+export type { ListedFile, Target } from './target.ts';
+
+/**
+ * Opens a directory or `s3://bucket/prefix`, and checks that it can be listed.
+ * @throws RingkeepError INVALID_ARGUMENT if the location is malformed or does not exist, or an error of `Target`
+ */
+export async function openTarget(location: string, options: TargetOptions): Promise<Target> {
+  parseLocation(location);
+  return openDirectory(location, options);
+}
