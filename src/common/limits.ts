@@ -53,6 +53,8 @@ export const EVENTS_PROTOCOL = 6;
  * the cluster's protocol gate has reached it.
  */
 export const TRANSACTION_PROTOCOL = 7;
+/** The first protocol version in which nodes send rows and log entries to a backup. */
+export const BACKUP_PROTOCOL = 7;
 /**
  * Maximum number of in-memory copies of one hot key that the leaders of other partitions serve reads from.
  */

@@ -4,7 +4,7 @@
  */
 export type { TransactionOptions } from './run.ts';
 export { Snapshot, SnapshotKeyspace } from './snapshot.ts';
-export type { SnapshotOptions } from './take-snapshot.ts';
+export { type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';
 export {
   runTransact,
   type TransactOperation,

@@ -19,6 +19,8 @@ export type Content = Pick<ScanRow, 'value' | 'codec' | 'version' | 'expiresAt'>
 export interface Patch {
   readonly keyspace: string;
   readonly key: Uint8Array;
+  /** True if the patch adds to a counter. Otherwise its result does not depend on the content before it. */
+  readonly isAddition?: boolean;
   /** Returns the key's content after the change, given that before it. */
   apply(before: Content | undefined): Content | undefined;
 }

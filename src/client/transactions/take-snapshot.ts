@@ -36,6 +36,8 @@ export type SnapshotOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;
 export interface PartitionView {
   /** The id of the node's read view that shows the partition. */
   readonly view: string;
+  /** The log index of the partition's state in the view. */
+  readonly index: number;
   /** The changes that the view lacks, by key name. */
   readonly patches: Map<string, Patch>;
 }
@@ -160,7 +162,10 @@ class SnapshotTaker {
   /** Reads the changes that the views lack. */
   async #complete(captured: ReadonlyMap<number, Captured>): Promise<Map<number, PartitionView>> {
     const result = new Map(
-      [...captured].map(([partition, { view }]) => [partition, { view, patches: new Map<string, Patch>() }]),
+      [...captured].map(([partition, { view, index }]) => [
+        partition,
+        { view, index, patches: new Map<string, Patch>() },
+      ]),
     );
     const add = (partition: number, patch: Patch): void =>
       void result.get(partition)!.patches.set(nameOf(patch.keyspace, patch.key), patch);
@@ -192,7 +197,12 @@ class SnapshotTaker {
         0n,
       );
       const key = detachBytes(counter.key);
-      add(home, { keyspace: counter.keyspace, key, apply: (before) => addToCounter(key, before, sum, 0) });
+      add(home, {
+        keyspace: counter.keyspace,
+        key,
+        isAddition: true,
+        apply: (before) => addToCounter(key, before, sum, 0),
+      });
     };
     await mapBounded(counters, readCounter, READS_AT_A_TIME);
     return result;

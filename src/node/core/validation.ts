@@ -128,6 +128,15 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
     return invalidArgument('a range bound or cursor exceeds the maximum key length');
   if (range.allKeyspaces && from.length + to.length > 0)
     return invalidArgument('a key range cannot be combined with all keyspaces');
+  if (
+    scan?.backup &&
+    (scan.reverse ||
+      scan.keyspacesOnly ||
+      scan.view ||
+      scan.viewUse === 'VIEW_OPEN' ||
+      scan.content === 'SCAN_COUNT')
+  )
+    return invalidArgument('a page for a backup cannot be reversed, counted, or read in a read view');
   if (scan?.keyspacesOnly) return checkKeyspaceListing(scan);
   return watch && !isNonNegativeInteger(watch.after)
     ? invalidArgument('the log index after which a watch starts must be a non-negative integer')

@@ -22,7 +22,7 @@ export const REQUEST_RIGHTS: Readonly<Record<Operation, string>> = {
   scan:
     '`read` on the whole range, from a single grant; to open, renew or close a read view, `read` on any ' +
     'key of the keyspace; a list of keyspaces needs no right, and shows those with a `read` grant',
-  watch: '`watch` on the whole range, from a single grant',
+  watch: '`watch` on the whole range, from a single grant; for a backup, also `administer` on the cluster',
   put: '`write` on the key; also `read` if the request has a condition',
   delete: '`write` on the key; also `read` if the request has a condition',
   increment: '`write` and `read` on the key',
@@ -86,6 +86,7 @@ function missingRangeRight(rights: Rights, { keyspace, scan, watch }: Request): 
       ? rights.roleForRange(right, null)
       : rights.roleForRange(right, keyspace, range.from, range.to);
   if (watch && !covered('watch', watch)) return 'watch';
+  if ((watch?.archive || watch?.archiveTarget) && !rights.isAdmin) return 'administer';
   if (!scan) return null;
   if (scan.keyspacesOnly) return isFilterAllowed(rights, scan) ? null : 'read';
   return (readsNoKeys(scan) ? rights.roleForAnyKey('read', keyspace) : covered('read', scan)) ? null : 'read';

@@ -492,9 +492,11 @@ function writeScanOperation(writer: ProtoWriter, message: wire.ScanOperation, by
   if (message.packed) writer.bool(12, message.packed);
   if (message.keyspacesOnly) writer.bool(13, message.keyspacesOnly);
   if (message.readable) { const max = bytesMax, mark = writer.begin(14, max); writeKeyspaceFilter(writer, message.readable); writer.end(mark); }
+  if (message.backup) writer.bool(15, message.backup);
+  if (message.valuesAfter) writer.uint(16, message.valuesAfter);
 }
 function readScanOperation(reader: ProtoReader, outer: number): wire.ScanOperation {
-  const message: Writable<wire.ScanOperation> = { partition: 0, cursor: EMPTY_BYTES, bytesMax: 0, allKeyspaces: false, from: EMPTY_BYTES, to: EMPTY_BYTES, reverse: false, rowsMax: 0, content: 'SCAN_ROWS', view: '', viewUse: 'VIEW_NONE', packed: false, keyspacesOnly: false, readable: null };
+  const message: Writable<wire.ScanOperation> = { partition: 0, cursor: EMPTY_BYTES, bytesMax: 0, allKeyspaces: false, from: EMPTY_BYTES, to: EMPTY_BYTES, reverse: false, rowsMax: 0, content: 'SCAN_ROWS', view: '', viewUse: 'VIEW_NONE', packed: false, keyspacesOnly: false, readable: null, backup: false, valuesAfter: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.cursor = reader.bytes();
@@ -510,6 +512,8 @@ function readScanOperation(reader: ProtoReader, outer: number): wire.ScanOperati
     else if (field === 12) message.packed = reader.bool();
     else if (field === 13) message.keyspacesOnly = reader.bool();
     else if (field === 14) message.readable = readKeyspaceFilter(reader, reader.enter());
+    else if (field === 15) message.backup = reader.bool();
+    else if (field === 16) message.valuesAfter = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -569,9 +573,12 @@ function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation):
   writer.bool(7, message.keysOnly);
   writer.uint(8, message.bytesMax);
   writer.uint(9, message.waitMs);
+  if (message.archive) writer.bool(10, message.archive);
+  if (message.archiveTarget) writer.text(11, message.archiveTarget);
+  if (message.archivedIndex) writer.uint(12, message.archivedIndex);
 }
 function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOperation {
-  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0 };
+  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.after = reader.uint();
@@ -582,6 +589,9 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
     else if (field === 7) message.keysOnly = reader.bool();
     else if (field === 8) message.bytesMax = reader.uint();
     else if (field === 9) message.waitMs = reader.uint();
+    else if (field === 10) message.archive = reader.bool();
+    else if (field === 11) message.archiveTarget = reader.text();
+    else if (field === 12) message.archivedIndex = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -710,9 +720,10 @@ function writeRows(writer: ProtoWriter, message: wire.Rows): void {
   if (message.count) writer.uint(4, message.count);
   if (message.view) writer.text(5, message.view);
   if (message.packed) writer.bytes(6, message.packed);
+  if (message.backup) writer.bytes(7, message.backup);
 }
 function readRows(reader: ProtoReader, outer: number): wire.Rows {
-  const message: Writable<wire.Rows> = { rows: [], cursor: EMPTY_BYTES, index: 0, count: 0, view: '', packed: EMPTY_BYTES };
+  const message: Writable<wire.Rows> = { rows: [], cursor: EMPTY_BYTES, index: 0, count: 0, view: '', packed: EMPTY_BYTES, backup: EMPTY_BYTES };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.rows.push(readRow(reader, reader.enter(), message.rows.at(-1)));
     else if (field === 2) message.cursor = reader.bytes();
@@ -720,6 +731,7 @@ function readRows(reader: ProtoReader, outer: number): wire.Rows {
     else if (field === 4) message.count = reader.uint();
     else if (field === 5) message.view = reader.text();
     else if (field === 6) message.packed = reader.bytes();
+    else if (field === 7) message.backup = reader.bytes();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -729,13 +741,17 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
   for (const item of message.changes) { const max = item.keyspace.length * 3 + item.key.length + item.value.length + (item.transaction?.length ?? 0) * 3 + 168, mark = writer.begin(1, max); writeChange(writer, item); writer.end(mark); }
   writer.uint(2, message.index);
   if (message.more) writer.bool(3, message.more);
+  if (message.archive) writer.bytes(4, message.archive);
+  if (message.time) writer.uint(5, message.time);
 }
 function readChanges(reader: ProtoReader, outer: number): wire.Changes {
-  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false };
+  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.changes.push(readChange(reader, reader.enter(), message.changes.at(-1)));
     else if (field === 2) message.index = reader.uint();
     else if (field === 3) message.more = reader.bool();
+    else if (field === 4) message.archive = reader.bytes();
+    else if (field === 5) message.time = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -3,6 +3,7 @@
  * module does no I/O.
  */
 export * from './admin-calls.ts';
+export * from './backup-records.ts';
 export * from './batch-items.ts';
 export * from './cluster-status.ts';
 export * from './contract.ts';

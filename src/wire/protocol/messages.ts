@@ -268,6 +268,8 @@ export interface ScanOperation {
   packed?: boolean; // Allows the server to return the rows as one byte string, Rows.packed. Does not apply with all_keyspaces. Older servers ignore it and return Rows.rows.
   keyspacesOnly?: boolean; // Lists keyspaces: returns one row for each keyspace that has keys, with only Row.keyspace set. Needs all_keyspaces. Not allowed with `reverse` or a read view. Servers before protocol 6 ignore it and return an ordinary page.
   readable?: KeyspaceFilter | null; // With keyspaces_only: the keyspaces that the caller may see. The server that authenticates a user sets it. Since protocol 6.
+  backup?: boolean; // Returns the page in Rows.backup. It does not wait for locks, and has only the home partition's part of a salted counter. Not allowed with `reverse` or a read view. Since protocol 7.
+  valuesAfter?: number; // With `backup`: omits the values whose version is at most this.
 }
 export interface KeyspaceFilter {
   all: boolean; // If true, every keyspace is listed, and `names` is ignored.
@@ -287,6 +289,9 @@ export interface WatchOperation {
   keysOnly: boolean; // Omits the values from the changes.
   bytesMax: number; // Approximate size limit of the reply. The changes of one log entry are never split across replies.
   waitMs: number;
+  archive?: boolean; // Returns the changes in Changes.archive, and sets Changes.time. Since protocol 7.
+  archiveTarget?: string; // With `archive`: id of the backup target for which the nodes keep their log.
+  archivedIndex?: number; // The index up to which that target has stored this partition's changes.
 }
 export interface Reply {
   id: number;
@@ -375,6 +380,7 @@ export interface Rows {
   count?: number; // For SCAN_COUNT: the number of rows in this page.
   view?: string; // For VIEW_OPEN: id of the opened view, to be sent in ScanOperation.view.
   packed?: Uint8Array;
+  backup?: Uint8Array; // For ScanOperation.backup: the rows, as in docs/internals/backup.md.
 }
 export interface Row {
   keyspace: string;
@@ -388,6 +394,8 @@ export interface Changes {
   changes: Change[];
   index: number; // All changes up to this log index have been delivered.
   more?: boolean; // True if the reply stops short of the end of the log, so that writes acknowledged before this watch request may still be missing.
+  archive?: Uint8Array; // For WatchOperation.archive: the log entries that changed keys or committed a transaction, as in docs/internals/backup.md.
+  time?: number; // For WatchOperation.archive: all writes that were acknowledged before this time, in ms by the leader's clock, have an index of at most `index`.
 }
 /** The new state of one key after a log entry changed it. */
 export interface Change {

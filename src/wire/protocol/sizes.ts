@@ -91,12 +91,15 @@ export function sizeOfRequest(request: Request): number {
   if (request.put) size += bytes(request.put.value) + 2 * NUMBER;
   if (request.scan) {
     const { cursor, from = NO_BYTES, to = NO_BYTES, view = '' } = request.scan;
-    size += bytes(cursor) + bytes(from) + bytes(to) + text(view) + 8 * NUMBER;
+    size += bytes(cursor) + bytes(from) + bytes(to) + text(view) + 10 * NUMBER;
     // The names are overestimated for the same reason as the keys of coalesced gets below.
     for (const name of request.scan.readable?.names ?? []) size += text(name) + NESTED + 2 * NUMBER;
     if (request.scan.readable) size += NESTED + NUMBER;
   }
-  if (request.watch) size += bytes(request.watch.from) + bytes(request.watch.to) + 7 * NUMBER;
+  if (request.watch) {
+    const { from, to, archiveTarget = '' } = request.watch;
+    size += bytes(from) + bytes(to) + text(archiveTarget) + 9 * NUMBER;
+  }
   if (request.batch) {
     for (const { key, put } of request.batch.items)
       size += bytes(key) + 3 * NESTED + 6 * NUMBER + bytes(put?.value ?? NO_BYTES);
@@ -137,7 +140,7 @@ export function requestMemoryBytes(request: Request): number {
   // overhead. They are added only if they are abusively long.
   const names = keyspace.length + clientId.length + traceParent.length + (scan?.view?.length ?? 0);
   if (names > NAMES_BYTES) size += names;
-  size += request.traceLinks?.length ?? 0;
+  size += (request.traceLinks?.length ?? 0) + (watch?.archiveTarget?.length ?? 0);
   const range = scan ?? watch;
   if (range) size += (range.from?.length ?? 0) + (range.to?.length ?? 0) + (scan?.cursor.length ?? 0);
   for (const name of scan?.readable?.names ?? []) size += name.length + ITEM_MEMORY_BYTES;
@@ -166,14 +169,15 @@ export function countCalls({ batch, gets }: Request): number {
 
 function sizeOfRows(rows: Rows): number {
   let size = bytes(rows.cursor) + 2 * NUMBER + text(rows.view ?? '') + (rows.packed ? bytes(rows.packed) : 0);
+  if (rows.backup) size += bytes(rows.backup);
   for (const row of rows.rows) {
     size += NESTED + 3 * NUMBER + text(row.keyspace) + bytes(row.key) + bytes(row.value);
   }
   return size;
 }
 
-function sizeOfChanges({ changes }: Changes): number {
-  let size = 2 * NUMBER;
+function sizeOfChanges({ changes, archive }: Changes): number {
+  let size = 3 * NUMBER + (archive ? bytes(archive) : 0);
   for (const change of changes) {
     size +=
       NESTED +

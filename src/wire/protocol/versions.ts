@@ -23,6 +23,7 @@
  *         version 7
  *         Also PeerMessage.transaction_request and transaction_reply. They are sent under every version, so
  *         that nodes with `--protocol-max` finish the transactions that have begun. Earlier builds ignore them
+ *         Also the reads of a backup: ScanOperation.backup and WatchOperation.archive
  *         Also Admin.Transactions, Admin.Settle and NodeVitals.old_locks
  *
  * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
@@ -32,6 +33,7 @@
  * outvote the intact replica.
  */
 import {
+  BACKUP_PROTOCOL,
   COALESCING_PROTOCOL,
   KEYSPACE_LIST_PROTOCOL,
   PROTOCOL_MIN,
@@ -88,6 +90,7 @@ export function requiredProtocol(
   const { scan, watch, saltSet, gets, batch } = request;
   if (request.tracked || (request.transact ?? request.validate ?? request.reserve ?? request.snapshot))
     return TRANSACTION_PROTOCOL;
+  if (scan?.backup || watch?.archive) return BACKUP_PROTOCOL;
   // An older node would ignore the filter, and return keys that the user may not read.
   if (scan?.readable) return KEYSPACE_LIST_PROTOCOL;
   if (gets || batch?.run) return COALESCING_PROTOCOL;

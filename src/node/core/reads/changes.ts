@@ -5,13 +5,27 @@
 
 import { NO_BYTES } from '../../../common/bytes.ts';
 import type { Change } from '../../../wire/protocol/index.ts';
-import { type KeyEffect, splitUserKey, toClientValue } from '../state/index.ts';
+import { decodeEffects, type Entry, type KeyEffect, splitUserKey, toClientValue } from '../state/index.ts';
 import { isWithin, type KeyRange } from './key-range.ts';
 
 /** Selects the keys that a watcher receives changes for, and whether values are included. */
 export interface WatchFilter {
   readonly range: KeyRange;
   readonly keysOnly: boolean;
+}
+
+/** A decided log entry with its effects. */
+export interface DecidedEntry {
+  readonly entry: Entry;
+  readonly effects: readonly KeyEffect[];
+  /** True if the entry has committed a transaction, even one that writes no key of this partition. */
+  readonly isCommitted: boolean;
+}
+
+/** Combines an entry with its row of the outcomes table. Throws `DamagedRowError`. */
+export function toDecidedEntry(entry: Entry, outcome: Uint8Array | null): DecidedEntry {
+  const isCommitted = entry.command.kind === 'commit' && outcome !== null;
+  return { entry, effects: decodeEffects(entry, outcome), isCommitted };
 }
 
 /** Returns the changes that match a watch filter, given the effects of the log entry at index `version`. */

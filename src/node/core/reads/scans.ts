@@ -29,13 +29,13 @@ import {
   readError,
   rowKey,
   type SaltSets,
-  type StoredValue,
   splitUserKey,
   storeKey,
   TABLE_VALUES,
   toClientValue,
   userKey,
 } from '../state/index.ts';
+import { packBackupPage } from './backup-records.ts';
 import { type KeyRange, rangeOf } from './key-range.ts';
 import { type PageCallback, type PageReader, readKeyspacePage } from './keyspace-pages.ts';
 import type { LeaderContext, SaltedReads } from './leader-context.ts';
@@ -57,7 +57,7 @@ export function scan(
 ): void {
   const operation = request.scan!;
   const { transactions } = replica.machine;
-  if (transactions.locks.size === 0 || operation.keyspacesOnly)
+  if (transactions.locks.size === 0 || operation.keyspacesOnly || operation.backup)
     return scanUnlocked(replica, context, views, handle, request);
   const again = (): void => scan(replica, context, views, handle, request);
   if (operation.viewUse === 'VIEW_OPEN') {
@@ -230,8 +230,13 @@ function readPage(
   const onPage = (error: DiskError | null, page?: Page): void => {
     if (error?.code === 'EIO') replica.onReadError('a page of a scan', error);
     if (error !== null || page === undefined) return done(readError(partition, error), null);
-    const rows = decodeRows(page, content === 'SCAN_ROWS');
-    if (rows === null) {
+    let rows: Row[] = [];
+    let backup: Uint8Array | undefined;
+    try {
+      if (scan.backup) backup = packBackupPage(page.rows, scan.valuesAfter ?? 0);
+      else rows = decodeRows(page, content === 'SCAN_ROWS');
+    } catch (failure) {
+      if (!(failure instanceof DamagedRowError)) throw failure;
       replica.markDamaged('a value failed its checksum in a scan');
       return done(null, null);
     }
@@ -242,7 +247,7 @@ function readPage(
     const scannedRange = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
     if (hasLostKeys(replica.meta, scannedRange)) return done(lostKeyError(partition), null);
     const count = content === 'SCAN_COUNT' ? (page.count ?? rows.length) : 0;
-    done(null, { rows: count > 0 ? [] : rows, cursor, index, count });
+    done(null, { rows: count > 0 ? [] : rows, cursor, index, count, ...(backup && { backup }) });
   };
   if (Buffer.compare(from, to) >= 0) return onPage(null, { rows: [], more: false });
   host.store({
@@ -291,21 +296,15 @@ function sumSaltedCounters(
   onSumDone();
 }
 
-/** Converts store rows to the rows that clients receive. Returns null if any row is damaged. */
-function decodeRows({ rows }: Page, withValues: boolean): Row[] | null {
+/** Converts store rows to the rows that clients receive. Throws `DamagedRowError`. */
+function decodeRows({ rows }: Page, withValues: boolean): Row[] {
   const page: Row[] = [];
   // Decode the keyspace name once per keyspace, not once per row.
   let prefix = NO_BYTES;
   let keyspace = '';
   for (const { key, value } of rows) {
     const row = rowKey(key);
-    let stored: StoredValue;
-    try {
-      stored = decodeValue(row, value);
-    } catch (error) {
-      if (!(error instanceof DamagedRowError)) throw error;
-      return null;
-    }
+    const stored = decodeValue(row, value);
     const { version, expiresAt } = stored;
     const content = withValues ? toClientValue(stored) : { value: NO_BYTES, codec: 0 };
     if (prefix.length === 0 || compareAt(row, 0, prefix.length, prefix) !== 0) {

@@ -17,7 +17,7 @@
 import { keyAfter } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
-import type { Change, Request } from '../../../wire/protocol/index.ts';
+import type { Change, Changes, Request } from '../../../wire/protocol/index.ts';
 import type { StoreRow, StoreView } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -25,10 +25,8 @@ import type { Leader, Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
   damagedReadError,
-  decodeEffects,
   decodeEntry,
   entryOf,
-  type KeyEffect,
   type LogItem,
   type Machine,
   outcomeRow,
@@ -37,7 +35,8 @@ import {
   stripRowChecksum,
   TABLE_OUTCOMES,
 } from '../state/index.ts';
-import { changesOf, type WatchFilter } from './changes.ts';
+import { packArchiveEntry } from './backup-records.ts';
+import { changesOf, type DecidedEntry, toDecidedEntry, type WatchFilter } from './changes.ts';
 import { rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
 import type { WatchLimiter } from './watch-limiter.ts';
@@ -73,6 +72,13 @@ interface Watcher extends WatchFilter {
   /** Index of the last log entry that has been scanned for this watch. */
   scannedIndex: number;
   readonly changes: Change[];
+  /** The entries for a backup, which receives them instead of `changes`. Null for other watches. */
+  readonly archive: Uint8Array[] | null;
+  /** The leader's clock when the request arrived, in Unix ms. */
+  readonly arrivalTime: number;
+  /** The timestamp of the entry at `scannedIndex`, or 0 if none has been scanned. */
+  scannedTime: number;
+  /** The size of the reply so far. */
   bytes: number;
   /** True while the watch is reading the WAL or is queued to do so. */
   isReading: boolean;
@@ -90,7 +96,7 @@ export class Watches {
    * Caches the decoded changes of entries, by log index, so that all watchers share them during one call of
    * `serve`.
    */
-  readonly #effects = new Map<number, readonly KeyEffect[]>();
+  readonly #effects = new Map<number, DecidedEntry>();
 
   constructor(replica: Replica, leader: Leader, limiter: WatchLimiter) {
     this.#host = replica.host;
@@ -109,9 +115,13 @@ export class Watches {
    * at once, or later when there are changes or its wait time ends.
    */
   add(handle: RequestHandle, { watch, keyspace }: Request): void {
-    const { after, now, keysOnly, bytesMax, waitMs } = watch!;
+    const { after, now, keysOnly, bytesMax, waitMs, archive } = watch!;
     const decided = this.#machine.decidedIndex;
-    if (now) return this.#host.reply(handle, { result: 'changes', changes: { changes: [], index: decided } });
+    const arrivalTime = this.#leader.clock;
+    if (now) {
+      const changes = { changes: [], index: decided, ...(archive && { time: arrivalTime }) };
+      return this.#host.reply(handle, { result: 'changes', changes });
+    }
     if (after > decided)
       return this.#replica.refuse(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
     const timeoutMs = this.#limiter.mayWait(handle.user) ? Math.min(waitMs, WATCH_WAIT_MS_MAX) : 0;
@@ -127,6 +137,9 @@ export class Watches {
       readIndex: decided,
       scannedIndex: after,
       changes: [],
+      archive: archive ? [] : null,
+      arrivalTime,
+      scannedTime: 0,
       bytes: 0,
       isReading: false,
     };
@@ -169,8 +182,8 @@ export class Watches {
     const inMemory = Math.max(this.#replica.log.firstInMemory, outcomes.evictedIndex + 1);
     const canScanMemory =
       watcher.scannedIndex + 1 >= inMemory && decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
-    if (watcher.changes.length === 0 && canScanMemory && !this.#scanMemory(watcher, decidedIndex)) return;
-    if (watcher.changes.length > 0 || this.#isEmptyReplyDue(watcher)) this.#reply(watcher);
+    if (watcher.bytes === 0 && canScanMemory && !this.#scanMemory(watcher, decidedIndex)) return;
+    if (watcher.bytes > 0 || this.#isEmptyReplyDue(watcher)) this.#reply(watcher);
     else if (watcher.scannedIndex < decidedIndex) this.#scheduleRead(watcher);
   }
 
@@ -199,16 +212,16 @@ export class Watches {
     const { log } = this.#replica;
     while (watcher.scannedIndex < last && watcher.bytes < watcher.bytesMax) {
       const item = log.at(watcher.scannedIndex + 1)!;
-      if (!this.#addChanges(watcher, item.index, () => this.#effectsAt(item))) return false;
+      if (!this.#addChanges(watcher, () => this.#effectsAt(item))) return false;
     }
     return true;
   }
 
   /** Returns the effects of an in-memory entry, decoding them only once for all watchers. */
-  #effectsAt(item: LogItem): readonly KeyEffect[] {
+  #effectsAt(item: LogItem): DecidedEntry {
     const cached = this.#effects.get(item.index);
     if (cached !== undefined) return cached;
-    const effects = decodeEffects(entryOf(item), this.#machine.outcomes.get(item.index));
+    const effects = toDecidedEntry(entryOf(item), this.#machine.outcomes.get(item.index));
     // Drop the decoded entry to save memory; the encoded form is smaller.
     item.entry = null;
     this.#effects.set(item.index, effects);
@@ -216,28 +229,42 @@ export class Watches {
   }
 
   /**
-   * Adds the changes that the entry at `index` made to the watched keys to the watcher's reply. If the stored
+   * Adds the changes that an entry made to the watched keys to the watcher's reply. If the stored
    * record of those changes is damaged, fails the watch and returns false.
    */
-  #addChanges(watcher: Watcher, index: number, effects: () => readonly KeyEffect[]): boolean {
+  #addChanges(watcher: Watcher, decode: () => DecidedEntry): boolean {
+    let decided: DecidedEntry;
     try {
-      for (const change of changesOf(index, effects(), watcher)) {
-        watcher.changes.push(change);
-        watcher.bytes += change.key.byteLength + change.value.byteLength + 64;
-      }
+      decided = decode();
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
       this.#failDamaged(watcher, error.message);
       return false;
     }
+    const { index, timestamp } = decided.entry;
+    if (watcher.archive === null) {
+      for (const change of changesOf(index, decided.effects, watcher)) {
+        watcher.changes.push(change);
+        watcher.bytes += change.key.byteLength + change.value.byteLength + 64;
+      }
+    } else {
+      const packed = packArchiveEntry(this.#replica.partition, decided, watcher.range);
+      if (packed !== null) watcher.archive.push(packed);
+      watcher.bytes += packed?.length ?? 0;
+    }
     watcher.scannedIndex = index;
+    watcher.scannedTime = timestamp;
     return true;
   }
 
   #reply(watcher: Watcher): void {
-    const { changes, scannedIndex: index, readIndex } = watcher;
+    const { changes, archive, scannedIndex: index, readIndex } = watcher;
     this.#remove(watcher);
-    const reply = { changes, index, more: index < readIndex };
+    const reply: Changes = { changes, index, more: index < readIndex };
+    if (archive !== null) {
+      reply.archive = Buffer.concat(archive);
+      reply.time = reply.more ? watcher.scannedTime : watcher.arrivalTime;
+    }
     this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
   }
 
@@ -376,9 +403,7 @@ export class Watches {
     if (watcher.scannedIndex < this.#machine.outcomes.since) return this.#failTooOld(watcher);
     for (const { index, payload } of entries) {
       if (watcher.bytes >= watcher.bytesMax) break;
-      if (
-        !this.#addChanges(watcher, index, () => decodeEffects(decodeEntry(payload), rows.get(index) ?? null))
-      )
+      if (!this.#addChanges(watcher, () => toDecidedEntry(decodeEntry(payload), rows.get(index) ?? null)))
         return;
     }
     this.#serve(watcher);

@@ -48,6 +48,7 @@ export {
   addRowChecksum,
   appliedMarkTrailer,
   archivedSessionKey,
+  checksumOf,
   DamagedRowError,
   type DueKey,
   decodeApplied,

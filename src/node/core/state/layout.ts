@@ -248,6 +248,11 @@ export function versionOf(bytes: Uint8Array): number {
   return bytes.length < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
 }
 
+/** Returns the checksum of an encoded value, which covers its key, version, epoch and content. */
+export function checksumOf(bytes: Uint8Array): number {
+  return asBuffer(bytes).readUInt32LE(4);
+}
+
 const NO_CHECKSUM = Buffer.alloc(4);
 
 /** Computes the CRC of a row key and its encoded value, treating the value's checksum field as zero. */

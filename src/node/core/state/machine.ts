@@ -442,6 +442,7 @@ export class Machine {
     let row: Buffer | null = null;
     if (this.#effects !== null) row = encodeOutcome(entry, this.#effects);
     else if (result !== null && result.kind !== 'applied') row = Buffer.alloc(0);
+    if (entry.command.kind === 'commit' && result?.kind === 'applied') row ??= Buffer.alloc(0);
     if (row !== null) {
       this.outcomes.set(entry.index, row);
       this.#pushRow(TABLE_OUTCOMES, outcomeRow(entry.index), row);

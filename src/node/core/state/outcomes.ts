@@ -14,6 +14,7 @@
  *
  * INVARIANT: an entry without a row has the effects of its command if it is a blind write, and no effect
  * otherwise. A row is therefore written when a blind write has no effect, and when any other entry has one.
+ * INVARIANT: a `commit` entry has a row, possibly an empty one, exactly if its transaction has committed.
  * INVARIANT: if a build that does not record outcomes has applied entries, `through` differs from the applied
  * index, and no history up to that index is served any more.
  */

@@ -1,0 +1,70 @@
+/** Converts stored rows and log entries to the records that a backup receives (wire/protocol/backup-records.ts). */
+
+import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+import {
+  type BackupEntry,
+  type BackupRow,
+  packBackupEntry,
+  packBackupRows,
+} from '../../../wire/protocol/index.ts';
+import type { StoreRow } from '../../store/index.ts';
+import {
+  checksumOf,
+  decodeValue,
+  type Entry,
+  parseTransactionId,
+  rowKey,
+  type StoredValue,
+  toClientValue,
+} from '../state/index.ts';
+import type { DecidedEntry } from './changes.ts';
+import { isWithin, type KeyRange } from './key-range.ts';
+
+const NO_VALUE = { value: NO_BYTES, codec: 0 };
+
+function toRow(
+  kind: BackupRow['kind'],
+  key: Uint8Array,
+  version: number,
+  stored: StoredValue | null,
+  fingerprint = 0,
+): BackupRow {
+  const { value, codec } = kind === 'put' ? toClientValue(stored!) : NO_VALUE;
+  return { kind, name: toLatin1(key), codec, value, fingerprint, version, expiresAt: stored?.expiresAt ?? 0 };
+}
+
+/** Encodes a page of rows, without the values whose version is at most `valuesAfter`. Throws `DamagedRowError`. */
+export function packBackupPage(rows: readonly StoreRow[], valuesAfter: number): Uint8Array {
+  return packBackupRows(
+    rows.map(({ key, value }) => {
+      const name = rowKey(key);
+      const stored = decodeValue(name, value);
+      const kind = stored.version > valuesAfter ? 'put' : 'omitted';
+      return toRow(kind, name, stored.version, stored, checksumOf(value));
+    }),
+  );
+}
+
+function describe(partition: number, { command }: Entry): Pick<BackupEntry, 'kind' | 'links'> {
+  if (command.kind === 'commit') return { kind: 'commit', links: command.votes };
+  if (command.kind !== 'finish') return { kind: command.kind === 'fold' ? 'fold' : 'write', links: [] };
+  const { home } = parseTransactionId(command.id);
+  const prepare = { partition, index: command.vote, writes: true };
+  return { kind: 'finish', links: [prepare, { partition: home, index: command.commitIndex, writes: true }] };
+}
+
+/** Encodes an entry for the archive. Returns null if it has neither changed a key in `range` nor committed. */
+export function packArchiveEntry(
+  partition: number,
+  { entry, effects, isCommitted }: DecidedEntry,
+  range: KeyRange,
+): Uint8Array | null {
+  const { index, timestamp } = entry;
+  const rows = effects
+    .filter(({ key }) => isWithin(key, range))
+    .map(({ key, stored, touched }) =>
+      toRow(stored === null ? 'delete' : touched ? 'touch' : 'put', key, index, stored),
+    );
+  if (rows.length === 0 && !isCommitted) return null;
+  return packBackupEntry({ ...describe(partition, entry), index, timestamp, rows });
+}
