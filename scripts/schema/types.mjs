@@ -75,7 +75,8 @@ const OPTIONAL = {
   Rows: ['index', 'count', 'view', 'packed', 'backup'],
   Changes: ['more', 'archive', 'time'],
   PeerMessage: ['relayed'],
-  Append: ['traces'],
+  Append: ['traces', 'archivedIndex'],
+  ReplicaReport: ['lacksArchiveLog'],
   AppendReply: ['readsStale'],
 };
 /** Lists that their sender keeps, and nobody changes: those of these types, and those in these messages. */

@@ -40,6 +40,8 @@ export {
   RingkeepError,
 } from '../common/errors.ts';
 export type {
+  BackupService,
+  BackupStatus,
   HealthProblem,
   HealthReport,
   HealthState,

@@ -453,6 +453,11 @@ export const LOG_CACHE_BYTES = 32 * 1024 * 1024;
  */
 export const WAL_RETENTION_BYTES = 256 * 1024 * 1024;
 /**
+ * WAL bytes that a node retains beyond WAL_RETENTION_BYTES for a backup service that is behind. At 1 MB/s of
+ * writes per node, they cover an outage of the service of more than an hour.
+ */
+export const WAL_ARCHIVE_RETENTION_BYTES = 4 * 1024 * 1024 * 1024;
+/**
  * A learner that lacks less than this much of the log is sent the log entries, even if a snapshot would be
  * smaller.
  */
@@ -826,6 +831,31 @@ export const PROVIDER_KEYS_LENGTH_MAX = 120 * 1024;
 export const CERTIFICATE_URGENT_MS = 7 * 24 * 3_600_000;
 /** Health checks report a token at most this long before it expires. */
 export const TOKEN_WARNING_MS = 7 * 24 * 3_600_000;
+/** The first protocol version in which backup commands report to the cluster. */
+export const BACKUP_REPORT_PROTOCOL = 7;
+/** Backup targets that the cluster's record lists. A further one replaces the oldest that has no service. */
+export const BACKUP_TARGETS_MAX = 8;
+/** Backup targets with a service. Each reads the whole log, and the slowest determines how much of it is kept. */
+export const BACKUP_SERVICES_MAX = 4;
+/** Characters of a backup target's location, and of a service's error, that the cluster keeps for display. */
+export const BACKUP_TEXT_LENGTH_MAX = 1_024;
+/** A backup report may be this far ahead of the controller's clock. A later time would hide a late backup. */
+export const BACKUP_CLOCK_AHEAD_MS_MAX = 3_600_000;
+/** The progress of an archive is written to the topology store this rarely, because etcd keeps every write. */
+export const BACKUP_STORE_INTERVAL_MS = 10 * 60_000;
+/** A new controller waits this long for a backup service's report before it judges by the stored progress. */
+export const BACKUP_REPORT_GRACE_MS = 30_000;
+/** An archive that is this far behind makes the cluster `degraded`. It is normally at most 10 s behind. */
+export const ARCHIVE_LAG_WARNING_MS = 60_000;
+/** A scheduled backup is late once the last one is older than one and a half intervals plus this time. */
+export const BACKUP_LATE_MARGIN_MS = 3_600_000;
+/** A replica move does not wait for an archive that has made no progress for this long. */
+export const ARCHIVE_STALLED_MS = 5 * 60_000;
+/**
+ * The longest time that one replica move waits for the archives: `all` while all make progress, and `some` while
+ * one has stalled, which hides whether the others have passed the new replica's snapshot.
+ */
+export const ARCHIVE_MOVE_WAIT_MS_MAX = { all: 3_600_000, some: 60_000 } as const;
 /** Warnings about a certificate start this long before it expires. */
 export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;
 

@@ -35,9 +35,11 @@ export function isNewer(candidate: PartitionRecord, known: PartitionRecord | und
 export function mergeChanges(before: Topology | null, change: Topology): Topology {
   if (before === null) return change;
   const access = laterAccess(before.access, change.access);
+  const archives = change.archives ?? before.archives;
   return {
     ...change,
     ...(access && { access }),
+    ...(archives && { archives }),
     acks: change.acks ?? before.acks ?? null,
     moves: change.moves ?? before.moves ?? null,
     protocolGate: change.protocolGate || before.protocolGate || 0,
@@ -67,6 +69,8 @@ export class TopologyCache {
   access: StoredAccess | null = null;
   /** The highest protocol version whose log entries leaders may append. */
   protocolGate = UNGATED_PROTOCOL;
+  /** The ids of the backup targets that have a service. */
+  archiveTargets: readonly string[] = [];
   #keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
@@ -101,6 +105,7 @@ export class TopologyCache {
     if (topology.full || topology.moves) this.moves = topology.moves ?? MOVE_SETTINGS;
     if (topology.full || topology.routers?.length) this.routers = topology.routers ?? [];
     if (topology.full || topology.protocolGate) this.protocolGate = topology.protocolGate || UNGATED_PROTOCOL;
+    if (topology.full || topology.archives) this.archiveTargets = topology.archives?.targets ?? [];
     this.access = laterAccess(this.access, topology.access);
     this.revision = Math.max(this.revision, topology.revision);
     for (const node of topology.nodes) applyNodeRecord(this.#nodes, node);
@@ -126,6 +131,7 @@ export class TopologyCache {
       moves: this.moves,
       routers: this.routers,
       protocolGate: this.protocolGate,
+      ...(this.archiveTargets.length > 0 && { archives: { targets: this.archiveTargets } }),
       ...(this.access && { access: this.access }),
       nodes: [...this.#nodes.values()],
       records: [...this.#records.values()].sort((a, b) => a.partition - b.partition),

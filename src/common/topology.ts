@@ -204,6 +204,11 @@ export interface StoredAccess {
   readonly policy: string;
 }
 
+/** The ids of the backup targets that have a service. Nodes keep their logs for the archives of these targets. */
+export interface ArchiveTargets {
+  readonly targets: readonly string[];
+}
+
 /** Returns the access policy with the higher revision, or null if both are missing. */
 export function laterAccess(one?: StoredAccess | null, other?: StoredAccess | null): StoredAccess | null {
   return ((other?.revision ?? 0) > (one?.revision ?? 0) ? other : one) ?? null;
@@ -260,6 +265,8 @@ export interface Topology {
    * incremental update, absent or 0 means unchanged. In a full topology, it means `UNGATED_PROTOCOL`.
    */
   readonly protocolGate?: number;
+  /** The backup targets with a service. Absent means unchanged in an incremental update, and none otherwise. */
+  readonly archives?: ArchiveTargets | null;
 }
 
 /** Returns the number of replicas that make a quorum of `voters` voters. */

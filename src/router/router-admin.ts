@@ -130,6 +130,7 @@ export function localStatus(
     routerAddressTroubles: sources.routerAddressTroubles(),
     routers: sources.routers(),
     ...(shell?.healthStats() ?? { missingRouters: [], handovers: [] }),
+    backups: shell?.backups(),
     ...sources.topologySource.etcdMemberStats(),
     ...more,
   };
@@ -214,6 +215,13 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
         peer,
         (shell) => shell.moves(request),
         (at) => connector.moves(at, hello(), request, COMMAND_TIMEOUT_MS),
+      ),
+    backups: (peer, request) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.updateBackups(request),
+        (at) => connector.backups(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     hot: (_peer, request) => sources.hot(request),
     slow: (peer, limit) => sources.slow(limit, peer.hello.role !== 'router'),

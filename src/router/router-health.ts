@@ -4,6 +4,9 @@
  * INVARIANT: only the controller has these series, so a query over all routers counts each problem once.
  */
 import {
+  archiveDelayMs,
+  type BackupService,
+  type BackupStatus,
   HEALTH_STATES,
   type HealthReport,
   judgeHealth,
@@ -14,8 +17,34 @@ import { byLabel, expose, type MetricSeries, type Registry } from '../common/met
 import { healthFactsOf } from '../wire/protocol/index.ts';
 import { type AdminSources, localStatus } from './router-admin.ts';
 
+/** Registers the metrics about backups. A series is absent while its value is unknown. */
+function exposeBackups(registry: Registry, sources: AdminSources): void {
+  const backups = (): BackupStatus[] => sources.shell()?.backups() ?? [];
+  const newestAge = (): MetricSeries[] => {
+    const ageMs = backups()[0]?.ageMs ?? null;
+    return ageMs === null ? [] : [[{}, ageMs / 1_000]];
+  };
+  const ageHelp = 'Age of the newest complete backup in any target.';
+  expose(registry, 'ringkeep_router_backup_age_seconds', ageHelp, newestAge, ['unused']);
+  const perService = (name: string, help: string, read: (service: BackupService) => number | null): void => {
+    const collect = (): MetricSeries[] =>
+      backups().flatMap(({ target, service }): MetricSeries[] => {
+        const ms = service && read(service);
+        return ms === null ? [] : [[{ target }, ms / 1_000]];
+      });
+    expose(registry, `ringkeep_router_${name}`, help, collect, ['target']);
+  };
+  perService('archive_lag_seconds', 'How far the archive of a backup service is behind.', archiveDelayMs);
+  perService(
+    'backup_overdue_seconds',
+    'How long a scheduled backup has been late.',
+    ({ overdueMs }) => overdueMs,
+  );
+}
+
 /** Registers the health metrics. */
 export function exposeHealth(registry: Registry, sources: AdminSources): void {
+  exposeBackups(registry, sources);
   // Judge once per scrape. All metrics of a scrape are collected synchronously.
   let report: HealthReport | null = null;
   const define = (

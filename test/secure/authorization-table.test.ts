@@ -202,6 +202,8 @@ it('takes from a user who does not administer only the orders of the table, and 
     setRate: { of: 'user', name: user, requests: 0, bytes: 0 },
     setPassword: { name: user, password: byPassword.password },
     logout: {},
+    exportPolicy: {},
+    replacePolicy: { policy: { users: [], roles: [], tokens: [], providers: [], rates: [] }, basedOn: 0 },
   });
   const taken = async (
     user: string,

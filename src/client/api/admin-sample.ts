@@ -94,7 +94,7 @@ export class Sampler {
     const timeoutMs = timeoutOf(this.#context, options);
     const hasEvents = eventsAfter !== undefined;
     const call = { hotKeys, partitionCounts, partitionLags, ...(hasEvents && { eventsAfter }) };
-    const { json, hot, events } = await this.#askRouter('samples', (endpoint, hello) =>
+    const { json, hot, events } = await this.askRouter('samples', (endpoint, hello) =>
       this.#context.transport.sample(endpoint, hello, call, timeoutMs),
     );
     return {
@@ -113,7 +113,7 @@ export class Sampler {
     checkEventId('after', after);
     const timeoutMs = timeoutOf(this.#context, options);
     const call = { limit, ...(after !== undefined && { after }) };
-    const { events } = await this.#askRouter('events', (endpoint, hello) =>
+    const { events } = await this.askRouter('events', (endpoint, hello) =>
       this.#context.transport.events(endpoint, hello, call, timeoutMs),
     );
     return events as ClusterEvent[];
@@ -126,14 +126,14 @@ export class Sampler {
     if (options.limit !== undefined && !isIntegerIn(limit, 1, CONFLICT_KEYS_MAX))
       throw invalid(`limit must be a whole number from 1 to ${CONFLICT_KEYS_MAX}`);
     const timeoutMs = timeoutOf(this.#context, options);
-    const reply = await this.#askRouter('transactions', (endpoint, hello) =>
+    const reply = await this.askRouter('transactions', (endpoint, hello) =>
       this.#context.transport.transactions(endpoint, hello, { limit }, timeoutMs),
     );
     return toTransactionFigures(reply);
   }
 
   /** Resolves with the reply of the first router that answers. `subject` names the reply in an error. */
-  async #askRouter<T>(subject: string, ask: (endpoint: string, hello: Hello) => Promise<T>): Promise<T> {
+  async askRouter<T>(subject: string, ask: (endpoint: string, hello: Hello) => Promise<T>): Promise<T> {
     const { endpoints, runner } = this.#context;
     let failure: RingkeepError | undefined;
     for (const endpoint of new Set([this.#preferred ?? endpoints[0]!, ...endpoints])) {

@@ -41,6 +41,9 @@ function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
     events: () => Promise.reject(new Error('nobody asks for it')),
     transactions: () => Promise.reject(new Error('nobody asks for it')),
     moves: () => Promise.reject(new Error('nobody asks for it')),
+    backups: () => Promise.reject(new Error('nobody asks for it')),
+    setAck: () => Promise.reject(new Error('nobody asks for it')),
+    access: () => Promise.reject(new Error('nobody asks for it')),
     hot: async (address, _hello, { limit }, timeoutMs): Promise<HotReply> => {
       asked.push(`${address} ${limit} ${timeoutMs}`);
       const answer = answers[address]!;
@@ -115,6 +118,9 @@ describe('the copies of a hot key', () => {
       events: () => Promise.reject(new Error('nobody asks for it')),
       transactions: () => Promise.reject(new Error('nobody asks for it')),
       moves: () => Promise.reject(new Error('nobody asks for it')),
+      backups: () => Promise.reject(new Error('nobody asks for it')),
+      setAck: () => Promise.reject(new Error('nobody asks for it')),
+      access: () => Promise.reject(new Error('nobody asks for it')),
       adminStatus: async (address, ..._rest) => {
         if (address === 'away:1') throw new RingkeepError('UNAVAILABLE', 'away');
         return status;

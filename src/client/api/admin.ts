@@ -16,6 +16,7 @@ import {
 import { nullIfUnanswered } from '../../wire/dial/index.ts';
 import {
   type ClusterStatus,
+  type Hello,
   type HotFigures,
   type HotReply,
   hotLimit,
@@ -52,6 +53,7 @@ import {
   timeoutOf,
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
+import { type BackupReport, displayText, encodeBackupReport } from './admin-backups.ts';
 import {
   type EventsOptions,
   type SampleOptions,
@@ -417,6 +419,46 @@ export class ClientAdmin {
   async unsalt(key: Key, options: UnsaltOptions = {}): Promise<SaltedKey> {
     checkOptionNames('unsalt', options, UNSALT_NAMES);
     return this.#setCopies(key, { copies: 0 }, options);
+  }
+
+  /**
+   * @internal Tells the cluster the state of a backup target. With `service`, the nodes keep their logs for the
+   * target's archive until it is forgotten. Rejects with the errors of `sample`, and with NOT_READY without a
+   * controller.
+   */
+  async reportBackup(report: BackupReport, options: HealthOptions = {}): Promise<void> {
+    const request = { report: encodeBackupReport(report) };
+    await this.callRouter(
+      'backups',
+      (transport, at, hello, ms) => transport.backups(at, hello, request, ms),
+      options,
+    );
+  }
+
+  /**
+   * @internal Makes the cluster forget the backup targets with this id or location, and resolves with their
+   * locations, which are none if nothing matches. Rejects with the same errors as `reportBackup`.
+   */
+  async forgetBackup(idOrLocation: string, options: HealthOptions = {}): Promise<readonly string[]> {
+    const request = { forget: displayText(idOrLocation) };
+    const reply = await this.callRouter(
+      'backups',
+      (transport, at, hello, ms) => transport.backups(at, hello, request, ms),
+      options,
+    );
+    return reply.forgotten;
+  }
+
+  /** @internal Makes a repeatable admin call on the first endpoint that accepts it. Errors name the `subject`. */
+  callRouter<T>(
+    subject: string,
+    call: (transport: AdminTransport, endpoint: string, hello: Hello, timeoutMs: number) => Promise<T>,
+    options: HealthOptions = {},
+  ): Promise<T> {
+    const timeoutMs = timeoutOf(this.#context, options);
+    return this.#sampler.askRouter(subject, (at, hello) =>
+      call(this.#context.transport, at, hello, timeoutMs),
+    );
   }
 
   async #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {

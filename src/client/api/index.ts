@@ -12,6 +12,7 @@ export {
   type SlowOptions,
   type UnsaltOptions,
 } from './admin.ts';
+export type { BackupReport } from './admin-backups.ts';
 export type {
   EventsOptions,
   SampleOptions,

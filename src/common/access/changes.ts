@@ -27,7 +27,12 @@ import { Rights } from './rights.ts';
  * been converted to `addToken` or `revokeToken`.
  */
 export type PolicyChange =
-  | PolicyRequest<Exclude<PolicyRequestName, 'show' | 'whoami' | 'can' | 'login' | 'logout' | 'createToken'>>
+  | PolicyRequest<
+      Exclude<
+        PolicyRequestName,
+        'show' | 'whoami' | 'can' | 'exportPolicy' | 'login' | 'logout' | 'createToken'
+      >
+    >
   | { readonly order: 'addToken'; readonly token: Token };
 
 function refuse(reason: string): never {
@@ -47,7 +52,9 @@ export function requireNamed<T extends { readonly name: string }>(
 }
 
 const without = <T>(items: readonly T[], item: T | undefined): T[] => items.filter((other) => other !== item);
-const providerOf = (user: string): string | undefined => /^([^:]*):/.exec(user)?.[1];
+
+/** Returns the name of the identity provider that a user belongs to, if there is one. */
+export const providerOf = (user: string): string | undefined => /^([^:]*):/.exec(user)?.[1];
 
 function updateUser(policy: Policy, name: string, change: (user: User) => Partial<User>): Policy {
   const user = requireNamed(policy.users, 'user', name);
@@ -177,6 +184,8 @@ function apply(policy: Policy, change: PolicyChange): Policy {
     }
     case 'setRate':
       return setRate(policy, change);
+    case 'replacePolicy':
+      return change.policy;
   }
 }
 

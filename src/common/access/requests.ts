@@ -4,8 +4,10 @@
  * INVARIANT: a validation error names the field but never its value, which may be a password.
  */
 import { RingkeepError } from '../errors.ts';
-import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, PASSWORD_LENGTH } from '../limits.ts';
+import { isFields, isListOf } from '../json-shape.ts';
+import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, PASSWORD_LENGTH, POLICY_BYTES_MAX } from '../limits.ts';
 import {
+  ADMIN,
   type Grant,
   type Policy,
   type Provider,
@@ -41,6 +43,8 @@ interface RequestFields {
   setProvider: Provider;
   removeProvider: { name: string };
   setRate: Rate;
+  exportPolicy: object;
+  replacePolicy: { policy: Policy; basedOn: number };
 }
 
 export type PolicyRequestName = keyof RequestFields;
@@ -53,6 +57,12 @@ export interface PolicySummary extends Pick<Policy, 'roles' | 'providers' | 'rat
   readonly revision: number;
   readonly users: readonly (Omit<User, 'password'> & { readonly hasPassword: boolean })[];
   readonly tokens: readonly Omit<Token, 'hash'>[];
+}
+
+/** The whole access policy, including its password and token hashes, for a backup. */
+export interface ExportedPolicy {
+  readonly revision: number;
+  readonly policy: Policy;
 }
 
 /** The identity of an authenticated caller. */
@@ -84,7 +94,9 @@ export type PolicyResponse<Name extends PolicyRequestName> = Name extends 'show'
     ? Identity
     : Name extends 'can'
       ? Explanation
-      : ChangeResult;
+      : Name extends 'exportPolicy'
+        ? ExportedPolicy
+        : ChangeResult;
 
 /**
  * The JWT signature algorithms that identity providers may use. All are asymmetric, so a verifier never holds
@@ -161,6 +173,7 @@ const GROUP: FieldRule = [
   },
 ];
 const BOOLEAN: FieldRule = ['true or false', (value) => typeof value === 'boolean'];
+const TIME = integer(0, Number.MAX_SAFE_INTEGER);
 const CLAIM = text(1, 255);
 const REQUIRED_CLAIM: FieldRule = [
   'a claim with a value',
@@ -222,7 +235,72 @@ const FIELD_RULES: { readonly [N in PolicyRequestName]: Record<keyof RequestFiel
     requests: integer(0, 1e9),
     bytes: integer(0, 2 ** 40),
   },
+  exportPolicy: {},
+  replacePolicy: {
+    policy: ['a valid access policy', (value) => findPolicyDefect(value) === null],
+    basedOn: TIME,
+  },
 };
+
+type FieldRules = Readonly<Record<string, FieldRule>>;
+
+/** Returns whether a value is an object whose fields are among those of `rules`, and satisfy all of them. */
+function hasFields(value: unknown, rules: FieldRules): boolean {
+  return (
+    isFields(value) &&
+    Object.keys(value).every((field) => Object.hasOwn(rules, field)) &&
+    Object.entries(rules).every(([field, [, isValid]]) => isValid(value[field]))
+  );
+}
+
+const { role: _, ...GRANT_FIELDS } = GRANT;
+/** The fields of the items in each of a policy's lists. Hashes must have the cost and length that this build uses. */
+const ITEM_RULES: Readonly<Record<keyof Policy, FieldRules>> = {
+  users: {
+    name: USER,
+    roles: ['names of roles', (value) => isListOf(value, NAME[1])],
+    password: orNull(matching('a password hash', /^scrypt\$32768\$8\$3\$[\w-]{22}\$[\w-]{43}$/)),
+  },
+  roles: {
+    name: NAME,
+    grants: ['grants', (value) => isListOf(value, (grant) => hasFields(grant, GRANT_FIELDS))],
+  },
+  tokens: {
+    id: FIELD_RULES.revokeToken.id,
+    user: USER,
+    hash: matching('a token hash', /^[\w-]{43}$/),
+    createdAt: TIME,
+    expiresAt: orNull(TIME),
+    isLogin: BOOLEAN,
+    note: FIELD_RULES.createToken.note,
+  },
+  providers: FIELD_RULES.setProvider,
+  rates: FIELD_RULES.setRate,
+};
+
+/**
+ * Says what is wrong with the form of a whole policy from an untrusted source. Returns null if it is well-formed.
+ * changes.ts checks that the parts of a policy fit together.
+ */
+export function findPolicyDefect(value: unknown): string | null {
+  if (!isFields(value) || Object.keys(value).some((list) => !Object.hasOwn(ITEM_RULES, list)))
+    return `it must have exactly the lists ${Object.keys(ITEM_RULES).join(', ')}`;
+  for (const [list, rules] of Object.entries(ITEM_RULES)) {
+    const items = value[list];
+    if (!isListOf(items, (item) => hasFields(item, rules))) return `its list of ${list} is malformed`;
+    const keys = (items as Record<string, string>[]).map(({ id, of, name }) => id ?? `${of} ${name}`);
+    if (new Set(keys).size < keys.length) return `its list of ${list} has duplicates`;
+  }
+  const { users, roles, providers } = value as unknown as Policy;
+  if (roles.some(({ name }) => name === ADMIN)) return `it redefines the role ${ADMIN}`;
+  if (users.some(({ name, password }) => name.includes(':') && password !== null))
+    return 'a user of an identity provider has a password';
+  if (providers.some(({ jwksUrl, keys }) => (jwksUrl === '') === (keys === undefined)))
+    return 'a provider needs either a jwksUrl or keys';
+  return new Set(providers.map(({ issuer }) => issuer)).size < providers.length
+    ? 'two providers have the same issuer'
+    : null;
+}
 
 export const POLICY_REQUEST_NAMES = Object.keys(FIELD_RULES) as PolicyRequestName[];
 const REQUEST_LENGTH_MAX = 128 * 1024;
@@ -240,8 +318,8 @@ export function parsePolicyRequest(json: string): PolicyRequest {
   const refuse = (reason: string): never => {
     throw new RingkeepError('INVALID_ARGUMENT', reason);
   };
-  if (json.length > REQUEST_LENGTH_MAX)
-    refuse(`the request may have at most ${REQUEST_LENGTH_MAX} characters`);
+  const lengthMax = REQUEST_LENGTH_MAX + (json.includes('"replacePolicy"') ? POLICY_BYTES_MAX : 0);
+  if (json.length > lengthMax) refuse(`the request may have at most ${lengthMax} characters`);
   let parsed: Record<string, unknown> = {};
   try {
     parsed = Object(JSON.parse(json));

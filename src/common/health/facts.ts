@@ -60,6 +60,36 @@ export interface TokenFacts {
   readonly expiresAt: number;
 }
 
+/** The service (`ringkeep backup run`) of a backup target. Times are in ms since the Unix epoch. */
+export interface BackupService {
+  /** The interval between its backups, in ms. */
+  readonly everyMs: number;
+  /** For how many ms its next backup has been late. 0 if it is not late. */
+  readonly overdueMs: number;
+  /** The latest moment that is known to be restorable. Null before the first backup. */
+  readonly archivedUntil: number | null;
+  /** The ms since `archivedUntil`. Null before the first backup, and while `silentMs` is null. */
+  readonly lagMs: number | null;
+  /** The ms since the service last reported. Null while a new controller waits for its first report. */
+  readonly silentMs: number | null;
+  /** The error that the service last reported. Empty if there is none. */
+  readonly problem: string;
+}
+
+/** A backup target that has been reported to the cluster. */
+export interface BackupStatus {
+  /** The target's id. */
+  readonly target: string;
+  /** The target's directory or URL. It is users' text, so escape it for display. */
+  readonly location: string;
+  /** The moment of the newest complete backup, in ms since the Unix epoch. Null if there is none. */
+  readonly lastBackupAt: number | null;
+  /** The age of that backup, in ms. Null if there is none. */
+  readonly ageMs: number | null;
+  /** The target's service. Null if only `ringkeep backup create` has written to the target. */
+  readonly service: BackupService | null;
+}
+
 /** All observations about a cluster at one moment. */
 export interface ClusterFacts {
   /** The wall-clock time of the observation, in ms since the Unix epoch. */
@@ -104,4 +134,6 @@ export interface ClusterFacts {
   readonly etcdMembers: readonly { readonly address: string; readonly trouble: string }[];
   /** The tokens that `expiringTokens` has selected. */
   readonly expiringTokens: readonly TokenFacts[];
+  /** The backup targets, the newest backup first. Absent if there is no controller, or it is too old. */
+  readonly backups?: readonly BackupStatus[] | undefined;
 }

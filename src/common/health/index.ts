@@ -2,7 +2,16 @@
  * Judges the health of a cluster, without I/O. `ringkeep status`, `db.admin.health()` and the controller's
  * metrics all call `judgeHealth`, so they apply the same rules (docs/HEALTH.md).
  */
-export type { ClusterFacts, NodeFacts, NodeVitalFacts, RouterFacts, TokenFacts } from './facts.ts';
+export { archiveDelayMs } from './backup-checks.ts';
+export type {
+  BackupService,
+  BackupStatus,
+  ClusterFacts,
+  NodeFacts,
+  NodeVitalFacts,
+  RouterFacts,
+  TokenFacts,
+} from './facts.ts';
 export { judgeHealth, judgeUnanswered } from './judge.ts';
 export { checkPartitions } from './partition-checks.ts';
 export {

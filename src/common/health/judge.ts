@@ -3,6 +3,7 @@
  * INVARIANT: the verdict depends only on the facts that are passed in.
  * INVARIANT: a fact that an older process does not report causes no problem.
  */
+import { backupProblems } from './backup-checks.ts';
 import { controlProblems, formationProblem } from './control-checks.ts';
 import type { ClusterFacts } from './facts.ts';
 import { nodeProblems } from './node-checks.ts';
@@ -17,6 +18,7 @@ export function judgeHealth(facts: ClusterFacts): HealthReport {
     ...nodeProblems(facts),
     ...controlProblems(facts),
     ...securityProblems(facts),
+    ...backupProblems(facts),
   ]);
 }
 

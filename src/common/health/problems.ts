@@ -43,7 +43,9 @@ export type ProblemKind =
   | 'replicas_damaged'
   | 'damage_repaired'
   | 'certificate_expiring'
-  | 'token_expiring';
+  | 'token_expiring'
+  | 'archive_lagging'
+  | 'backup_late';
 
 /** The position of each kind among problems of the same severity. The type makes the table complete. */
 const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
@@ -71,6 +73,8 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   damage_repaired: 21,
   certificate_expiring: 22,
   token_expiring: 23,
+  archive_lagging: 24,
+  backup_late: 25,
 };
 
 /** All kinds of problems. They are also the label values of the metric `ringkeep_router_problems`. */
@@ -86,7 +90,7 @@ export interface HealthProblem {
   readonly message: string;
   /** What the operator should do, in plain text. */
   readonly action: string;
-  /** The id of the node, router or token, or the address of the etcd member, that has the problem. */
+  /** The id of the node, router, token or backup target, or the address of the etcd member, that has the problem. */
   readonly subject?: string;
   /** The affected partitions, in ascending order. */
   readonly partitions?: readonly number[];

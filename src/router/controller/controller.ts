@@ -8,6 +8,7 @@
  * request per record is outstanding. The leader of an epoch never changes.
  */
 import { assert } from '../../common/errors.ts';
+import type { BackupStatus } from '../../common/health/index.ts';
 import type { Random } from '../../common/random.ts';
 import {
   type AckDefaults,
@@ -18,7 +19,14 @@ import {
   stripAccess,
   type Topology,
 } from '../../common/topology.ts';
-import type { AckName, Heartbeat, ReplicaReport, SealReply } from '../../wire/protocol/index.ts';
+import type {
+  AckName,
+  BackupsCall,
+  BackupsReply,
+  Heartbeat,
+  ReplicaReport,
+  SealReply,
+} from '../../wire/protocol/index.ts';
 import { offerAccess, stepAccess } from './access.ts';
 import { requestAck, stepAcks } from './ack-defaults.ts';
 import { adoptRecord, observeNode, observeTopology } from './adoption.ts';
@@ -33,7 +41,9 @@ import {
   stepMovePlan,
 } from './replicas/index.ts';
 import {
+  archiveTargets,
   type BootstrapOptions,
+  backupStatuses,
   type CasOutcome,
   CONTROLLER_DEFAULTS,
   type ConfirmedKeys,
@@ -41,6 +51,7 @@ import {
   type ControllerOptions,
   type Effects,
   emit,
+  forgetBackups,
   isGone,
   type KnownRouter,
   missingRouters,
@@ -52,8 +63,10 @@ import {
   recordPromise,
   refuseBelowGate,
   rejectStaleStart,
+  reportBackup,
   type StoreEntry,
   type StoreKey,
+  stepBackups,
   stepProtocolGate,
   stepRouterRoster,
   writeNodes,
@@ -125,6 +138,7 @@ export class Controller {
   load(now: number, entries: readonly StoreEntry[], waitedMs: (node: string) => number = () => 0): void {
     assert(this.#formation.mode === 'starting', 'the controller is loaded once');
     this.#context.store.load(entries);
+    this.#context.loadedAt = now;
     this.#context.stableSince = now;
     this.#tickedAt = now;
     this.#lastActiveAt = now;
@@ -260,6 +274,27 @@ export class Controller {
   }
 
   /**
+   * Records a report on a backup target, or forgets targets. `wallMs` is the time since the Unix epoch. The cluster
+   * must be formed.
+   * @throws RingkeepError INVALID_ARGUMENT
+   */
+  updateBackups(
+    now: number,
+    wallMs: number,
+    { report, forget = '' }: BackupsCall,
+  ): PendingReply<BackupsReply> {
+    if (report)
+      return { isStored: reportBackup(this.#context, report, now, wallMs), reply: () => ({ forgotten: [] }) };
+    const { locations, isStored } = forgetBackups(this.#context, forget);
+    return { isStored, reply: () => ({ forgotten: locations }) };
+  }
+
+  /** Describes the backup targets, the newest backup first. */
+  backups(now: number, wallMs: number): BackupStatus[] {
+    return backupStatuses(this.#context, now, wallMs);
+  }
+
+  /**
    * Advances time-driven work: failure detection, deadlines, resends and planned changes. Call it every few
    * tens of ms, or once per slow tick while `isQuiescent` is true.
    */
@@ -347,7 +382,8 @@ export class Controller {
     this.#context.dirtyCluster = false;
     const isPresent = <T>(value: T | null): value is T => value !== null;
     const change = this.#topologyOf(false, nodes.filter(isPresent), records.filter(isPresent));
-    return dirtyCluster ? change : { ...stripAccess(change), acks: null, moves: null };
+    if (dirtyCluster) return change;
+    return { ...stripAccess(change), acks: null, moves: null, ...(change.archives && { archives: null }) };
   }
 
   #topologyOf(full: boolean, nodes: readonly NodeRecord[], records: readonly PartitionRecord[]): Topology {
@@ -363,6 +399,7 @@ export class Controller {
       acks: this.#context.store.acks(),
       moves: this.#context.store.moveSettings(),
       protocolGate: protocolGate(this.#context),
+      ...(cluster?.backups && { archives: { targets: archiveTargets(this.#context) } }),
       ...(cluster?.access && { access: cluster.access }),
     };
   }
@@ -418,6 +455,7 @@ export class Controller {
       stepConfiguration(this.#context);
       if (this.formed) adoptMovePlan(this.#context);
       stepRouterRoster(this.#context);
+      stepBackups(this.#context);
     }
     if (!key.startsWith('partition/')) return null;
     const state = this.#context.partitions.get(Number(key.slice('partition/'.length)));
@@ -448,6 +486,7 @@ export class Controller {
     stepConfiguration(this.#context);
     stepMovePlan(this.#context, now);
     stepRouterRoster(this.#context);
+    stepBackups(this.#context);
     this.#stepPartitions(now, this.#context.partitions.keys());
     this.#stepHandovers(now);
   }

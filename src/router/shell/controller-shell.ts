@@ -12,6 +12,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { RingkeepError } from '../../common/errors.ts';
+import type { BackupStatus } from '../../common/health/index.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/slow-tick.ts';
 import {
@@ -27,6 +28,8 @@ import type {
   AckChange,
   AttachOpening,
   AttachSink,
+  BackupsCall,
+  BackupsReply,
   ControlHandler,
   ControlPush,
   MovesReply,
@@ -243,6 +246,19 @@ export class ControllerShell implements ControlHandler {
   async storeAccess(access: StoredAccess, basedOn: number): Promise<StoredAccess | null> {
     this.#checkReady();
     return this.#replyWhenStored(this.#controller.storeAccess(access, basedOn));
+  }
+
+  /** Records a report on a backup target, or forgets targets. Rejects with the same errors as `setAck`. */
+  async updateBackups(request: BackupsCall): Promise<BackupsReply> {
+    this.#checkReady();
+    const pending = this.#controller.updateBackups(performance.now(), Date.now(), request);
+    // A routine report needs no write, and must not keep the controller from becoming quiescent.
+    return pending.isStored?.() ? pending.reply() : this.#replyWhenStored(pending);
+  }
+
+  /** Describes the backup targets, the newest backup first. */
+  backups(): BackupStatus[] {
+    return this.#controller.backups(performance.now(), Date.now());
   }
 
   #checkReady(): void {

@@ -8,6 +8,7 @@
 import {
   applyChange,
   type ChangeResult,
+  type ExportedPolicy,
   explain,
   type Identity,
   type PolicyChange,
@@ -56,11 +57,27 @@ function invalid(text: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
+/** Returns a command as the audit log records it: without a password, and with only the names in a whole policy. */
+function withoutSecrets(command: PolicyRequest): object {
+  if (command.order !== 'replacePolicy') return { ...command, password: undefined };
+  const { users, roles, tokens, providers } = command.policy;
+  const names = (items: readonly { readonly name: string }[]): string[] => items.map(({ name }) => name);
+  const policy = {
+    users: names(users),
+    roles: names(roles),
+    providers: names(providers),
+    tokens: tokens.map(({ id }) => id),
+  };
+  return { ...command, policy };
+}
+
 /** Authorizes and executes the queries and commands of `Admin/Access` on one router. */
 export class AccessService {
   readonly #guard: ClusterGuard;
   readonly #store: PolicyStore;
   readonly #budgets = new Map<string, TokenBucket>();
+  /** The policy revision that was last exported, and the callers whose export of it has been audited. */
+  #exported = { revision: -1, callers: new Set<string>() };
   /**
    * Settles when the most recently queued policy change has been stored or has failed. Changes are stored one
    * at a time, so that this router's changes do not conflict with each other.
@@ -78,9 +95,10 @@ export class AccessService {
     const isAdmin = this.#authorize(peer, command);
     if (command.order === 'show' || command.order === 'whoami' || command.order === 'can')
       return JSON.stringify(this.#query(peer, command));
+    if (command.order === 'exportPolicy') return JSON.stringify(this.#export(peer));
     if (!isAdmin) this.#checkRate(peer.caller!.name);
     const [change, token] = await this.#prepare(peer, command);
-    const auditedChange = { ...command, password: undefined, ...(token && { id: token.id }) };
+    const auditedChange = { ...withoutSecrets(command), ...(token && { id: token.id }) };
     const storing = this.#lastCommit.then(() => this.#commit(peer, command, change));
     this.#lastCommit = storing.catch(() => {});
     const access = await auditChange(this.#guard.audit, actorOf(peer, CALL), auditedChange, storing);
@@ -129,6 +147,18 @@ export class AccessService {
     budget.take(1, now);
   }
 
+  /** Returns the whole policy. A backup service asks every few seconds, so repeats by one caller are not audited. */
+  #export(peer: Peer): ExportedPolicy {
+    const { policy, revision } = this.#guard.currentPolicy;
+    if (this.#exported.revision !== revision) this.#exported = { revision, callers: new Set() };
+    const actor = actorOf(peer, CALL);
+    const caller = JSON.stringify(actor);
+    if (!this.#exported.callers.has(caller))
+      this.#guard.audit.recordChange(actor, { order: 'exportPolicy', revision }, 'applied');
+    this.#exported.callers.add(caller);
+    return { revision, policy };
+  }
+
   #query({ caller }: Peer, command: AccessQuery): object {
     const { policy, revision } = this.#guard.currentPolicy;
     if (command.order === 'show') return summarizePolicy(policy, revision);
@@ -158,7 +188,7 @@ export class AccessService {
    */
   async #prepare(
     { caller }: Peer,
-    command: Exclude<PolicyRequest, AccessQuery>,
+    command: Exclude<PolicyRequest, AccessQuery | PolicyRequest<'exportPolicy'>>,
   ): Promise<[PolicyChange, ChangeResult['token']?]> {
     switch (command.order) {
       case 'addUser':
@@ -196,6 +226,8 @@ export class AccessService {
     for (let attempt = 0; attempt < STORE_ATTEMPTS_MAX; attempt++) {
       this.#authorize(peer, command);
       const { policy, revision } = this.#guard.currentPolicy;
+      if (command.order === 'replacePolicy' && command.basedOn !== revision)
+        throw invalid('the access policy has changed since it was read, so it was not replaced; try again');
       const now = Date.now();
       const next = {
         revision: Math.max(revision + 1, now),

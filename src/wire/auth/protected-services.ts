@@ -62,7 +62,7 @@ export async function auditChange<T>(
 
 function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   const { audit } = context;
-  const { giveUp, moveTopology, settle } = admin;
+  const { backups, giveUp, moveTopology, settle } = admin;
   const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
     auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
   return {
@@ -81,6 +81,13 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
       const work = admin.moves(peer, request);
       return READ_ONLY_MOVES.has(request.order) ? work : record(peer, 'Moves', request, work);
     },
+    ...(backups && {
+      // A service reports every few seconds, so only the order to forget a target is audited.
+      backups: (peer, request) => {
+        const work = backups(peer, request);
+        return request.forget === '' ? work : record(peer, 'Backups', { forget: request.forget }, work);
+      },
+    }),
     ...(giveUp && {
       giveUp: (peer, partitions) => record(peer, 'GiveUp', { partitions }, giveUp(peer, partitions)),
     }),

@@ -56,6 +56,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Events': ADMINISTER,
   'Admin/Transactions': ADMINISTER,
   'Admin/Settle': ADMINISTER,
+  'Admin/Backups': ADMINISTER,
   'Admin/GiveUp': ADMINISTER,
   'Admin/MoveTopology': ADMINISTER,
   'Admin/Access': { user: 'per command', members: ['router'] },

@@ -829,9 +829,10 @@ function writeAppend(writer: ProtoWriter, message: wire.Append, bytesMax: number
   writer.uint(9, message.echo);
   writer.uint(10, message.echoBoot);
   for (const item of message.traces ?? []) { const max = bytesMax, mark = writer.begin(11, max); writeEntryTrace(writer, item); writer.end(mark); }
+  if (message.archivedIndex) writer.uint(12, message.archivedIndex);
 }
 function readAppend(reader: ProtoReader, outer: number): wire.Append {
-  const message: Writable<wire.Append> = { configuration: 0, prevIndex: 0, prevEpoch: 0, entries: [], commitIndex: 0, voters: [], sentAt: 0, previousVoters: [], echo: 0, echoBoot: 0, traces: [] };
+  const message: Writable<wire.Append> = { configuration: 0, prevIndex: 0, prevEpoch: 0, entries: [], commitIndex: 0, voters: [], sentAt: 0, previousVoters: [], echo: 0, echoBoot: 0, traces: [], archivedIndex: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.configuration = reader.uint();
     else if (field === 2) message.prevIndex = reader.uint();
@@ -844,6 +845,7 @@ function readAppend(reader: ProtoReader, outer: number): wire.Append {
     else if (field === 9) message.echo = reader.uint();
     else if (field === 10) message.echoBoot = reader.uint();
     else if (field === 11) (message.traces as unknown[]).push(readEntryTrace(reader, reader.enter()));
+    else if (field === 12) message.archivedIndex = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

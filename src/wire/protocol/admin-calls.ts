@@ -5,6 +5,7 @@
  * Every call rejects with RingkeepError. Handlers receive requests that are decoded but not validated.
  */
 import {
+  BACKUP_REPORT_PROTOCOL,
   EVENTS_PROTOCOL,
   SAMPLE_PROTOCOL,
   SCRUB_PROTOCOL,
@@ -103,6 +104,12 @@ export const ADMIN_CALLS = {
     since: TRANSACTION_PROTOCOL,
     ifUnhandled: 'this process does not settle transactions',
   },
+  /** Records a report on a backup target, or forgets targets. Resolves once any important change is durable. */
+  backups: {
+    defaults: { report: null, forget: '' },
+    since: BACKUP_REPORT_PROTOCOL,
+    ifUnhandled: 'a node keeps no list of backups: send the request to a router',
+  },
   /**
    * Starts a scrub, which compares the replicas of partitions by hashing their data, or polls the scrub whose
    * id is in the request field `run`. Resolves immediately with the scrub's status. Rejects with
@@ -186,6 +193,8 @@ export type EventsCall = Fields<'events'>;
 export type TransactionsCall = Fields<'transactions'>;
 /** An order to commit or abort a waiting transaction. */
 export type SettleCall = Fields<'settle'>;
+/** A report on a backup target, or an order to forget targets. */
+export type BackupsCall = Fields<'backups'>;
 /** A request to move the topology: the target store, and whether it is a dry run. */
 export type TopologyMove = Fields<'moveTopology'>;
 /**

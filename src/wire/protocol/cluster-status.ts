@@ -3,6 +3,7 @@
  * states that they show come from these facts, so they always agree with the verdict of `judgeHealth`.
  */
 import {
+  type BackupStatus,
   type ClusterFacts,
   checkPartitions,
   type HealthReport,
@@ -113,6 +114,8 @@ export interface ClusterStatus extends HealthReport {
   readonly routers: readonly StatusRouter[];
   /** The replica moves. Null if no controller has reported them. */
   readonly moves: MoveProgress | null;
+  /** The backup targets, the newest backup first. Null if no controller has reported them. */
+  readonly backups: readonly BackupStatus[] | null;
 }
 
 /** A partition in the result of `admin.partitions`. Nodes are named by id. */
@@ -213,6 +216,7 @@ export function toClusterStatus(
     nodes: nodesOf(status, facts).sort(byId),
     routers: routersOf(status, facts).sort(byId),
     moves: moves && progressOf(moves),
+    backups: facts.backups ?? null,
   };
 }
 
@@ -226,6 +230,7 @@ export function unansweredStatus(report: HealthReport): ClusterStatus {
     nodes: [],
     routers: [],
     moves: null,
+    backups: null,
   };
 }
 

@@ -159,10 +159,22 @@ export interface Subscription {
 
 /**
  * Makes the admin calls that monitors repeat, over connections that stay open between calls. A call may be sent
- * twice, so `moves` must be used only with commands that change nothing.
+ * twice, so it must be used only with commands that are safe to repeat.
  */
 export interface PollingCaller
-  extends Pick<AdminCaller, 'adminStatus' | 'moves' | 'hot' | 'slow' | 'sample' | 'events' | 'transactions'> {
+  extends Pick<
+    AdminCaller,
+    | 'adminStatus'
+    | 'moves'
+    | 'hot'
+    | 'slow'
+    | 'sample'
+    | 'events'
+    | 'transactions'
+    | 'backups'
+    | 'setAck'
+    | 'access'
+  > {
   /** Closes the idle connections. Later calls still work, each on a connection of its own. */
   close(): void;
 }

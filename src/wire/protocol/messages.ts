@@ -505,6 +505,7 @@ export interface ReplicaReport {
   levelTarget: string; // While the leader has stopped accepting writes for a planned change: id of the replica that has caught up with its whole log.
   levelLearners: readonly string[]; // The learners that have nearly caught up with the leader's log.
   durableEpoch: number; // Epoch of the replica's last fsynced entry. 0 if there is none or it is unknown.
+  lacksArchiveLog?: boolean; // True if the replica's log may begin after entries that a backup service has not archived yet. Since protocol 7.
 }
 export interface ControllerMessage {
   welcome: Welcome | null;
@@ -644,6 +645,7 @@ export interface Append {
   echo: number; // The receiver's own clock reading, returned to it: the latest AppendReply.clock that arrived before the leader sent the last messages that a quorum answered, or 0. The receiver uses it to bound the staleness of its reads.
   echoBoot: number; // The receiver's process start number (AppendReply.boot) that came with the clock value in `echo`.
   traces?: EntryTrace[]; // The trace context of those entries that come from sampled requests. It is not stored in the log. Since protocol 6; older nodes ignore it.
+  archivedIndex?: number; // Every backup service has archived the log up to this index. 0 if that is unknown or there is no service. Since protocol 7; older nodes ignore it.
 }
 export interface EntryTrace {
   index: number;
@@ -712,6 +714,23 @@ export interface SnapshotChunk {
   done: boolean;
   checksum: number; // CRC32C over the lengths, keys and values.
   gone: boolean; // True if the snapshot no longer exists, so the transfer must restart.
+}
+export interface BackupsRequest {
+  hello: Hello | null;
+  report: BackupTargetReport | null; // Absent if `forget` is set.
+  forget: string; // The id or the location of the targets to forget.
+}
+/** What a backup command knows about its target. Times are in ms since 1970. */
+export interface BackupTargetReport {
+  target: string; // The target's random id, in hexadecimal.
+  location: string; // The target's directory or URL, for display.
+  lastBackupAt: number; // The moment of the newest complete backup. 0 if there is none.
+  everyMs: number; // The service's interval between backups. 0 if the sender is not a service.
+  archivedUntil: number; // The latest moment that can be restored. 0 while there is no base backup.
+  problem: string; // The service's current error. Empty if there is none.
+}
+export interface BackupsReply {
+  forgotten: readonly string[]; // The locations of the targets that were forgotten.
 }
 export interface AccessRequest {
   hello: Hello | null;
@@ -1085,6 +1104,7 @@ export interface Rpcs {
   events: { request: EventsRequest; response: EventsReply };
   transactions: { request: TransactionsRequest; response: TransactionsReply };
   settle: { request: SettleRequest; response: SettleReply };
+  backups: { request: BackupsRequest; response: BackupsReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
   moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
   access: { request: AccessRequest; response: AccessReply };

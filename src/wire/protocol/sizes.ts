@@ -244,7 +244,7 @@ function sizeOfAll(list: readonly Uint8Array[]): number {
 export function sizeOfPeerMessage(message: PeerMessage): number {
   let size = 2 * NESTED + 2 * NUMBER + text(message.from) + text(message.to);
   if (message.append) {
-    size += 7 * NUMBER + sizeOfAll(message.append.entries);
+    size += 8 * NUMBER + sizeOfAll(message.append.entries);
     size += sizeOfReplicas(message.append.voters) + sizeOfReplicas(message.append.previousVoters);
     for (const { traceParent } of message.append.traces ?? []) size += NESTED + NUMBER + text(traceParent);
   } else if (message.snapshotChunk) {
@@ -294,6 +294,7 @@ export function sizeOfRouters(routers: Topology['routers'] = []): number {
 export function sizeOfTopology(topology: Topology): number {
   let size = 114 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
   size += sizeOfRouters(topology.routers) + (topology.access ? 24 + 3 * topology.access.policy.length : 0);
+  for (const target of topology.archives?.targets ?? []) size += 16 + 3 * target.length;
   for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
   for (const node of topology.nodes) {
     const texts = node.id + node.incarnation + node.address + node.clientAddress + node.zone + node.reason;
@@ -328,7 +329,7 @@ export function sizeOfNodePart(part: NodePart): number {
     size += 100 + 3 * (reply.replica.length + reply.reservationId.length);
   }
   for (const report of part.reports ?? []) {
-    size += 160 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
+    size += 164 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
     size += sizeOfReplicas(report.voters) + sizeOfReplicas(report.previousVoters);
     for (const learner of report.levelLearners) size += 8 + 3 * learner.length;
   }

@@ -25,6 +25,8 @@
  *         that nodes with `--protocol-max` finish the transactions that have begun. Earlier builds ignore them
  *         Also the reads of a backup: ScanOperation.backup and WatchOperation.archive
  *         Also Admin.Transactions, Admin.Settle and NodeVitals.old_locks
+ *         Also Admin.Backups, and Topology.archives, Append.archived_index and ReplicaReport.lacks_archive_log,
+ *         which earlier versions ignore
  *
  * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
  * (docs/UPGRADES.md).

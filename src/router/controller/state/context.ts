@@ -18,7 +18,7 @@ import { type ControllerEvent, Outbox } from './effects.ts';
 import { NodeRegistry } from './nodes.ts';
 import type { ControllerOptions } from './options.ts';
 import { checkTransition } from './record-rules.ts';
-import type { KnownRouter, PlacementGoal, VoterMove } from './store-entries.ts';
+import type { BackupRecord, KnownRouter, PlacementGoal, VoterMove } from './store-entries.ts';
 import { StoreView } from './store-view.ts';
 
 /**
@@ -147,6 +147,8 @@ export class PartitionState {
   changeNotBefore = 0;
   /** The voter move that is in progress or about to start. Null if there is none. */
   move: VoterMove | null = null;
+  /** The caught-up learner of a move that waits for the backup archives, and since when. Null if none waits. */
+  archiveWait: { readonly learner: string; readonly since: number } | null = null;
   /** The node whose entry in `Context.leaderCounts` includes this partition. Null if no entry includes it. */
   countedLeader: string | null = null;
   /** The reason why the partition is unavailable, for operators. Empty while it is available. */
@@ -169,6 +171,11 @@ class PendingCommands {
   readonly membership = new Map<string, Membership>();
   /** Changes to the list of known routers, by id. Null forgets the router. */
   readonly routers = new Map<string, KnownRouter | null>();
+  /**
+   * The backup targets that have been reported to this controller, by id. Null forgets the target. An entry stays
+   * after it has been stored, because the store gets only some of the reports.
+   */
+  readonly backups = new Map<string, BackupRecord | null>();
   configuration: MoveConfiguration = {};
   /** The newest access policy that was submitted or found in a cached topology. Null if there is none. */
   access: StoredAccess | null = null;
@@ -233,6 +240,10 @@ export class Context {
    * are balanced only once `balanceAfterMs` has passed since this time.
    */
   stableSince = 0;
+  /** When this controller loaded the topology store. */
+  loadedAt = 0;
+  /** When each backup service last reported progress to this controller, by the id of its target. */
+  readonly archiveProgressAt = new Map<string, number>();
   /** When the balancer last checked the request load of the leaders. */
   loadCheckedAt = Number.NEGATIVE_INFINITY;
   /**

@@ -33,6 +33,8 @@ export type CasOutcome = 'ok' | 'conflict' | 'unknown';
 /** The names of all events of the controller. The metrics start a counter at 0 for each of them. */
 export const CONTROLLER_EVENTS = [
   'ack_defaults_set',
+  'backup_target_added',
+  'backup_target_forgotten',
   'cluster_formed',
   'cluster_record_rebuilt',
   'clusters_mixed',

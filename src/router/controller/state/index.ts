@@ -4,6 +4,13 @@
  */
 export { rejectStaleStart, writeNodes } from './admission.ts';
 export {
+  archiveTargets,
+  backupStatuses,
+  forgetBackups,
+  reportBackup,
+  stepBackups,
+} from './backup-targets.ts';
+export {
   backoff,
   Context,
   emit,

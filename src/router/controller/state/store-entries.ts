@@ -45,6 +45,22 @@ export interface ClusterRecord {
    * records of earlier versions, whose controllers keep the field but do not update it.
    */
   readonly knownRouters?: readonly KnownRouter[];
+  /** The backup targets (see backup-targets.ts). Controllers of earlier versions keep the field unchanged. */
+  readonly backups?: readonly BackupRecord[];
+}
+
+/** What the cluster remembers about a backup target. Times are in ms since the Unix epoch, and 0 means never. */
+export interface BackupRecord {
+  readonly target: string;
+  readonly location: string;
+  readonly lastBackupAt: number;
+  /** The service's interval between backups, or 0 if the target has no service. */
+  readonly everyMs: number;
+  readonly archivedUntil: number;
+  readonly problem: string;
+  /** When a service first reported. `reportedAt` is when one last did. */
+  readonly serviceSince: number;
+  readonly reportedAt: number;
 }
 
 /** A router that the cluster remembers, with the address at which clients last reached it. */

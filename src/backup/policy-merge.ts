@@ -1,0 +1,220 @@
+/**
+ * Merges the access policy of a backup into that of a cluster, and describes every difference. It does no I/O.
+ * INVARIANT: a restored user, token or group never gets a right that it lacked in the backup. A role or provider
+ * that has the same name but other content in the cluster is therefore withheld from it.
+ * INVARIANT: the user who restores remains an administrator, and keeps the password with which they signed in.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import {
+  ADMIN,
+  EVERY_USER,
+  type Identity,
+  INITIAL_POLICY,
+  type Policy,
+  providerOf,
+  Rights,
+  type Role,
+  rolesNamed,
+  type User,
+} from '../common/access/index.ts';
+
+/** The result of a merge. `changes` counts the items that are added or overwritten. */
+export interface MergedPolicy {
+  readonly policy: Policy;
+  readonly lines: readonly string[];
+  readonly changes: number;
+}
+
+/** How to merge. `caller` is the user who restores, and `now` is in ms since the Unix epoch. */
+export interface MergeOptions {
+  readonly overwrite: boolean;
+  readonly caller: Pick<Identity, 'user' | 'by'>;
+  readonly now: number;
+}
+
+const byName = <T extends { readonly name: string }>(items: readonly T[]): Map<string, T> =>
+  new Map(items.map((item) => [item.name, item]));
+
+const isAdministrator = (policy: Policy, { roles }: User): boolean =>
+  new Rights(rolesNamed(policy, roles)).isAdmin;
+
+/** Returns a role's grants in a form that does not depend on the order in which they were made. */
+function grantsOf(role: Role | undefined): string[] | undefined {
+  return role?.grants
+    .map(({ keyspace, prefix, rights }) => JSON.stringify([keyspace, prefix, rights]))
+    .sort();
+}
+
+/** One pass over a saved policy. Each step depends on the results of the steps before it. */
+class Merge {
+  readonly #lines: string[] = [];
+  #changes = 0;
+  readonly #current: Policy;
+  readonly #saved: Policy;
+  readonly #options: MergeOptions;
+  /** The labels of the items that must not be overwritten, such as `user ada`. */
+  readonly #protected: ReadonlySet<string>;
+  /** The roles and the providers that mean the same in the result as in the backup. */
+  readonly #faithfulRoles = new Set([ADMIN]);
+  readonly #faithfulProviders = new Set<string>();
+
+  constructor(current: Policy, saved: Policy, options: MergeOptions, protectedLabels: ReadonlySet<string>) {
+    this.#current = current;
+    this.#saved = saved;
+    this.#options = options;
+    this.#protected = protectedLabels;
+  }
+
+  run(): MergedPolicy {
+    const roles = this.#mergeRoles();
+    const providers = this.#mergeProviders();
+    const users = this.#mergeUsers();
+    const tokens = this.#mergeTokens(users);
+    const rates = this.#mergeRates(users);
+    const policy = { users: [...users.values()], roles, tokens, providers, rates };
+    return { policy, lines: this.#lines, changes: this.#changes };
+  }
+
+  /** Adds, overwrites or keeps one item, and says which. Returns whether `items` now holds `item`. */
+  #put<T>(
+    items: Map<string, T>,
+    key: string,
+    item: T,
+    label: string,
+    mayOverwrite = this.#options.overwrite,
+  ): boolean {
+    const existing = items.get(key);
+    if (isDeepStrictEqual(existing, item)) return true;
+    if (existing !== undefined && (!mayOverwrite || this.#protected.has(label))) {
+      const reason = mayOverwrite
+        ? 'overwriting it could lock out the administrators'
+        : 'it exists and differs from the backup';
+      this.#lines.push(`Keep ${label}: ${reason}.`);
+      return false;
+    }
+    this.#lines.push(`${existing === undefined ? 'Add' : 'Overwrite'} ${label}.`);
+    this.#changes += 1;
+    items.set(key, item);
+    return true;
+  }
+
+  #mayAssign(role: string, holder: string): boolean {
+    if (this.#faithfulRoles.has(role)) return true;
+    this.#lines.push(
+      `Withhold role ${role} from ${holder}: the role has other rights here than in the backup.`,
+    );
+    return false;
+  }
+
+  #mergeRoles(): Role[] {
+    const roles = byName(this.#current.roles);
+    for (const role of this.#saved.roles) {
+      const isSame = isDeepStrictEqual(grantsOf(roles.get(role.name)), grantsOf(role));
+      if (isSame || this.#put(roles, role.name, role, `role ${role.name}`))
+        this.#faithfulRoles.add(role.name);
+    }
+    return [...roles.values()];
+  }
+
+  #mergeProviders(): Policy['providers'] {
+    const providers = byName(this.#current.providers);
+    for (const provider of this.#saved.providers) {
+      const { name, issuer } = provider;
+      const label = `identity provider ${name}`;
+      const rival = [...providers.values()].find((other) => other.issuer === issuer && other.name !== name);
+      if (rival !== undefined) {
+        this.#lines.push(`Skip ${label}: provider ${rival.name} has the same issuer.`);
+        continue;
+      }
+      const isKept = providers.has(name) && !this.#options.overwrite;
+      const groups = provider.groups.filter(
+        ({ group, role }) => isKept || this.#mayAssign(role, `group ${group} of ${label}`),
+      );
+      // A provider that differs may map other people to the same names, or give them roles through its groups.
+      if (this.#put(providers, name, { ...provider, groups }, label)) this.#faithfulProviders.add(name);
+    }
+    return [...providers.values()];
+  }
+
+  #hasForeignProvider(user: string): boolean {
+    const provider = providerOf(user);
+    return provider !== undefined && !this.#faithfulProviders.has(provider);
+  }
+
+  #mergeUsers(): Map<string, User> {
+    const { overwrite, caller } = this.#options;
+    const users = byName(this.#current.users);
+    // The first user of a new cluster is a default, not somebody's decision.
+    const mayOverwrite = overwrite || isDeepStrictEqual(this.#current, INITIAL_POLICY);
+    for (const user of this.#saved.users) {
+      const label = `user ${user.name}`;
+      if (this.#hasForeignProvider(user.name)) {
+        this.#lines.push(`Skip ${label}: its identity provider is not restored.`);
+        continue;
+      }
+      const existing = users.get(user.name);
+      const isKept = existing !== undefined && !mayOverwrite;
+      const roles = user.roles.filter((role) => isKept || this.#mayAssign(role, label));
+      const isInUse = existing !== undefined && caller.by === 'password' && caller.user === user.name;
+      if (isInUse && !isKept && existing.password !== user.password)
+        this.#lines.push(`Keep the password of ${label}: this restore signs in with it.`);
+      const password = isInUse && !isKept ? existing.password : user.password;
+      this.#put(users, user.name, { name: user.name, roles, password }, label, mayOverwrite);
+    }
+    return users;
+  }
+
+  #mergeTokens(users: ReadonlyMap<string, User>): Policy['tokens'] {
+    const [before, saved] = [byName(this.#current.users), byName(this.#saved.users)];
+    // A change of password ends the user's logins, as it does with `ringkeep user password`.
+    const lasting = this.#current.tokens.filter(
+      ({ user, isLogin }) => !isLogin || before.get(user)?.password === users.get(user)?.password,
+    );
+    const tokens = new Map(lasting.map((token) => [token.id, token]));
+    for (const token of this.#saved.tokens) {
+      if (tokens.has(token.id)) continue;
+      const label = `token ${token.id} of user ${token.user}`;
+      const [user, savedUser] = [users.get(token.user), saved.get(token.user)];
+      if ((token.expiresAt ?? Number.POSITIVE_INFINITY) < this.#options.now)
+        this.#lines.push(`Skip ${label}: it has expired.`);
+      else if (user === undefined || savedUser === undefined || this.#hasForeignProvider(user.name))
+        this.#lines.push(`Skip ${label}: the user is not restored.`);
+      else if (!user.roles.every((role) => savedUser.roles.includes(role) && this.#faithfulRoles.has(role)))
+        this.#lines.push(`Skip ${label}: the user has other rights here than in the backup.`);
+      else if (token.isLogin && user.password !== savedUser.password)
+        this.#lines.push(`Skip ${label}: it is a login with another password.`);
+      else this.#put(tokens, token.id, token, label);
+    }
+    return [...tokens.values()];
+  }
+
+  #mergeRates(users: ReadonlyMap<string, User>): Policy['rates'] {
+    const labelOf = ({ of, name }: Policy['rates'][number]): string =>
+      `the rate limit of ${of} ${JSON.stringify(name)}`;
+    const rates = new Map(this.#current.rates.map((rate) => [labelOf(rate), rate]));
+    for (const rate of this.#saved.rates) {
+      const { of, name } = rate;
+      const isUserKnown = providerOf(name) === undefined ? users.has(name) : !this.#hasForeignProvider(name);
+      if (of === 'keyspace' || name === EVERY_USER || isUserKnown)
+        this.#put(rates, labelOf(rate), rate, labelOf(rate));
+      else this.#lines.push(`Skip ${labelOf(rate)}: the user is not restored.`);
+    }
+    return [...rates.values()];
+  }
+}
+
+/** Merges a `saved` policy, which must be well-formed, into the `current` one. It removes no user, role or provider. */
+export function mergePolicy(current: Policy, saved: Policy, options: MergeOptions): MergedPolicy {
+  const merged = new Merge(current, saved, options, new Set()).run();
+  const administratorsOf = (policy: Policy): User[] =>
+    policy.users.filter((user) => isAdministrator(policy, user));
+  const [before, after] = [administratorsOf(current), administratorsOf(merged.policy)];
+  const isCaller = ({ name }: User): boolean => name === options.caller.user;
+  const hasLocalAdministrator = after.some(({ name }) => providerOf(name) === undefined);
+  if (hasLocalAdministrator && (after.some(isCaller) || !before.some(isCaller))) return merged;
+  const labels = before.flatMap(({ name, roles }) => [
+    `user ${name}`,
+    ...roles.map((role) => `role ${role}`),
+  ]);
+  return new Merge(current, saved, options, new Set(labels)).run();
+}

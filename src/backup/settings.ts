@@ -1,0 +1,280 @@
+/**
+ * Reads a cluster's users, roles and settings for a backup, and plans how to restore them. policy-merge.ts has the
+ * rules for the access policy.
+ * INVARIANT: a plan changes nothing until it is applied, and then only what its lines say.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { RingkeepClient } from '../client/index.ts';
+import {
+  applyChange,
+  findPolicyDefect,
+  type Policy,
+  type PolicyRequest,
+  type PolicyRequestName,
+  type PolicyResponse,
+} from '../common/access/index.ts';
+import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
+import { isCount, isFields, isListOf } from '../common/json-shape.ts';
+import * as limits from '../common/limits.ts';
+import { escapeText } from '../common/text.ts';
+import {
+  ACK_DEFAULTS,
+  type AckDefaults,
+  type AckLevel,
+  MOVE_SETTINGS,
+  type MoveSettings,
+  type Topology,
+} from '../common/topology.ts';
+import { type MergedPolicy, mergePolicy } from './policy-merge.ts';
+
+/** A cluster's users and settings, as plain JSON data. The same settings always give the same JSON text. */
+export interface ClusterSettings {
+  /** For information only, like `replicationFactor`: a restore changes neither. */
+  readonly partitions: number;
+  readonly replicationFactor: number;
+  readonly acks: AckDefaults;
+  readonly moves: Required<MoveSettings>;
+  /** The access policy, with its password and token hashes. Null for an open cluster. */
+  readonly access: Policy | null;
+}
+
+/** What restoring the settings would do. */
+export interface SettingsPlan {
+  /** What will be added, overwritten, kept or skipped, for people. Users' text is escaped for a terminal. */
+  readonly lines: string[];
+  /** The number of items that `apply` adds or overwrites. */
+  readonly changes: number;
+  /** Carries out the plan. Rejects with RingkeepError; a new plan then covers what is left. */
+  apply(): Promise<void>;
+}
+
+/** The lines and the calls of a plan under construction. */
+interface Draft {
+  readonly client: RingkeepClient;
+  readonly overwrite: boolean;
+  readonly lines: string[];
+  readonly steps: (() => Promise<unknown>)[];
+  changes: number;
+}
+
+/** A router answers a change of the access policy only after slow nodes have confirmed it. */
+const CHANGE_OPTIONS = { timeoutMs: 15_000 };
+const ACK_NAMES: Readonly<Record<AckLevel, string>> = {
+  ACK_LEADER: 'leader',
+  ACK_QUORUM: 'quorum',
+  ACK_ALL: 'all',
+};
+const MOVE_LABELS: Readonly<Record<keyof MoveSettings, string>> = {
+  bytesPerSecond: 'the rate of moves in bytes per second',
+  perNode: 'the number of moves per node',
+  lostAfterSeconds: 'the seconds after which a node counts as lost',
+  automatic: 'automatic moves',
+  leaderZone: 'the leader zone',
+};
+
+function movesOf(moves: MoveSettings | null | undefined): Required<MoveSettings> {
+  const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone = '' } = moves ?? MOVE_SETTINGS;
+  return { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone };
+}
+
+function readCluster({ admin }: RingkeepClient): Promise<{ topology: Topology; isSecure: boolean }> {
+  return admin.callRouter('settings', async (transport, endpoint, hello, timeoutMs) => {
+    const { topology, json } = await transport.adminStatus(endpoint, hello, { recordsTag: '' }, timeoutMs);
+    if (!topology?.clusterId) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
+    const tls = JSON.parse(json || '{}').security?.tls ?? 'off';
+    return { topology, isSecure: tls !== 'off' };
+  });
+}
+
+async function requestAccess<Name extends PolicyRequestName>(
+  { admin }: RingkeepClient,
+  request: PolicyRequest<Name> & { order: Name },
+): Promise<PolicyResponse<Name>> {
+  const json = JSON.stringify(request);
+  const { answer } = await admin.callRouter(
+    'users',
+    (transport, at, hello, ms) => transport.access(at, hello, json, ms),
+    CHANGE_OPTIONS,
+  );
+  return JSON.parse(answer);
+}
+
+/**
+ * Reads the users, roles and settings of a cluster. It needs the `administer` right, and in a secure cluster a
+ * router among the client's endpoints. Rejects with RingkeepError.
+ */
+export async function readSettings(client: RingkeepClient): Promise<ClusterSettings> {
+  const { topology, isSecure } = await readCluster(client);
+  const { cluster, keyspaces } = topology.acks ?? ACK_DEFAULTS;
+  return {
+    partitions: topology.partitions,
+    replicationFactor: topology.replicationFactor,
+    acks: { cluster, keyspaces: keyspaces.map(({ keyspace, ack }) => ({ keyspace, ack })) },
+    moves: movesOf(topology.moves),
+    access: isSecure ? (await requestAccess(client, { order: 'exportPolicy' })).policy : null,
+  };
+}
+
+const isAckLevel = (value: unknown): boolean => typeof value === 'string' && Object.hasOwn(ACK_NAMES, value);
+const isBetween = (value: unknown, min: number, max: number): boolean =>
+  isCount(value) && value >= min && value <= max;
+
+function isKeyspaceAck(value: unknown): boolean {
+  if (!isFields(value) || typeof value.keyspace !== 'string') return false;
+  return isBetween(Buffer.byteLength(value.keyspace), 1, limits.KEYSPACE_BYTES_MAX) && isAckLevel(value.ack);
+}
+
+function isMoveSettings(moves: unknown): boolean {
+  return (
+    isFields(moves) &&
+    isBetween(moves.bytesPerSecond, limits.MOVE_BYTES_PER_SECOND_MIN, limits.MOVE_BYTES_PER_SECOND_MAX) &&
+    isBetween(moves.perNode, 1, limits.MOVES_PER_NODE_MAX) &&
+    (moves.lostAfterSeconds === 0 ||
+      isBetween(moves.lostAfterSeconds, limits.LOST_AFTER_S_MIN, limits.LOST_AFTER_S_MAX)) &&
+    typeof moves.automatic === 'boolean' &&
+    typeof moves.leaderZone === 'string'
+  );
+}
+
+function findDefect(saved: unknown): string | null {
+  if (!isFields(saved) || !isCount(saved.partitions) || !isCount(saved.replicationFactor))
+    return 'they lack the number of partitions or the replication factor';
+  const { acks, moves, access } = saved;
+  if (!isFields(acks) || !isAckLevel(acks.cluster) || !isListOf(acks.keyspaces, isKeyspaceAck))
+    return 'the acknowledgement levels are malformed';
+  if (!isMoveSettings(moves)) return 'the settings for replica moves are malformed';
+  const defect = access === null ? null : findPolicyDefect(access);
+  return defect && `the access policy is not valid: ${defect}`;
+}
+
+/** Plans one setting. Its values are given as they are shown. Returns whether the setting will change. */
+function planValue(
+  draft: Draft,
+  label: string,
+  [current, saved, initial]: readonly string[],
+  step: () => Promise<unknown>,
+): boolean {
+  if (current === saved) return false;
+  if (current !== initial && !draft.overwrite) {
+    draft.lines.push(`Keep ${label} at ${current}: it was set here. The backup has ${saved}.`);
+    return false;
+  }
+  draft.lines.push(
+    current === initial ? `Set ${label} to ${saved}.` : `Overwrite ${label}: ${current} becomes ${saved}.`,
+  );
+  draft.steps.push(step);
+  draft.changes += 1;
+  return true;
+}
+
+function planAcks(draft: Draft, current: AckDefaults, saved: AckDefaults): void {
+  const setAck = (keyspace: string, ack: AckLevel) => () =>
+    draft.client.admin.callRouter('settings', (transport, at, hello, ms) =>
+      transport.setAck(at, hello, { keyspace, ack }, ms),
+    );
+  const levels = [current, saved, ACK_DEFAULTS].map(({ cluster }) => ACK_NAMES[cluster]);
+  planValue(draft, 'the default acknowledgement level', levels, setAck('', saved.cluster));
+  const overrides = new Map(current.keyspaces.map(({ keyspace, ack }) => [keyspace, ACK_NAMES[ack]]));
+  for (const { keyspace, ack } of saved.keyspaces) {
+    const label = `the acknowledgement level of keyspace ${JSON.stringify(keyspace)}`;
+    if (!overrides.has(keyspace) && overrides.size >= limits.ACK_KEYSPACES_MAX)
+      draft.lines.push(
+        `Skip ${label}: ${limits.ACK_KEYSPACES_MAX} keyspaces already have a level of their own.`,
+      );
+    else if (
+      planValue(draft, label, [overrides.get(keyspace) ?? '', ACK_NAMES[ack], ''], setAck(keyspace, ack))
+    )
+      overrides.set(keyspace, ACK_NAMES[ack]);
+  }
+}
+
+function planMoves(draft: Draft, { moves, nodes }: Topology, saved: Required<MoveSettings>): void {
+  const { leaderZone } = saved;
+  const hasZone = nodes.some(
+    ({ zone, membership = 'NODE_MEMBER' }) => zone === leaderZone && membership === 'NODE_MEMBER',
+  );
+  for (const [name, label] of Object.entries(MOVE_LABELS) as [keyof MoveSettings, string][]) {
+    if (name === 'leaderZone' && leaderZone !== '' && !hasZone) {
+      draft.lines.push(`Skip ${label}: no node is in zone ${JSON.stringify(leaderZone)}.`);
+      continue;
+    }
+    const values = [movesOf(moves), saved, movesOf(null)].map((each) => JSON.stringify(each[name]));
+    const request = { order: 'MOVES_CONFIGURE', settings: { [name]: saved[name] } } as const;
+    planValue(draft, label, values, () =>
+      draft.client.admin.callRouter('settings', (transport, at, hello, ms) =>
+        transport.moves(at, hello, request, ms),
+      ),
+    );
+  }
+}
+
+async function planAccess(draft: Draft, saved: Policy): Promise<void> {
+  const { client, overwrite } = draft;
+  const options = { overwrite, caller: await requestAccess(client, { order: 'whoami' }), now: Date.now() };
+  const merge = async (): Promise<MergedPolicy & { readonly basedOn: number }> => {
+    const { policy, revision } = await requestAccess(client, { order: 'exportPolicy' });
+    const merged = mergePolicy(policy, saved, options);
+    try {
+      applyChange(policy, { order: 'replacePolicy', policy: merged.policy, basedOn: revision }, options.now);
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      return {
+        policy,
+        basedOn: revision,
+        changes: 0,
+        lines: [`Skip users, roles and tokens: ${messageWithoutCode(error)}.`],
+      };
+    }
+    return { ...merged, basedOn: revision };
+  };
+  const planned = await merge();
+  draft.lines.push(...planned.lines);
+  draft.changes += planned.changes;
+  if (planned.changes === 0) return;
+  draft.steps.push(async () => {
+    // Merge again, so that logins and other changes since the plan are neither lost nor in the way.
+    const { policy, basedOn, lines } = await merge();
+    if (!isDeepStrictEqual(lines, planned.lines))
+      throw new RingkeepError(
+        'INVALID_ARGUMENT',
+        'users or roles have changed since the restore was planned, so they were not restored; run the restore again',
+      );
+    await requestAccess(client, { order: 'replacePolicy', policy, basedOn });
+  });
+}
+
+/**
+ * Plans the restore of `saved`, an untrusted result of `readSettings`. Without `overwrite`, the plan only adds what
+ * the cluster lacks, and changes only settings that still have their defaults. It removes nothing. Rejects with
+ * RingkeepError: INVALID_ARGUMENT if `saved` is malformed, or the errors of `readSettings`.
+ */
+export async function planSettings(
+  client: RingkeepClient,
+  saved: unknown,
+  { overwrite }: { readonly overwrite: boolean },
+): Promise<SettingsPlan> {
+  const defect = findDefect(saved);
+  if (defect !== null)
+    throw new RingkeepError('INVALID_ARGUMENT', `the settings in the backup cannot be restored: ${defect}`);
+  const { replicationFactor, acks, moves, access } = saved as ClusterSettings;
+  const { topology, isSecure } = await readCluster(client);
+  const draft: Draft = { client, overwrite, lines: [], steps: [], changes: 0 };
+  if (replicationFactor !== topology.replicationFactor)
+    draft.lines.push(
+      `Keep the replication factor at ${topology.replicationFactor}. The backup's cluster had ${replicationFactor}.`,
+    );
+  planAcks(draft, topology.acks ?? ACK_DEFAULTS, acks);
+  planMoves(draft, topology, moves);
+  if (access !== null && isSecure) await planAccess(draft, access);
+  else if (access !== null)
+    draft.lines.push(
+      'Skip users, roles and tokens: this cluster is open, so everybody can read the restored data.',
+    );
+  return {
+    lines: draft.lines.map((line) => escapeText(line)),
+    changes: draft.changes,
+    async apply(): Promise<void> {
+      for (const step of draft.steps) await step();
+    },
+  };
+}

@@ -1,0 +1,40 @@
+/** Implements `ringkeep backup forget`, which removes a retired backup target from the cluster's list. */
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { maskSecrets } from '../../common/secrets.ts';
+import {
+  type ClusterOptions,
+  escapeText,
+  formatHelp,
+  invalidArgument,
+  printResult,
+  withClient,
+  withCluster,
+} from '../shared/index.ts';
+
+const HELP = `The cluster stops warning about the target, and the nodes stop keeping their logs for its archive. No backup
+is deleted. Stop \`ringkeep backup run\` first, because a running service adds its target again.`;
+
+async function forget(location: string, flags: ClusterOptions): Promise<void> {
+  const forgotten = await withClient(flags, async ({ admin }) => {
+    const exact = await admin.forgetBackup(location);
+    if (exact.length > 0) return exact;
+    return admin.forgetBackup(location.includes('://') ? location.replace(/\/+$/, '') : resolve(location));
+  });
+  if (forgotten.length === 0)
+    throw invalidArgument(
+      `the cluster knows no backup target ${escapeText(maskSecrets(location))}: \`ringkeep status\` lists them`,
+    );
+  const lines = forgotten.map(
+    (each) => `The cluster has forgotten ${escapeText(each)}. Its files are untouched.`,
+  );
+  await printResult(flags, { forgotten }, lines.join('\n'));
+}
+
+/** Adds the subcommand `forget` to the command `backup`. */
+export function addForgetCommand(backup: Command): void {
+  withCluster(backup.command('forget').description('make the cluster forget a retired backup target'))
+    .argument('<location>', 'the directory, URL or id of the target, as `ringkeep status` shows it')
+    .addHelpText('after', formatHelp(['backup forget /mnt/backups'], HELP))
+    .action(forget);
+}

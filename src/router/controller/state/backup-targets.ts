@@ -1,0 +1,189 @@
+/**
+ * Keeps the list of backup targets in the cluster record, and computes the age of their backups and the lag of
+ * their archives. Services report every few seconds, but the store is written only for a new backup, a new service
+ * or a forgotten target, and otherwise once per BACKUP_STORE_INTERVAL_MS. `wallMs` is the time since the Unix epoch.
+ * INVARIANT: a target's times never go backwards, so several services may report on it in any order.
+ * INVARIANT: a target with a service leaves the list only when an operator forgets it.
+ */
+import { RingkeepError } from '../../../common/errors.ts';
+import type { BackupService, BackupStatus } from '../../../common/health/index.ts';
+import {
+  ARCHIVE_LAG_WARNING_MS,
+  BACKUP_CLOCK_AHEAD_MS_MAX,
+  BACKUP_LATE_MARGIN_MS,
+  BACKUP_REPORT_GRACE_MS,
+  BACKUP_SERVICES_MAX,
+  BACKUP_STORE_INTERVAL_MS,
+  BACKUP_TARGETS_MAX,
+  BACKUP_TEXT_LENGTH_MAX,
+} from '../../../common/limits.ts';
+import type { BackupTargetReport } from '../../../wire/protocol/index.ts';
+import { type Context, emit } from './context.ts';
+import type { BackupRecord } from './store-entries.ts';
+
+const NEVER = { lastBackupAt: 0, everyMs: 0, archivedUntil: 0, problem: '', serviceSince: 0, reportedAt: 0 };
+
+const hasService = ({ everyMs }: BackupRecord): boolean => everyMs > 0;
+
+function storedRecords({ store }: Context): readonly BackupRecord[] {
+  return store.cluster()?.backups ?? [];
+}
+
+/** Returns the stored targets with this controller's newer knowledge applied, the newest backup first. */
+function currentRecords(context: Context): BackupRecord[] {
+  const { backups } = context.pending;
+  const unreported = storedRecords(context).filter(({ target }) => !backups.has(target));
+  return [...unreported, ...backups.values()]
+    .filter((record) => record !== null)
+    .sort((a, b) => b.lastBackupAt - a.lastBackupAt || (a.target < b.target ? -1 : 1));
+}
+
+/** Returns the ids of the stored targets that have a service, in a stable order. */
+export function archiveTargets(context: Context): string[] {
+  return storedRecords(context)
+    .filter(hasService)
+    .map(({ target }) => target)
+    .sort();
+}
+
+function refuse(text: string): never {
+  throw new RingkeepError('INVALID_ARGUMENT', text);
+}
+
+function checkReport(report: BackupTargetReport, wallMs: number): void {
+  const { target, location, lastBackupAt, everyMs, archivedUntil, problem } = report;
+  if (!/^[0-9a-f]{8,64}$/.test(target))
+    refuse('the id of a backup target must have 8 to 64 hexadecimal digits');
+  if (location === '' || Math.max(location.length, problem.length) > BACKUP_TEXT_LENGTH_MAX)
+    refuse(
+      `a backup report needs a location, and its texts have at most ${BACKUP_TEXT_LENGTH_MAX} characters`,
+    );
+  if (!Number.isSafeInteger(everyMs)) refuse('the interval between backups is too long');
+  if (Math.max(lastBackupAt, archivedUntil) > wallMs + BACKUP_CLOCK_AHEAD_MS_MAX)
+    refuse('the times in the backup report are in the future: check the clocks of the nodes and routers');
+}
+
+/** Makes room for a new target by dropping targets without a service: those at its location, then the oldest. */
+function evictFor(context: Context, location: string, records: readonly BackupRecord[]): void {
+  const evictable = records.filter((record) => !hasService(record));
+  const replaced = evictable.filter((record) => record.location === location);
+  if (replaced.length === 0 && records.length >= BACKUP_TARGETS_MAX) replaced.push(...evictable.slice(-1));
+  for (const { target } of replaced) context.pending.backups.set(target, null);
+}
+
+/**
+ * Records a report on a backup target. Returns a function that says whether the store has what it needs of it.
+ * @throws RingkeepError INVALID_ARGUMENT for a malformed report, or if too many targets have a service
+ */
+export function reportBackup(
+  context: Context,
+  report: BackupTargetReport,
+  now: number,
+  wallMs: number,
+): () => boolean {
+  checkReport(report, wallMs);
+  const { target, location, everyMs, problem } = report;
+  const records = currentRecords(context);
+  const known = records.find((record) => record.target === target);
+  const before = known ?? { target, location, ...NEVER };
+  if (everyMs > 0 && !hasService(before) && records.filter(hasService).length >= BACKUP_SERVICES_MAX)
+    refuse(
+      `${BACKUP_SERVICES_MAX} backup targets already have a service: remove one with \`ringkeep backup forget\``,
+    );
+  if (known === undefined) {
+    evictFor(context, location, records);
+    emit(context, 'info', 'backup_target_added', { target });
+  }
+  const archivedUntil = Math.max(before.archivedUntil, report.archivedUntil);
+  const isTakingFirstBackup = archivedUntil === 0 && problem === '';
+  if (everyMs > 0 && (archivedUntil > before.archivedUntil || isTakingFirstBackup))
+    context.archiveProgressAt.set(target, now);
+  const service = {
+    everyMs,
+    archivedUntil,
+    problem,
+    serviceSince: before.serviceSince || wallMs,
+    reportedAt: wallMs,
+  };
+  const lastBackupAt = Math.max(before.lastBackupAt, report.lastBackupAt);
+  context.pending.backups.set(target, { ...before, location, lastBackupAt, ...(everyMs > 0 && service) });
+  stepBackups(context);
+  return () => !needsWrite(context);
+}
+
+/** Forgets the targets that have the given id or location. Returns their locations, and whether that is stored. */
+export function forgetBackups(
+  context: Context,
+  idOrLocation: string,
+): { locations: string[]; isStored: () => boolean } {
+  const matches = currentRecords(context).filter(({ target, location }) =>
+    [target, location].includes(idOrLocation),
+  );
+  for (const { target } of matches) {
+    context.pending.backups.set(target, null);
+    context.archiveProgressAt.delete(target);
+    emit(context, 'info', 'backup_target_forgotten', { target });
+  }
+  stepBackups(context);
+  return { locations: matches.map(({ location }) => location), isStored: () => !needsWrite(context) };
+}
+
+/** Returns whether a record differs from the stored one by more than a service's routine progress. */
+function isWorthStoring(record: BackupRecord | null, stored: BackupRecord | undefined): boolean {
+  if (record === null || stored === undefined) return (record === null) !== (stored === undefined);
+  return (
+    record.lastBackupAt > stored.lastBackupAt ||
+    (hasService(record) && !hasService(stored)) ||
+    (record.archivedUntil > 0 && stored.archivedUntil === 0) ||
+    record.reportedAt - stored.reportedAt >= BACKUP_STORE_INTERVAL_MS
+  );
+}
+
+function needsWrite(context: Context): boolean {
+  const stored = storedRecords(context);
+  return [...context.pending.backups].some(([id, record]) =>
+    isWorthStoring(
+      record,
+      stored.find(({ target }) => target === id),
+    ),
+  );
+}
+
+/** Writes the targets to the cluster record if that is due. Does nothing while a request for the record is pending. */
+export function stepBackups(context: Context): void {
+  const { store, pending } = context;
+  const cluster = store.cluster();
+  if (pending.backups.size === 0 || cluster === null || store.isBusy('cluster')) return;
+  if (needsWrite(context)) return store.writeCluster({ ...cluster, backups: currentRecords(context) });
+  for (const [target, record] of pending.backups) if (record === null) pending.backups.delete(target);
+}
+
+function serviceOf(context: Context, record: BackupRecord, now: number, wallMs: number): BackupService {
+  const { target, lastBackupAt, everyMs, archivedUntil, problem, serviceSince, reportedAt } = record;
+  const since = (time: number): number => Math.max(0, wallMs - time);
+  // The stored times are up to one store interval old even if the service works, so a new controller first waits
+  // for a report. Times that are older than that prove that the service is down.
+  const isAwaited =
+    !context.pending.backups.has(target) &&
+    now - context.loadedAt < BACKUP_REPORT_GRACE_MS &&
+    since(reportedAt) < BACKUP_STORE_INTERVAL_MS + ARCHIVE_LAG_WARNING_MS;
+  return {
+    everyMs,
+    overdueMs: since((lastBackupAt || serviceSince) + 1.5 * everyMs + BACKUP_LATE_MARGIN_MS),
+    archivedUntil: archivedUntil || null,
+    lagMs: isAwaited || archivedUntil === 0 ? null : since(archivedUntil),
+    silentMs: isAwaited ? null : since(reportedAt),
+    problem,
+  };
+}
+
+/** Describes all targets, the newest backup first. */
+export function backupStatuses(context: Context, now: number, wallMs: number): BackupStatus[] {
+  return currentRecords(context).map((record) => ({
+    target: record.target,
+    location: record.location,
+    lastBackupAt: record.lastBackupAt || null,
+    ageMs: record.lastBackupAt === 0 ? null : Math.max(0, wallMs - record.lastBackupAt),
+    service: hasService(record) ? serviceOf(context, record, now, wallMs) : null,
+  }));
+}
