@@ -87,6 +87,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('transactions', async () => (await import('./admin/transactions.ts')).addTransactionsCommand),
     quick('scrub', async () => (await import('./admin/scrub.ts')).addScrubCommand),
     quick('damage', async () => (await import('./admin/damage.ts')).addDamageCommand),
+    quick('recover', async () => (await import('./admin/recover.ts')).addRecoverCommand),
     quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
   ]),
   ...group('Security and access:', [

@@ -20,6 +20,7 @@ export type ClusterEventKind =
   | 'controller_changed'
   | 'router_joined'
   | 'router_left'
+  | 'partitions_recovered'
   | 'transaction_settled';
 
 /** The severity of each kind of event. */
@@ -38,6 +39,7 @@ export const EVENT_SEVERITIES: Readonly<Record<ClusterEventKind, ProblemSeverity
   controller_changed: 'warning',
   router_joined: 'notice',
   router_left: 'warning',
+  partitions_recovered: 'warning',
   transaction_settled: 'warning',
 };
 
@@ -49,7 +51,7 @@ export interface ClusterEvent {
   readonly time: number;
   /** The stable name of this kind of event. Programs should test it rather than `message`. */
   readonly kind: ClusterEventKind;
-  /** `critical` if writes were interrupted, `warning` if a process or an outcome was lost, and otherwise `notice`. */
+  /** `critical` if writes were interrupted, `warning` if a process, an outcome or a quorum was lost, and otherwise `notice`. */
   readonly severity: ProblemSeverity;
   /** The id of the node or router that the event is about. Empty if there is no single one. */
   readonly subject: string;

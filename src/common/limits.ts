@@ -55,6 +55,19 @@ export const EVENTS_PROTOCOL = 6;
 export const TRANSACTION_PROTOCOL = 7;
 /** The first protocol version in which nodes send rows and log entries to a backup. */
 export const BACKUP_PROTOCOL = 7;
+/** The first protocol version in which a partition's log index can jump, as `ringkeep recover` requires. */
+export const RECOVERY_PROTOCOL = 7;
+/**
+ * How far a log index jumps beyond the highest one that is known. No partition gets this far unobserved: it
+ * takes a year at 35,000 writes a second.
+ */
+export const INDEX_JUMP_GAP = 2 ** 40;
+/** The highest index from which a log may jump. The dedup table stores twice an index as a safe integer. */
+export const INDEX_JUMP_FROM_MAX = 2 ** 51;
+/** The number of lost data directories that a partition's record remembers: those of several recoveries. */
+export const LOST_INCARNATIONS_MAX = 16;
+/** How long the SDK waits for an index jump by default. A survivor may first have to replay and sync its store. */
+export const RECOVERY_TIMEOUT_MS = 120_000;
 /**
  * Maximum number of in-memory copies of one hot key that the leaders of other partitions serve reads from.
  */

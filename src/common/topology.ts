@@ -47,6 +47,33 @@ export interface PartitionRecord {
   readonly leader: Leader | null;
   /** True once the leader in this record has committed an entry of the record's epoch. */
   readonly established: boolean;
+  /** The latest jump of the partition's log index. Absent or null if there has been none. */
+  readonly jump?: IndexJump | null;
+}
+
+/**
+ * A jump of a partition's log index, and so of its versions and fencing tokens. A recovery from a lost quorum
+ * orders one, and so does the restore of a backup. See docs/internals/recovery.md.
+ */
+export interface IndexJump {
+  /** A sole voter whose log ends below this index skips to it before it serves. */
+  readonly floor: number;
+  /** The epoch that the partition's latest recovery reserved. 0 if it was never recovered. */
+  readonly recoveryEpoch: number;
+  /** The ids of the data directories that recoveries have declared lost, newest first. */
+  readonly lostIncarnations: readonly string[];
+  /** The nodes that had the voters before the jump, and get voters again after it. Empty once that is done. */
+  readonly refillNodes: readonly string[];
+}
+
+/** Returns whether a partition's record lists a replica as a voter, a previous voter or a learner. */
+export function isListed({ voters, previousVoters, learners }: PartitionRecord, replica: string): boolean {
+  return [...voters, ...previousVoters, ...learners].some(({ id }) => id === replica);
+}
+
+/** Returns the epoch that a partition's latest recovery reserved, or 0 if it was never recovered. */
+export function recoveryEpochOf(record: PartitionRecord | null | undefined): number {
+  return record?.jump?.recoveryEpoch ?? 0;
 }
 
 /**

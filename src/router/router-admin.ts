@@ -4,7 +4,8 @@
  */
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import type { TokenFacts } from '../common/health/index.ts';
-import type { RouterRecord, Topology } from '../common/topology.ts';
+import { SAMPLE_PROCESS_TIMEOUT_MS } from '../common/limits.ts';
+import type { NodeRecord, RouterRecord, Topology } from '../common/topology.ts';
 import type {
   AdminHandler,
   Connector,
@@ -98,6 +99,8 @@ export interface AdminSources {
   /** Returns the latest slow requests of this router, or of the whole cluster if `isClusterWide` is set. */
   slow(limit: number, isClusterWide: boolean): Promise<SlowReply>;
   transactions(): TransactionSources;
+  /** Asks a node for its status at its own address. */
+  nodeStatus(node: NodeRecord, timeoutMs: number): Promise<StatusReply>;
 }
 
 /**
@@ -178,6 +181,42 @@ export async function runOnController<T>(
   });
 }
 
+/** The errors that show that a node does not run at its address: nothing answers there, or another process does. */
+const ABSENCE_CODES: ReadonlySet<string> = new Set([
+  'UNAVAILABLE',
+  'DEADLINE_EXCEEDED',
+  'WRONG_NODE',
+  'WRONG_CLUSTER',
+]);
+
+/** Resolves with whether a node answers at its address, even if only with an error. */
+function isAnswering(sources: AdminSources, node: NodeRecord): Promise<boolean> {
+  return sources.nodeStatus(node, SAMPLE_PROCESS_TIMEOUT_MS).then(
+    () => true,
+    (error: RingkeepError) => !ABSENCE_CODES.has(error.code),
+  );
+}
+
+function createRecoveryHandlers(sources: AdminSources): Pick<AdminHandler, 'recover' | 'raiseVersions'> {
+  const { connector, hello } = sources;
+  return {
+    recover: (peer, request) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.recover(request, (node) => isAnswering(sources, node)),
+        (at) => connector.recover(at, hello(), request, COMMAND_TIMEOUT_MS),
+      ),
+    raiseVersions: (peer, request) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.raiseVersions(request),
+        (at) => connector.raiseVersions(at, hello(), request, COMMAND_TIMEOUT_MS),
+      ),
+  };
+}
+
 /** Creates the router's handlers for the admin RPCs. */
 export function createAdminHandlers(sources: AdminSources): AdminHandler {
   const { connector, topologySource, events, hello } = sources;
@@ -241,6 +280,7 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
       events.recordSettlement(order.id, order.commit, reply.settled.length, Date.now());
       return reply;
     },
+    ...createRecoveryHandlers(sources),
     scrub: (peer, request) =>
       runOnController(
         sources,

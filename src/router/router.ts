@@ -529,6 +529,7 @@ class Router {
         settle: (node, call, ms) =>
           this.#connector.settle(this.#addressOf(node), this.#hello(node.id), call, ms),
       }),
+      nodeStatus: (node, ms) => this.#connector.adminStatus(this.#addressOf(node), this.#hello(node.id), ms),
       addressOf: (process) => this.#addressOf(process),
       applyAccess: (access) => this.#applyAccess(access),
     };

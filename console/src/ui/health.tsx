@@ -40,6 +40,7 @@ const EVENT_LABELS: Readonly<Record<ClusterEvent['kind'], string>> = {
   controller_changed: 'new controller',
   router_joined: '# joined',
   router_left: '# left',
+  partitions_recovered: 'partitions recovered',
   transaction_settled: 'transaction settled',
 };
 

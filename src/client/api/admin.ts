@@ -1,6 +1,6 @@
 /**
  * Implements `db.admin`, which reports the cluster's health, state, events, hot keys, slow requests and
- * transactions, and salts or unsalts hot keys and counters.
+ * transactions, salts or unsalts hot keys and counters, and recovers partitions that have lost their quorum.
  */
 
 import type { ClusterEvent } from '../../common/cluster-event.ts';
@@ -54,6 +54,12 @@ import {
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 import { type BackupReport, displayText, encodeBackupReport } from './admin-backups.ts';
+import {
+  type PartitionRecovery,
+  type RecoverOptions,
+  RecoveryOrders,
+  type RecoveryPlan,
+} from './admin-recovery.ts';
 import {
   type EventsOptions,
   type SampleOptions,
@@ -154,12 +160,14 @@ export class ClientAdmin {
   readonly #context: AdminContext;
   readonly #sampler: Sampler;
   readonly #surveyor: Surveyor;
+  readonly #recovery: RecoveryOrders;
 
   /** @internal Use `RingkeepClient.admin`. */
   constructor(context: AdminContext) {
     this.#context = context;
     this.#sampler = new Sampler(context);
     this.#surveyor = new Surveyor(context);
+    this.#recovery = new RecoveryOrders(context, this.#sampler);
   }
 
   /**
@@ -362,6 +370,47 @@ export class ClientAdmin {
    */
   transactions(options: TransactionFiguresOptions = {}): Promise<TransactionFigures> {
     return this.#sampler.transactions(options);
+  }
+
+  /**
+   * Resolves with the partitions that have lost their quorum if `lostNodes` are gone for good, the replicas that
+   * survive, and the reasons why `recover` would be refused (docs/RECOVERY.md). Changes nothing.
+   *
+   * Rejects with the same errors as `sample`, or with NOT_READY while there is no controller.
+   *
+   * @example
+   * const { partitions, downNodes } = await db.admin.planRecovery();
+   * for (const { partition, survivors } of partitions) console.log(partition, survivors[0]?.node, downNodes);
+   */
+  planRecovery(options: RecoverOptions = {}): Promise<RecoveryPlan> {
+    return this.#recovery.plan(options);
+  }
+
+  /**
+   * Restarts each partition that has lost its quorum for good from its most advanced surviving replica. **Writes that
+   * only the lost replicas had are lost**, so read docs/RECOVERY.md first. Versions and fencing tokens jump past all
+   * lost ones. Resolves with the recovered partitions once they serve; their other replicas are rebuilt afterwards.
+   * It is safe to repeat, and does nothing if every partition has a quorum.
+   *
+   * Rejects with RingkeepError: INVALID_ARGUMENT if `planRecovery` lists a refusal, PERMISSION_DENIED without the
+   * right to administer the cluster, VERSION_MISMATCH, or DEADLINE_EXCEEDED, after which the recovery may continue.
+   *
+   * @example
+   * // The nodes whose disks were lost are running again, on empty data directories.
+   * for (const { partition, isComplete } of await db.admin.recover()) console.log(partition, isComplete);
+   */
+  recover(options: RecoverOptions = {}): Promise<PartitionRecovery[]> {
+    return this.#recovery.recover(options);
+  }
+
+  /**
+   * @internal Makes every partition issue only versions greater than `above`. A partition that has reached `above`
+   * is left alone; any other jumps to `above` + 2^40. Meanwhile it briefly has a single replica, and its watches end
+   * with TOO_OLD, but no write is lost. Resolves when all partitions serve with all their voters. `timeoutMs` defaults
+   * to two minutes. Rejects with the same errors as `recover`.
+   */
+  raiseVersions(above: number, options: { readonly timeoutMs?: number } = {}): Promise<void> {
+    return this.#recovery.raiseVersions(above, options);
   }
 
   /**

@@ -13,6 +13,7 @@ export {
   type UnsaltOptions,
 } from './admin.ts';
 export type { BackupReport } from './admin-backups.ts';
+export type { PartitionRecovery, RecoverOptions, RecoveryPlan, RecoverySurvivor } from './admin-recovery.ts';
 export type {
   EventsOptions,
   SampleOptions,

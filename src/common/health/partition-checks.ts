@@ -65,7 +65,7 @@ function unavailableProblem(facts: ClusterFacts, reasons: ReadonlyMap<number, st
     message: `${countText(facts, partitions.length, 'takes', 'take')} no writes (${detail}.`,
     action:
       'A partition needs a leader and a majority of its replicas. A failover ends by itself within seconds; ' +
-      'otherwise fix the other problems in this list.',
+      'otherwise fix the other problems in this list. If a majority is lost for good, run `ringkeep recover`.',
     partitions,
   };
 }

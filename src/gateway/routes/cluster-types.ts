@@ -131,6 +131,7 @@ export interface ClusterEvent {
     | 'controller_changed'
     | 'router_joined'
     | 'router_left'
+    | 'partitions_recovered'
     | 'transaction_settled';
   readonly severity: Severity;
   /** The id of a node or router. Empty if the event has no single subject. */

@@ -345,7 +345,7 @@ export class NodeCore implements Host {
     const { get } = request;
     handle.partition = partition;
     this.#awake.add(partition);
-    if (driver?.replica.usable === true && get && get.level !== 'READ_LINEARIZABLE' && partition === home) {
+    if (get && driver?.servesReads === true && get.level !== 'READ_LINEARIZABLE' && partition === home) {
       this.hotKeys.record(partition, request);
       return driver.read(handle, userKey(request.keyspace, request.key), get);
     }

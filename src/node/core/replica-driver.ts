@@ -5,12 +5,20 @@
  */
 
 import { assert } from '../../common/errors.ts';
-import type { PartitionRecord } from '../../common/topology.ts';
+import { isListed, type PartitionRecord, recoveryEpochOf } from '../../common/topology.ts';
 import type { GetOperation, PeerMessage, ReplicaReport, Request } from '../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from './host/index.ts';
 import { Leadership, type NodeResources, REPORT_INTERVAL_MS } from './leadership.ts';
 import { LocalReads, QuorumReads, readCoalescedGets, SharedGets, scan } from './reads/index.ts';
-import { Follower, type Leader, Replica, type ReplicaInit, relayRequest } from './replication/index.ts';
+import {
+  Follower,
+  isJumpDue,
+  type Leader,
+  Replica,
+  type ReplicaInit,
+  relayRequest,
+  SoleVoterJump,
+} from './replication/index.ts';
 import { ReplicaScrubs } from './scrub/index.ts';
 import { type Entry, isSaltCommand, isTransactionCommand, userKey, type WriteResult } from './state/index.ts';
 
@@ -42,6 +50,13 @@ export class ReplicaDriver {
   readonly #gets: SharedGets;
   readonly #localReads: LocalReads;
   readonly #quorumReads: QuorumReads;
+  /** The jump of the log index that precedes a sole voter's leadership. Null if none is in progress. */
+  #jump: SoleVoterJump | null = null;
+  /**
+   * True if a recovery has continued the partition without this replica. It then answers nothing, but keeps its data
+   * until the recovered partition serves, in case the chosen survivor is lost too.
+   */
+  #isLeftBehind = false;
   #lastReport: { readonly report: ReplicaReport; readonly at: number } | null = null;
   /** The number of times that the latest report to the controller has been repeated unchanged. */
   #repeats = 0;
@@ -100,6 +115,17 @@ export class ReplicaDriver {
     writes.propose(handle, request, client);
   }
 
+  /**
+   * True if the replica may serve reads that do not require the leader. It has no record until the controller has
+   * admitted its node, and until then its data directory may be an old copy or one that was declared lost.
+   */
+  get servesReads(): boolean {
+    const { replica } = this;
+    return (
+      replica.usable && replica.record !== null && !this.#isLeftBehind && !isJumpDue(replica, replica.record)
+    );
+  }
+
   /** Serves a validated get at a read level that does not require the leader. */
   read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
     if (get.level === 'READ_STALE') this.follower.onStaleRead();
@@ -110,7 +136,7 @@ export class ReplicaDriver {
   /** Dispatches a message from another replica to the responsible component. */
   onMessage(node: string, message: PeerMessage): void {
     const { replica, follower, leadership } = this;
-    if (!replica.usable || message.to !== replica.meta.replica) return;
+    if (!replica.usable || this.#isLeftBehind || message.to !== replica.meta.replica) return;
     const { epoch } = message;
     const from = { id: message.from, node };
     const epochLeadership = leadership?.leader.epoch === epoch ? leadership : null;
@@ -155,6 +181,13 @@ export class ReplicaDriver {
     this.replica.record = record;
     this.replica.markDirty();
     if (!this.replica.usable) return;
+    const { meta } = this.replica;
+    this.#isLeftBehind = meta.promiseEpoch < recoveryEpochOf(record) && !isListed(record, meta.replica);
+    if (this.#isLeftBehind) this.replica.stepDown('the partition was recovered without this replica');
+    if (!this.servesReads) {
+      this.#quorumReads.end();
+      this.#localReads.end();
+    }
     const leader = this.leadership?.leader;
     if (leader?.epoch === record.epoch) leader.updateMembers(record);
     else this.#tryLead();
@@ -175,7 +208,7 @@ export class ReplicaDriver {
   get isQuiescent(): boolean {
     const { log, machine, hasReads, snapshotBytes } = this.replica;
     if (machine.appliedIndex < log.lastIndex || hasReads || snapshotBytes !== null) return false;
-    return this.scrubs.isIdle && (this.leadership?.isQuiescent ?? true);
+    return this.#jump === null && this.scrubs.isIdle && (this.leadership?.isQuiescent ?? true);
   }
 
   tick(): void {
@@ -203,6 +236,8 @@ export class ReplicaDriver {
    */
   flush(): void {
     const { replica } = this;
+    if (!replica.usable) return;
+    if (this.#jump?.advance()) this.#endJump(this.#jump);
     if (!replica.usable) return;
     this.follower.flushSeal();
     this.#tryLead();
@@ -247,11 +282,23 @@ export class ReplicaDriver {
     const { record, meta, host } = replica;
     const leader = record?.leader;
     if (record === null || !leader || leader.replica !== meta.replica || this.leadership !== null) return;
-    if (leader.boot !== host.options.boot) return;
+    if (leader.boot !== host.options.boot || this.#jump !== null) return;
     if (record.epoch !== meta.promiseEpoch || record.reservationId !== meta.reservationId) return;
     if (!replica.promiseDurable || replica.log.lastEpoch >= record.epoch) return;
     this.follower.abortInstall('this replica became the leader');
     replica.setMeta({ ...meta, ledEpoch: record.epoch });
+    if (isJumpDue(replica, record)) this.#jump = new SoleVoterJump(replica, record);
+    else this.#lead(record);
+  }
+
+  /** Starts the leadership that a jump has preceded, unless a later epoch was promised in the meantime. */
+  #endJump({ record }: SoleVoterJump): void {
+    this.#jump = null;
+    if (this.replica.meta.promiseEpoch === record.epoch) this.#lead(record);
+  }
+
+  #lead(record: PartitionRecord): void {
+    const { replica } = this;
     this.leadership = new Leadership(replica, record, this.#shared);
     replica.leaderRole = this.leadership.leader;
     replica.event('info', 'leader_started', { epoch: record.epoch });

@@ -9,7 +9,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
 import { mayCreateReplica, parseReplicaId } from '../../common/replica-id.ts';
-import type { PartitionRecord } from '../../common/topology.ts';
+import { isListed, type PartitionRecord } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { RecoveredReplica, ReplicaMeta } from '../wal/index.ts';
 import type { Host, RestoreInput } from './host/index.ts';
@@ -25,6 +25,7 @@ import {
   ReplicaLog,
   readState,
   replayDedup,
+  stateAfterJump,
   storeKey,
   storeRange,
   UnknownEntryError,
@@ -83,7 +84,10 @@ export class ReplicaSet {
     let state = initialState(this.#limits);
     try {
       const keyOf = (table: number) => storeKey(partition, meta.generation, table, NO_BYTES);
-      state = readState((table) => input.store.getSync(keyOf(table)), this.#limits);
+      state = stateAfterJump(
+        readState((table) => input.store.getSync(keyOf(table)), this.#limits),
+        meta,
+      );
     } catch (error) {
       const unreadable = error instanceof DiskError && error.code === 'EIO';
       if (!unreadable && !(error instanceof DamagedRowError)) throw error;
@@ -262,10 +266,6 @@ export class ReplicaSet {
   }
 }
 
-function isMember(record: PartitionRecord, id: string): boolean {
-  return [...record.voters, ...record.previousVoters, ...record.learners].some((member) => member.id === id);
-}
-
 /**
  * Returns true if the partition's topology record proves that the replica is no longer needed: the record
  * does not include the replica, its leader has committed an entry (`established`), and no change of voters is
@@ -273,5 +273,5 @@ function isMember(record: PartitionRecord, id: string): boolean {
  */
 function mayDrop(record: PartitionRecord, replica: Replica): boolean {
   if (!record.established || record.previousVoters.length > 0) return false;
-  return !isMember(record, replica.meta.replica) && replica.meta.promiseEpoch <= record.epoch;
+  return !isListed(record, replica.meta.replica) && replica.meta.promiseEpoch <= record.epoch;
 }

@@ -59,6 +59,11 @@ export interface ReplicaMeta {
    * requests that were applied up to this time, which is a log entry timestamp in ms.
    */
   readonly forgotAt?: number;
+  /**
+   * The latest jump of this replica's log index. The state at the index `to` is by definition the state at the
+   * index `from`, so the store may still give `from` as its applied index.
+   */
+  readonly jump?: { readonly from: number; readonly to: number };
 }
 
 /**

@@ -133,6 +133,7 @@ function isMeta(payload: Uint8Array): boolean {
     [meta.ledEpoch ?? 0, meta.forgotAt ?? 0].every(Number.isFinite) &&
     [meta.voters, meta.previousVoters].every((voters) => isListOf(voters, isReplica)) &&
     isListOf(meta.lost ?? [], (keys) => isListOf(keys, isText) && keys.length === 2) &&
+    (meta.jump === undefined || (isFields(meta.jump) && [meta.jump.from, meta.jump.to].every(isCount))) &&
     typeof meta.damaged === 'boolean'
   );
 }

@@ -43,7 +43,12 @@ export function observeTopology(context: Context, known: Topology | null): void 
   for (const record of known.records) {
     const state = context.partitions.get(record.partition);
     if (state !== undefined) observeRecord(state, record);
+    collectLostIncarnations(context, record);
   }
+}
+
+function collectLostIncarnations(context: Context, { jump }: PartitionRecord): void {
+  for (const incarnation of jump?.lostIncarnations ?? []) context.lostIncarnations.add(incarnation);
 }
 
 function observeRecord(state: PartitionState, record: PartitionRecord): void {
@@ -74,6 +79,7 @@ export function adoptRecord(
   // has already compared the old one with the epochs that the replicas promised.
   state.needsQuorumCheck = false;
   if (record === null) return;
+  collectLostIncarnations(context, record);
   state.unverifiedRecords = state.unverifiedRecords.filter((other) => contradicts(other, record));
   for (const replica of [...record.voters, ...record.previousVoters]) {
     context.nodes.watch(now, replica.node);

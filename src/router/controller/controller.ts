@@ -24,19 +24,24 @@ import type {
   BackupsCall,
   BackupsReply,
   Heartbeat,
+  RaiseVersionsCall,
+  RaiseVersionsReply,
+  RecoverCall,
+  RecoverReply,
   ReplicaReport,
   SealReply,
 } from '../../wire/protocol/index.ts';
 import { offerAccess, stepAccess } from './access.ts';
 import { requestAck, stepAcks } from './ack-defaults.ts';
 import { adoptRecord, observeNode, observeTopology } from './adoption.ts';
-import { type Formation, stepFormation } from './formation/index.ts';
+import { type Formation, recoverQuorums, stepFormation } from './formation/index.ts';
 import { balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
 import { stepPartition } from './partition-steps.ts';
 import {
   adoptMovePlan,
   MoveCommands,
   type PendingReply,
+  raiseVersions,
   stepConfiguration,
   stepMovePlan,
 } from './replicas/index.ts';
@@ -62,6 +67,7 @@ import {
   protocolGate,
   recordPromise,
   refuseBelowGate,
+  refuseLostDirectory,
   rejectStaleStart,
   reportBackup,
   type StoreEntry,
@@ -175,6 +181,7 @@ export class Controller {
     assert(this.#formation.mode !== 'starting', 'the controller is loaded before nodes attach');
     const cluster = this.#context.store.cluster();
     if (cluster !== null && !this.#checkClusterId(id, attachment, cluster.clusterId)) return;
+    if (refuseLostDirectory(this.#context, id, attachment.incarnation)) return;
     if (refuseBelowGate(this.#context, id, attachment.protocol)) return;
     this.#context.nodes.attach(now, id, attachment, this.#context.store.node(id)?.run ?? '');
     this.#context.stableSince = now;
@@ -292,6 +299,22 @@ export class Controller {
   /** Describes the backup targets, the newest backup first. */
   backups(now: number, wallMs: number): BackupStatus[] {
     return backupStatuses(this.#context, now, wallMs);
+  }
+
+  /**
+   * Lists or recovers the partitions that have lost their quorum; see `recoverQuorums`. The cluster must be formed.
+   * @throws RingkeepError INVALID_ARGUMENT
+   */
+  recover(call: RecoverCall, answering: readonly string[] = []): RecoverReply {
+    return recoverQuorums(this.#context, call, answering);
+  }
+
+  /**
+   * Raises the versions of all partitions, or reports how far that has come. The cluster must be formed.
+   * @throws RingkeepError INVALID_ARGUMENT, VERSION_MISMATCH
+   */
+  raiseVersions(call: RaiseVersionsCall): RaiseVersionsReply {
+    return raiseVersions(this.#context, call);
   }
 
   /**

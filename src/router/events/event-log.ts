@@ -31,6 +31,7 @@ const NODES_NAMED_MAX = 5;
  * should show soon, whereas the controller paces handovers and moves.
  */
 const SUMMARIES = {
+  partitions_recovered: { quietMs: 750, longestMs: 10_000 },
   leaders_elected: { quietMs: 750, longestMs: 10_000 },
   leaders_moved: { quietMs: 2_500, longestMs: 30_000 },
   moves_finished: { quietMs: 3_000, longestMs: Number.POSITIVE_INFINITY },
@@ -44,6 +45,10 @@ function describe(kind: SummaryKind, { partitions }: Summary): Incident {
       partitionCount === 0
         ? 'Replica moves ended without a change.'
         : `Replica moves finished. They changed ${count}.`;
+    return { kind, subject: '', partitionCount, message };
+  }
+  if (kind === 'partitions_recovered') {
+    const message = `An operator recovered ${count} from a lost quorum. Acknowledged writes may be missing.`;
     return { kind, subject: '', partitionCount, message };
   }
   const counts = new Map<string, number>();
@@ -78,11 +83,12 @@ export class EventLog {
     this.#endSummaries(now);
     const [wasMoving, isFirst] = [this.#diff.isMoving, !this.#hasTopology];
     this.#hasTopology = true;
-    const { incidents, elected, handedOver, reconfigured } = this.#diff.observe(topology);
+    const { incidents, elected, handedOver, reconfigured, recovered } = this.#diff.observe(topology);
     // The handovers of a stopping node are listed before its stop, and one failover before the next.
     if (incidents.some(({ kind }) => kind === 'node_stopped' || kind === 'node_down'))
       for (const kind of ['leaders_elected', 'leaders_moved'] as const) this.#endSummary(kind, now);
     for (const incident of incidents) this.#add(incident, now, now);
+    for (const [partition, node] of recovered) this.#extend('partitions_recovered', now).set(partition, node);
     for (const [partition, node] of elected) this.#extend('leaders_elected', now).set(partition, node);
     for (const [partition, node] of handedOver) this.#extend('leaders_moved', now).set(partition, node);
     if (wasMoving === this.#diff.isMoving && reconfigured.length === 0) return;

@@ -11,6 +11,7 @@ import {
   type NodeRecord,
   type PartitionRecord,
   type RouterRecord,
+  recoveryEpochOf,
   STOP_ANNOUNCED,
   type Topology,
 } from '../../common/topology.ts';
@@ -33,6 +34,8 @@ export interface Findings {
   readonly handedOver: [partition: number, node: string][];
   /** The partitions whose voters have changed. */
   readonly reconfigured: number[];
+  /** The partitions that an operator has recovered from a lost quorum, each with the node of its new sole voter. */
+  readonly recovered: [partition: number, node: string][];
 }
 
 function isMoving({ learners, previousVoters }: PartitionRecord): boolean {
@@ -103,7 +106,13 @@ export class TopologyDiff {
 
   /** Takes the next full or incremental topology. The first one is only the state to compare with. */
   observe({ nodes, records, routers = [] }: Topology): Findings {
-    const findings: Findings = { incidents: [], elected: [], handedOver: [], reconfigured: [] };
+    const findings: Findings = {
+      incidents: [],
+      elected: [],
+      handedOver: [],
+      reconfigured: [],
+      recovered: [],
+    };
     for (const node of nodes) this.#observeNode(node, findings);
     for (const record of records) this.#observeRecord(record, findings);
     if (routers.length > 0) this.#observeRouters(routers, findings);
@@ -111,7 +120,7 @@ export class TopologyDiff {
     this.#hasTopology = true;
     const message = `${routerName(this.#self)} started. It knows no earlier events.`;
     const incidents: Incident[] = [{ kind: 'router_joined', subject: this.#self, message }];
-    return { incidents, elected: [], handedOver: [], reconfigured: [] };
+    return { incidents, elected: [], handedOver: [], reconfigured: [], recovered: [] };
   }
 
   #observeNode(node: NodeRecord, findings: Findings): void {
@@ -146,6 +155,8 @@ export class TopologyDiff {
       voterIds(before) !== voterIds(record)
     )
       findings.reconfigured.push(partition);
+    if (before !== undefined && recoveryEpochOf(record) > recoveryEpochOf(before))
+      findings.recovered.push([partition, record.voters[0]!.node]);
     this.#observeLeader(record, findings);
   }
 

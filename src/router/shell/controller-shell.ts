@@ -38,6 +38,10 @@ import type {
   NodeStatus,
   Peer,
   Prepare,
+  RaiseVersionsCall,
+  RaiseVersionsReply,
+  RecoverCall,
+  RecoverReply,
   ReplicaReport,
   Seal,
 } from '../../wire/protocol/index.ts';
@@ -259,6 +263,31 @@ export class ControllerShell implements ControlHandler {
   /** Describes the backup targets, the newest backup first. */
   backups(): BackupStatus[] {
     return this.#controller.backups(performance.now(), Date.now());
+  }
+
+  /**
+   * Lists the partitions that have lost their quorum, and starts to recover them if the call says so. `answers`
+   * resolves with whether a node answers at its address, as one that is only cut off from the controller does.
+   * Rejects with the same errors as `setAck`.
+   */
+  async recover(call: RecoverCall, answers: (node: NodeRecord) => Promise<boolean>): Promise<RecoverReply> {
+    this.#checkReady();
+    const preview = this.#controller.recover({ ...call, apply: false });
+    if (preview.partitions.length === 0 && !call.apply) return preview;
+    const declared = this.absentNodes().filter(({ id }) => call.lostNodes.includes(id));
+    const answering = await Promise.all(
+      declared.map(async (node) => ((await answers(node)) ? [node.id] : [])),
+    );
+    this.#checkReady();
+    this.#scheduleEffects();
+    return this.#controller.recover(call, answering.flat());
+  }
+
+  /** Starts to raise the versions of all partitions, or reports how far that has come. Rejects with RingkeepError. */
+  async raiseVersions(call: RaiseVersionsCall): Promise<RaiseVersionsReply> {
+    this.#checkReady();
+    this.#scheduleEffects();
+    return this.#controller.raiseVersions(call);
   }
 
   #checkReady(): void {

@@ -62,7 +62,7 @@ export async function auditChange<T>(
 
 function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   const { audit } = context;
-  const { backups, giveUp, moveTopology, settle } = admin;
+  const { backups, giveUp, moveTopology, raiseVersions, recover, settle } = admin;
   const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
     auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
   return {
@@ -94,6 +94,18 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
     ...(settle && {
       settle: (peer, order) =>
         record(peer, 'Settle', { ...order, lock: order.lock ?? undefined }, settle(peer, order)),
+    }),
+    ...(recover && {
+      recover: (peer, request) => {
+        const work = recover(peer, request);
+        return request.apply ? record(peer, 'Recover', request, work) : work;
+      },
+    }),
+    ...(raiseVersions && {
+      raiseVersions: (peer, request) => {
+        const work = raiseVersions(peer, request);
+        return request.apply ? record(peer, 'RaiseVersions', request, work) : work;
+      },
     }),
     ...(moveTopology && {
       moveTopology: (peer, move) => {

@@ -57,6 +57,8 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Transactions': ADMINISTER,
   'Admin/Settle': ADMINISTER,
   'Admin/Backups': ADMINISTER,
+  'Admin/Recover': ADMINISTER,
+  'Admin/RaiseVersions': ADMINISTER,
   'Admin/GiveUp': ADMINISTER,
   'Admin/MoveTopology': ADMINISTER,
   'Admin/Access': { user: 'per command', members: ['router'] },

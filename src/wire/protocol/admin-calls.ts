@@ -7,6 +7,7 @@
 import {
   BACKUP_REPORT_PROTOCOL,
   EVENTS_PROTOCOL,
+  RECOVERY_PROTOCOL,
   SAMPLE_PROTOCOL,
   SCRUB_PROTOCOL,
   SLOW_LOG_PROTOCOL,
@@ -111,6 +112,19 @@ export const ADMIN_CALLS = {
     ifUnhandled: 'a node keeps no list of backups: send the request to a router',
   },
   /**
+   * Lists the partitions that have lost their quorum and, with `apply`, starts to recover those that are ready.
+   * Rejects with INVALID_ARGUMENT if `apply` is set and the reply would have refusals.
+   */
+  recover: {
+    since: RECOVERY_PROTOCOL,
+    ifUnhandled: 'a node recovers no partitions: send the request to a router',
+  },
+  /** Lists the partitions that may still issue versions up to `above` and, with `apply`, orders their jumps. */
+  raiseVersions: {
+    since: RECOVERY_PROTOCOL,
+    ifUnhandled: 'a node raises no versions: send the request to a router',
+  },
+  /**
    * Starts a scrub, which compares the replicas of partitions by hashing their data, or polls the scrub whose
    * id is in the request field `run`. Resolves immediately with the scrub's status. Rejects with
    * INVALID_ARGUMENT for an unknown id.
@@ -195,6 +209,10 @@ export type TransactionsCall = Fields<'transactions'>;
 export type SettleCall = Fields<'settle'>;
 /** A report on a backup target, or an order to forget targets. */
 export type BackupsCall = Fields<'backups'>;
+/** A request to list or to recover the partitions that have lost their quorum. */
+export type RecoverCall = Fields<'recover'>;
+/** A request to raise the versions of all partitions, or to report how far that has come. */
+export type RaiseVersionsCall = Fields<'raiseVersions'>;
 /** A request to move the topology: the target store, and whether it is a dry run. */
 export type TopologyMove = Fields<'moveTopology'>;
 /**

@@ -174,6 +174,8 @@ export interface PollingCaller
     | 'backups'
     | 'setAck'
     | 'access'
+    | 'recover'
+    | 'raiseVersions'
   > {
   /** Closes the idle connections. Later calls still work, each on a connection of its own. */
   close(): void;

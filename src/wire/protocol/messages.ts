@@ -752,6 +752,39 @@ export interface TellAccessRequest {
   access: StoredAccess | null;
 }
 export type TellAccessReply = Record<string, never>;
+export interface RecoverRequest {
+  hello: Hello | null;
+  lostNodes: readonly string[]; // The nodes that are stopped, and whose data is lost for good.
+  apply: boolean; // If false, the call only reports.
+  allowEmpty: boolean; // Permits a partition without a surviving replica to start empty.
+}
+export interface RecoverReply {
+  partitions: LostPartition[]; // The partitions without a quorum, as they were before this call.
+  starting: number[]; // The recovered partitions that do not serve yet.
+  downNodes: readonly string[]; // The nodes that hold voters, are down, and were not declared lost.
+  refusals: readonly string[]; // The reasons why the call fails if `apply` is set.
+}
+export interface LostPartition {
+  partition: number;
+  survivors: SurvivingReplica[]; // The replicas with data, the most advanced first.
+  lostNodes: readonly string[]; // The nodes whose voters are lost.
+  isComplete: boolean; // True if the first survivor is known to have every committed entry.
+  missingEntries: number; // The first survivor lacks at least this many committed entries.
+}
+export interface SurvivingReplica {
+  node: string;
+  lastEpoch: number;
+  lastIndex: number;
+}
+export interface RaiseVersionsRequest {
+  hello: Hello | null;
+  above: number;
+  apply: boolean; // If false, the call only reports.
+}
+export interface RaiseVersionsReply {
+  unordered: number[]; // The partitions whose records had no sufficient jump before this call.
+  unfinished: number[]; // The other partitions that have yet to jump, or to regain their voters.
+}
 export interface MoveTopologyRequest {
   hello: Hello | null;
   to: string; // The target store: embedded, or etcd://HOST:PORT[,HOST:PORT][/PREFIX]
@@ -1105,6 +1138,8 @@ export interface Rpcs {
   transactions: { request: TransactionsRequest; response: TransactionsReply };
   settle: { request: SettleRequest; response: SettleReply };
   backups: { request: BackupsRequest; response: BackupsReply };
+  recover: { request: RecoverRequest; response: RecoverReply };
+  raiseVersions: { request: RaiseVersionsRequest; response: RaiseVersionsReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
   moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
   access: { request: AccessRequest; response: AccessReply };

@@ -304,6 +304,10 @@ export function sizeOfTopology(topology: Topology): number {
     size += 140 + 3 * record.reservationId.length;
     size += sizeOfReplicas(record.voters) + sizeOfReplicas(record.previousVoters);
     size += sizeOfReplicas(record.learners);
+    if (record.jump) {
+      const names = [...record.jump.lostIncarnations, ...record.jump.refillNodes];
+      size += names.reduce((sum, name) => sum + text(name), NESTED + 22);
+    }
     if (record.leader !== null) size += NESTED + text(record.leader.replica) + text(record.leader.node);
   }
   return size;

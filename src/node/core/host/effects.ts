@@ -36,6 +36,7 @@ export const CORE_EVENTS = [
   'counter_unsalted',
   'disk_full',
   'disk_ok',
+  'index_jumped',
   'key_copy_refused',
   'key_salted',
   'key_unsalted',

@@ -11,6 +11,7 @@
 import { toLatin1 } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { COPIES_HELD_BYTES_MAX, COPIES_HELD_MAX } from '../../../common/limits.ts';
+import { recoveryEpochOf } from '../../../common/topology.ts';
 import type { CopyOrder, Request, Value } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, ReadIndex, Replica, Requester } from '../replication/index.ts';
@@ -149,7 +150,11 @@ export class HeldCopies {
   }
 
   #serve(handle: RequestHandle, key: Uint8Array, request: Request, home: number): void {
-    const held = this.#held.get(toLatin1(key));
+    const name = toLatin1(key);
+    const recoveryEpoch = recoveryEpochOf(this.#host.recordOf(home));
+    // A recovered home may have lost the entry that salted the key, and would then never drop this copy.
+    if ((this.#held.get(name)?.homeEpoch ?? recoveryEpoch) < recoveryEpoch) this.#remove(name);
+    const held = this.#held.get(name);
     if (held?.value == null) {
       const message = `partition ${this.#replica.partition} holds no copy of the key`;
       return this.#host.fail(

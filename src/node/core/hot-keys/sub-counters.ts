@@ -8,6 +8,7 @@
 
 import { SALT_PROTOCOL } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
+import { recoveryEpochOf } from '../../../common/topology.ts';
 import type { CounterOrder } from '../../../wire/protocol/index.ts';
 import type { Leader, ReadIndex, Replica, Requester } from '../replication/index.ts';
 import {
@@ -86,7 +87,10 @@ export class SubCounters {
 
   #process(requester: Requester, request: CounterOrder, kind: 'COUNTER_LOOK' | keyof typeof ACTIONS): void {
     this.#read(request, ({ open, closed }) => {
-      // Requests to read or close a sub-counter that was never opened in this partition are not expected, and
+      // A recovery may have lost the sub-counter. Open it again at 0, so that its counter can be read and unsalted.
+      const mayBeLost = open === null && closed === null && recoveryEpochOf(this.#leader.replica.record) > 0;
+      if (mayBeLost && kind !== 'COUNTER_FORGET') return this.#append(requester, request, 'open');
+      // Other requests to read or close a sub-counter that was never opened in this partition are not expected, and
       // get no reply.
       if (kind === 'COUNTER_LOOK') {
         if (open !== null || closed !== null)

@@ -152,6 +152,14 @@ export class LocalReads {
   #tryCompleteSession(read: LocalRead): boolean {
     const { sessionIndex } = read.get;
     const { machine } = this.#replica;
+    if (this.#wasSkipped(sessionIndex)) {
+      this.#fail(
+        read,
+        'WRITE_LOST',
+        'data that this session has seen was lost with the quorum of its partition',
+      );
+      return true;
+    }
     const undecided: SessionMark[] = [];
     for (const mark of read.pendingMarks) {
       const status = this.#checkMark(mark);
@@ -168,6 +176,18 @@ export class LocalReads {
     if (sessionIndex === 0 && this.#replacesVoter()) return false;
     this.#gets.add(read.handle, read.key, 0, true);
     return true;
+  }
+
+  /**
+   * Returns whether the latest index jump has skipped an index, so that only lost replicas can have shown it to a
+   * client. The epoch that jumped began just before the skipped range, and served nothing below the floor.
+   */
+  #wasSkipped(index: number): boolean {
+    const { record, machine } = this.#replica;
+    const floor = record?.jump?.floor ?? 0;
+    if (index >= floor || machine.decidedIndex < floor) return false;
+    const epoch = machine.epochs.epochAt(index);
+    return epoch !== undefined && epoch === machine.epochs.epochAt(floor);
   }
 
   /**

@@ -11,5 +11,6 @@ export { Leader } from './leader.ts';
 export { ReadIndex } from './read-index.ts';
 export { chooseTarget, isDirect, type Requester, relayRequest, relayTargetOfReply } from './relay.ts';
 export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
+export { isJumpDue, SoleVoterJump } from './sole-voter-jump.ts';
 export type { DecidedWrite, LockGate, Proposal, ProposalHooks, WriteGate } from './write-gate.ts';
 export { REFUSAL_MESSAGES, toReceiptItem, WritePath } from './write-path.ts';

@@ -27,6 +27,7 @@ import {
   type MachineHooks,
   type MachineState,
   type ReplicaLog,
+  stateAfterJump,
   storeRange,
   UnknownEntryError,
   type WriteResult,
@@ -39,7 +40,7 @@ export interface ReplicaEvents {
   onDecided(entry: Entry, result: WriteResult | null): void;
   /** Called after the replica has stopped being the leader. */
   onDeposed(): void;
-  /** Called before the replica's state machine is replaced with that of an installed snapshot. */
+  /** Called before the replica's state machine is replaced with that of an installed snapshot or of a jump. */
   onSnapshotSwitch(): void;
   /** Called before the replica is marked as damaged. */
   onDamaged(reason: string): void;
@@ -280,16 +281,29 @@ export class Replica {
 
   /** Switches to an installed snapshot; a matching suffix of the log is kept. */
   switchToSnapshot(generation: number, state: MachineState): void {
-    const { index, epoch, logTime } = state.mark;
+    const { index, epoch } = state.mark;
     const old = this.meta.generation;
     assert(this.leaderRole === null, 'a leader never switches to a snapshot');
     assert(this.meta.promiseEpoch >= epoch, 'the promised epoch is at or above the epoch of the snapshot');
     this.setMeta({ ...this.meta, generation, baseIndex: index, baseEpoch: epoch });
+    this.#replaceMachine(state);
+    this.#oldGeneration = { lsn: this.#metaLsn, generation: old };
+  }
+
+  /** Continues at the end of the index jump in `meta`, which must be durable. The rows stay where they are. */
+  switchToJump(): void {
+    assert(this.promiseDurable, 'the store learns of a jump only after the WAL');
+    assert(this.machine.decidedIndex === this.meta.jump?.from, 'a jump starts at the decided index');
+    this.#replaceMachine(stateAfterJump(this.machine, this.meta));
+    this.machine.checkpoint(0);
+  }
+
+  #replaceMachine(state: MachineState): void {
+    const { index, epoch, logTime } = state.mark;
     this.log.rebase(index, epoch, logTime);
     this.#events.onSnapshotSwitch();
     this.machine.close();
-    this.machine = new Machine(this.partition, generation, state, this.#hooks());
-    this.#oldGeneration = { lsn: this.#metaLsn, generation: old };
+    this.machine = new Machine(this.partition, this.meta.generation, state, this.#hooks());
   }
 
   // ---------------------------------------------------------------- damage

@@ -103,6 +103,7 @@ export {
   readCheckpointIndex,
   readState,
   replayDedup,
+  stateAfterJump,
 } from './recovery.ts';
 export type { Conflict, ItemResult, TransactionResult, Vote, WriteResult } from './result.ts';
 export { type CounterSet, isSubCounterSet, type SaltSet, SaltSets, type SubCounterSet } from './salt-sets.ts';

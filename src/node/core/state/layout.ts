@@ -165,8 +165,8 @@ export function isArchivedSessionKey(key: Uint8Array): boolean {
 }
 
 /**
- * The user key of an empty value that a salvage writes if it may have lost commit decisions. Its version is the
- * index of the salvaged state. Snapshots carry it to other replicas, and builds without transactions ignore it.
+ * The user key of an empty value that a salvage or a recovery writes if it may have lost commit decisions. Its
+ * version is the index of the state that remained. Snapshots carry it to other replicas, and builds without transactions ignore it.
  */
 export const LOST_DECISIONS_KEY: Uint8Array = Buffer.of(INTERNAL_KEY_PREFIX, 0xfd);
 

@@ -6,7 +6,7 @@
 import { NO_BYTES } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import type { Store } from '../../store/index.ts';
-import type { RecoveredReplica } from '../../wal/index.ts';
+import type { RecoveredReplica, ReplicaMeta } from '../../wal/index.ts';
 import { decodeTrailer } from './applied-trailer.ts';
 import { isBlind } from './apply.ts';
 import { type DedupLimits, DedupTable } from './dedup-table.ts';
@@ -56,6 +56,26 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
     throw new DamagedRowError('the last stored epoch is not that of the last applied entry');
   const outcomes = new Outcomes(mark.index, rowOf(TABLE_OUTCOMES));
   return { mark, ...trailer, epochs, outcomes, dedup, checkpointIndex: index };
+}
+
+/**
+ * Returns the state that a replica has after the jump of its log index in `meta`, given a state that may predate
+ * that jump. The changes before the jump are no longer available to watches.
+ */
+export function stateAfterJump(state: MachineState, { jump }: ReplicaMeta): MachineState {
+  if (jump === undefined || state.checkpointIndex !== jump.from) return state;
+  if (state.mark.index !== jump.from) return { ...state, checkpointIndex: jump.to };
+  const { dedup, epochs, salts, transactions } = state;
+  const mark = { ...state.mark, index: jump.to };
+  return {
+    mark,
+    dedup,
+    epochs,
+    salts,
+    transactions,
+    outcomes: new Outcomes(jump.to, null),
+    checkpointIndex: jump.to,
+  };
 }
 
 /**

@@ -8,6 +8,7 @@
  * its previous voters can be dropped without being sealed.
  */
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
+import { isNewer } from '../../../common/topology-cache.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';
 import { isHeldByQuorum } from '../leaders/index.ts';
 import {
@@ -155,10 +156,28 @@ function findVoterSets(
       have + silent.filter((replica) => !isLost(replica)).length >= quorumSize(set.length);
     const action = isQuorumPossible
       ? 'start them, or restore the network connection to them'
-      : 'too many of their replicas are lost: restore a newer backup of the topology store';
+      : 'too many of their replicas are lost: restore a newer backup of the topology store, or run `ringkeep recover`';
     return `${have} of ${quorumSize(set.length)} ${name} have reported; waiting for ${nodes}; ${action}`;
   }
   return { voters, previousVoters, configuration };
+}
+
+function knownRecords({ record, unverifiedRecords }: PartitionState): PartitionRecord[] {
+  return record === null ? unverifiedRecords : [...unverifiedRecords, record];
+}
+
+/** Returns the newest record of a partition that the topology store holds or has held, or null if none is known. */
+export function newestRecord(state: PartitionState): PartitionRecord | null {
+  return knownRecords(state).reduce<PartitionRecord | null>(
+    (newest, record) => (isNewer(record, newest ?? undefined) ? record : newest),
+    null,
+  );
+}
+
+/** Returns a revision for a partition's record that no write of an earlier controller can expect. */
+export function unreachedRevision({ store }: Context, state: PartitionState): number {
+  const revisions = knownRecords(state).map((record) => record.revision);
+  return Math.max(store.revisionOf(`partition/${state.partition}`), ...revisions) + REVISION_JUMP;
 }
 
 /**
@@ -168,8 +187,7 @@ function findVoterSets(
 export function stepRebuild(context: Context, state: PartitionState, now: number): void {
   const { partition } = state;
   const reports = reportsOf(context, partition);
-  const records =
-    state.record === null ? state.unverifiedRecords : [...state.unverifiedRecords, state.record];
+  const records = knownRecords(state);
   const evidence = [...[...reports.values()].map(evidenceFromReport), ...records.map(evidenceFromRecord)];
   const result = findVoterSets(
     evidence,
@@ -185,10 +203,10 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
   }
   state.fenced = null;
   const epoch = Math.max(state.highestPromise, ...evidence.map((one) => one.epoch)) + 1;
-  const revisions = records.map((record) => record.revision);
+  const { jump } = newestRecord(state) ?? {};
   const next: PartitionRecord = {
     partition,
-    revision: Math.max(context.store.revisionOf(`partition/${partition}`), ...revisions) + REVISION_JUMP,
+    revision: unreachedRevision(context, state),
     epoch,
     reservationId: context.random.id(),
     configuration: result.configuration,
@@ -198,6 +216,7 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
     learners: [],
     leader: null,
     established: false,
+    ...(jump && { jump }),
   };
   checkRebuilt(state.record, next);
   const { configuration } = next;

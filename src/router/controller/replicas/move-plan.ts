@@ -15,6 +15,7 @@ import {
   type PlacementGoal,
   type VoterMove,
 } from '../state/index.ts';
+import { nodesToRefill } from './index-jumps.ts';
 import {
   groupByPartition,
   isInProgress,
@@ -30,9 +31,10 @@ import { isMovePossible } from './reconfiguration.ts';
 
 /**
  * Returns whether a node has been dead for at least `lostAfterSeconds`, so that its replicas should be moved.
- * Always false if that setting is 0.
+ * That never happens if the setting is 0. A node whose data directory a recovery has declared lost counts at once.
  */
 export function isLost(context: Context, now: number, id: string): boolean {
+  if (context.lostIncarnations.has(context.store.node(id)?.incarnation ?? '')) return true;
   const { lostAfterSeconds } = context.store.moveSettings();
   return lostAfterSeconds > 0 && context.nodes.deadForMs(now, id) >= lostAfterSeconds * 1_000;
 }
@@ -106,21 +108,24 @@ export function planningKey(context: Context, goal: PlacementGoal): string {
 
 /**
  * Returns the node ids of each partition's voters, as far as they are known, as they will be after `moves`.
+ * They include the voters that a partition regains after an index jump, which need no move.
  */
-export function knownVoters({ partitions }: Context, moves: readonly VoterMove[] = []): string[][] {
+export function knownVoters(context: Context, moves: readonly VoterMove[] = []): string[][] {
   const voters: string[][] = [];
-  for (const { record, unverifiedRecords } of partitions.values()) {
+  for (const { record, unverifiedRecords } of context.partitions.values()) {
     const candidates = record === null ? unverifiedRecords : [record];
     const newest = candidates.reduce<PartitionRecord | null>(
       (best, one) => (best === null || one.epoch > best.epoch ? one : best),
       null,
     );
-    voters.push((newest?.voters ?? []).map(({ node }) => node));
+    voters.push(
+      newest === null ? [] : [...newest.voters.map(({ node }) => node), ...nodesToRefill(context, newest)],
+    );
   }
   for (const { partition, from, to } of moves) {
     const nodes = voters[partition]!;
     if (from !== null) nodes.splice(nodes.indexOf(from), 1);
-    if (to !== null) nodes.push(to);
+    if (to !== null && !nodes.includes(to)) nodes.push(to);
   }
   return voters;
 }

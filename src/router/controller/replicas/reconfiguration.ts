@@ -17,12 +17,14 @@ import {
   withLearners,
   writeRecord,
 } from '../state/index.ts';
+import { stepJump, voterChangeForJump } from './index-jumps.ts';
 
 /**
  * Performs the next step of a voter change: drops unneeded learners, adds a learner for the new voter, or
  * starts the planned change once that learner has caught up.
  */
 export function stepReconfiguration(context: Context, state: PartitionState, now: number): void {
+  if (stepJump(context, state, now)) return;
   const record = state.record!;
   const wanted = nextVoterChange(context, state, now);
   const useful = record.learners.filter((learner) => {
@@ -35,7 +37,7 @@ export function stepReconfiguration(context: Context, state: PartitionState, now
   if (useful.length !== record.learners.length)
     return writeRecord(context, state, withLearners(record, useful));
   if (wanted === null) return;
-  if (wanted.node === null) return removeVoter(context, state, now, wanted.outgoing!);
+  if (wanted.node === null) return removeVoter(context, state, now, wanted.outgoing!, wanted.reason);
   const stray = findStrayReplica(context, record, wanted.node);
   if (stray !== null) return writeRecord(context, state, withLearners(record, [stray]));
   const learner = useful[0];
@@ -67,7 +69,13 @@ export function stepReconfiguration(context: Context, state: PartitionState, now
  * replica to catch up with the leader. If the leader remains a voter, that replica is the leader itself.
  * Otherwise it is the voter that will take over.
  */
-function removeVoter(context: Context, state: PartitionState, now: number, outgoing: Replica): void {
+function removeVoter(
+  context: Context,
+  state: PartitionState,
+  now: number,
+  outgoing: Replica,
+  reason: VoterChange['reason'],
+): void {
   const record = state.record!;
   const voters = record.voters.filter((replica) => replica.id !== outgoing.id);
   // Check the other voters' health again, because the move may have been selected a while ago.
@@ -75,7 +83,7 @@ function removeVoter(context: Context, state: PartitionState, now: number, outgo
   if (!mayReconfigure(record, voters) || isAtChangeLimit(context, now)) return;
   const leaderStays = hasReplica(voters, record.leader!.replica);
   const target = leaderStays ? record.leader!.replica : bestTarget(context, state)?.id;
-  if (target !== undefined) startChange(context, state, now, 'move', target, voters);
+  if (target !== undefined) startChange(context, state, now, reason, target, voters);
 }
 
 /**
@@ -85,18 +93,21 @@ function removeVoter(context: Context, state: PartitionState, now: number, outgo
 interface VoterChange {
   readonly outgoing: Replica | null;
   readonly node: string | null;
-  readonly reason: 'repair' | 'move';
+  readonly reason: 'repair' | 'move' | 'jump';
 }
 
 /**
  * Returns the next voter change for a partition, or null. Recreating a lost voter on its own node takes
- * priority over moves, because no other voter may be replaced while the quorum is weakened.
+ * priority over moves, because no other voter may be replaced while the quorum is weakened. The changes
+ * around an index jump come next.
  */
 function nextVoterChange(context: Context, state: PartitionState, now: number): VoterChange | null {
   const record = state.record!;
   const { move } = state;
   const lost = lostVoter(context, state, move, now);
   if (lost !== null) return { outgoing: lost, node: lost.node, reason: 'repair' };
+  const forJump = voterChangeForJump(context, record);
+  if (forJump !== null) return { ...forJump, reason: 'jump' };
   if (move === null) return null;
   if (!isMovePossible(record, move)) {
     state.move = null;

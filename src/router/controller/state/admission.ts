@@ -54,13 +54,14 @@ function resolveMembership(
 
 /**
  * Closes the control stream of a node process that another process with the same node id has superseded, or
- * that runs on an old copy of its data directory. The stream must be closed before any of the node's replica
+ * that runs on an old copy of its data directory or on a lost one. The stream must be closed before any of the node's replica
  * reports count, so this check also runs while the node's record is being written.
  */
 export function rejectStaleStart(context: Context, now: number, id: string): void {
   const node = context.nodes.get(id);
   const stored = context.store.node(id);
   if (node?.attached !== true) return;
+  if (refuseLostDirectory(context, id, node.incarnation)) return context.nodes.refuse(now, id);
   if (isSupersededStart(stored, node)) {
     const message = `another instance of ${id} has been admitted since this one attached`;
     context.outbox.rejections.push({ node: id, code: 'UNAVAILABLE', message });
@@ -73,6 +74,20 @@ export function rejectStaleStart(context: Context, now: number, id: string): voi
   context.outbox.rejections.push({ node: id, code: 'ROLLED_BACK', message });
   emit(context, 'error', 'node_rolled_back', { node: id, incarnation: node.incarnation, reason: problem });
   context.nodes.refuse(now, id);
+}
+
+/**
+ * Rejects a node that runs on a data directory that a recovery has declared lost. The node keeps its files, which
+ * may hold the only copy of some writes, until an operator removes them. Returns whether the node was rejected.
+ */
+export function refuseLostDirectory(context: Context, id: string, incarnation: string): boolean {
+  if (!context.lostIncarnations.has(incarnation)) return false;
+  const message =
+    `the data directory of ${id} was declared lost by \`ringkeep recover\`, and the cluster has continued ` +
+    'without it: to rejoin, stop the node, move or empty its data directory, and start it again';
+  context.outbox.rejections.push({ node: id, code: 'WRONG_NODE', message });
+  emit(context, 'error', 'lost_node_refused', { node: id, incarnation });
+  return true;
 }
 
 /**

@@ -37,7 +37,7 @@ export interface LastSend {
  * sent, a new epoch always follows.
  */
 export interface PlannedChange {
-  readonly reason: 'drain' | 'balance' | 'outside' | 'repair' | 'move' | 'resume';
+  readonly reason: 'drain' | 'balance' | 'outside' | 'repair' | 'move' | 'resume' | 'jump';
   /** The partition's epoch when the planned change began. `leader` is the leader of that epoch. */
   readonly epoch: number;
   readonly leader: Leader;
@@ -254,6 +254,8 @@ export class Context {
   readonly dirtyRecords = new Set<number>();
   readonly dirtyNodes = new Set<string>();
   dirtyCluster = false;
+  /** The ids of the data directories that any known partition record lists as lost. They are never admitted. */
+  readonly lostIncarnations = new Set<string>();
   /** The routers that are running now. They include the controller's own. */
   runningRouters: readonly KnownRouter[] = [];
   readonly pending = new PendingCommands();

@@ -42,6 +42,7 @@ export const CONTROLLER_EVENTS = [
   'failover_started',
   'leader_chosen',
   'learner_added',
+  'lost_node_refused',
   'move_rolled_back',
   'move_settings_set',
   'node_alive',
@@ -52,6 +53,7 @@ export const CONTROLLER_EVENTS = [
   'node_of_another_cluster',
   'node_rolled_back',
   'partition_fenced',
+  'partition_recovered',
   'planned_change_became_unplanned',
   'planned_change_finished',
   'planned_change_not_level',
@@ -64,6 +66,7 @@ export const CONTROLLER_EVENTS = [
   'seal_refused',
   'store_has_forgotten',
   'store_went_back',
+  'version_raise_ordered',
 ] as const;
 
 /** A structured log line. `event` is its name, and all other fields are scalars. */
@@ -77,7 +80,12 @@ export interface ControllerEvent {
  * The reason why the controller closes a node's control stream. After UNAVAILABLE and VERSION_MISMATCH the
  * node may connect again. After the other codes, the same process start of the node is never accepted.
  */
-export type RejectionCode = 'WRONG_CLUSTER' | 'ROLLED_BACK' | 'UNAVAILABLE' | 'VERSION_MISMATCH';
+export type RejectionCode =
+  | 'WRONG_CLUSTER'
+  | 'WRONG_NODE'
+  | 'ROLLED_BACK'
+  | 'UNAVAILABLE'
+  | 'VERSION_MISMATCH';
 
 /** The messages for nodes and the log events that the controller has produced. */
 export class Outbox {

@@ -2,7 +2,7 @@
  * The controller's view of the topology store, the nodes and each partition, and the rules for writing their
  * records.
  */
-export { rejectStaleStart, writeNodes } from './admission.ts';
+export { refuseLostDirectory, rejectStaleStart, writeNodes } from './admission.ts';
 export {
   archiveTargets,
   backupStatuses,
@@ -39,6 +39,7 @@ export { protocolGate, refuseBelowGate, stepProtocolGate, supportedProtocol } fr
 export {
   bootstrapRecord,
   checkRebuilt,
+  checkRecovered,
   checkTransition,
   confirmEstablished,
   hasReplica,
@@ -52,6 +53,7 @@ export {
   sameLeader,
   sameRecord,
   sameSet,
+  withJump,
   withLeader,
   withLearners,
 } from './record-rules.ts';

@@ -1,5 +1,5 @@
 /** Defines the controller's tuning options, with their defaults and the reasons for those defaults. */
-import { PROTOCOL_MAX, SEAL_GRACE_MS } from '../../../common/limits.ts';
+import { INDEX_JUMP_GAP, PROTOCOL_MAX, SEAL_GRACE_MS } from '../../../common/limits.ts';
 import type { AckLevel, MoveSettings } from '../../../common/topology.ts';
 import type { DetectorOptions } from './failure-detector.ts';
 
@@ -104,6 +104,8 @@ export const CONTROLLER_DEFAULTS = {
    * The maximum number of keys in one compare-and-swap during cluster formation (etcd allows 128 operations).
    */
   bootstrapChunk: 100,
+  /** How far a log index jumps beyond the highest one that is known. */
+  indexJumpGap: INDEX_JUMP_GAP,
   /** The highest protocol version that the router supports. The protocol gate never exceeds it. */
   protocolMax: PROTOCOL_MAX as number,
 };

@@ -1,15 +1,15 @@
 /**
  * Defines the legal transitions of a partition's record. The functions here build the next record and check
- * every write. Only a rebuild (`formation/rebuild.ts`) constructs a record elsewhere, and `checkRebuilt`
- * checks that one.
+ * every write. Only a rebuild (`formation/rebuild.ts`) and a recovery (`formation/quorum-recovery.ts`) construct
+ * records elsewhere, which `checkRebuilt` and `checkRecovered` check.
  * INVARIANT: `leader` is written once per epoch and is never cleared within the epoch. A new epoch has a
  * fresh reservation id (the random id of the write that claims the epoch) and no leader.
  * INVARIANT: `voters` and `previousVoters` include every set of voters that may hold a committed entry that
- * is not replicated elsewhere.
+ * is not replicated elsewhere. Only a recovery, on an operator's order, gives up such a set.
  * Source: docs/internals/protocol.md ("The record", "Failover", "Reconfiguration").
  */
 import { assert } from '../../../common/errors.ts';
-import type { Leader, PartitionRecord, Replica } from '../../../common/topology.ts';
+import type { IndexJump, Leader, PartitionRecord, Replica } from '../../../common/topology.ts';
 
 /**
  * The amount that is added to the highest known revision of a partition's record when the record is rebuilt
@@ -165,6 +165,11 @@ export function withLearners(record: PartitionRecord, learners: readonly Replica
   return { ...record, revision: record.revision + 1, learners };
 }
 
+/** Returns the record with its index jump replaced. */
+export function withJump(record: PartitionRecord, jump: IndexJump): PartitionRecord {
+  return { ...record, revision: record.revision + 1, jump };
+}
+
 /**
  * Asserts that `next` is a legal successor of `old` (null if there is no record); a violation ends the
  * process. Called before each write is sent.
@@ -186,6 +191,7 @@ export function transitionProblem(old: PartitionRecord | null, next: PartitionRe
   if (next.partition !== old.partition) return 'the partition number changed';
   if (next.revision !== old.revision + 1) return 'revision must grow by one';
   if (next.epoch < old.epoch) return 'the epoch decreased';
+  if (!sameJump(old, next)) return jumpProblem(old, next);
   return next.epoch === old.epoch ? sameEpochProblem(old, next) : newEpochProblem(old, next);
 }
 
@@ -212,6 +218,36 @@ export function rebuiltProblem(old: PartitionRecord | null, next: PartitionRecor
   if (next.reservationId === '') return 'it has no reservation id';
   if (next.revision < (old?.revision ?? 0) + REVISION_JUMP) return 'its revision is too low';
   return old !== null && next.epoch <= old.epoch ? 'its epoch is not new' : '';
+}
+
+/** Asserts that `next` is a legal record with which a recovery replaces `old`; a violation ends the process. */
+export function checkRecovered(old: PartitionRecord | null, next: PartitionRecord): void {
+  const problem = recoveredProblem(old, next);
+  assert(problem === '', `partition ${next.partition}: illegal recovered record: ${problem}`);
+}
+
+/**
+ * Returns why `next` is not a legal record with which a recovery replaces `old`, or an empty string if it is. It
+ * is like a rebuilt record, but has a single voter, which may be new, and a higher index floor.
+ */
+export function recoveredProblem(old: PartitionRecord | null, next: PartitionRecord): string {
+  if (replicasToSeal(next).length !== 1) return 'it has more than one voter';
+  if (next.jump?.recoveryEpoch !== next.epoch) return 'it does not name its epoch as that of a recovery';
+  if (next.jump.floor <= (old?.jump?.floor ?? 0)) return 'its index floor does not rise';
+  return rebuiltProblem(old, { ...next, led: true });
+}
+
+function jumpProblem(old: PartitionRecord, next: PartitionRecord): string {
+  if (!next.jump || next.jump.floor < (old.jump?.floor ?? 0)) return 'the index floor decreased';
+  if (!old.established) return 'the index jump changes in established epochs only';
+  return sameExceptRevision(next, withJump(old, next.jump)) ? '' : 'more than the index jump changed';
+}
+
+function sameJump(a: PartitionRecord, b: PartitionRecord): boolean {
+  if (!a.jump || !b.jump) return !a.jump && !b.jump;
+  const fields = (jump: IndexJump): string =>
+    JSON.stringify([jump.floor, jump.recoveryEpoch, jump.lostIncarnations, jump.refillNodes]);
+  return fields(a.jump) === fields(b.jump);
 }
 
 function areDistinct(values: readonly string[]): boolean {
@@ -263,7 +299,8 @@ function sameExceptRevision(a: PartitionRecord, b: PartitionRecord): boolean {
     sameReplicas(a.voters, b.voters) &&
     sameReplicas(a.previousVoters, b.previousVoters) &&
     sameReplicas(a.learners, b.learners) &&
-    sameLeader(a.leader, b.leader)
+    sameLeader(a.leader, b.leader) &&
+    sameJump(a, b)
   );
 }
 

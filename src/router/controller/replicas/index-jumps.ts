@@ -1,0 +1,125 @@
+/**
+ * Changes a partition's voters around a jump of its log index. Only a sole voter can jump, so `raiseVersions` first
+ * removes the other voters by ordinary reconfigurations; a recovery begins with one voter. After the jump, the
+ * partition gets voters on its former nodes again.
+ * INVARIANT: each step follows from the partition's record and its leader's report, so any controller continues it.
+ * See docs/internals/recovery.md.
+ */
+import { RingkeepError } from '../../../common/errors.ts';
+import { INDEX_JUMP_FROM_MAX, RECOVERY_PROTOCOL } from '../../../common/limits.ts';
+import { type PartitionRecord, type Replica, recoveryEpochOf } from '../../../common/topology.ts';
+import type { RaiseVersionsCall, RaiseVersionsReply } from '../../../wire/protocol/index.ts';
+import { startChange } from '../leaders/index.ts';
+import {
+  type Context,
+  emit,
+  isMember,
+  type PartitionState,
+  protocolGate,
+  withJump,
+  writeRecord,
+} from '../state/index.ts';
+
+/** Returns whether a partition has yet to jump, or to regain its voters after a jump. */
+function isJumpOpen(record: PartitionRecord): boolean {
+  return (record.jump?.refillNodes.length ?? 0) > 0;
+}
+
+/** Returns the commit index that a partition's serving leader has reported, or null if it has no such leader. */
+function committedIndex({ nodes }: Context, record: PartitionRecord): number | null {
+  if (!record.established) return null;
+  const report = nodes.reportOf(record.partition, record.leader!);
+  return report?.ledEpoch === record.epoch && report.established ? report.commitIndex : null;
+}
+
+/**
+ * Reports the partitions that may still issue versions up to `above`. With `apply`, orders the jump of those whose
+ * voters are all healthy.
+ * @throws RingkeepError INVALID_ARGUMENT if `above` is too high, VERSION_MISMATCH if a node is too old
+ */
+export function raiseVersions(context: Context, { above, apply }: RaiseVersionsCall): RaiseVersionsReply {
+  if (above > INDEX_JUMP_FROM_MAX)
+    throw new RingkeepError('INVALID_ARGUMENT', `versions cannot be raised above ${INDEX_JUMP_FROM_MAX}`);
+  const reply: RaiseVersionsReply = { unordered: [], unfinished: [] };
+  for (const state of context.partitions.values()) {
+    const { record, partition } = state;
+    const index = record === null ? null : committedIndex(context, record);
+    if (record === null || Math.max(record.jump?.floor ?? 0, index ?? 0) < above) {
+      reply.unordered.push(partition);
+      if (apply && index !== null) orderJump(context, state, above + context.options.indexJumpGap);
+    } else if (index === null || isJumpOpen(record)) reply.unfinished.push(partition);
+  }
+  return reply;
+}
+
+function orderJump(context: Context, state: PartitionState, floor: number): void {
+  const { nodes, store } = context;
+  const { partition } = state;
+  const record = state.record!;
+  if (protocolGate(context) < RECOVERY_PROTOCOL) {
+    const text = `raising versions needs protocol ${RECOVERY_PROTOCOL} on all nodes and routers; finish the upgrade first`;
+    throw new RingkeepError('VERSION_MISMATCH', text);
+  }
+  if (store.isBusy(`partition/${partition}`) || state.rebuilding || state.needsQuorumCheck) return;
+  const isHealthy = (voter: Replica) =>
+    nodes.isAlive(voter.node) && nodes.health(partition, voter) === 'healthy';
+  if (state.change !== null || isJumpOpen(record) || !record.voters.every(isHealthy)) return;
+  emit(context, 'info', 'version_raise_ordered', { partition, floor });
+  const jump = {
+    floor,
+    recoveryEpoch: recoveryEpochOf(record),
+    lostIncarnations: record.jump?.lostIncarnations ?? [],
+    refillNodes: record.voters.map(({ node }) => node),
+  };
+  writeRecord(context, state, withJump(record, jump));
+}
+
+/** Returns the running nodes on which a partition is to get voters again, as far as it lacks voters. */
+export function nodesToRefill({ nodes, store }: Context, { jump, voters }: PartitionRecord): string[] {
+  const canHold = (id: string): boolean => {
+    const [node, stored] = [nodes.live(id), store.node(id)];
+    return node !== null && node.heartbeat?.diskFull !== true && stored !== null && isMember(stored);
+  };
+  return (jump?.refillNodes ?? [])
+    .filter((id) => !voters.some(({ node }) => node === id) && canHold(id))
+    .slice(0, Math.max(0, store.cluster()!.replicationFactor - voters.length));
+}
+
+/**
+ * Performs the steps of a jump that change no voter: starts the epoch in which a sole voter jumps, and closes the
+ * jump when the partition has its voters again. Returns whether it did either.
+ */
+export function stepJump(context: Context, state: PartitionState, now: number): boolean {
+  const record = state.record!;
+  const index = isJumpOpen(record) ? committedIndex(context, record) : null;
+  if (index === null) return false;
+  const { voters, jump } = record;
+  if (index < jump!.floor) {
+    const canJump = (context.nodes.get(voters[0]!.node)?.protocol ?? 0) >= RECOVERY_PROTOCOL;
+    if (voters.length > 1 || !canJump) return false;
+    startChange(context, state, now, 'jump', voters[0]!.id, null);
+    return true;
+  }
+  if (voters.length < Math.min(jump!.refillNodes.length, context.store.cluster()!.replicationFactor))
+    return false;
+  writeRecord(context, state, withJump(record, { ...jump!, refillNodes: [] }));
+  return true;
+}
+
+/** Returns the voter that a jump needs removed next, or the node on which it needs one added. Null if neither. */
+export function voterChangeForJump(
+  context: Context,
+  record: PartitionRecord,
+): { readonly outgoing: Replica | null; readonly node: string | null } | null {
+  const index = isJumpOpen(record) ? committedIndex(context, record) : null;
+  if (index === null) return null;
+  if (index < record.jump!.floor) {
+    const followers = record.voters.filter(({ id }) => id !== record.leader!.replica);
+    const outgoing = followers.find(({ node }) => context.nodes.live(node) === null) ?? followers[0];
+    return outgoing === undefined ? null : { outgoing, node: null };
+  }
+  const nodes = nodesToRefill(context, record);
+  // Keep a transfer that has begun.
+  const node = nodes.find((id) => record.learners.some((learner) => learner.node === id)) ?? nodes[0];
+  return node === undefined ? null : { outgoing: null, node };
+}
