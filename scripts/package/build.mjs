@@ -69,9 +69,11 @@ function licensesOf(chunks) {
     .filter((folder) => !DIST.startsWith(folder))
     .sort()
     .map((folder) => {
-      const { name, version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+      const { name, version, license: id } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
       const license = readdirSync(folder).find((file) => /^licen[cs]e/i.test(file));
-      return `${name} ${version}\n\n${readFileSync(join(folder, license), 'utf8')}`;
+      // Some packages of the AWS SDK only name their license, whose text the others have.
+      const text = license === undefined ? `License: ${id}\n` : readFileSync(join(folder, license), 'utf8');
+      return `${name} ${version}\n\n${text}`;
     });
 }
 
@@ -123,8 +125,23 @@ for (const { name, exports } of output.filter(({ isEntry }) => isEntry)) {
   );
   writeFileSync(join(OUT, `${name}.d.ts`), `export * from './cjs/types/${ENTRIES[name]}/index.js';\n`);
 }
+// src/backup/targets/s3/aws-sdk.ts explains why the AWS SDK is bundled.
+const { output: aws } = await build({
+  input: join(DIST, 'backup/targets/s3/aws-sdk.js'),
+  platform: 'node',
+  // Unlike its CommonJS build, the SDK's ES modules let the bundler drop the commands that are not used.
+  resolve: { mainFields: ['module', 'main'], conditionNames: ['module', 'node', 'import', 'default'] },
+  checks: { pluginTimings: false },
+  output: {
+    file: join(CJS, 'aws-sdk.js'),
+    format: 'cjs',
+    strict: true,
+    comments: false,
+    codeSplitting: false,
+  },
+});
 const quick = await buildCommands();
 const pages = await buildConsole();
 // Last: prepare.mjs knows a finished build by it.
-writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf([...output, ...quick, ...pages]).join('\n\n'));
+writeFileSync(join(OUT, 'LICENSES.txt'), licensesOf([...output, ...aws, ...quick, ...pages]).join('\n\n'));
 finishBuild();

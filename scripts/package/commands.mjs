@@ -17,7 +17,7 @@ const CONTAINED = /^(commander|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/;
 
 /** Libraries that servers load from node_modules: they have add-ons, or few servers ever need them. */
 const APART =
-  /^(@node-rs\/|@grpc\/proto-loader$|@peculiar\/|@fastify\/|(ajv|fastify|level|snappy|reflect-metadata)$)/;
+  /^(#aws-sdk$|@node-rs\/|@grpc\/proto-loader$|@peculiar\/|@fastify\/|(ajv|fastify|level|snappy|reflect-metadata)$)/;
 
 const namesIn = (file) => COMMANDS.filter(({ bundle }) => bundle === file).flatMap(({ names }) => names);
 

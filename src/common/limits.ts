@@ -914,6 +914,13 @@ export const TARGET_CONCURRENCY = 16;
  * machines that share the directory differ by less.
  */
 export const TARGET_TEMPORARY_AGE_MS = 24 * 3_600_000;
+/**
+ * An S3 request is repeated if its connection is silent for this time. The whole request has no limit, so that a
+ * slow link can still carry a large file.
+ */
+export const S3_TIMEOUT_MS = 30_000;
+/** How often the keys in an AWS credentials file are read again, so that a service notices their rotation. */
+export const S3_KEYS_REREAD_MS = 60_000;
 
 /** The port on which a gateway listens by default. */
 export const GATEWAY_PORT = 7480;

@@ -38,6 +38,7 @@ export const SUITES: readonly Suite[] = [
     packages: [...ETCD, ...PEERS, 'zsh', 'fish', 'tmux', 'curl', 'python3', 'bsdutils', 'procps'],
   },
   { name: 'grpcurl', command: vitest('--project grpcurl'), packages: ['grpcurl'] },
+  { name: 's3', command: vitest('--project s3'), packages: ['minio-server'] },
   {
     name: 'console',
     command: vitest('--project console'),

@@ -10,6 +10,7 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { crc32c } from '../../src/common/crc32c.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { FORMAT_VERSION } from '../../src/node/meta/format.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Hello } from '../../src/wire/protocol/messages.ts';
@@ -124,7 +125,7 @@ it('a directory of another version, node or cluster is left alone, and says so',
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('DIRECTORY_IN_USE');
   await third!.kill('SIGKILL');
   expect(await nodeEnd('n9', third!.data, router.address)).toBe('WRONG_NODE');
-  await rewriteFormat(third!.data, { format: 3 });
+  await rewriteFormat(third!.data, { format: FORMAT_VERSION + 1 });
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('FORMAT_TOO_NEW');
   for (const name of ['FORMAT', 'FORMAT.copy']) await writeFile(join(third!.data, name), 'not a format\n');
   expect(await nodeEnd('n3', third!.data, router.address)).toBe('DAMAGED');

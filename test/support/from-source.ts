@@ -6,5 +6,8 @@ import { join } from 'node:path';
  * condition: vitest would hand that on to Node, and Node to children that run the build.
  */
 export const FROM_SOURCE = {
-  alias: [{ find: /^#(?=(?:src|lab|bench)\/)/, replacement: join(import.meta.dirname, '../../') }],
+  alias: [
+    { find: /^#(?=(?:src|lab|bench)\/)/, replacement: join(import.meta.dirname, '../../') },
+    { find: '#aws-sdk', replacement: join(import.meta.dirname, '../../src/backup/targets/s3/aws-sdk.ts') },
+  ],
 };

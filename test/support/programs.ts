@@ -27,12 +27,14 @@ const PACKAGES = {
   'docker.io': ['dockerd'],
   chromium: ['chromium'],
   grpcurl: ['grpcurl'],
+  'minio-server': ['minio'],
   prometheus: ['prometheus', 'promtool'],
 } as const;
 
 /** How to install the programs that Debian does not package. */
 const OTHER_SOURCES: Partial<Record<Package, string>> = {
   grpcurl: 'conda install -c conda-forge grpcurl',
+  'minio-server': 'conda install -c conda-forge minio-server',
 };
 
 export type Package = keyof typeof PACKAGES;

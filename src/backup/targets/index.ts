@@ -2,6 +2,7 @@
 import { openDirectory } from './directory.ts';
 import { parseLocation } from './location.ts';
 import type { TargetOptions } from './options.ts';
+import { openS3 } from './s3/index.ts';
 import type { Target } from './target.ts';
 
 export type { S3Options, TargetOptions } from './options.ts';
@@ -12,6 +13,6 @@ export type { ListedFile, Target } from './target.ts';
  * @throws RingkeepError INVALID_ARGUMENT if the location is malformed or does not exist, or an error of `Target`
  */
 export async function openTarget(location: string, options: TargetOptions): Promise<Target> {
-  parseLocation(location);
-  return openDirectory(location, options);
+  const place = parseLocation(location);
+  return place === null ? openDirectory(location, options) : openS3(place, options);
 }
