@@ -87,7 +87,7 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
     // The bug needs no race, so the bank meets it even on a busy machine.
     bug: {
       name: 'a participant confirms a commit but discards its writes',
-      edits: [{ in: 'Participant.onCommit', call: 'finish', to: 'this.finish(id, 0, 0)' }],
+      edits: [{ in: 'Participant.onCommit', call: 'finish', to: 'this.#finish(id, 0, 0)' }],
     },
     faults: 'delay',
     rounds: 1,

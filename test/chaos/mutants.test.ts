@@ -17,6 +17,8 @@ import { mutate } from '../support/typescript-source.mjs';
 import { CHAOS_MUTANTS, type ChaosMutant } from './mutant-list.ts';
 
 const TIMEOUT_MS = 180_000;
+/** The test outlasts its run, so that a run that does not end is reported with its output. */
+const TEST_TIMEOUT_MS = TIMEOUT_MS + 60_000;
 const SEED = '1';
 /** Operations of an illegal history that was made small. */
 const SMALL = 20;
@@ -71,7 +73,7 @@ async function chaos(
 
 describe('a chaos run finds', () => {
   for (const [promise, mutant] of Object.entries(CHAOS_MUTANTS)) {
-    it(`${promise}: ${mutant.bug.name}`, { timeout: TIMEOUT_MS }, async () => {
+    it(`${promise}: ${mutant.bug.name}`, { timeout: TEST_TIMEOUT_MS }, async () => {
       const { status, summary, page, stderr } = await chaos(mutant);
       const broken = summary.rulings.filter(({ result }) => result === 'broken');
       const told = `${broken.map(({ guarantee, reason }) => `${guarantee}: ${reason}`).join('\n')}\n${stderr}`;

@@ -50,6 +50,19 @@ describe('every mutant', () => {
     }
   });
 
+  // Such a mutant throws a TypeError instead of having the bug that it names.
+  it('uses no member that has become private, or has gone', () => {
+    for (const { name, edits } of BUGS) {
+      for (const { file, text } of computeSplices(edits, SOURCES)) {
+        for (const [, member] of text.matchAll(/\bthis\.(#?\w+)/g)) {
+          const declaredOrUsed = `(^ *((readonly|get|async) )*|\\bthis\\.)${member}\\b`;
+          const isThere = new RegExp(declaredOrUsed, 'm').test(SOURCES.get(file)!);
+          expect(isThere, `"${name}" uses this.${member}`).toBe(true);
+        }
+      }
+    }
+  });
+
   it('finds its unit test', () => {
     for (const mutant of MUTANTS) if ('test' in mutant) expect(() => findTestFile(mutant.test)).not.toThrow();
   });
