@@ -318,7 +318,7 @@ describe('credentials', () => {
     await target.delete(['a/1']);
     expect(await target.list('')).toEqual([]);
     const outside = await openForTest(`s3://${bucket}/other`);
-    expect(await failureOf(outside.put('1', BYTE))).toMatch(/^PERMISSION_DENIED: .*docs\/BACKUP-S3.md/);
+    expect(await failureOf(outside.put('1', BYTE))).toMatch(/^PERMISSION_DENIED: .*lists the permissions/);
   });
 });
 
@@ -365,6 +365,13 @@ describe('a mock of the metadata services', () => {
     setEnv({ AWS_WEB_IDENTITY_TOKEN_FILE: token, AWS_ROLE_ARN: ROLE });
     await open();
     expect([sts.requests.length, metadata.requests]).toEqual([2, []]);
+  });
+
+  it('is asked again after it has failed', async () => {
+    const answer = metadata.choose;
+    metadata.choose = (line) => (retries.length === 0 ? { kind: 'cut-request' } : answer(line));
+    await open({ instanceCredentials: true });
+    expect(retries).toEqual([expect.stringContaining('metadata service provided no credentials')]);
   });
 
   it('provides credentials if that is allowed', async () => {

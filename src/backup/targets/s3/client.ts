@@ -102,9 +102,20 @@ async function fromProfile(
 }
 
 function fromMetadata(sdk: Sdk): Provider {
-  return env('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') || env('AWS_CONTAINER_CREDENTIALS_FULL_URI')
-    ? fromSource("the container's metadata service", () => sdk.fromHttp({}))
-    : fromSource("the instance's metadata service", () => sdk.fromInstanceMetadata({ maxRetries: 2 }));
+  const isContainer =
+    env('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') || env('AWS_CONTAINER_CREDENTIALS_FULL_URI');
+  return async () => {
+    try {
+      return await (isContainer ? sdk.fromHttp({ maxRetries: 0 }) : sdk.fromInstanceMetadata())();
+    } catch {
+      // The SDK does not tell a brief outage from a missing role, so every failure is retried.
+      const owner = isContainer ? 'container' : 'instance';
+      throw new RingkeepError(
+        'UNAVAILABLE',
+        `the ${owner}'s metadata service provided no credentials; check that the ${owner} has a role`,
+      );
+    }
+  };
 }
 
 /** Returns the first source of credentials that is configured, in the order of docs/BACKUP-S3.md. */

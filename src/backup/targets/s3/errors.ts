@@ -129,16 +129,17 @@ export function explainS3Error(thrown: unknown): Problem {
   return { code: 'INVALID_ARGUMENT', reason };
 }
 
+function explainCredentials(error: SdkError): Problem {
+  if (/^(ENOENT|EACCES|EISDIR)$/.test(error.code ?? ''))
+    return { code: 'UNAUTHENTICATED', reason: `a file cannot be read (${error.code})` };
+  if (error.code === undefined && error.$metadata === undefined && error.name !== 'TimeoutError')
+    return { code: 'UNAUTHENTICATED', reason: 'check its settings, and log in again if it needs a login' };
+  const { code, reason } = explainS3Error(error);
+  return { code: code === 'UNAVAILABLE' ? code : 'UNAUTHENTICATED', reason };
+}
+
 /** Returns the error to throw when `source`, such as `the profile "ops"`, fails to provide credentials. */
 export function credentialsError(source: string, thrown: unknown): RingkeepError {
-  const { name, code, $metadata } = thrown as SdkError;
-  const isFileError = ['ENOENT', 'EACCES', 'EISDIR'].includes(code ?? '');
-  const isRemote = !isFileError && (code ?? $metadata?.httpStatusCode ?? name === 'TimeoutError') !== false;
-  const problem = isRemote ? explainS3Error(thrown) : null;
-  const reason =
-    problem?.reason ?? (isFileError ? `a file cannot be read (${code})` : 'check its settings and its login');
-  return new RingkeepError(
-    problem?.code === 'UNAVAILABLE' ? 'UNAVAILABLE' : 'UNAUTHENTICATED',
-    `${source} provided no credentials: ${reason}`,
-  );
+  const { code, reason } = explainCredentials(thrown as SdkError);
+  return new RingkeepError(code, `${source} provided no credentials: ${reason}`);
 }
