@@ -53,7 +53,8 @@ describe('every mutant', () => {
   // Such a mutant throws a TypeError instead of having the bug that it names.
   it('uses no member that has become private, or has gone', () => {
     for (const { name, edits } of BUGS) {
-      for (const { file, text } of computeSplices(edits, SOURCES)) {
+      const withMembers = edits.filter((edit) => JSON.stringify(edit).includes('this.'));
+      for (const { file, text } of computeSplices(withMembers, SOURCES)) {
         for (const [, member] of text.matchAll(/\bthis\.(#?\w+)/g)) {
           const declaredOrUsed = `(^ *((readonly|get|async) )*|\\bthis\\.)${member}\\b`;
           const isThere = new RegExp(declaredOrUsed, 'm').test(SOURCES.get(file)!);
