@@ -19,6 +19,14 @@ const DIRECTIONS = {
     cli: ['backup', 'gateway', 'telemetry', 'client', 'router', 'node', 'wire', 'common'],
   },
 
+  'src/backup': {
+    targets: [],
+    pacing: [],
+    files: ['targets'],
+    capture: ['files', 'pacing'],
+    restore: ['files', 'pacing'],
+  },
+
   'src/gateway': {
     clients: [],
     http: ['clients'],
@@ -152,7 +160,7 @@ const OWNERS = [
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(backup/targets/|common/disk/(directories|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(backup/(targets/|restore/change-sorter)|common/disk/(directories|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

@@ -77,6 +77,7 @@ export const COMMANDS: readonly GroupedRow[] = [
   ...group('Administer a cluster:', [
     quick('status', async () => (await import('./admin/status.ts')).addStatusCommand),
     unbundled('top', async () => (await import('./top/command.ts')).addTopCommand),
+    unbundled('backup', async () => (await import('./backup/command.ts')).addBackupCommand),
     quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
     quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),
     quick('forget', async () => (await import('./admin/members.ts')).addForgetCommand),

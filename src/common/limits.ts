@@ -965,3 +965,22 @@ export const GATEWAY_LOGINS_WAITING_MAX = 64;
 export const GATEWAY_PAGE_ENTRIES_MAX = 1_000;
 /** A page of a scan ends with the entry that makes its JSON reach this size. */
 export const GATEWAY_PAGE_BYTES_MAX = 4 * 1024 * 1024;
+
+// ---------------------------------------------------------------- backups
+
+/** The uncompressed size at which a backup ends a file of rows or changes. It bounds the memory of every command. */
+export const BACKUP_FILE_BYTES = 2 * 1024 * 1024;
+/** The number of partitions that are copied or restored at a time. */
+export const BACKUP_PARTITIONS_AT_A_TIME = 4;
+/** A partition is copied in full once it has this many layers, because a restore reads all of them side by side. */
+export const BACKUP_LAYERS_MAX = 30;
+/** How long a backup or restore retries one request. It outlasts a failover and the restart of a router. */
+export const BACKUP_REQUEST_TIMEOUT_MS = 60_000;
+/** How often the service stores the changes that it has read. With the upload, it keeps the lag below 10 s. */
+export const BACKUP_ARCHIVE_INTERVAL_MS = 5_000;
+/** An unfinished backup can be resumed for this long after its last progress. `prune` removes it after twice that. */
+export const BACKUP_RESUME_MS = 12 * 3_600_000;
+/** A restore sorts this many bytes of changes in memory, and the rest in a temporary file. */
+export const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
+/** The minimum length of an encryption key, which is text. */
+export const BACKUP_KEY_CHARACTERS_MIN = 16;

@@ -20,6 +20,7 @@ import {
   EXIT,
   integerParser,
   omitUndefined,
+  parseBytes,
   printNote,
   printResult,
   type SetStatus,
@@ -139,14 +140,6 @@ async function waitForMoves(flags: ClusterOptions, first: MovesReply): Promise<M
     hide();
   }
   return summary;
-}
-
-const UNITS: Readonly<Record<string, number>> = { '': 1, KIB: 1024, MIB: 1024 ** 2, GIB: 1024 ** 3 };
-
-function parseBytes(text: string): number {
-  const [, number, unit = ''] = /^(\d+)\s*([kmg]ib)?$/i.exec(text) ?? [];
-  if (number === undefined) throw new InvalidArgumentError('It must be bytes, such as 8388608 or 8MiB.');
-  return Number(number) * UNITS[unit.toUpperCase()]!;
 }
 
 interface RebalanceFlags extends ClusterOptions {

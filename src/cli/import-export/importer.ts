@@ -5,6 +5,8 @@
  * with the remaining lines.
  * INVARIANT: Two writes of the same key are never in flight together, so the last record of a key wins.
  */
+
+import { WriteWindow } from '../../client/features/index.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
@@ -15,7 +17,6 @@ import type { Line, Position } from './line-splitter.ts';
 import { OverwriteCounter } from './overwrites.ts';
 import { SecondHeaderError } from './table.ts';
 import { KeyspaceMismatchError } from './target-keyspace.ts';
-import { WriteWindow } from './write-window.ts';
 
 export interface ImporterOptions {
   /**

@@ -39,5 +39,12 @@ export {
   summarizeError,
   write,
 } from './output.ts';
-export { formatBar, formatTimeLeft, isProgressVisible, showProgress } from './progress.ts';
+export {
+  formatBar,
+  formatTimeLeft,
+  isProgressVisible,
+  type Progress,
+  progressText,
+  showProgress,
+} from './progress.ts';
 export * from './replace-file.ts';

@@ -77,6 +77,15 @@ export function integerParser(min: number, max: number): (text: string) => numbe
   };
 }
 
+const UNITS_BYTES: Readonly<Record<string, number>> = { '': 1, KIB: 1024, MIB: 1024 ** 2, GIB: 1024 ** 3 };
+
+/** Parses a number of bytes, such as `8MiB`. */
+export function parseBytes(text: string): number {
+  const [, number, unit = ''] = /^(\d+)\s*([kmg]ib)?$/i.exec(text) ?? [];
+  if (number === undefined) throw new InvalidArgumentError('It must be bytes, such as 8388608 or 8MiB.');
+  return Number(number) * UNITS_BYTES[unit.toUpperCase()]!;
+}
+
 const UNITS_MS: Readonly<Record<string, number>> = {
   ms: 1,
   s: 1_000,

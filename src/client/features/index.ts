@@ -45,3 +45,4 @@ export * from './stored-values.ts';
 export { runUpdate, type UpdateResult } from './update.ts';
 export { type Change, Watch, type WatchOptions } from './watch.ts';
 export { WatchSlots } from './watch-slots.ts';
+export { WriteWindow } from './write-window.ts';

@@ -1,5 +1,5 @@
 /**
- * Parses passwords and tokens.
+ * Parses passwords, tokens and the keys of backups.
  * INVARIANT: the result depends only on the text, not on whether it came from a file, an option or the
  * environment.
  */
@@ -7,12 +7,12 @@ import { existsSync } from 'node:fs';
 import { decodeText } from '../text-encoding.ts';
 import { type CredentialSource, fileSource, unusable } from './source.ts';
 
-type SecretKind = 'password' | 'token';
+type SecretKind = 'password' | 'token' | 'key';
 
 /**
  * Returns the password or token in `input`, without a byte order mark and final line endings. A password
- * keeps all other characters, including spaces. A token also loses surrounding white space and quotes, and a
- * final literal `\n`, since no token contains those.
+ * keeps all other characters, including spaces. A token or key also loses surrounding white space and quotes, and
+ * a final literal `\n`.
  * @throws RingkeepError INVALID_ARGUMENT, which names the input by `label` and does not quote it
  */
 export function parseSecret(kind: SecretKind, label: string, input: string | Uint8Array): string {
@@ -36,5 +36,5 @@ export function parseSecret(kind: SecretKind, label: string, input: string | Uin
 export function secretFile(kind: SecretKind, path: string): CredentialSource {
   // The label shows the path only if it exists, because the user may have passed the secret in its place.
   const label = path === '-' ? 'stdin' : `the ${kind} file${existsSync(path) ? ` ${path}` : ''}`;
-  return fileSource(label, path, kind);
+  return fileSource(label, path, kind === 'key' ? 'password' : kind);
 }

@@ -1,5 +1,5 @@
 /**
- * Adapts the bytes that an import has in flight to the speed of the link and the cluster. A write's timeout
+ * Adapts the bytes that an import or a restore has in flight to the speed of the link and the cluster. A write's timeout
  * includes the time that it queues behind earlier writes, so a fixed amount would either time out on a slow
  * link or leave a fast one idle. This file does no I/O and reads no clock.
  */
@@ -11,12 +11,17 @@ const WINDOW_BYTES_INITIAL = 256 * 1024;
 /** The window grows after writes that took at most this many ms, and shrinks after slower ones. */
 const WRITE_MS_TARGET = 1_000;
 
-/** Limits the bytes of an import's writes in flight. One write of any size always fits. */
+/** Limits the bytes of a bulk load's writes in flight. One write of any size always fits. */
 export class WriteWindow {
+  readonly #bytesMax: number;
   #windowBytes = WINDOW_BYTES_INITIAL;
   #inFlightBytes = 0;
-  /** The most bytes that were ever in flight. The window grows only as far as the import makes use of it. */
+  /** The most bytes that were ever in flight. The window grows only as far as the load makes use of it. */
   #peakBytes = 0;
+
+  constructor(bytesMax = WINDOW_BYTES_MAX) {
+    this.#bytesMax = bytesMax;
+  }
 
   get isFull(): boolean {
     return this.#inFlightBytes >= this.#windowBytes;
@@ -34,6 +39,6 @@ export class WriteWindow {
     if (elapsedMs > WRITE_MS_TARGET)
       this.#windowBytes = Math.max(WINDOW_BYTES_MIN, this.#windowBytes - bytes / 2);
     else if (this.#windowBytes < 2 * this.#peakBytes)
-      this.#windowBytes = Math.min(WINDOW_BYTES_MAX, this.#windowBytes + bytes);
+      this.#windowBytes = Math.min(this.#bytesMax, this.#windowBytes + bytes);
   }
 }

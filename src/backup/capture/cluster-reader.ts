@@ -1,0 +1,121 @@
+/** Makes the requests with which a backup reads a cluster: pages of rows, log entries, and an exact cut. */
+import { createSpec, throwUnexpectedReply } from '../../client/calls/index.ts';
+import { type KeyspaceContext, mapBounded } from '../../client/features/index.ts';
+import { sendToViews, takeSnapshot } from '../../client/transactions/index.ts';
+import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  type BackupRow,
+  packBackupRows,
+  type Reply,
+  unpackBackupRows,
+  type WatchOperation,
+} from '../../wire/protocol/index.ts';
+import type { PartitionCut } from '../files/index.ts';
+
+/** The number of partitions whose logs are asked at a time. */
+export const LOG_REQUESTS_AT_A_TIME = 32;
+
+/** The limits of one request. */
+export interface RequestOptions {
+  readonly signal: AbortSignal;
+  readonly timeoutMs: number;
+}
+
+/** A piece of one partition's log. */
+export interface LogPage {
+  /** Packed entries. */
+  readonly entries: Uint8Array;
+  /** The log index up to which the page is complete. */
+  readonly index: number;
+  /** All writes that were acknowledged before this time, by the leader's clock, are at or before `index`. */
+  readonly time: number;
+  /** True if the log continues after `index`. */
+  readonly more: boolean;
+}
+
+function tooOldForBackups(partition: number): RingkeepError {
+  const text = `the leader of partition ${partition}, or the router, does not support backups; upgrade all of them`;
+  return new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { partition });
+}
+
+/** Reads a cluster through a connected client. Every method rejects with the errors of a scan. */
+export class ClusterReader {
+  readonly #context: KeyspaceContext;
+  /** The numbers of all partitions. */
+  readonly partitions: readonly number[];
+
+  constructor(context: KeyspaceContext) {
+    this.#context = context;
+    this.partitions = Array.from({ length: context.cluster.partitions }, (_, partition) => partition);
+  }
+
+  get clusterId(): string {
+    return this.#context.cluster.clusterId;
+  }
+
+  /** Reads the rows from the name `from` on. `next` is where the next page starts, or null after the last one. */
+  async page(
+    scan: { partition: number; from: string; valuesAfter: number; bytesMax: number },
+    { signal, timeoutMs }: RequestOptions,
+  ): Promise<{ rows: BackupRow[]; next: string | null }> {
+    const { from, ...fields } = scan;
+    const spec = createSpec(
+      'scan',
+      (reply, operation) => reply.rows ?? throwUnexpectedReply(reply, operation),
+      '',
+      NO_BYTES,
+      performance.now() + timeoutMs,
+    );
+    spec.scan = { ...fields, cursor: fromLatin1(from), allKeyspaces: true, backup: true };
+    spec.signal = signal;
+    const { rows, backup = NO_BYTES, cursor } = await this.#context.runner.submit(spec);
+    if (rows.length > 0) throw tooOldForBackups(scan.partition);
+    return { rows: unpackBackupRows(backup), next: cursor.length > 0 ? toLatin1(cursor) : null };
+  }
+
+  /** Reads a partition's log without waiting for changes. Rejects with TOO_OLD if the log no longer reaches `after`. */
+  async log(
+    watch: Pick<WatchOperation, 'partition'> & Partial<WatchOperation>,
+    { signal, timeoutMs }: RequestOptions,
+  ): Promise<LogPage> {
+    const spec = createSpec(
+      'watch',
+      (reply: Reply, operation) => reply.changes ?? throwUnexpectedReply(reply, operation),
+      '',
+      NO_BYTES,
+      performance.now() + timeoutMs,
+    );
+    const everything = { from: NO_BYTES, to: NO_BYTES, allKeyspaces: true, keysOnly: false };
+    spec.watch = { after: 0, now: false, bytesMax: 0, waitMs: 0, archive: true, ...everything, ...watch };
+    spec.signal = signal;
+    const { archive = NO_BYTES, index, time = 0, more = false } = await this.#context.runner.submit(spec);
+    if (time === 0) throw tooOldForBackups(watch.partition);
+    return { entries: archive, index, time, more };
+  }
+
+  /** Resolves with the end of each partition's log. */
+  logEnds(options: RequestOptions): Promise<LogPage[]> {
+    return mapBounded(
+      this.partitions,
+      (partition) => this.log({ partition, now: true }, options),
+      LOG_REQUESTS_AT_A_TIME,
+    );
+  }
+
+  /** Takes a snapshot, and resolves with its position in each partition. It closes the snapshot at once. */
+  async cut(options: RequestOptions): Promise<PartitionCut[]> {
+    const views = await takeSnapshot(this.#context, options);
+    await sendToViews(this.#context, 'SNAPSHOT_CLOSE', views);
+    return this.partitions.map((partition) => {
+      const { index, patches } = views.get(partition)!;
+      const rows = [...patches].map(([name, { apply, isAddition }]): BackupRow => {
+        const content = apply(undefined);
+        const { value = NO_BYTES, codec = 0, expiresAt = 0 } = content ?? {};
+        const kind = isAddition ? 'add' : content === undefined ? 'delete' : 'put';
+        return { kind, name, value, codec, expiresAt, version: index, fingerprint: 0 };
+      });
+      return { index, patches: packBackupRows(rows).toString('base64') };
+    });
+  }
+}

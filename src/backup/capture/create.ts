@@ -1,0 +1,303 @@
+/**
+ * Takes a backup. It copies the partitions without a snapshot while it follows their logs, and ends at an exact cut.
+ * It never changes a file that another backup needs, so any number of them may run at once.
+ * INVARIANT: an attempt records its progress before it writes any data file, and removes that record only after it
+ * has written its manifest. `prune` relies on this.
+ */
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BACKUP_LAYERS_MAX, BACKUP_RESUME_MS } from '../../common/limits.ts';
+import {
+  type Backups,
+  type Copy,
+  DamagedFileError,
+  encodeSegment,
+  type FileRef,
+  filesOf,
+  filesOfImage,
+  type Image,
+  listSegments,
+  type Manifest,
+  manifestName,
+  missingFile,
+  newBackupId,
+  type Repository,
+  readBackups,
+  type Unfinished,
+  unfinishedName,
+} from '../files/index.ts';
+import { forEachPartition, pause, Throttle } from '../pacing/index.ts';
+import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
+import { HistoryLostError, LogFollower } from './log-follower.ts';
+import { type CopyContext, PartitionCopy } from './partition-copy.ts';
+
+/** How often a backup starts again from its own progress, because the log that it followed was lost. */
+const ATTEMPTS_MAX = 5;
+const PROGRESS_INTERVAL_MS = 2_000;
+/** The pause between polls for the last entries before the cut, while a partition cannot be read. */
+const RETRY_MS = 200;
+const EMPTY_IMAGE: Image = { layers: [], startIndex: 0 };
+
+/** How far a backup has come. */
+export interface BackupProgress {
+  readonly keys: number;
+  /** An estimate of the number of keys in the cluster, or null while there is none. */
+  readonly total: number | null;
+}
+
+/** The options of `createBackup`. `timeoutMs` applies to each request. */
+export interface CreateOptions extends RequestOptions {
+  /** Copies everything again if the last full copy began before this time, in Unix ms. */
+  readonly fullBefore?: number;
+  /** Limits the bytes that the nodes read for the copy. */
+  readonly bytesPerSecond?: number;
+  /** Reads the users, roles and settings. */
+  readSettings(): Promise<unknown>;
+  /** Returns the newest stored segment of the caller's own chain. By default, the archive is listed. */
+  anchor?(): string | null;
+  /** Receives a function that tells the progress, at the start of each attempt. */
+  onStart?(progress: () => BackupProgress): void;
+  /** Receives a sentence for the operator. */
+  onNote?(text: string): void;
+}
+
+/** Chooses the images to compare with: those of an interrupted backup, or else those of the newest complete one. */
+function chooseBase(
+  { backups, unfinished }: Backups,
+  clusterId: string,
+  fullBefore: number,
+): Manifest | Unfinished | undefined {
+  const newest = backups.findLast((backup) => backup.clusterId === clusterId);
+  const mustBeFull = newest === undefined || newest.fullAt < fullBefore;
+  const resumable = unfinished.filter(
+    (copy) =>
+      copy.clusterId === clusterId &&
+      copy.updatedAt > Math.max(Date.now() - BACKUP_RESUME_MS, newest?.time ?? 0) &&
+      (copy.isFull || !mustBeFull),
+  );
+  return resumable.sort((a, b) => a.updatedAt - b.updatedAt).at(-1) ?? (mustBeFull ? undefined : newest);
+}
+
+function findMissing(
+  files: readonly FileRef[],
+  stored: ReadonlyMap<string, number>,
+): DamagedFileError | null {
+  const file = files.find(({ name, bytes }) => stored.get(name) !== bytes);
+  if (file === undefined) return null;
+  return stored.has(file.name)
+    ? new DamagedFileError(file.name, 'has the wrong size')
+    : missingFile(file.name);
+}
+
+class Attempt {
+  readonly #context: CopyContext;
+  readonly #options: CreateOptions;
+  readonly #base: Manifest | Unfinished | undefined;
+  readonly #header: Omit<Copy, 'images'>;
+  readonly #copies: PartitionCopy[];
+  readonly #startIndexes: readonly number[];
+  readonly #follower: LogFollower;
+  readonly #log: FileRef[] = [];
+
+  constructor(
+    reader: ClusterReader,
+    repository: Repository,
+    options: CreateOptions,
+    found: Backups,
+    startIndexes: readonly number[],
+  ) {
+    const base = chooseBase(found, reader.clusterId, options.fullBefore ?? 0);
+    const isResumed = base !== undefined && 'updatedAt' in base;
+    const id = newBackupId(Date.now());
+    let files = 0;
+    this.#context = {
+      reader,
+      repository,
+      throttle: new Throttle(options.bytesPerSecond),
+      newFileName: () => `data/${id}/${++files}`,
+    };
+    this.#options = options;
+    this.#base = base;
+    const isFull = base === undefined || (isResumed && base.isFull);
+    this.#header = { id, clusterId: reader.clusterId, fullAt: base?.fullAt ?? Date.now(), isFull };
+    this.#startIndexes = startIndexes;
+    this.#follower = new LogFollower(reader, startIndexes, 0);
+    this.#copies = reader.partitions.map((partition) => {
+      const image = base?.images[partition] ?? EMPTY_IMAGE;
+      const damage = findMissing(filesOfImage(image), found.dataFiles);
+      if (damage !== null) return this.#copyInFull(partition, damage);
+      return this.#newCopy(partition, image.layers.length < BACKUP_LAYERS_MAX ? image : EMPTY_IMAGE);
+    });
+    if (isResumed) options.onNote?.(`resuming the unfinished backup ${base.id}`);
+  }
+
+  #newCopy(partition: number, base: Image): PartitionCopy {
+    return new PartitionCopy(this.#context, partition, base, this.#startIndexes[partition]!);
+  }
+
+  #copyInFull(partition: number, damage: DamagedFileError): PartitionCopy {
+    this.#options.onNote?.(`${messageWithoutCode(damage)}, so partition ${partition} is copied in full`);
+    return this.#newCopy(partition, EMPTY_IMAGE);
+  }
+
+  get #keys(): number {
+    return this.#copies.reduce((sum, { keys }) => sum + keys, 0);
+  }
+
+  get progress(): BackupProgress {
+    const done = this.#copies.filter(({ isDone }) => isDone);
+    const perPartition = done.reduce((sum, { keys }) => sum + keys, 0) / done.length;
+    const before = this.#base !== undefined && 'keys' in this.#base ? this.#base.keys : null;
+    return {
+      keys: this.#keys,
+      total: done.length > 0 ? Math.round(perPartition * this.#copies.length) : before,
+    };
+  }
+
+  async #saveProgress(): Promise<void> {
+    const copied = this.#context.reader.partitions.filter((partition) => this.#copies[partition]!.isDone);
+    const images = this.#copies.map(({ image }) => image);
+    const progress: Unfinished = { ...this.#header, images, copied, updatedAt: Date.now() };
+    await this.#context.repository.writeJson(unfinishedName(progress.id), progress);
+  }
+
+  async run(): Promise<Manifest> {
+    await this.#saveProgress();
+    try {
+      return await this.#finish(await this.#copyWhileFollowing());
+    } catch (error) {
+      // The error that stopped the backup matters more than one that keeps it from saving its last progress.
+      await this.#saveProgress().catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /** Copies all partitions and takes the cut, while it follows the logs and saves its progress. */
+  async #copyWhileFollowing(): Promise<Moment> {
+    const stop = new AbortController();
+    const options = {
+      timeoutMs: this.#options.timeoutMs,
+      signal: AbortSignal.any([stop.signal, this.#options.signal]),
+    };
+    const { signal } = options;
+    const failures: unknown[] = [];
+    const repeat = async (step: () => Promise<void>, pauseMs: () => number): Promise<void> => {
+      try {
+        for (await pause(pauseMs(), signal); !signal.aborted; await pause(pauseMs(), signal)) await step();
+      } catch (error) {
+        if (!(signal.aborted && error instanceof RingkeepError && error.code === 'CANCELLED'))
+          failures.push(error);
+        stop.abort();
+      }
+    };
+    const background = [
+      repeat(
+        () => this.#follow(signal),
+        () => this.#follower.pauseMs,
+      ),
+      repeat(
+        () => this.#saveProgress(),
+        () => PROGRESS_INTERVAL_MS,
+      ),
+    ];
+    const [result] = await Promise.allSettled([this.#copy(options).then(() => this.#cut(options))]);
+    stop.abort();
+    await Promise.all(background);
+    if (failures.length > 0) throw failures[0];
+    if (result.status === 'rejected') throw result.reason;
+    return result.value;
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    if (this.#follower.isFull) await this.#storeLog();
+    await this.#follower.poll(signal);
+  }
+
+  async #storeLog(): Promise<void> {
+    const { repository, newFileName } = this.#context;
+    this.#log.push(await repository.write(`${newFileName()}.log`, encodeSegment(this.#follower.take())));
+  }
+
+  #copy(options: RequestOptions): Promise<void> {
+    // Those that an interrupted attempt has not reached come first, so that every attempt gets further.
+    const copied = new Set(this.#base !== undefined && 'copied' in this.#base ? this.#base.copied : []);
+    const order = this.#context.reader.partitions.toSorted(
+      (a, b) => Number(copied.has(a)) - Number(copied.has(b)),
+    );
+    return forEachPartition(order, options.signal, async (partition, signal) => {
+      try {
+        await this.#copies[partition]!.run({ ...options, signal });
+      } catch (error) {
+        if (!(error instanceof DamagedFileError)) throw error;
+        this.#copies[partition] = this.#copyInFull(partition, error);
+        await this.#copies[partition].run({ ...options, signal });
+      }
+    });
+  }
+
+  async #cut(options: RequestOptions): Promise<Moment> {
+    const { reader, repository } = this.#context;
+    const anchor = this.#options.anchor?.() ?? (await listSegments(repository.target)).at(-1)?.name ?? null;
+    let settings = await this.#options.readSettings();
+    for (;;) {
+      const cut = await reader.cut(options);
+      const time = Math.max(...(await reader.logEnds(options)).map((end) => end.time));
+      const before = settings;
+      settings = await this.#options.readSettings();
+      if (JSON.stringify(before) === JSON.stringify(settings)) return { cut, time, anchor, settings };
+    }
+  }
+
+  /** Stores the log up to the cut, and then the manifest. */
+  async #finish(moment: Moment): Promise<Manifest> {
+    const { repository } = this.#context;
+    const { signal, timeoutMs } = this.#options;
+    const indexes = moment.cut.map(({ index }) => index);
+    for (let deadline = performance.now() + timeoutMs; !this.#follower.hasReached(indexes); ) {
+      await this.#follow(signal);
+      if (this.#follower.problem === null) deadline = performance.now() + timeoutMs;
+      else if (performance.now() > deadline) throw this.#follower.problem;
+      else await pause(RETRY_MS, signal);
+    }
+    await this.#storeLog();
+    const copy = { ...this.#header, images: this.#copies.map(({ image }) => image), log: this.#log };
+    const files = filesOf(copy);
+    const listed = await repository.target.list('data/');
+    const damage = findMissing(files, new Map(listed.map(({ name, bytes }) => [name, bytes])));
+    if (damage !== null) throw damage;
+    const added = files.filter(({ name }) => copy.isFull || name.startsWith(`data/${copy.id}/`));
+    const addedBytes = added.reduce((sum, { bytes }) => sum + bytes, 0);
+    const manifest: Manifest = { ...copy, ...moment, keys: this.#keys, addedBytes };
+    await repository.writeJson(manifestName(manifest.id), manifest);
+    return manifest;
+  }
+}
+
+type Moment = Pick<Manifest, 'cut' | 'time' | 'anchor' | 'settings'>;
+
+/**
+ * Takes a backup of the cluster, or resumes an interrupted one. It rejects with the errors of the cluster and of the
+ * target, and with CANCELLED. A later call then resumes it.
+ */
+export async function createBackup(
+  reader: ClusterReader,
+  repository: Repository,
+  options: CreateOptions,
+): Promise<Manifest> {
+  for (let attempts = 1; ; attempts++) {
+    const found = await readBackups(repository);
+    const startIndexes = (await reader.logEnds(options)).map(({ index }) => index);
+    const attempt = new Attempt(reader, repository, options, found, startIndexes);
+    options.onStart?.(() => attempt.progress);
+    try {
+      const manifest = await attempt.run();
+      // An earlier attempt that is still running writes its record again.
+      const superseded = found.unfinished.filter(({ clusterId }) => clusterId === manifest.clusterId);
+      await repository.target.delete([...superseded, manifest].map(({ id }) => unfinishedName(id)));
+      return manifest;
+    } catch (error) {
+      const mayRetry = error instanceof HistoryLostError || error instanceof DamagedFileError;
+      if (!mayRetry || attempts === ATTEMPTS_MAX) throw error;
+      options.onNote?.(messageWithoutCode(error));
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Follows the logs of all partitions, and collects their entries into segments.
+ * INVARIANT: each segment begins in every partition exactly where the one before it ends.
+ * INVARIANT: a partition that cannot be read delays no other, but `until` waits for it.
+ */
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BACKUP_FILE_BYTES, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import type { Segment } from '../files/index.ts';
+import { checkSignal } from '../pacing/index.ts';
+import { type ClusterReader, LOG_REQUESTS_AT_A_TIME } from './cluster-reader.ts';
+
+/** How long one partition may delay a round. It is longer than a failover. */
+const READ_TIMEOUT_MS = 3_000;
+const POLL_INTERVAL_MS = 1_000;
+/** Clusters with many partitions are polled less often, so that polling stays below 200 requests a second. */
+const POLL_MS_PER_PARTITION = 5;
+
+/** The error for a partition whose log no longer continues from the follower's position. */
+export class HistoryLostError extends RingkeepError {
+  constructor(partition: number, cause: RingkeepError) {
+    const text = `partition ${partition} no longer has the changes that the backup needs (${messageWithoutCode(cause)})`;
+    super('TOO_OLD', text, 'not_applied', { partition, cause });
+  }
+}
+
+interface Position {
+  /** The index at which the last segment ended. */
+  after: number;
+  through: number;
+  time: number;
+  entries: Uint8Array[];
+}
+
+/** Reads the logs from given indexes on. */
+export class LogFollower {
+  readonly #reader: ClusterReader;
+  readonly #positions: Position[];
+  readonly #archiveTarget: string;
+  /** The partitions that the current round has not yet read to their end. */
+  #waiting: number[] = [];
+  #bytes = 0;
+  /** The last error of the current or the last round. Null if it has reached every partition. */
+  problem: RingkeepError | null = null;
+
+  /**
+   * `until` is the time up to which the logs are complete at `indexes`. With `archiveTarget`, the nodes keep their
+   * logs from the end of the last segment on, so the caller must store each segment before it polls again.
+   */
+  constructor(reader: ClusterReader, indexes: readonly number[], until: number, archiveTarget = '') {
+    this.#reader = reader;
+    this.#positions = indexes.map((index) => ({ after: index, through: index, time: until, entries: [] }));
+    this.#archiveTarget = archiveTarget;
+  }
+
+  /** True if the collected entries should be taken before the next poll. */
+  get isFull(): boolean {
+    return this.#bytes >= BACKUP_FILE_BYTES;
+  }
+
+  /** How long to wait before the next poll, in ms. */
+  get pauseMs(): number {
+    return this.#waiting.length > 0
+      ? 0
+      : Math.max(POLL_INTERVAL_MS, POLL_MS_PER_PARTITION * this.#positions.length);
+  }
+
+  /** Returns whether every partition has been read up to its index in `indexes`. */
+  hasReached(indexes: readonly number[]): boolean {
+    return this.#positions.every(({ through }, partition) => through >= indexes[partition]!);
+  }
+
+  /**
+   * Reads every partition to its end, or until the follower is full. It notes other errors in `problem`.
+   * @throws HistoryLostError, or RingkeepError CANCELLED
+   */
+  async poll(signal: AbortSignal): Promise<void> {
+    // Under heavy writes some partition is always behind. The others must still be read again.
+    this.#waiting = [...new Set([...this.#waiting, ...this.#reader.partitions])];
+    this.problem = null;
+    const work = async (): Promise<void> => {
+      while (this.#waiting.length > 0 && !this.isFull && !signal.aborted)
+        await this.#read(this.#waiting.shift()!, signal);
+    };
+    const results = await Promise.allSettled(Array.from({ length: LOG_REQUESTS_AT_A_TIME }, work));
+    checkSignal(signal);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  async #read(partition: number, signal: AbortSignal): Promise<void> {
+    const position = this.#positions[partition]!;
+    const readers = Math.min(this.#positions.length, LOG_REQUESTS_AT_A_TIME);
+    const bytesMax = Math.min(SCAN_BYTES_MAX, Math.ceil(BACKUP_FILE_BYTES / readers));
+    const retention = { archiveTarget: this.#archiveTarget, archivedIndex: position.after };
+    try {
+      const { entries, index, time, more } = await this.#reader.log(
+        { partition, after: position.through, bytesMax, ...retention },
+        { signal, timeoutMs: READ_TIMEOUT_MS },
+      );
+      // The copy lets go of the message, which may have carried the replies of other requests.
+      if (entries.length > 0) position.entries.push(Buffer.from(entries));
+      this.#bytes += entries.length;
+      position.through = index;
+      position.time = Math.max(position.time, time);
+      if (more) this.#waiting.push(partition);
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      // INVALID_ARGUMENT means that the log ends before the position, as after a rollback of the nodes' disks.
+      if (error.code === 'TOO_OLD' || error.code === 'INVALID_ARGUMENT')
+        throw new HistoryLostError(partition, error);
+      this.problem = error;
+    }
+  }
+
+  /** Returns the entries that were read since the last call. */
+  take(): Segment {
+    const parts = this.#positions.map(({ after, through, entries }) => ({
+      after,
+      through,
+      entries: Buffer.concat(entries),
+    }));
+    for (const position of this.#positions) Object.assign(position, { after: position.through, entries: [] });
+    this.#bytes = 0;
+    return { previous: null, until: Math.min(...this.#positions.map(({ time }) => time)), parts };
+  }
+}

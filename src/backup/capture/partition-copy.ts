@@ -1,0 +1,162 @@
+/**
+ * Copies one partition into a new layer of its image. It compares each key's version and fingerprint with the older
+ * layers, and stores only the differences. The nodes omit the values that are older than those layers.
+ * INVARIANT: `image` is valid at any time, even in the middle of the copy: any image can be the base of a backup,
+ * because that backup corrects it. This is how an interrupted backup is resumed.
+ */
+import { NO_BYTES } from '../../common/bytes.ts';
+import { BACKUP_FILE_BYTES, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import { type BackupRow, backupRowBytes, omitValue, packBackupRows } from '../../wire/protocol/index.ts';
+import { type Chunk, type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
+import type { Throttle } from '../pacing/index.ts';
+import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
+
+/** A throttled copy reads at least this many pages a second, so that it causes no bursts. */
+const PAGES_PER_SECOND_MIN = 16;
+
+/** What the copies of all partitions share. */
+export interface CopyContext {
+  readonly reader: ClusterReader;
+  readonly repository: Repository;
+  readonly throttle: Throttle;
+  /** Returns an unused name for a data file of the backup. */
+  newFileName(): string;
+}
+
+/** The rows of the older layers, one at a time. */
+class OldRows {
+  readonly #batches: AsyncIterator<BackupRow[]>;
+  #rows: BackupRow[] = [];
+  #at = 0;
+  #isDone = false;
+
+  constructor(repository: Repository, { layers }: Image) {
+    this.#batches = mergeRows(layers.map((layer) => readLayer(repository, layer, 'keys')));
+  }
+
+  /** True if `load` must be awaited before `current` is read. */
+  get needsLoad(): boolean {
+    return this.#at === this.#rows.length && !this.#isDone;
+  }
+
+  /** Undefined after the last row. */
+  get current(): BackupRow | undefined {
+    return this.#rows[this.#at];
+  }
+
+  async load(): Promise<void> {
+    const next = await this.#batches.next();
+    this.#isDone = next.done === true;
+    this.#rows = next.done ? [] : next.value;
+    this.#at = 0;
+  }
+
+  skip(): void {
+    this.#at++;
+  }
+}
+
+/** One copy of one partition. */
+export class PartitionCopy {
+  readonly #context: CopyContext;
+  readonly #partition: number;
+  readonly #base: Image;
+  readonly #startIndex: number;
+  readonly #chunks: Chunk[] = [];
+  #rows: BackupRow[] = [];
+  #bytes = 0;
+  /** The number of keys that the copy has seen. */
+  keys = 0;
+  isDone = false;
+
+  constructor(context: CopyContext, partition: number, base: Image, startIndex: number) {
+    this.#context = context;
+    this.#partition = partition;
+    this.#base = base;
+    this.#startIndex = startIndex;
+  }
+
+  /** The older layers, and what has been stored of the new one. */
+  get image(): Image {
+    const layers = this.#chunks.length > 0 ? [...this.#base.layers, [...this.#chunks]] : this.#base.layers;
+    return {
+      layers,
+      startIndex: this.isDone || this.#chunks.length > 0 ? this.#startIndex : this.#base.startIndex,
+    };
+  }
+
+  /** Copies the partition. Rejects with `DamagedFileError` if the keys of an older layer cannot be read. */
+  async run(options: RequestOptions): Promise<void> {
+    const { reader, repository, throttle } = this.#context;
+    const old = new OldRows(repository, this.#base);
+    const bytesMax = Math.ceil(Math.min(SCAN_BYTES_MAX, throttle.bytesPerSecond / PAGES_PER_SECOND_MIN));
+    let needsOldValues = false;
+    for (let from: string | null = ''; from !== null; ) {
+      const valuesAfter = needsOldValues ? 0 : this.#base.startIndex;
+      const { rows, next } = await reader.page(
+        { partition: this.#partition, from, valuesAfter, bytesMax },
+        options,
+      );
+      from = next;
+      needsOldValues = false;
+      for (const row of rows) {
+        if (old.needsLoad || (old.current !== undefined && old.current.name < row.name))
+          await this.#deleteBefore(old, row.name);
+        const before = old.current?.name === row.name ? old.current : undefined;
+        if (before?.version !== row.version || before.fingerprint !== row.fingerprint) {
+          // The base lacks an old value where an interrupted copy ended. Ask for all values while that goes on.
+          needsOldValues ||= row.version <= this.#base.startIndex;
+          if (row.kind === 'omitted') {
+            from = row.name;
+            break;
+          }
+          // The few changed values of an incremental copy must not keep their whole pages in memory.
+          if (this.#add(old.current === undefined ? row : { ...row, value: Buffer.from(row.value) }))
+            await this.#flush();
+        }
+        if (before !== undefined) old.skip();
+        this.keys++;
+      }
+      // The node has read the omitted values too.
+      await throttle.spend(
+        next === null ? rows.reduce((sum, row) => sum + backupRowBytes(row), 0) : bytesMax,
+        options.signal,
+      );
+    }
+    await this.#deleteBefore(old, null);
+    await this.#flush();
+    this.isDone = true;
+  }
+
+  /** Adds a delete for each old row before `name`, or for all that are left. */
+  async #deleteBefore(old: OldRows, name: string | null): Promise<void> {
+    for (; ; old.skip()) {
+      if (old.needsLoad) await old.load();
+      const row = old.current;
+      if (row === undefined || (name !== null && row.name >= name)) return;
+      const deleted = { codec: 0, value: NO_BYTES, fingerprint: 0, version: 0, expiresAt: 0 };
+      if (this.#add({ kind: 'delete', name: row.name, ...deleted })) await this.#flush();
+    }
+  }
+
+  /** Adds a row to the layer. Returns true if the chunk is full. */
+  #add(row: BackupRow): boolean {
+    this.#rows.push(row);
+    this.#bytes += backupRowBytes(row);
+    return this.#bytes >= BACKUP_FILE_BYTES;
+  }
+
+  async #flush(): Promise<void> {
+    const { repository, newFileName } = this.#context;
+    const added = this.#rows;
+    if (added.length === 0) return;
+    this.#rows = [];
+    this.#bytes = 0;
+    const name = newFileName();
+    const [rows, keys] = await Promise.all([
+      repository.write(`${name}.rows`, packBackupRows(added)),
+      repository.write(`${name}.keys`, packBackupRows(added.map(omitValue))),
+    ]);
+    this.#chunks.push({ rows, keys, count: added.length, first: added[0]!.name, last: added.at(-1)!.name });
+  }
+}

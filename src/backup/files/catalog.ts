@@ -1,0 +1,130 @@
+/**
+ * Lists what a target holds, and works out which moments that can restore. It reads the manifests, but no rows and
+ * no segments.
+ * INVARIANT: the folders are listed in the reverse order of a backup's writes. So every listed data file belongs to
+ * a listed backup, complete or not, even while other processes write.
+ */
+import { mapBounded } from '../../client/features/index.ts';
+import type { Target } from '../targets/index.ts';
+import { DamagedFileError } from './envelope.ts';
+import { backupIdOf, type Manifest, manifestName, type Unfinished } from './manifest.ts';
+import { type FileRef, isMissing, missingFile, orDamage, type Repository } from './repository.ts';
+import { parseSegmentName, type SegmentName } from './segment.ts';
+
+/** The file in which `prune` notes `archiveFrom`. */
+export const PRUNED_FILE = 'pruned';
+
+const READS_AT_A_TIME = 8;
+
+/** The backups of a target. */
+export interface Backups {
+  /** The size of each data file, by name. */
+  readonly dataFiles: ReadonlyMap<string, number>;
+  readonly unfinished: readonly Unfinished[];
+  /** The complete backups, the oldest first. */
+  readonly backups: readonly Manifest[];
+  /** The manifests that are damaged, and those that are missing although the data of their backup is the newest. */
+  readonly damagedManifests: readonly DamagedFileError[];
+  /** The records of progress that are damaged. */
+  readonly damagedProgress: readonly DamagedFileError[];
+}
+
+/** The backups and the archive of a target. */
+export interface Catalog extends Backups {
+  /** Sorted by name. */
+  readonly segments: readonly (SegmentName & FileRef)[];
+  /** The archive that followed the backups before this time has been pruned. */
+  readonly archiveFrom: number;
+}
+
+/** The moments from `from` to `until`, in Unix ms. */
+export interface Period {
+  readonly from: number;
+  readonly until: number;
+}
+
+/** Reads the JSON files of a folder. A file that has been deleted since the listing is left out. */
+async function readFolder<T>(repository: Repository, folder: string): Promise<[T[], DamagedFileError[]]> {
+  const files = (await repository.target.list(folder)).filter(({ name }) => backupIdOf(name) !== null);
+  const results = await mapBounded(
+    files,
+    ({ name }) => orDamage(repository.readJson<T>(name)),
+    READS_AT_A_TIME,
+  );
+  return [
+    results.filter((result): result is Awaited<T> => !(result instanceof DamagedFileError)),
+    results.filter(
+      (result) => result instanceof DamagedFileError && !isMissing(result),
+    ) as DamagedFileError[],
+  ];
+}
+
+/** Lists the backups of a target. */
+export async function readBackups(repository: Repository): Promise<Backups> {
+  const listed = (await repository.target.list('data/')).filter(({ name }) => backupIdOf(name) !== null);
+  const [unfinished, damagedProgress] = await readFolder<Unfinished>(repository, 'unfinished/');
+  const [backups, damagedManifests] = await readFolder<Manifest>(repository, 'backups/');
+  backups.sort((a, b) => a.time - b.time);
+  const known = [...unfinished, ...backups].map(({ id }) => id);
+  for (const { file } of [...damagedProgress, ...damagedManifests]) known.push(backupIdOf(file)!);
+  const newest = backupIdOf(listed.at(-1)?.name ?? '');
+  // Ids of the same second have no order.
+  if (newest !== null && known.every((id) => id.slice(0, 16) < newest.slice(0, 16)))
+    damagedManifests.push(missingFile(manifestName(newest)));
+  const dataFiles = new Map(listed.map(({ name, bytes }) => [name, bytes]));
+  return { dataFiles, unfinished, backups, damagedManifests, damagedProgress };
+}
+
+/** Lists the segments of a target's archive, sorted by name. */
+export async function listSegments(target: Target): Promise<Catalog['segments']> {
+  return (await target.list('archive/')).flatMap(({ name, bytes }) => {
+    const parsed = parseSegmentName(name);
+    return parsed === null ? [] : { ...parsed, bytes };
+  });
+}
+
+/** Lists the backups and the archive of a target. */
+export async function readCatalog(repository: Repository): Promise<Catalog> {
+  const backups = await readBackups(repository);
+  const segments = await listSegments(repository.target);
+  const pruned = await orDamage(repository.readJson<Pick<Catalog, 'archiveFrom'>>(PRUNED_FILE));
+  return { ...backups, segments, archiveFrom: pruned instanceof DamagedFileError ? 0 : pruned.archiveFrom };
+}
+
+/** Returns the chain of the archive that continues a backup, or null. */
+export function chainOf({ anchor }: Manifest): string | null {
+  return parseSegmentName(anchor ?? '')?.chain ?? null;
+}
+
+/** Returns the segments that continue a backup, sorted by name. */
+export function segmentsAfter({ segments, archiveFrom }: Catalog, backup: Manifest): SegmentName[] {
+  const chain = backup.time < archiveFrom ? null : chainOf(backup);
+  return segments.filter((segment) => segment.chain === chain && segment.name > backup.anchor!);
+}
+
+/** Returns the moments that a backup and the segments after it can restore. */
+export function periodOf(backup: Manifest, segments: readonly SegmentName[]): Period {
+  return { from: backup.time, until: Math.max(backup.time, segments.at(-1)?.until ?? 0) };
+}
+
+/** Joins the periods that overlap, and leaves out single moments. `periods` must be sorted by their start. */
+export function joinPeriods(periods: readonly Period[]): Period[] {
+  const joined: Period[] = [];
+  for (const period of periods.filter(({ from, until }) => until > from)) {
+    const last = joined.at(-1);
+    if (last === undefined || last.until < period.from) joined.push(period);
+    else joined[joined.length - 1] = { from: last.from, until: Math.max(last.until, period.until) };
+  }
+  return joined;
+}
+
+/** Returns the periods in which any moment can be restored, provided that their files are intact. */
+export function periodsOf(catalog: Catalog): Period[] {
+  return joinPeriods(catalog.backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup))));
+}
+
+/** Returns the backup from which the latest state can be restored. Undefined if there is none. */
+export function latestBase(catalog: Catalog): Manifest | undefined {
+  const ends = catalog.backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup)).until);
+  return catalog.backups[ends.lastIndexOf(Math.max(...ends))];
+}

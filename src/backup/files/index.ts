@@ -1,0 +1,7 @@
+/** The stored format of backups (docs/internals/backup.md). */
+export * from './catalog.ts';
+export * from './envelope.ts';
+export * from './manifest.ts';
+export * from './repository.ts';
+export * from './rows.ts';
+export * from './segment.ts';

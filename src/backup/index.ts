@@ -1,0 +1,23 @@
+/**
+ * Backs a cluster up and restores it, as a client of that cluster (docs/internals/backup.md). Start reading at
+ * capture/create.ts for a backup, and at restore/state.ts for a restore.
+ */
+export { type BackupProgress, ClusterReader, createBackup } from './capture/index.ts';
+export {
+  type Catalog,
+  DamagedFileError,
+  filesOf,
+  type Manifest,
+  openForReading,
+  openForWriting,
+  type Period,
+  periodsOf,
+  type Repository,
+  readCatalog,
+} from './files/index.ts';
+export { KEEP_UNITS_MS, type KeepRule, prune } from './prune.ts';
+export * from './restore/index.ts';
+export { runBackupService } from './service.ts';
+export * from './settings.ts';
+export * from './targets/index.ts';
+export { verify } from './verify.ts';

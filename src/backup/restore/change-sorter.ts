@@ -1,0 +1,122 @@
+/**
+ * Sorts the changes of a restore by partition and name, in bounded memory. What does not fit is written to a temporary
+ * file as sorted runs.
+ * INVARIANT: changes of the same name keep the order in which they were added.
+ * INVARIANT: the temporary file has no name and is encrypted with a key that only this process knows, so a crash
+ * leaves nothing behind.
+ */
+import { randomBytes } from 'node:crypto';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  type BackupRow,
+  backupRowBytes,
+  packBackupRows,
+  unpackBackupRows,
+} from '../../wire/protocol/index.ts';
+import { byName, Envelope, type RowSource } from '../files/index.ts';
+
+/** The size of the pieces in which a run is read. A merge holds one piece of every run. */
+const BLOCK_BYTES = 64 * 1024;
+/** The memory of a row's object, beyond its encoded size. */
+const ROW_OVERHEAD_BYTES = 200;
+
+/** A piece of the temporary file. */
+interface Block {
+  readonly offset: number;
+  readonly length: number;
+}
+
+/** Splits sorted rows into blocks, but never between the changes of one name. */
+function* splitIntoBlocks(rows: readonly BackupRow[]): Generator<BackupRow[]> {
+  for (let start = 0, at = 0, bytes = 0; at < rows.length; at++) {
+    bytes += backupRowBytes(rows[at]!);
+    const next = rows[at + 1];
+    if (next !== undefined && (bytes < BLOCK_BYTES || next.name === rows[at]!.name)) continue;
+    yield rows.slice(start, at + 1);
+    start = at + 1;
+    bytes = 0;
+  }
+}
+
+/** Collects changes, and returns them sorted. */
+export class ChangeSorter {
+  readonly #bytesMax: number;
+  readonly #envelope = new Envelope(randomBytes(32).toString('hex'));
+  readonly #unsorted = new Map<number, BackupRow[]>();
+  /** The runs of each partition, the oldest first. */
+  readonly #runs = new Map<number, Block[][]>();
+  #bytes = 0;
+  #file: FileHandle | null = null;
+  #fileBytes = 0;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** Adds a change. Call `spillIfFull` from time to time. */
+  add(partition: number, row: BackupRow): void {
+    if (!this.#unsorted.has(partition)) this.#unsorted.set(partition, []);
+    // The copy lets go of the segment, of which only a few rows may be kept.
+    this.#unsorted.get(partition)!.push({ ...row, value: Buffer.from(row.value) });
+    this.#bytes += backupRowBytes(row) + ROW_OVERHEAD_BYTES;
+  }
+
+  /** Moves the changes to the temporary file if they exceed the memory limit. */
+  async spillIfFull(): Promise<void> {
+    if (this.#bytes < this.#bytesMax) return;
+    for (const [partition, rows] of this.#unsorted) {
+      const run: Block[] = [];
+      for (const block of splitIntoBlocks(rows.sort(byName))) run.push(await this.#write(block));
+      if (!this.#runs.has(partition)) this.#runs.set(partition, []);
+      this.#runs.get(partition)!.push(run);
+    }
+    this.#unsorted.clear();
+    this.#bytes = 0;
+  }
+
+  async #write(rows: readonly BackupRow[]): Promise<Block> {
+    const offset = this.#fileBytes;
+    const bytes = await this.#envelope.wrap(`temporary/${offset}`, packBackupRows(rows));
+    try {
+      if (this.#file === null) {
+        const path = join(tmpdir(), `ringkeep-restore-${randomBytes(8).toString('hex')}`);
+        this.#file = await open(path, 'ax+', 0o600);
+        await unlink(path);
+      }
+      await this.#file.appendFile(bytes);
+    } catch (cause) {
+      const { code } = cause as NodeJS.ErrnoException;
+      const text = `cannot sort the archived changes in ${tmpdir()} (${code}); set TMPDIR to a writable directory with enough space`;
+      throw new RingkeepError(code === 'ENOSPC' ? 'DISK_FULL' : 'INVALID_ARGUMENT', text, 'not_applied', {
+        cause,
+      });
+    }
+    this.#fileBytes += bytes.length;
+    return { offset, length: bytes.length };
+  }
+
+  /** Returns the sorted runs of a partition, the oldest first, with only the changes that `isWanted` accepts. */
+  sources(partition: number, isWanted: (row: BackupRow) => boolean): RowSource[] {
+    const read = async function* (this: ChangeSorter, run: readonly Block[]): AsyncGenerator<BackupRow[]> {
+      for (const { offset, length } of run) {
+        const { buffer } = await this.#file!.read(Buffer.alloc(length), 0, length, offset);
+        yield unpackBackupRows(await this.#envelope.unwrap(`temporary/${offset}`, buffer)).filter(isWanted);
+      }
+    };
+    const inMemory = (this.#unsorted.get(partition) ?? []).filter(isWanted).sort(byName);
+    return [...(this.#runs.get(partition) ?? []).map((run) => read.call(this, run)), sourceOf(inMemory)];
+  }
+
+  /** Releases the temporary file. */
+  async close(): Promise<void> {
+    await this.#file?.close();
+  }
+}
+
+/** Returns sorted rows as a source for a merge. */
+export async function* sourceOf(rows: readonly BackupRow[]): AsyncGenerator<readonly BackupRow[]> {
+  yield rows;
+}

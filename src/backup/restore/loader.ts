@@ -1,0 +1,122 @@
+/**
+ * Writes the rows of a restore to a cluster, with a bounded amount in flight. Keys keep their expiry times, and those
+ * that have expired are skipped.
+ */
+import { putSpec } from '../../client/calls/index.ts';
+import { BulkLoader, type KeyspaceContext, WriteWindow } from '../../client/features/index.ts';
+import { fromLatin1 } from '../../common/bytes.ts';
+import { TTL_MS_MAX } from '../../common/limits.ts';
+import type { BackupRow } from '../../wire/protocol/index.ts';
+import { checkSignal, type Throttle } from '../pacing/index.ts';
+import type { Selection } from './selection.ts';
+
+/** The most bytes and rows in flight. More would only queue at the nodes. */
+const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024;
+const IN_FLIGHT_ROWS_MAX = 8_192;
+/** Conditional writes are not coalesced, so each is a request of its own. */
+const IN_FLIGHT_CONDITIONAL_MAX = 512;
+/** A throttled restore pauses at least this often a second. */
+const PAUSES_PER_SECOND_MIN = 16;
+
+/** The number of keys that a restore has dealt with. */
+export interface LoadCounts {
+  restored: number;
+  /** Not written because their time to live has passed. */
+  expired: number;
+  /** Not written because the cluster has the key already. */
+  kept: number;
+}
+
+/** Writes rows to a cluster. Several callers may `write` at once. */
+export class Loader {
+  readonly #context: KeyspaceContext;
+  readonly #selection: Selection;
+  readonly #throttle: Throttle;
+  readonly #keepsExisting: boolean;
+  readonly #window = new WriteWindow(IN_FLIGHT_BYTES_MAX);
+  /** The loaders of the keyspaces that have writes in flight, with their number. */
+  readonly #loaders = new Map<string, { readonly loader: BulkLoader; inFlight: number }>();
+  #inFlight = 0;
+  #failure: unknown;
+  #waiters: (() => void)[] = [];
+  readonly counts: LoadCounts = { restored: 0, expired: 0, kept: 0 };
+
+  constructor(context: KeyspaceContext, selection: Selection, throttle: Throttle, keepsExisting: boolean) {
+    this.#context = context;
+    this.#selection = selection;
+    this.#throttle = throttle;
+    this.#keepsExisting = keepsExisting;
+  }
+
+  get #isFull(): boolean {
+    return (
+      this.#window.isFull ||
+      this.#inFlight >= (this.#keepsExisting ? IN_FLIGHT_CONDITIONAL_MAX : IN_FLIGHT_ROWS_MAX)
+    );
+  }
+
+  #nextCompletion(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  /** Starts writing rows, and resolves once the last has been started. Rejects if any write has failed. */
+  async write(rows: readonly BackupRow[], signal: AbortSignal): Promise<void> {
+    let bytes = 0;
+    for (const row of rows) {
+      while (this.#isFull) await this.#nextCompletion();
+      if (this.#failure !== undefined) throw this.#failure;
+      checkSignal(signal);
+      bytes += this.#start(row);
+      if (bytes < this.#throttle.bytesPerSecond / PAUSES_PER_SECOND_MIN) continue;
+      await this.#throttle.spend(bytes, signal);
+      bytes = 0;
+    }
+    await this.#throttle.spend(bytes, signal);
+  }
+
+  /** Starts the write of a row, and returns its size. */
+  #start({ name, value, codec, expiresAt }: BackupRow): number {
+    const ttlMs = expiresAt === 0 ? 0 : Math.min(expiresAt - Date.now(), TTL_MS_MAX);
+    if (expiresAt !== 0 && ttlMs <= 0) {
+      this.counts.expired++;
+      return 0;
+    }
+    const keyspace = this.#selection.keyspaceOf(name);
+    const key = fromLatin1(this.#selection.keyOf(name));
+    const bytes = key.length + value.length;
+    const startedAt = performance.now();
+    this.#inFlight++;
+    this.#window.start(bytes);
+    const done = (error?: unknown, count: keyof LoadCounts = 'restored'): void => {
+      if (error === undefined) this.counts[count]++;
+      this.#failure ??= error;
+      this.#inFlight--;
+      this.#window.end(bytes, performance.now() - startedAt);
+      if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
+    };
+    if (this.#keepsExisting) {
+      const options = { ack: 'quorum', ifAbsent: true, ...(ttlMs > 0 && { ttlMs }) } as const;
+      const spec = putSpec({ ...this.#context, name: keyspace }, key, value, codec, options);
+      this.#context.runner
+        .submit(spec)
+        .then(({ applied }) => done(undefined, applied ? 'restored' : 'kept'), done);
+      return bytes;
+    }
+    const bulk = this.#loaders.get(keyspace) ?? {
+      loader: new BulkLoader({ ...this.#context, name: keyspace }, 'quorum'),
+      inFlight: 0,
+    };
+    if (bulk.inFlight++ === 0) this.#loaders.set(keyspace, bulk);
+    bulk.loader.put(key, { value, codec, ttlMs }, (error) => {
+      if (--bulk.inFlight === 0) this.#loaders.delete(keyspace);
+      done(error);
+    });
+    return bytes;
+  }
+
+  /** Resolves when no write is in flight, with the error of the first one that has failed, if any. */
+  async settle(): Promise<unknown> {
+    while (this.#inFlight > 0) await this.#nextCompletion();
+    return this.#failure;
+  }
+}

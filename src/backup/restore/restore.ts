@@ -1,0 +1,158 @@
+/**
+ * Restores a state into a cluster, in two steps. Planning reads everything that the restore needs and looks at the
+ * cluster, without changing it. Running writes the keys.
+ * INVARIANT: nothing is written if a needed file is damaged, or if the cluster cannot hold a key or value.
+ * INVARIANT: keys that exist in the cluster change only if the caller has chosen `overwrite` or `clean`.
+ */
+import { listKeyspaces } from '../../client/features/index.ts';
+import type { Keyspace, RingkeepClient } from '../../client/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { KEY_BYTES_MAX } from '../../common/limits.ts';
+import { keyText } from '../../common/text.ts';
+import { forEachPartition, Throttle } from '../pacing/index.ts';
+import { type LoadCounts, Loader } from './loader.ts';
+import { type Destination, type Selection, splitName } from './selection.ts';
+import type { RestoredState } from './state.ts';
+
+/**
+ * What happens to the keys that the cluster has where the restore writes: `keep` leaves them as they are, `overwrite`
+ * replaces those that the backup has too, and `clean` deletes them all first.
+ */
+export type ExistingKeys = 'keep' | 'overwrite' | 'clean';
+
+/** What a restore has to write to one keyspace. */
+export interface KeyspaceSurvey {
+  readonly keyspace: string;
+  keys: number;
+  bytes: number;
+}
+
+/** What a restore has found in the backup and in the cluster. */
+export interface RestorePlan {
+  /** Sorted by name. */
+  readonly keyspaces: readonly KeyspaceSurvey[];
+  /** The number of keys that are left out because they have expired. */
+  readonly expired: number;
+  /** The destinations that have keys in the cluster. For `clean`, also the keyspaces that the backup lacks. */
+  readonly occupied: readonly Destination[];
+  /**
+   * How versions, and with them fencing tokens, relate to those of the backup. They `continue` in the same cluster, are
+   * `raised` in another one that is empty, and may be `lower` otherwise.
+   */
+  readonly versions: 'continue' | 'raised' | 'lower';
+}
+
+/** The options of a `Restore`. */
+export interface RestoreOptions {
+  readonly selection: Selection;
+  /** Without it, the restore must not run if a destination is occupied. */
+  readonly existing?: ExistingKeys | undefined;
+  readonly bytesPerSecond?: number | undefined;
+}
+
+/** One restore of a state through a connected client. */
+export class Restore {
+  readonly #client: RingkeepClient;
+  readonly #state: RestoredState;
+  readonly #options: RestoreOptions;
+  readonly #loader: Loader;
+  /** The number of keys that planning has read. */
+  surveyed = 0;
+
+  constructor(client: RingkeepClient, state: RestoredState, options: RestoreOptions) {
+    this.#client = client;
+    this.#state = state;
+    this.#options = options;
+    const throttle = new Throttle(options.bytesPerSecond);
+    this.#loader = new Loader(client.context, options.selection, throttle, options.existing === 'keep');
+  }
+
+  get counts(): Readonly<LoadCounts> {
+    return this.#loader.counts;
+  }
+
+  #keyspace(name: string): Pick<Keyspace, 'keys' | 'clear'> {
+    return name === '' ? this.#client : this.#client.keyspace(name);
+  }
+
+  /**
+   * Reads the whole state and the cluster.
+   * @throws DamagedFileError, or RingkeepError KEY_TOO_LARGE or VALUE_TOO_LARGE
+   */
+  async plan(): Promise<RestorePlan> {
+    const { selection, existing } = this.#options;
+    const { keyspaces, expired } = await this.#survey();
+    const used = await listKeyspaces(this.#client.context, {});
+    const restored = new Set(keyspaces.map(({ keyspace }) => keyspace));
+    const occupied = used
+      .filter((name) => existing === 'clean' || restored.has(name))
+      .map((keyspace) => ({ keyspace, prefix: '' }));
+    const isSameCluster = this.#state.point.backup.clusterId === this.#client.context.cluster.clusterId;
+    return {
+      keyspaces,
+      expired,
+      occupied: selection.destination === null ? occupied : await this.#ifOccupied(selection.destination),
+      versions: isSameCluster ? 'continue' : used.length === 0 && selection.isEverything ? 'raised' : 'lower',
+    };
+  }
+
+  async #ifOccupied(destination: Destination): Promise<Destination[]> {
+    for await (const _ of this.#keyspace(destination.keyspace).keys(destination.prefix, { limit: 1 }))
+      return [destination];
+    return [];
+  }
+
+  async #survey(): Promise<Pick<RestorePlan, 'keyspaces' | 'expired'>> {
+    const { selection } = this.#options;
+    const surveys = new Map<string, KeyspaceSurvey>();
+    let expired = 0;
+    await forEachPartition(this.#state.partitions, undefined, async (partition) => {
+      for await (const rows of this.#state.rows(partition)) {
+        const now = Date.now();
+        this.surveyed += rows.length;
+        for (const { name, value, expiresAt } of rows) {
+          if (expiresAt !== 0 && expiresAt <= now) {
+            expired++;
+            continue;
+          }
+          const keyspace = selection.keyspaceOf(name);
+          const survey = surveys.get(keyspace) ?? { keyspace, keys: 0, bytes: 0 };
+          if (survey.keys++ === 0) surveys.set(keyspace, survey);
+          const keyBytes = selection.keyOf(name).length;
+          survey.bytes += keyBytes + value.length;
+          this.#checkSize(name, keyBytes, value.length);
+        }
+      }
+    });
+    return { keyspaces: [...surveys.values()].sort((a, b) => (a.keyspace < b.keyspace ? -1 : 1)), expired };
+  }
+
+  #checkSize(name: string, keyBytes: number, valueBytes: number): void {
+    const { valueBytesMax } = this.#client.context.cluster;
+    if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX) {
+      const text = `with the new prefix, the key ${keyText(splitName(name).key)} would have ${keyBytes} bytes; 1 to ${KEY_BYTES_MAX} are allowed`;
+      throw new RingkeepError('KEY_TOO_LARGE', text);
+    }
+    if (valueBytes > valueBytesMax) {
+      const text = `the value of ${keyText(splitName(name).key)} has ${valueBytes} bytes, and the cluster accepts ${valueBytesMax}; start it with a larger --value-bytes-max`;
+      throw new RingkeepError('VALUE_TOO_LARGE', text);
+    }
+  }
+
+  /** Carries out a plan. It is not atomic: after a failure, the cluster has some of the keys. */
+  async run({ occupied, versions }: RestorePlan, signal?: AbortSignal): Promise<void> {
+    const { existing } = this.#options;
+    const options = signal && { signal };
+    if (versions === 'raised') await this.#client.admin.raiseVersions(this.#state.highestIndex);
+    if (existing === 'clean')
+      for (const { keyspace, prefix } of occupied) await this.#keyspace(keyspace).clear(prefix, options);
+    const [loading] = await Promise.allSettled([
+      forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
+        for await (const rows of this.#state.rows(partition)) await this.#loader.write(rows, stopped);
+      }),
+    ]);
+    const failure = await this.#loader.settle();
+    if (loading.status === 'rejected') throw loading.reason;
+    if (failure !== undefined) throw failure;
+  }
+}

@@ -1,0 +1,87 @@
+/** Selects the keys that a restore takes from a backup, and gives them their names in the cluster. */
+import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
+
+/** The part of a backup to restore. Without any field, it is everything. */
+export interface SelectionOptions {
+  /** The empty string is the default keyspace. */
+  readonly keyspace?: string | undefined;
+  /** A prefix of the keys in `keyspace`, or in the default keyspace. */
+  readonly prefix?: string | undefined;
+  /** The keyspace into which the selected keys are restored. */
+  readonly asKeyspace?: string | undefined;
+  /** The prefix that replaces `prefix`. */
+  readonly asPrefix?: string | undefined;
+  /** The partitions of the backup. */
+  readonly partitions?: readonly number[] | undefined;
+}
+
+/** The keys that begin with a prefix, in one keyspace. */
+export interface Destination {
+  readonly keyspace: string;
+  readonly prefix: string;
+}
+
+/** Returns the keyspace and the key in the name of a row. */
+export function splitName(name: string): { keyspace: string; key: Uint8Array } {
+  const bytes = fromLatin1(name);
+  const end = 1 + bytes[0]!;
+  return { keyspace: bytes.toString('utf8', 1, end), key: bytes.subarray(end) };
+}
+
+/** Answers which rows are restored, and where. */
+export class Selection {
+  readonly options: SelectionOptions;
+  /** What the names of all selected rows begin with. */
+  readonly #namePrefix: string;
+  /** The prefix of the restored keys, as latin1. */
+  readonly #keyPrefix: string;
+  /** The last keyspace that was decoded. Consecutive rows nearly always share it. */
+  #last = { encoded: '\0', keyspace: '' };
+  /** Where the keys go. Null if all keyspaces are restored, each under its own name. */
+  readonly destination: Destination | null;
+
+  constructor(options: SelectionOptions = {}) {
+    this.options = options;
+    const { keyspace, prefix, asKeyspace, asPrefix } = options;
+    const isAll = (keyspace ?? prefix ?? asKeyspace ?? asPrefix) === undefined;
+    const name = Buffer.from(keyspace ?? '');
+    this.#namePrefix = isAll
+      ? ''
+      : toLatin1(Buffer.concat([Buffer.of(name.length), name, Buffer.from(prefix ?? '')]));
+    this.destination = isAll
+      ? null
+      : { keyspace: asKeyspace ?? keyspace ?? '', prefix: asPrefix ?? prefix ?? '' };
+    this.#keyPrefix = toLatin1(Buffer.from(this.destination?.prefix ?? ''));
+  }
+
+  /** True if the whole backup is restored. */
+  get isEverything(): boolean {
+    return this.destination === null && this.options.partitions === undefined;
+  }
+
+  hasPartition(partition: number): boolean {
+    return this.options.partitions?.includes(partition) ?? true;
+  }
+
+  has(name: string): boolean {
+    return name.startsWith(this.#namePrefix);
+  }
+
+  /** Returns whether a name from `first` to `last` can be selected. */
+  overlaps(first: string, last: string): boolean {
+    return last >= this.#namePrefix && (first < this.#namePrefix || this.has(first));
+  }
+
+  /** Returns the keyspace into which a selected row is restored. */
+  keyspaceOf(name: string): string {
+    if (this.destination !== null) return this.destination.keyspace;
+    if (!name.startsWith(this.#last.encoded))
+      this.#last = { encoded: name.slice(0, 1 + name.charCodeAt(0)), keyspace: splitName(name).keyspace };
+    return this.#last.keyspace;
+  }
+
+  /** Returns the key under which a selected row is restored, as latin1. */
+  keyOf(name: string): string {
+    return this.#keyPrefix + name.slice(this.#namePrefix.length || 1 + name.charCodeAt(0));
+  }
+}

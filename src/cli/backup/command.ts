@@ -1,0 +1,23 @@
+/** Defines `ringkeep backup` and its subcommands. */
+import type { Command } from 'commander';
+import { formatHelp, type SetStatus } from '../shared/index.ts';
+import { addCaptureCommands } from './create.ts';
+import { addForgetCommand } from './forget.ts';
+import { addInspectCommands } from './inspect.ts';
+import { addRestoreCommand } from './restore.ts';
+
+const EXAMPLES = [
+  'backup create --to /mnt/backups',
+  'backup list --from /mnt/backups',
+  'backup restore --from /mnt/backups',
+];
+
+/** Adds the command `backup`. */
+export function addBackupCommand(program: Command, setStatus: SetStatus): void {
+  const backup = program.command('backup').description('back a cluster up, and restore it to any moment');
+  backup.addHelpText('after', formatHelp(EXAMPLES));
+  addCaptureCommands(backup, setStatus);
+  addRestoreCommand(backup, setStatus);
+  addInspectCommands(backup, setStatus);
+  addForgetCommand(backup);
+}

@@ -1,0 +1,134 @@
+/** Describes what `ringkeep backup restore` will do, and what a salvage has lost. */
+import {
+  type Destination,
+  type ExistingKeys,
+  type Loss,
+  type RestoredState,
+  type RestorePlan,
+  type Selection,
+  splitName,
+} from '../../backup/index.ts';
+import { formatBytes } from '../../common/format.ts';
+import { keyText } from '../../common/text.ts';
+import { escapeText, plural } from '../shared/index.ts';
+import { formatKeys, formatMoment, summarizePeriods } from './format.ts';
+
+/** The most keyspaces that a message lists. */
+const LISTED_MAX = 20;
+
+const EXISTING_TEXT: Readonly<Record<ExistingKeys, string>> = {
+  keep: 'Keys that exist stay as they are',
+  overwrite: 'Keys that exist are OVERWRITTEN if the backup has them',
+  clean: 'All keys are DELETED first',
+};
+
+const VERSIONS_TEXT: Readonly<Record<RestorePlan['versions'], string[]>> = {
+  continue: [],
+  raised: ['Versions and fencing tokens will continue above those of the backed-up cluster.'],
+  lower: [
+    'Warning: versions and fencing tokens may be lower here than in the backed-up cluster, because this is not a whole ' +
+      'restore into an empty cluster. Reset every service that remembers the highest token that it has seen.',
+  ],
+};
+
+function describePlace({ keyspace, prefix }: Destination): string {
+  const name = keyspace === '' ? 'the default keyspace' : `keyspace ${escapeText(keyspace)}`;
+  return prefix === '' ? name : `the prefix "${escapeText(prefix)}" of ${name}`;
+}
+
+/** Names the places that have keys already. */
+export function describeOccupied(places: readonly Destination[]): string {
+  const rest = places.length > LISTED_MAX ? [`${places.length - LISTED_MAX} more`] : [];
+  return [...places.slice(0, LISTED_MAX).map(describePlace), ...rest].join(', ');
+}
+
+/** Names the keys that a restore selects, in the backup. */
+export function describeSource({ options: { keyspace = '', prefix = '' } }: Selection): string {
+  return describePlace({ keyspace, prefix });
+}
+
+function describeName(name: string): string {
+  const { keyspace, key } = splitName(name);
+  return `${keyText(key)} in ${describePlace({ keyspace, prefix: '' })}`;
+}
+
+/** Describes one loss in a sentence. */
+export function describeLoss({ error: { file, problem }, rows, period }: Loss): string {
+  const cause = `The file ${file} ${problem}`;
+  if (rows !== undefined) {
+    const { partition, chunk, hasOlder } = rows;
+    const effect = hasOlder
+      ? 'may be missing, outdated, or present although they were deleted'
+      : 'may be missing';
+    return `${cause}: ${formatKeys(chunk.count)} of partition ${partition}, from ${describeName(chunk.first)} to ${describeName(chunk.last)}, ${effect}.`;
+  }
+  const whole = 'may be lost, and transactions may be incomplete';
+  if (period !== undefined)
+    return `${cause}: changes from ${formatMoment(period.from)} to about ${formatMoment(period.until)} ${whole}.`;
+  return file.startsWith('backups/')
+    ? `${cause}, so an earlier backup is used.`
+    : `${cause}: changes during the backup ${whole}.`;
+}
+
+/** Describes one loss for JSON output. */
+export function summarizeLoss(loss: Loss): object {
+  const { error, rows, period } = loss;
+  return {
+    file: error.file,
+    problem: error.problem,
+    ...(rows && { partition: rows.partition, keys: rows.chunk.count }),
+    ...(period && summarizePeriods([period])[0]),
+    text: describeLoss(loss),
+  };
+}
+
+/** What the text of a plan says, besides the plan itself. */
+export interface PlanContext {
+  readonly state: RestoredState;
+  readonly selection: Selection;
+  readonly existing: ExistingKeys | undefined;
+  /** The URL and the id of the cluster. */
+  readonly cluster: string;
+  /** The lines about users and settings. Null if they are not restored. */
+  readonly settings: readonly string[] | null;
+}
+
+/** Describes what a restore will do. */
+export function describePlan(
+  plan: RestorePlan,
+  { state, selection, existing, cluster, settings }: PlanContext,
+): string {
+  const { backup, segments, time } = state.point;
+  const { keyspaces, expired, occupied, versions } = plan;
+  const { destination, options } = selection;
+  const source = destination === null ? '' : ` of ${describeSource(selection)}`;
+  const partitions =
+    options.partitions === undefined ? '' : `, partitions ${options.partitions.join(', ')} only`;
+  const lines = [
+    `Restore the state${source} as of ${formatMoment(state.time)}${partitions}`,
+    `  from the backup ${backup.id}${segments.length > 0 ? ' and the archive' : ''}`,
+    `  into ${cluster}:`,
+    ...keyspaces
+      .slice(0, LISTED_MAX)
+      .map(
+        ({ keyspace, keys, bytes }) =>
+          `    ${formatKeys(keys)} (${formatBytes(bytes)}) into ${describePlace(destination ?? { keyspace, prefix: '' })}`,
+      ),
+  ];
+  if (keyspaces.length === 0) lines.push('    no keys');
+  if (keyspaces.length > LISTED_MAX)
+    lines.push(`    and ${plural(keyspaces.length - LISTED_MAX, 'more keyspace')}`);
+  if (expired > 0) lines.push(`Expired since then, and left out: ${formatKeys(expired)}.`);
+  if (state.time < time - 1_000)
+    lines.push(
+      `Warning: the archive goes on to ${formatMoment(time)}, but lacks a part of a transaction. --salvage restores the rest too.`,
+    );
+  if (existing !== undefined && occupied.length > 0)
+    lines.push(`${EXISTING_TEXT[existing]}, in ${describeOccupied(occupied)}.`);
+  lines.push(
+    ...VERSIONS_TEXT[versions],
+    ...(settings ?? ['Users and settings are not restored.']),
+    ...state.losses.map(describeLoss),
+  );
+  return lines.join('\n');
+}

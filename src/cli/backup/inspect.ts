@@ -1,0 +1,129 @@
+/** Implements `ringkeep backup list`, `verify` and `prune`, which work on a target and need no cluster. */
+import type { Command } from 'commander';
+import { type KeepRule, periodsOf, prune, type Repository, readCatalog, verify } from '../../backup/index.ts';
+import { formatBytes } from '../../common/format.ts';
+import {
+  EXIT,
+  formatBar,
+  formatHelp,
+  plural,
+  printResult,
+  reserveExitOne,
+  type SetStatus,
+  showStatusLine,
+  withJson,
+} from '../shared/index.ts';
+import {
+  formatBackups,
+  formatMoment,
+  formatPeriods,
+  summarizeBackup,
+  summarizeDamage,
+  summarizePeriods,
+} from './format.ts';
+import { parseKeep, readingBackups, type TargetFlags, withTarget } from './options.ts';
+
+interface PruneFlags extends TargetFlags {
+  readonly keep: KeepRule[];
+  readonly dryRun: boolean;
+}
+
+const PRUNE_HELP = `With --keep 7d,4w, every moment of the last 7 days stays restorable, and so does the last backup of each of the
+last 4 weeks. The units are h, d, w, mo and y. The newest backup is always kept.`;
+
+async function list(repository: Repository, flags: TargetFlags): Promise<void> {
+  const catalog = await readCatalog(repository);
+  const periods = periodsOf(catalog);
+  const backups = catalog.backups.map(summarizeBackup);
+  const unfinished = catalog.unfinished.map(({ id, updatedAt }) => ({
+    id,
+    updatedAt: formatMoment(updatedAt),
+  }));
+  const archiveBytes = catalog.segments.reduce((sum, { bytes }) => sum + bytes, 0);
+  const problems = summarizeDamage(catalog.damagedManifests);
+  const lines = [
+    formatBackups(backups),
+    ...unfinished.map(
+      ({ id, updatedAt }) => `The backup ${id} is unfinished. Its last progress was at ${updatedAt}.`,
+    ),
+    ...problems.map(({ file, problem }) => `The file ${file} ${problem}.`),
+    '',
+    formatPeriods(periods),
+    ...(periods.length > 0 ? [`The archive has ${formatBytes(archiveBytes)}.`] : []),
+  ];
+  const result = {
+    backups,
+    unfinished,
+    periods: summarizePeriods(periods),
+    archiveBytes,
+    encrypted: repository.isEncrypted,
+    problems,
+  };
+  await printResult(flags, result, lines.join('\n'));
+}
+
+async function verifyAll(repository: Repository, flags: TargetFlags): Promise<number> {
+  let line = '';
+  const hide = showStatusLine(() => line);
+  const verification = await verify(repository, (done, total) => {
+    line = `${formatBar(done / total)}  ${formatBytes(done)}`;
+  }).finally(hide);
+  const { files, bytes, periods } = verification;
+  const problems = summarizeDamage(verification.problems);
+  const backups = verification.backups.map(({ backup, isRestorable }) => ({
+    ...summarizeBackup(backup),
+    restorable: isRestorable,
+  }));
+  const verdict =
+    problems.length === 0
+      ? `Read ${plural(files, 'file')} with ${formatBytes(bytes)}. All are intact.`
+      : `${plural(problems.length, 'file is', 'files are')} damaged or missing. Take a new backup with \`ringkeep backup create --full\`.`;
+  const lines = [
+    formatBackups(backups),
+    '',
+    formatPeriods(periods),
+    ...problems.map(({ file, problem }) => `The file ${file} ${problem}.`),
+    verdict,
+  ];
+  const ok = problems.length === 0 && backups.length > 0;
+  await printResult(
+    flags,
+    { ok, files, bytes, backups, periods: summarizePeriods(periods), problems },
+    lines.join('\n'),
+  );
+  return ok ? EXIT.OK : EXIT.FAILED;
+}
+
+async function pruneOld(repository: Repository, flags: PruneFlags): Promise<void> {
+  const { keep, dryRun } = flags;
+  const result = await prune(repository, { keep, isDryRun: dryRun });
+  const { keptBackups, removedBackups, removedFiles, removedBytes } = result;
+  const verb = dryRun ? 'Would remove' : 'Removed';
+  const lines = [
+    ...removedBackups.map((id) => `${verb} the backup ${id}.`),
+    `${verb} ${plural(removedFiles, 'file')} with ${formatBytes(removedBytes)}. ${plural(keptBackups.length, 'backup is', 'backups are')} kept.`,
+  ];
+  await printResult(flags, { ...result, dryRun }, lines.join('\n'));
+}
+
+/** Adds the subcommands `list`, `verify` and `prune` to the command `backup`. */
+export function addInspectCommands(backup: Command, setStatus: SetStatus): void {
+  const add = (name: string, text: string): Command =>
+    withJson(withTarget(backup.command(name).description(text), 'from'));
+  add('list', 'list the backups, and the periods that the archive covers')
+    .addHelpText('after', formatHelp(['backup list --from /mnt/backups']))
+    .action((flags: TargetFlags) => readingBackups(flags, (repository) => list(repository, flags)));
+  const verifyHelp =
+    'Exit status: 0 if all files are intact; 1 if one is not, or there is no backup; 4 after another error.';
+  add('verify', 'read every file, and say which moments can be restored')
+    .addHelpText('after', formatHelp(['backup verify --from /mnt/backups'], verifyHelp))
+    .action(async (flags: TargetFlags) => {
+      reserveExitOne();
+      setStatus(await readingBackups(flags, (repository) => verifyAll(repository, flags)));
+    });
+  add('prune', 'remove old backups, and the files that no kept backup needs')
+    .requiredOption('--keep <rules>', 'what to keep, such as 7d,4w', parseKeep)
+    .option('--dry-run', 'only say what would be removed', false)
+    .addHelpText('after', formatHelp(['backup prune --from /mnt/backups --keep 7d,4w'], PRUNE_HELP))
+    .action((flags: PruneFlags) => readingBackups(flags, (repository) => pruneOld(repository, flags)));
+}

@@ -1,0 +1,157 @@
+/** Defines the options that the backup commands share, and opens the target that they name. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import {
+  KEEP_UNITS_MS,
+  type KeepRule,
+  openForReading,
+  openForWriting,
+  openTarget,
+  type Repository,
+  type Target,
+} from '../../backup/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import { parseSecret, secretFile } from '../../common/credentials/index.ts';
+import { BACKUP_KEY_CHARACTERS_MIN } from '../../common/limits.ts';
+import { invalidArgument, parseBytes, parseDurationMs, printNote } from '../shared/index.ts';
+import { type S3Flags, s3OptionsOf, withS3 } from './target-options.ts';
+
+const RATE_BYTES_MIN = 16 * 1024;
+
+/** The flags of `withTarget`. */
+export interface TargetFlags extends S3Flags {
+  readonly to?: string;
+  readonly from?: string;
+  readonly keyFile?: string;
+  readonly json: boolean;
+}
+
+/** Adds `--to` or `--from`, the encryption key and the options of S3. */
+export function withTarget(command: Command, direction: 'to' | 'from'): Command {
+  const location = new Option(`--${direction} <location>`, 'a directory, or s3://BUCKET/PREFIX');
+  const key = new Option(
+    '--key-file <file>',
+    'a file with the encryption key; RINGKEEP_BACKUP_KEY may hold it instead',
+  );
+  return withS3(
+    command
+      .addOption(location.env('RINGKEEP_BACKUP').makeOptionMandatory())
+      .addOption(key.env('RINGKEEP_BACKUP_KEY_FILE')),
+  );
+}
+
+/** Creates the option `--rate`. `what` names the bytes that it limits. */
+export function rateOption(what: string): Option {
+  return new Option('--rate <bytes>', `maximum bytes per second ${what}, such as 20MiB`).argParser((text) => {
+    const bytes = parseBytes(text.replace(/\/s$/, ''));
+    if (bytes < RATE_BYTES_MIN) throw new InvalidArgumentError('It must be at least 16KiB.');
+    return bytes;
+  });
+}
+
+/** Parses `--keep`, such as `7d,4w`. */
+export function parseKeep(text: string): KeepRule[] {
+  return text.split(',').map((term) => {
+    const [, count, unit] = /^([1-9]\d{0,3})(h|d|w|mo|y)$/.exec(term.trim()) ?? [];
+    if (unit !== undefined)
+      return { count: Number(count), unitMs: KEEP_UNITS_MS[unit as keyof typeof KEEP_UNITS_MS] };
+    throw new InvalidArgumentError('It must be numbers with the units h, d, w, mo or y, such as 7d,4w.');
+  });
+}
+
+/** Parses `--until` into Unix ms: a date with a time, which is local unless it has a zone, or `15m ago`. */
+export function parseTime(input: string, now = Date.now()): number {
+  const text = input.trim();
+  const agoMs = parseDurationMs(/^(\w+)[ -]ago$/.exec(text)?.[1] ?? '');
+  if (agoMs <= now) return now - agoMs;
+  const [, date, time, zone = ''] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/i.exec(
+      text,
+    ) ?? [];
+  const offset = zone
+    .replace(/^(utc|z)$/i, 'Z')
+    .replace(/^([+-]\d\d):?(\d\d)?$/, (_, hours, minutes = '00') => `${hours}:${minutes}`);
+  const ms = Date.parse(`${date}T${time?.replace(',', '.')}${offset}`);
+  // `Date.parse` turns 30 February into a day of March.
+  if (Number.isFinite(ms) && new Date(`${date}T00:00Z`).toISOString().startsWith(date!)) return ms;
+  throw new InvalidArgumentError(
+    "It must be a time such as 2027-01-31T14:05:00Z, '2027-01-31 15:05+01:00' or '15m ago'.",
+  );
+}
+
+function readKey({ keyFile }: TargetFlags): string | null {
+  const fromEnvironment = process.env.RINGKEEP_BACKUP_KEY;
+  if (keyFile === undefined && fromEnvironment === undefined) return null;
+  const source = keyFile === undefined ? null : secretFile('key', keyFile);
+  const key = parseSecret('key', source?.label ?? 'RINGKEEP_BACKUP_KEY', source?.read() ?? fromEnvironment!);
+  if (key.length >= BACKUP_KEY_CHARACTERS_MIN) return key;
+  throw invalidArgument(
+    `the key has fewer than ${BACKUP_KEY_CHARACTERS_MIN} characters; make one with \`openssl rand -base64 32\``,
+  );
+}
+
+async function usingTarget<T>(
+  flags: TargetFlags,
+  onRetry: (problem: string) => void,
+  use: (target: Target, key: string | null) => Promise<T>,
+): Promise<T> {
+  const key = readKey(flags);
+  const target = await openTarget((flags.to ?? flags.from)!, {
+    create: flags.to !== undefined,
+    s3: s3OptionsOf(flags),
+    onRetry,
+  });
+  try {
+    return await use(target, key);
+  } finally {
+    target.close();
+  }
+}
+
+/** Prints a line for people on stderr, unless the output is JSON. */
+export function note(flags: { readonly json: boolean }, text: string): void {
+  if (!flags.json) printNote(text);
+}
+
+/** Runs `use` with the backups at `--from`. */
+export function readingBackups<T>(
+  flags: TargetFlags,
+  use: (repository: Repository) => Promise<T>,
+): Promise<T> {
+  return usingTarget(
+    flags,
+    (problem) => note(flags, `retrying: ${problem}`),
+    async (target, key) => use(await openForReading(target, key)),
+  );
+}
+
+/** Runs `use` with the target at `--to` and its id. Sets the target up for the client's cluster if it is new. */
+export function writingBackups<T>(
+  flags: TargetFlags,
+  client: RingkeepClient,
+  onRetry: (problem: string) => void,
+  use: (repository: Repository, id: string) => Promise<T>,
+): Promise<T> {
+  return usingTarget(flags, onRetry, async (target, key) => {
+    const { repository, id } = await openForWriting(target, key, client.context.cluster.clusterId);
+    return use(repository, id);
+  });
+}
+
+/** Runs `use` with a signal that the first SIGINT, SIGTERM or SIGHUP aborts. A second one ends the process. */
+export async function interruptibly<T>(use: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const controller = new AbortController();
+  const names = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+  const stopListening = (): void => {
+    for (const name of names) process.off(name, interrupt);
+  };
+  const interrupt = (): void => {
+    stopListening();
+    controller.abort();
+  };
+  for (const name of names) process.on(name, interrupt);
+  try {
+    return await use(controller.signal);
+  } finally {
+    stopListening();
+  }
+}

@@ -1,0 +1,250 @@
+/** Implements `ringkeep backup restore`, which says what it will do, asks, and then restores. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import {
+  choosePoint,
+  DamagedFileError,
+  type ExistingKeys,
+  planSettings,
+  type Repository,
+  Restore,
+  RestoredState,
+  type RestorePlan,
+  readCatalog,
+  Selection,
+  type SelectionOptions,
+  type SettingsPlan,
+} from '../../backup/index.ts';
+import { checkKeyspaceName } from '../../client/calls/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BACKUP_REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
+import { maskUrl } from '../../common/secrets.ts';
+import {
+  type ClusterOptions,
+  confirm,
+  EXIT,
+  escapeJsonControls,
+  formatHelp,
+  invalidArgument,
+  print,
+  printNote,
+  resolveCluster,
+  type SetStatus,
+  withClient,
+  withCluster,
+} from '../shared/index.ts';
+import { formatKeys, formatMoment, withProgress } from './format.ts';
+import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
+import {
+  interruptibly,
+  parseTime,
+  rateOption,
+  readingBackups,
+  type TargetFlags,
+  withTarget,
+} from './options.ts';
+
+interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
+  readonly until?: number;
+  readonly backup?: string;
+  readonly keepExisting?: true;
+  readonly overwrite?: true;
+  readonly clean?: true;
+  readonly settings: boolean;
+  readonly overwriteSettings?: true;
+  readonly salvage: boolean;
+  readonly rate?: number;
+  readonly dryRun: boolean;
+  readonly yes: boolean;
+}
+
+const HELP = `The command reads and checks everything before it writes. It refuses a keyspace or prefix that has keys, unless
+--keep-existing, --overwrite or --clean says what happens to them. Users and settings are part of a whole restore only.
+
+Exit status: 0 if everything is restored; 1 if the restore is refused, declined or has failed; 3 if a salvage has lost something.`;
+
+const EXAMPLES = [
+  'backup restore --from /mnt/backups',
+  'backup restore --from /mnt/backups --until 2027-01-31T14:05:00Z',
+  "backup restore --from /mnt/backups --until '15m ago' --keyspace users --as-keyspace users-before",
+];
+
+function existingKeysOf({ keepExisting, overwrite, clean }: RestoreFlags): ExistingKeys | undefined {
+  return (keepExisting && 'keep') ?? (overwrite && 'overwrite') ?? (clean && 'clean');
+}
+
+/** Refuses a restore that would touch existing keys without leave, or that selects nothing. */
+function checkPlan(
+  { occupied, keyspaces, expired }: RestorePlan,
+  state: RestoredState,
+  selection: Selection,
+  flags: RestoreFlags,
+): void {
+  if (selection.destination !== null && keyspaces.length + expired + state.losses.length === 0)
+    throw invalidArgument(`${describeSource(selection)} had no keys at ${formatMoment(state.time)}`);
+  if (occupied.length === 0 || existingKeysOf(flags) !== undefined) return;
+  throw invalidArgument(
+    `the cluster has keys in ${describeOccupied(occupied)}, so nothing was restored; restore under another name with ` +
+      '--as-keyspace or --as-prefix, or say what happens to those keys with --keep-existing, --overwrite or --clean',
+  );
+}
+
+/** Writes the keys, and then the settings, whose rate limits would slow the keys down. Resolves with false after a signal. */
+async function carryOut(
+  restore: Restore,
+  plan: RestorePlan,
+  settings: SettingsPlan | null,
+  flags: RestoreFlags,
+): Promise<boolean> {
+  const total = plan.keyspaces.reduce((sum, { keys }) => sum + keys, 0);
+  const { counts } = restore;
+  const again = existingKeysOf(flags) === undefined ? ' with --overwrite' : '';
+  const advice = (): string =>
+    `${formatKeys(counts.restored)} of ${total.toLocaleString('en')} are restored; repeat the command${again} to finish`;
+  try {
+    await interruptibly((signal) =>
+      withProgress(
+        flags,
+        () => ({ count: counts.restored + counts.kept, of: 'keys', total }),
+        restore.run(plan, signal),
+      ),
+    );
+    await settings?.apply();
+    return true;
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    if (error.code !== 'CANCELLED')
+      throw new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice()}`, 'unknown');
+    if (!flags.json) printNote(`interrupted: ${advice()}`);
+    return false;
+  }
+}
+
+async function restoreState(
+  client: RingkeepClient,
+  state: RestoredState,
+  selection: Selection,
+  flags: RestoreFlags,
+): Promise<number> {
+  const { json, yes, dryRun } = flags;
+  const existing = existingKeysOf(flags);
+  const restore = new Restore(client, state, { selection, existing, bytesPerSecond: flags.rate });
+  const total = selection.isEverything ? state.point.backup.keys : null;
+  const plan = await withProgress(
+    flags,
+    () => ({ count: restore.surveyed, of: 'keys', total }),
+    restore.plan(),
+  );
+  checkPlan(plan, state, selection, flags);
+  const overwrite = flags.overwriteSettings === true;
+  const settings =
+    flags.settings && selection.isEverything
+      ? await planSettings(client, state.settings, { overwrite })
+      : null;
+  const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
+  const text = describePlan(plan, { state, selection, existing, cluster, settings: settings?.lines ?? null });
+  if (!json) await print(text);
+  else if (!yes && !dryRun) printNote(text);
+  if (!dryRun && !yes) {
+    if (!process.stdin.isTTY)
+      throw invalidArgument('cannot ask for confirmation without a terminal: add --yes to restore');
+    if (!(await confirm('Restore?'))) return EXIT.FAILED;
+  }
+  if (!dryRun && !(await carryOut(restore, plan, settings, flags))) return EXIT.INTERRUPTED;
+  const { restored, kept, expired } = restore.counts;
+  const { keyspaces, versions } = plan;
+  const lost = state.losses.map(summarizeLoss);
+  const moment = { backup: state.point.backup.id, time: formatMoment(state.time) };
+  const result = {
+    ...moment,
+    dryRun,
+    restored,
+    kept,
+    expired: dryRun ? plan.expired : expired,
+    keyspaces,
+    versions,
+    settings: settings?.lines ?? [],
+    lost,
+  };
+  if (json) await print(escapeJsonControls(JSON.stringify(result)));
+  else if (!dryRun)
+    await print(
+      `Restored ${formatKeys(restored)}${kept > 0 ? `, and kept ${formatKeys(kept)} that existed` : ''}.`,
+    );
+  return lost.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
+}
+
+async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise<number> {
+  const { keyspace, prefix, asKeyspace, asPrefix, partitions } = flags;
+  for (const name of [keyspace, asKeyspace]) if (name) checkKeyspaceName(name);
+  const selection = new Selection({ keyspace, prefix, asKeyspace, asPrefix, partitions });
+  const point = choosePoint(await readCatalog(repository), flags);
+  const count = point.backup.cut.length;
+  if (partitions?.some((partition) => partition >= count))
+    throw invalidArgument(`the backup has the partitions 0 to ${count - 1}`);
+  try {
+    return await withClient(flags, async (client) => {
+      const state = await RestoredState.load(repository, point, { selection, isSalvage: flags.salvage });
+      return restoreState(client, state, selection, flags).finally(() => state.close());
+    });
+  } catch (error) {
+    if (!(error instanceof DamagedFileError)) throw error;
+    const advice =
+      '`ringkeep backup verify` shows which moments are intact, and --salvage restores what is left of this one';
+    throw new RingkeepError('DAMAGED', `${messageWithoutCode(error)}, so nothing was restored; ${advice}`);
+  }
+}
+
+function parsePartitions(text: string): number[] {
+  if (/^\d{1,4}(, ?\d{1,4})*$/.test(text)) return text.split(',').map(Number);
+  throw new InvalidArgumentError('It must be numbers with commas between them, such as 3,5.');
+}
+
+/** Adds the subcommand `restore` to the command `backup`. */
+export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
+  const command = withTarget(
+    backup.command('restore').description('restore the latest state, a backup, or any archived moment'),
+    'from',
+  );
+  command
+    .option('--until <time>', "the moment to restore, such as 2027-01-31T14:05:00Z or '15m ago'", (text) =>
+      parseTime(text),
+    )
+    .addOption(new Option('--backup <id>', 'restore exactly this backup').conflicts('until'))
+    .option('--keyspace <name>', "restore only this keyspace; '' is the default one")
+    .option('--prefix <prefix>', 'restore only the keys with this prefix, of --keyspace or the default one')
+    .option('--as-keyspace <name>', 'the keyspace that receives them')
+    .option('--as-prefix <prefix>', 'the prefix that replaces --prefix')
+    .addOption(
+      new Option('--partitions <list>', 'restore only these partitions of the backup, such as 3,5')
+        .argParser(parsePartitions)
+        .conflicts('clean'),
+    )
+    .addOption(
+      new Option('--keep-existing', 'write only the keys that the cluster lacks').conflicts([
+        'overwrite',
+        'clean',
+      ]),
+    )
+    .addOption(new Option('--overwrite', 'replace keys that exist, and leave all others').conflicts('clean'))
+    .option(
+      '--clean',
+      'first delete all keys of the cluster, or of the keyspace or prefix that is restored into',
+    )
+    .option('--no-settings', 'restore no users, roles or settings')
+    .option('--overwrite-settings', 'replace users, roles and settings that exist')
+    .option('--salvage', 'go on after damaged or missing files, and list what is lost', false)
+    .addOption(rateOption('that the restore writes'))
+    .option('--dry-run', 'only check the backup, and say what would be done', false)
+    .option('-y, --yes', 'do not ask for confirmation', false);
+  withCluster(command, BACKUP_REQUEST_TIMEOUT_MS)
+    .addHelpText('after', formatHelp(EXAMPLES, HELP))
+    .action(async (flags: RestoreFlags) => {
+      if (
+        (flags.asKeyspace ?? flags.asPrefix) !== undefined &&
+        (flags.keyspace ?? flags.prefix) === undefined
+      )
+        command.error("error: options '--as-keyspace' and '--as-prefix' need '--keyspace' or '--prefix'");
+      setStatus(await readingBackups(flags, (repository) => restoreFrom(repository, flags)));
+    });
+}
