@@ -624,6 +624,7 @@ class NodeShell {
     this.#runner.run((core) => {
       core.onDiskSpace(free);
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
+      core.archiveRetention.check((floors) => wal.tailBytes(floors));
       for (const partition of core.replicas.byPartition.keys()) this.#noteStateFormat(partition);
       this.#formatUpgrader.check(wal, core);
     });

@@ -217,6 +217,34 @@ function createRecoveryHandlers(sources: AdminSources): Pick<AdminHandler, 'reco
   };
 }
 
+/** Creates the handlers of the calls that change the cluster's record, which only the controller writes. */
+function createSettingHandlers(sources: AdminSources): Pick<AdminHandler, 'setAck' | 'moves' | 'backups'> {
+  const { connector, hello } = sources;
+  return {
+    setAck: (peer, change) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.setAck(change),
+        (at) => connector.setAck(at, hello(), change, COMMAND_TIMEOUT_MS),
+      ),
+    moves: (peer, request) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.moves(request),
+        (at) => connector.moves(at, hello(), request, COMMAND_TIMEOUT_MS),
+      ),
+    backups: (peer, request) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.updateBackups(request),
+        (at) => connector.backups(at, hello(), request, COMMAND_TIMEOUT_MS),
+      ),
+  };
+}
+
 /** Creates the router's handlers for the admin RPCs. */
 export function createAdminHandlers(sources: AdminSources): AdminHandler {
   const { connector, topologySource, events, hello } = sources;
@@ -241,27 +269,7 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
     hashPartition: async () => {
       throw new RingkeepError('INVALID_ARGUMENT', 'a router stores no keys: send this request to a node');
     },
-    setAck: (peer, change) =>
-      runOnController(
-        sources,
-        peer,
-        (shell) => shell.setAck(change),
-        (at) => connector.setAck(at, hello(), change, COMMAND_TIMEOUT_MS),
-      ),
-    moves: (peer, request) =>
-      runOnController(
-        sources,
-        peer,
-        (shell) => shell.moves(request),
-        (at) => connector.moves(at, hello(), request, COMMAND_TIMEOUT_MS),
-      ),
-    backups: (peer, request) =>
-      runOnController(
-        sources,
-        peer,
-        (shell) => shell.updateBackups(request),
-        (at) => connector.backups(at, hello(), request, COMMAND_TIMEOUT_MS),
-      ),
+    ...createSettingHandlers(sources),
     hot: (_peer, request) => sources.hot(request),
     slow: (peer, limit) => sources.slow(limit, peer.hello.role !== 'router'),
     sample: async (peer, request) => {

@@ -80,6 +80,17 @@ describe('Prometheus with the shipped rules', { timeout: 900_000 }, () => {
     await during(puts(db, 10, 60_000), prometheus.waitFor('ringkeep:slo_good:rate5m > 1'));
     await prometheus.waitForAlerts();
 
+    const service = { everyMs: 60_000, archivedUntil: Date.now() - 86_400_000, problem: '' };
+    await db.admin.reportBackup({
+      target: '0123abcd',
+      location: '/backups',
+      lastBackupAt: service.archivedUntil,
+      service,
+    });
+    await prometheus.waitForAlerts('ArchiveLagging', 'BackupLate');
+    await db.admin.forgetBackup('/backups');
+    await prometheus.waitForAlerts();
+
     const renewN1 = (days: number) =>
       renew(cluster.ca!.directory, { days, shouldRenew: (file) => file.includes('node-n1') });
     await renewN1(20);

@@ -256,3 +256,15 @@ it('reports no controller if all routers of one cluster are down', () => {
   };
   expectAlert('NoController', input, { '5m': ['a'] });
 });
+
+describe('the backup alerts', () => {
+  it('report an archive that stays behind, but not a short outage of its service', () => {
+    const lag = { 'ringkeep_router_archive_lag_seconds{target="ab"}': '5x9 65 125 185 5x9 65+60x9 5x5' };
+    expectAlert('ArchiveLagging', lag, { '12m': [], '26m': [], '30m': ['a'], '35m': [] });
+  });
+
+  it('report a late backup until the next one is complete', () => {
+    const overdue = { 'ringkeep_router_backup_overdue_seconds{target="ab"}': '0x9 60+60x9 0x5' };
+    expectAlert('BackupLate', overdue, { '9m': [], '17m': ['a'], '22m': [] });
+  });
+});

@@ -4,6 +4,18 @@ import type { Mutant } from './mutant.ts';
 /** A part of list.ts. */
 export const READ_MUTANTS: readonly Mutant[] = [
   {
+    name: 'a checkpoint keeps no log for a backup service',
+    breaks: ['ranges'],
+    edits: [{ in: 'ArchiveRetention.wanted', read: 'options.walArchiveBytes', to: '0' }],
+    test: 'survives failovers and restarts, and is freed once it is archived',
+  },
+  {
+    name: 'a move does not wait until the archive has passed its snapshot',
+    breaks: ['ranges'],
+    edits: [{ in: 'stepReconfiguration', call: 'waitsForArchive', to: 'false' }],
+    test: 'until the archive has passed the snapshot',
+  },
+  {
     name: 'a read is served without the confirmation of a quorum',
     breaks: ['G2', 'G6', 10],
     edits: [{ in: 'ReadIndex.tryCompleteRound', read: 'quorum', to: '0' }],

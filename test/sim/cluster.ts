@@ -393,6 +393,7 @@ export class Cluster {
       checkpointBytes: world.pick([2_000, 6_000, 1_000_000]),
       walRetentionBytes: world.pick([1_000, 20_000]),
       walHeldBytes: 100_000,
+      walArchiveBytes: 1_000_000,
       // As much as a full disk has left at most.
       copyReserveBytes: 4_000,
       sessionWindowMs: shape.sessionWindowMs,

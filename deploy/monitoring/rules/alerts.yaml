@@ -144,3 +144,22 @@ groups:
         annotations:
           summary: "The certificate or CA of {{ $labels.node }} in cluster {{ $labels.cluster }} expires within 7 days."
           runbook_url: docs/RUNBOOKS.md#ringkeepcertificateabouttoexpire
+
+  # Only targets with a service (`ringkeep backup run`) have these series.
+  - name: ringkeep-backups
+    rules:
+      - alert: RingkeepArchiveLagging
+        expr: max by (cluster, target) (ringkeep_router_archive_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of backup target {{ $labels.target }} of cluster {{ $labels.cluster }} is more than a minute behind."
+          runbook_url: docs/RUNBOOKS.md#ringkeeparchivelagging
+
+      - alert: RingkeepBackupLate
+        expr: max by (cluster, target) (ringkeep_router_backup_overdue_seconds) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The scheduled backup to target {{ $labels.target }} of cluster {{ $labels.cluster }} is late."
+          runbook_url: docs/RUNBOOKS.md#ringkeepbackuplate

@@ -3,6 +3,7 @@ import { formatBytes, plural } from '../../common/format.ts';
 import { partitionsWith } from '../../common/health/index.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import { formatTable } from '../shared/index.ts';
+import { backupsText } from './format-backups.ts';
 import { healthText } from './format-health.ts';
 import { isMultiRouterSetup, routerTable, storeText } from './format-routers.ts';
 import { highlightExposed, securityLines } from './format-security.ts';
@@ -106,6 +107,7 @@ export function statusText(status: StatusSummary, withPartitions: boolean): stri
     healthText(status),
     [summaryLine(status), ...(isMultiRouter ? [storeText(status)] : []), protocolText(status)].join('\n'),
     security.join('\n'),
+    backupsText(status.backups),
     isMultiRouter ? routerTable(status) : '',
     nodeTable(nodes),
     listedPartitions.length > 0 ? partitionTable(listedPartitions, unavailable) : '',

@@ -3,7 +3,7 @@
  * It presents the latest reports, and leaves the verdict on them to `judgeHealth`. Scripts depend on the
  * JSON output (see test/e2e/cli.test.ts), so fields may be added but never renamed or removed.
  */
-import { type HealthReport, judgeHealth } from '../../common/health/index.ts';
+import { type BackupStatus, type HealthReport, judgeHealth } from '../../common/health/index.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import type { RouterStats } from '../../router/index.ts';
@@ -107,6 +107,8 @@ export interface StatusSummary extends HealthReport, ControlSummary {
    * address, each with a description of the failure.
    */
   readonly addressTroubles: RouterStats['addressTroubles'];
+  /** The backup targets, the newest backup first. Null if there is no controller, or it is too old to know any. */
+  readonly backups: readonly BackupStatus[] | null;
 }
 
 /**
@@ -207,7 +209,12 @@ function summarizePartitions(status: StatusReply, replies: NodeReplies): Partiti
 export function summarizeStatus(status: StatusReply, replies: DirectReplies = {}): StatusSummary {
   const { nodes = new Map(), routers = routersIn(status) } = replies;
   const { clusterId = '', replicationFactor = 0, acks } = status.topology ?? {};
-  const { protocol = null, waitingFor = '', addressTroubles = [] } = statsFromStatus<RouterStats>(status);
+  const {
+    protocol = null,
+    waitingFor = '',
+    addressTroubles = [],
+    backups = null,
+  } = statsFromStatus<RouterStats>(status);
   const routerFacts = routers.map(({ id, store, storeTrouble, security }) => ({
     ...{ id, store, storeTrouble },
     certificateExpiresAt: security?.expiresAt ?? null,
@@ -227,5 +234,6 @@ export function summarizeStatus(status: StatusReply, replies: DirectReplies = {}
     nodes: summarizeNodes(status, nodes).sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })),
     partitions: summarizePartitions(status, nodes).sort((a, b) => a.partition - b.partition),
     addressTroubles,
+    backups,
   };
 }

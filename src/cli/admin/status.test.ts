@@ -102,6 +102,7 @@ describe('showStatus', () => {
       nodes: [],
       partitions: [],
       protocolGate: null,
+      backups: null,
     };
     expect(empty).toEqual({
       ...nothing,

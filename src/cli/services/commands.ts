@@ -53,7 +53,12 @@ type CommonName =
   | 'insecure'
   | 'slowRequestMs'
   | 'protocolMax';
-type SizeName = 'valueBytesMax' | 'checkpointBytes' | 'walRetentionBytes' | 'walSegmentBytes';
+type SizeName =
+  | 'valueBytesMax'
+  | 'checkpointBytes'
+  | 'walRetentionBytes'
+  | 'walArchiveBytes'
+  | 'walSegmentBytes';
 type RateName = 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'tableCheckIntervalMs' | 'saltReadsPerSecond';
 type ShapeName = 'initialNodes' | 'partitions' | 'replicationFactor';
 
@@ -134,6 +139,11 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
     .option('--value-bytes-max <n>', 'maximum value size in bytes', integerParser(1, VALUE_BYTES_CEILING))
     .option('--checkpoint-bytes <n>', 'log growth between two checkpoints', bytes)
     .option('--wal-retention-bytes <n>', 'log retained for followers to catch up', bytes)
+    .option(
+      '--wal-archive-bytes <n>',
+      'further log retained for a backup service that is behind',
+      integerParser(0, 2 ** 50),
+    )
     .option('--wal-segment-bytes <n>', 'size of a log file', bytes)
     .option('--scrub-interval-ms <ms>', 'time between scrubs, which compare replicas', interval)
     .option('--scrub-bytes-per-second <n>', 'maximum total read rate of scrubs', bytes)

@@ -22,7 +22,7 @@ export const PROBLEMS = list(
       action: text('What the operator should do.'),
     },
     {
-      subject: text('The node, router, token or etcd member that has the problem.'),
+      subject: text('The node, router, token, backup target or etcd member that has the problem.'),
       partitions: list('The affected partitions.', { type: 'integer' }),
       dueAt: number('When the disk will be full, or the certificate or token expires, in ms since 1970.'),
     },
@@ -79,6 +79,25 @@ const MOVES = object('Moves', {
   ),
 });
 
+const BACKUP_TARGET = object('BackupTarget', {
+  target: text("The target's id."),
+  location: text("The target's directory or URL."),
+  lastBackupAt: orNull(number('The moment of the newest complete backup, in ms since 1970.')),
+  ageMs: orNull(number('The age of that backup.')),
+  service: orNull(
+    object('BackupService', {
+      everyMs: number('The interval between the backups of `ringkeep backup run`.'),
+      overdueMs: number('How long the next backup has been late. 0 if it is not late.'),
+      archivedUntil: orNull(number('The latest moment that is known to be restorable, in ms since 1970.')),
+      lagMs: orNull(
+        number('The time since then. Null before the first backup, and while `silentMs` is null.'),
+      ),
+      silentMs: orNull(number('The time since the last report. Null while a new controller waits for one.')),
+      problem: text('The error that the service last reported. Empty if there is none.'),
+    }),
+  ),
+});
+
 const ADDRESS = text('The HOST:PORT at which clients reach it.');
 
 export const STATUS = object('Status', {
@@ -110,6 +129,9 @@ export const STATUS = object('Status', {
     }),
   ),
   moves: orNull(MOVES),
+  backups: orNull(
+    list('The backup targets, the newest backup first. Null without a controller.', BACKUP_TARGET),
+  ),
 });
 
 export const PARTITIONS = object('Partitions', {

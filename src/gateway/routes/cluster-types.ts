@@ -80,6 +80,22 @@ export interface Moves {
   readonly unfinished: readonly ReplicaMove[];
 }
 
+/** A backup target in `GET /v1/status`. `service` is null unless `ringkeep backup run` has written to it. */
+export interface BackupTarget {
+  readonly target: string;
+  readonly location: string;
+  readonly lastBackupAt: number | null;
+  readonly ageMs: number | null;
+  readonly service: {
+    readonly everyMs: number;
+    readonly overdueMs: number;
+    readonly archivedUntil: number | null;
+    readonly lagMs: number | null;
+    readonly silentMs: number | null;
+    readonly problem: string;
+  } | null;
+}
+
 /** The response of `GET /v1/status`. If no router answers, the id is empty, the counts are 0 and the lists are empty. */
 export interface StatusResponse {
   readonly health: Health;
@@ -91,6 +107,8 @@ export interface StatusResponse {
   readonly routers: readonly StatusRouter[];
   /** Null without a controller. */
   readonly moves: Moves | null;
+  /** The newest backup first. Null without a controller. */
+  readonly backups: readonly BackupTarget[] | null;
 }
 
 /** A partition in `GET /v1/partitions`. */

@@ -41,7 +41,7 @@ import { createHandle, OpenRequests } from './open-requests.ts';
 import { ReadViews, scanView, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
-import { Checkpoints, relayTargetOfReply } from './replication/index.ts';
+import { ArchiveRetention, Checkpoints, relayTargetOfReply } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import { type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
@@ -97,6 +97,7 @@ export class NodeCore implements Host {
   readonly #saltPolicy: SaltPolicy;
   readonly diskHeadroom: DiskHeadroom;
   readonly walHolds: WalHolds;
+  readonly archiveRetention: ArchiveRetention;
   #draining = false;
   /**
    * True once the node has received a topology that contains the id of this process start. Until then, it
@@ -148,6 +149,7 @@ export class NodeCore implements Host {
       this.replicas.drivers,
     );
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
+    this.archiveRetention = new ArchiveRetention(this, this.replicas.byPartition, this.#checkpoints);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
       this.#requests.oldestAgeMs(this.now),
     );
@@ -256,12 +258,13 @@ export class NodeCore implements Host {
     const gateBefore = this.protocolGate;
     const changedRecords = this.#cache.merge(topology);
     const { protocolGate } = this;
-    const { nodes, routers = [], acks, moves, access } = topology;
+    const { nodes, routers = [], acks, moves, access, archives } = topology;
     if (
       changedRecords.length + nodes.length + routers.length > 0 ||
       acks ||
       moves ||
       access ||
+      archives ||
       protocolGate !== gateBefore
     ) {
       const change = { ...topology, full: false, records: changedRecords, protocolGate };
@@ -590,7 +593,8 @@ export class NodeCore implements Host {
 
   dropWalBelow(floors: Map<number, number>): void {
     const heldBytes = this.diskFull || this.diskHeadroom.isBelowReserve ? 0 : this.walHolds.bytes;
-    this.#effects.walFloors = { floors, keepBytes: this.options.walRetentionBytes + heldBytes };
+    const keepBytes = this.options.walRetentionBytes + heldBytes;
+    this.#effects.walFloors = { floors, keepBytes, wanted: this.archiveRetention.onCheckpoint() };
   }
 
   releaseWalHold(replica: string): void {
@@ -646,6 +650,10 @@ export class NodeCore implements Host {
 
   get protocolGate(): number {
     return this.#cache.protocolGate;
+  }
+
+  get archiveTargets(): readonly string[] {
+    return this.#cache.archiveTargets;
   }
 
   get partitionCount(): number {

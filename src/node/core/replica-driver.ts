@@ -387,6 +387,7 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
     // The report counts the epoch of an installed snapshot as durable only once the WAL record of the switch
     // to that snapshot is fsynced.
     durableEpoch: replica.promiseDurable ? (log.epochAt(log.durableIndex) ?? 0) : 0,
+    lacksArchiveLog: replica.lacksArchiveLog,
   };
 }
 
@@ -400,6 +401,7 @@ function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | u
   return (
     last.state === stateOf(replica) &&
     last.promiseEpoch === meta.promiseEpoch &&
+    last.lacksArchiveLog === replica.lacksArchiveLog &&
     last.configuration === meta.configuration &&
     last.ledEpoch === (leader?.epoch ?? 0) &&
     last.established === (leader?.serving ?? false) &&

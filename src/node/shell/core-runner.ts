@@ -255,7 +255,8 @@ export class CoreRunner {
       for (const { partition, from, countMax, bytesMax, done } of effects.walReads) {
         wal.read(partition, from, countMax, bytesMax, (error, result) => this.run(() => done(error, result)));
       }
-      if (effects.walFloors !== null) wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes);
+      if (effects.walFloors !== null)
+        wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes, effects.walFloors.wanted);
     }
     for (const effect of effects.store) this.#performStore(effect);
     this.#sendPeers(effects.peers);

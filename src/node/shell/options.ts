@@ -41,6 +41,8 @@ export interface NodeOptions {
   readonly diskReserveBytes?: number;
   readonly checkpointBytes?: number;
   readonly walRetentionBytes?: number;
+  /** The WAL bytes beyond `walRetentionBytes` that the node keeps for a backup service that is behind. */
+  readonly walArchiveBytes?: number;
   readonly walSegmentBytes?: number;
   /**
    * The disk space in bytes that the WAL sets aside, so that a replica can record a new epoch during a
@@ -87,6 +89,7 @@ export function coreOptions(options: NodeOptions, format: Format): NodeCoreOptio
     checkpointBytes: options.checkpointBytes ?? limits.CHECKPOINT_BYTES,
     walRetentionBytes: options.walRetentionBytes ?? limits.WAL_RETENTION_BYTES,
     walHeldBytes: limits.WAL_TRANSFER_RETENTION_BYTES,
+    walArchiveBytes: options.walArchiveBytes ?? limits.WAL_ARCHIVE_RETENTION_BYTES,
     copyReserveBytes:
       (options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES) * limits.TRANSFER_RESERVE_FACTOR,
     sessionWindowMs: options.sessionWindowMs ?? limits.SESSION_WINDOW_MS,

@@ -129,6 +129,13 @@ export interface WalListener {
   damaged(problem: string): void;
 }
 
+/** Entries that the WAL should keep in place if the log then has at most about `bytesMax` bytes. */
+export interface WantedEntries {
+  /** The lowest wanted index of each partition. */
+  readonly floors: ReadonlyMap<number, number>;
+  readonly bytesMax: number;
+}
+
 export interface Wal {
   /**
    * Buffers one record and returns its LSN. Nothing is written until the caller calls `flush`, normally once
@@ -158,9 +165,12 @@ export interface Wal {
    * `floors` gives the lowest index that each partition still needs. A partition that is not listed needs no
    * entries. So that a few needed entries do not keep old segments alive, they are rewritten to the end of
    * the log (docs/internals/log.md gives the limits).
+   * The segments that hold `wanted` entries are kept as well, up to the limit for them.
    * The truncation runs in the background. A call made while one is in progress does nothing.
    */
-  truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number): void;
+  truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number, wanted?: WantedEntries): void;
+  /** Returns the size of the newest segments that together hold all readable entries at or above `floors`. */
+  tailBytes(floors: ReadonlyMap<number, number>): number;
   /**
    * Returns the partition's lowest readable entry index, or the next index to be appended if none is
    * readable.

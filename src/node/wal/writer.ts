@@ -9,7 +9,7 @@
  */
 import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
-import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener } from './contract.ts';
+import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener, WantedEntries } from './contract.ts';
 import { Group } from './group.ts';
 import { encodeMark, encodeMeta, encodeRewrite } from './payloads.ts';
 import { EntryReader } from './reader.ts';
@@ -242,11 +242,12 @@ export class WalWriter implements Wal {
     this.#reader.read(this.#logs.get(partition), from, countMax, bytesMax, done);
   }
 
-  truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number): void {
+  truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number, wanted?: WantedEntries): void {
     // Ignore the call if old segments are already being deleted or the WAL accepts no appends. This is safe,
     // because the next checkpoint calls `truncateHead` again.
     if (this.#rewriting || this.#headTruncation !== null || !this.#acceptsAppends()) return;
-    const segment = this.#files.firstSegmentToKeep(keepBytes);
+    const wantedBytes = wanted ? Math.min(this.tailBytes(wanted.floors), wanted.bytesMax) : 0;
+    const segment = this.#files.firstSegmentToKeep(Math.max(keepBytes, wantedBytes));
     if (segment <= this.#files.firstNumber) return;
     this.#rewriting = true;
     const job = {
@@ -264,6 +265,13 @@ export class WalWriter implements Wal {
       this.#rewriting = false;
       if (this.#acceptsAppends()) this.#planHeadTruncation(reached, floors);
     });
+  }
+
+  tailBytes(floors: ReadonlyMap<number, number>): number {
+    let first = Number.POSITIVE_INFINITY;
+    for (const [partition, floor] of floors)
+      first = Math.min(first, this.#logs.get(partition)?.segmentFrom(floor) ?? first);
+    return this.#files.bytes() - this.#files.bytesBefore(first);
   }
 
   firstIndex(partition: number): number {

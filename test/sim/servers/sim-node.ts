@@ -147,6 +147,7 @@ export class SimNode {
         this.quiescentUntil = this.deps.world.now + this.deps.slowTickMs;
         const wal = this.wal!;
         core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
+        core.archiveRetention.check((floors) => wal.tailBytes(floors));
         core.onDiskSpace(this.disk.freeBytesSync());
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });
@@ -526,7 +527,8 @@ export class SimNode {
         this.dispatch(() => done(error, result)),
       );
     }
-    if (effects.walFloors !== null) wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes);
+    if (effects.walFloors !== null)
+      wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes, effects.walFloors.wanted);
     for (const effect of effects.store) this.storage.executeEffect(effect);
     this.sendPeers(effects.peers);
     for (const reply of effects.sealReplies) invariants.onSealReply(this.id, reply);

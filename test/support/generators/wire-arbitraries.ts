@@ -352,6 +352,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
       previousVoters: replicas,
       echo: uint64,
       echoBoot: uint64,
+      archivedIndex: uint64,
       traces: fc.array(fc.record({ index: uint64, traceParent: text }), { maxLength: 3 }),
     }),
   }),

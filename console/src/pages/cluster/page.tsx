@@ -1,4 +1,4 @@
-/** The page Cluster: nodes by zone, routers, replica moves and partitions. */
+/** The page Cluster: nodes by zone, routers, replica moves, backups and partitions. */
 
 import type { StatusResponse } from '../../api/types.ts';
 import { live } from '../../state/live.ts';
@@ -6,6 +6,7 @@ import { statusPoll } from '../../state/polls.ts';
 import { useStore } from '../../state/store.ts';
 import { asSentence, formatCount } from '../../text/format.ts';
 import { Notice, PageHeader, Pending } from '../../ui/panels.tsx';
+import { BackupsCard } from './backups.tsx';
 import { MovesCard } from './moves.tsx';
 import { PartitionsCard } from './partitions.tsx';
 import { NodesCard, RoutersCard } from './processes.tsx';
@@ -41,6 +42,7 @@ export function ClusterPage() {
             <RoutersCard routers={status.routers} figures={figures?.routers ?? []} />
             <MovesCard moves={status.moves} />
           </div>
+          <BackupsCard status={status} />
           <PartitionsCard nodes={status.nodes} />
         </>
       )}

@@ -9,7 +9,7 @@
 import type { DiskError } from '../../../common/disk/disk.ts';
 import type { Topology } from '../../../common/topology.ts';
 import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../../wire/protocol/index.ts';
-import type { WalAppend, WalEntry } from '../../wal/index.ts';
+import type { WalAppend, WalEntry, WantedEntries } from '../../wal/index.ts';
 import type { StoreEffect } from '../state/index.ts';
 import type { RequestHandle } from './request-handle.ts';
 
@@ -32,6 +32,7 @@ export interface ReplyEffect {
 
 /** The names of all events of the node core. The metrics start a counter at 0 for each of them. */
 export const CORE_EVENTS = [
+  'archive_log_dropped',
   'counter_salted',
   'counter_unsalted',
   'disk_full',
@@ -82,7 +83,11 @@ export interface Effects {
    * The lowest entry index that each partition still needs. The shell truncates the WAL below these indexes
    * (`Wal.truncateHead`). Null if no truncation is requested.
    */
-  walFloors: { readonly floors: Map<number, number>; readonly keepBytes: number } | null;
+  walFloors: {
+    readonly floors: Map<number, number>;
+    readonly keepBytes: number;
+    readonly wanted?: WantedEntries | undefined;
+  } | null;
   readonly store: StoreEffect[];
   readonly peers: { readonly node: string; readonly message: PeerMessage }[];
   readonly sealReplies: SealReply[];

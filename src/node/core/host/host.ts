@@ -65,6 +65,8 @@ export interface Host {
    * result of an entry, because replicas learn of a change at different times.
    */
   readonly protocolGate: number;
+  /** The ids of the backup targets that have a service, for which the node keeps its log. */
+  readonly archiveTargets: readonly string[];
   appendWal(record: WalAppend): number;
   readWal(effect: WalReadEffect): void;
   store(effect: StoreEffect): void;

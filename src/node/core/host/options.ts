@@ -29,6 +29,8 @@ export interface NodeCoreOptions {
    * snapshot can catch up from the log afterwards (wal-holds.ts).
    */
   readonly walHeldBytes: number;
+  /** The WAL bytes beyond `walRetentionBytes` that may be retained for backup services (archive-retention.ts). */
+  readonly walArchiveBytes: number;
   /** The node accepts no replica transfers while its free disk space is below this (disk-headroom.ts). */
   readonly copyReserveBytes: number;
   /** How long a partition's dedup table remembers a client after that client's last write, in ms. */

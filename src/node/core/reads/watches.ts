@@ -118,6 +118,8 @@ export class Watches {
     const { after, now, keysOnly, bytesMax, waitMs, archive } = watch!;
     const decided = this.#machine.decidedIndex;
     const arrivalTime = this.#leader.clock;
+    const { archiveTarget, archivedIndex } = watch!;
+    if (archive && archiveTarget && archivedIndex) this.#leader.onArchived(archiveTarget, archivedIndex);
     if (now) {
       const changes = { changes: [], index: decided, ...(archive && { time: arrivalTime }) };
       return this.#host.reply(handle, { result: 'changes', changes });

@@ -169,6 +169,7 @@ export class Follower {
     this.#pendingSeal = null;
     replica.currentLeader = leader;
     this.#leaderSentAt = append.sentAt;
+    if (append.archivedIndex) replica.archivedIndex = append.archivedIndex;
     const { log } = replica;
     const prev = append.prevIndex;
     if (prev > log.lastIndex) return this.#recordMismatch(leader, epoch, append.sentAt, log.lastIndex);

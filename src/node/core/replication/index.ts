@@ -2,6 +2,7 @@
  * Implements log replication: a replica's state, its follower and leader roles, and the path of a write from
  * request to acknowledgement.
  */
+export { ArchiveRetention } from './archive-retention.ts';
 export { CatchUp } from './catch-up.ts';
 export { Checkpoints } from './checkpoints.ts';
 export { buildKeyCommand, type KeyOperation, resolveAck } from './commands.ts';

@@ -122,6 +122,8 @@ export class Leader {
    * the staleness of a follower that has started to serve stale reads.
    */
   #eagerHeartbeats = 0;
+  /** The index that each backup target has reported as archived to this leader, by the target's id. */
+  readonly #archivedIndexes = new Map<string, number>();
 
   /**
    * Creates the leader. `sendConfirmRequest` asks a replica to confirm this leader's epoch. That request
@@ -213,6 +215,21 @@ export class Leader {
   /** Sends a message to another replica. `partition` defaults to this leader's partition. */
   send(to: ReplicaName, body: PeerBody, partition?: number): void {
     this.replica.send(to, this.epoch, body, partition);
+  }
+
+  /**
+   * Records that a backup target has durably stored the log up to `index`. Appends pass the lowest index of all
+   * targets to the followers. A target that has not reported to this leader counts with the lowest index so far.
+   */
+  onArchived(target: string, index: number): void {
+    const { replica } = this;
+    const { archiveTargets } = this.#host;
+    if (!archiveTargets.includes(target) || index > replica.machine.decidedIndex) return;
+    this.#archivedIndexes.set(target, index);
+    replica.archivedIndex = Math.min(
+      ...archiveTargets.map((id) => this.#archivedIndexes.get(id) ?? replica.archivedIndex),
+    );
+    replica.markDirty();
   }
 
   // ---------------------------------------------------------------- quorum and commit
@@ -537,6 +554,7 @@ export class Leader {
         echo,
         echoBoot,
         traces: this.traces.of(prevIndex, entries.length),
+        archivedIndex: this.#host.archiveTargets.length > 0 ? this.replica.archivedIndex : 0,
       },
     });
     progress.lastSentAt = this.#host.now;

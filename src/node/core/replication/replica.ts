@@ -95,6 +95,11 @@ export class Replica {
    * `ReplicaDriver.#hasPendingReads`.
    */
   hasReads = false;
+  /**
+   * Every backup service has archived the log up to this index, as far as this replica knows. It is not stored, so
+   * after a restart it is 0, which keeps the whole log, until a leader or a service reports it.
+   */
+  archivedIndex = 0;
   readonly #events: ReplicaEvents;
   /** The bytes of log entries that this replica has received as a learner. */
   #receivedLogBytes = 0;
@@ -227,6 +232,11 @@ export class Replica {
     // triggers the next step.
     if (stepLimit < limit) this.machine.flush();
     else this.machine.flushIfLarge();
+  }
+
+  /** True if a backup service may still need entries that this replica could not serve as the leader. */
+  get lacksArchiveLog(): boolean {
+    return this.host.archiveTargets.length > 0 && this.machine.outcomes.since > this.archivedIndex;
   }
 
   /** True while log entries that were recovered at startup remain to be decided. */

@@ -5,7 +5,8 @@
  * INVARIANT: the nodes inside and outside the leader zone are balanced as separate groups, so balancing never
  * moves a leader out of the zone.
  */
-import type { Context, PartitionState } from '../state/index.ts';
+import type { Replica } from '../../../common/topology.ts';
+import { type Context, lacksArchiveLog, type PartitionState } from '../state/index.ts';
 import {
   balanceByCount,
   balanceByLoad,
@@ -42,7 +43,7 @@ export function balanceLeaders(context: Context, now: number): void {
     newestLeaderAt = Math.max(newestLeaderAt, state.recordSince);
     if (record.learners.some(({ node }) => nodes.live(node) !== null)) transferring.add(partition);
     const isMovable = canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
-    const candidates = isMovable ? record.voters.filter((voter) => canLead(context, state, voter)) : [];
+    const candidates = isMovable ? balanceCandidates(context, state) : [];
     const load = nodes.loadOf(partition, record.leader.node);
     leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });
   }
@@ -65,6 +66,14 @@ export function balanceLeaders(context: Context, now: number): void {
   context.loadCheckedAt = now;
   const byLoad = groups.map((group) => balanceByLoad(group, eligible, options.loadGainMin));
   for (const handover of byLoad.find(({ length }) => length > 0) ?? []) handOver(context, handover, now);
+}
+
+/** Returns the voters that may take over a partition. Balancing does not justify a gap in a backup's archive. */
+function balanceCandidates(context: Context, state: PartitionState): Replica[] {
+  const { voters, leader } = state.record!;
+  const lacksLog = (replica: Replica): boolean => lacksArchiveLog(context, state.partition, replica);
+  const isLogLost = lacksLog({ id: leader!.replica, node: leader!.node });
+  return voters.filter((voter) => canLead(context, state, voter) && (isLogLost || !lacksLog(voter)));
 }
 
 function handOver(context: Context, { partition, to }: Handover, now: number): void {

@@ -13,6 +13,7 @@ import {
   emit,
   hasReplica,
   isResendDue,
+  lacksArchiveLog,
   type PartitionState,
   type PlannedChange,
   recordSend,
@@ -130,7 +131,8 @@ export function finishChange(context: Context, state: PartitionState, now: numbe
 
 /**
  * Returns the voter that should lead next, or null if none is eligible (see `canLead`). Prefers voters that
- * are not far behind, then those in the leader zone, then those whose node leads the fewest partitions.
+ * are not far behind, then those with the log that backup services need, then those in the leader zone,
+ * then those whose node leads the fewest partitions.
  */
 export function bestTarget(context: Context, state: PartitionState): Replica | null {
   const record = state.record!;
@@ -142,9 +144,14 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   const behind = (replica: Replica): number => (highest - lastIndex(replica) > TARGET_LAG_MAX ? 1 : 0);
   const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
   const outside = (replica: Replica): number => (isInLeaderZone(context, replica.node) ? 0 : 1);
+  const lacksLog = (replica: Replica): number => Number(lacksArchiveLog(context, state.partition, replica));
   candidates.sort(
     (a, b) =>
-      behind(a) - behind(b) || outside(a) - outside(b) || leaders(a) - leaders(b) || (a.id < b.id ? -1 : 1),
+      behind(a) - behind(b) ||
+      lacksLog(a) - lacksLog(b) ||
+      outside(a) - outside(b) ||
+      leaders(a) - leaders(b) ||
+      (a.id < b.id ? -1 : 1),
   );
   return candidates[0]!;
 }

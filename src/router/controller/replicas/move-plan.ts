@@ -16,6 +16,7 @@ import {
   type VoterMove,
 } from '../state/index.ts';
 import { nodesToRefill } from './index-jumps.ts';
+import { isLost } from './lost-nodes.ts';
 import {
   groupByPartition,
   isInProgress,
@@ -28,16 +29,6 @@ import { composeMoves, type PlacementPlan, planMoves } from './placement-rule.ts
 import { isMovePossible } from './reconfiguration.ts';
 
 // ---------------------------------------------------------------- the placement goal
-
-/**
- * Returns whether a node has been dead for at least `lostAfterSeconds`, so that its replicas should be moved.
- * That never happens if the setting is 0. A node whose data directory a recovery has declared lost counts at once.
- */
-export function isLost(context: Context, now: number, id: string): boolean {
-  if (context.lostIncarnations.has(context.store.node(id)?.incarnation ?? '')) return true;
-  const { lostAfterSeconds } = context.store.moveSettings();
-  return lostAfterSeconds > 0 && context.nodes.deadForMs(now, id) >= lostAfterSeconds * 1_000;
-}
 
 /**
  * Returns the placement goal: the replication factor and the member nodes that should hold voters. An

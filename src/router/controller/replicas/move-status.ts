@@ -4,7 +4,8 @@
  */
 import type { OverfullNode } from '../../../wire/protocol/index.ts';
 import { type Context, isMember, type MovePlan, type VoterMove } from '../state/index.ts';
-import { currentGoal, isLost, knownVoters, planningKey, previewMoves } from './move-plan.ts';
+import { isLost } from './lost-nodes.ts';
+import { currentGoal, knownVoters, planningKey, previewMoves } from './move-plan.ts';
 import { isDone } from './move-steps.ts';
 import { overfullNodes, type PlacementPlan } from './placement-rule.ts';
 

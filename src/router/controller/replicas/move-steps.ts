@@ -203,6 +203,12 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
     if (found?.begun === false) ready.push(found.move);
     const begun = found?.begun ? found.move : interruptedMove(state, moves, now);
     if (begun !== undefined) occupy(state, begun);
+    if (
+      found?.begun &&
+      state.change === null &&
+      state.record!.learners.some(({ id }) => id === state.archiveWait?.learner)
+    )
+      waiting.set(found.move, 'the backup service must archive the log that the new replica lacks');
   }
   const priority = ({ from }: VoterMove): number => (from !== null && nodes.live(from) === null ? 0 : 1);
   for (const move of ready.sort((a, b) => priority(a) - priority(b))) {

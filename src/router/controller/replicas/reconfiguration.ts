@@ -7,9 +7,11 @@
 import type { PartitionRecord, Replica } from '../../../common/topology.ts';
 import { bestTarget, countChanges, findStrayReplica, startChange } from '../leaders/index.ts';
 import {
+  archiveWaitMsMax,
   type Context,
   emit,
   hasReplica,
+  lacksArchiveLog,
   nextVoterSets,
   type PartitionState,
   type PlannedChange,
@@ -18,6 +20,7 @@ import {
   writeRecord,
 } from '../state/index.ts';
 import { stepJump, voterChangeForJump } from './index-jumps.ts';
+import { isLost as isLostNode } from './lost-nodes.ts';
 
 /**
  * Performs the next step of a voter change: drops unneeded learners, adds a learner for the new voter, or
@@ -55,6 +58,7 @@ export function stepReconfiguration(context: Context, state: PartitionState, now
   const report = context.nodes.reportOf(state.partition, record.leader!);
   if (report?.ledEpoch !== record.epoch || !report.levelLearners.includes(learner.id)) return;
   if (context.nodes.health(state.partition, learner) !== 'healthy') return;
+  if (wanted.reason === 'move' && waitsForArchive(context, state, learner, now)) return;
   const { outgoing } = wanted;
   const voters =
     outgoing === null
@@ -62,6 +66,25 @@ export function stepReconfiguration(context: Context, state: PartitionState, now
       : record.voters.map((replica) => (replica.id === outgoing.id ? learner : replica));
   if (!mayReconfigure(record, voters) || isAtChangeLimit(context, now)) return;
   startChange(context, state, now, wanted.reason, learner.id, voters);
+}
+
+/**
+ * Returns whether a move's caught-up learner must wait until the backup services have archived the entries before
+ * its snapshot, which it could not serve as a leader. Restoring redundancy comes first, so the move does not wait
+ * while any voter is lost.
+ */
+function waitsForArchive(context: Context, state: PartitionState, learner: Replica, now: number): boolean {
+  const { partition, archiveWait } = state;
+  const since = archiveWait?.learner === learner.id ? archiveWait.since : now;
+  // The leader's report may overtake the learner's first report after the snapshot.
+  const isUnreported = context.nodes.reportOf(partition, learner)?.lastIndex === 0;
+  const mayLackLog = isUnreported || lacksArchiveLog(context, partition, learner);
+  const hasLostVoter = state.record!.voters.some(
+    (voter) => isLostNode(context, now, voter.node) || isLostVoter(context, state, voter, now),
+  );
+  const isWaiting = mayLackLog && !hasLostVoter && now - since < archiveWaitMsMax(context, now);
+  if (isWaiting) state.archiveWait = { learner: learner.id, since };
+  return isWaiting;
 }
 
 /**

@@ -9,6 +9,8 @@ import { RingkeepError } from '../../../common/errors.ts';
 import type { BackupService, BackupStatus } from '../../../common/health/index.ts';
 import {
   ARCHIVE_LAG_WARNING_MS,
+  ARCHIVE_MOVE_WAIT_MS_MAX,
+  ARCHIVE_STALLED_MS,
   BACKUP_CLOCK_AHEAD_MS_MAX,
   BACKUP_LATE_MARGIN_MS,
   BACKUP_REPORT_GRACE_MS,
@@ -17,6 +19,7 @@ import {
   BACKUP_TARGETS_MAX,
   BACKUP_TEXT_LENGTH_MAX,
 } from '../../../common/limits.ts';
+import type { Replica } from '../../../common/topology.ts';
 import type { BackupTargetReport } from '../../../wire/protocol/index.ts';
 import { type Context, emit } from './context.ts';
 import type { BackupRecord } from './store-entries.ts';
@@ -44,6 +47,21 @@ export function archiveTargets(context: Context): string[] {
     .filter(hasService)
     .map(({ target }) => target)
     .sort();
+}
+
+/** Returns whether a replica has reported that it lacks log entries that a backup service may still need. */
+export function lacksArchiveLog({ nodes }: Context, partition: number, replica: Replica): boolean {
+  return nodes.reportOf(partition, replica)?.lacksArchiveLog === true;
+}
+
+/** Returns how long a move may wait for the archives to pass its new replica's snapshot. 0 if all have stalled. */
+export function archiveWaitMsMax(context: Context, now: number): number {
+  const { archiveProgressAt, loadedAt } = context;
+  const isActive = (target: string): boolean =>
+    now - (archiveProgressAt.get(target) ?? loadedAt) < ARCHIVE_STALLED_MS;
+  const targets = archiveTargets(context);
+  if (!targets.some(isActive)) return 0;
+  return ARCHIVE_MOVE_WAIT_MS_MAX[targets.every(isActive) ? 'all' : 'some'];
 }
 
 function refuse(text: string): never {

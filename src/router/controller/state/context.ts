@@ -147,7 +147,7 @@ export class PartitionState {
   changeNotBefore = 0;
   /** The voter move that is in progress or about to start. Null if there is none. */
   move: VoterMove | null = null;
-  /** The caught-up learner of a move that waits for the backup archives, and since when. Null if none waits. */
+  /** The last learner of a move that had to wait for the backup archives, and when it began to wait. */
   archiveWait: { readonly learner: string; readonly since: number } | null = null;
   /** The node whose entry in `Context.leaderCounts` includes this partition. Null if no entry includes it. */
   countedLeader: string | null = null;

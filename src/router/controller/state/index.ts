@@ -5,8 +5,10 @@
 export { refuseLostDirectory, rejectStaleStart, writeNodes } from './admission.ts';
 export {
   archiveTargets,
+  archiveWaitMsMax,
   backupStatuses,
   forgetBackups,
+  lacksArchiveLog,
   reportBackup,
   stepBackups,
 } from './backup-targets.ts';
