@@ -159,7 +159,7 @@ class Merge {
       if (isInUse && !isKept && existing.password !== user.password)
         this.#lines.push(`Keep the password of ${label}: this restore signs in with it.`);
       const password = isInUse && !isKept ? existing.password : user.password;
-      this.#put(users, user.name, { name: user.name, roles, password }, label, mayOverwrite);
+      this.#put(users, user.name, { ...user, roles, password }, label, mayOverwrite);
     }
     return users;
   }

@@ -91,7 +91,6 @@ class Scene {
 
   /** Reads the log up to its present end, and reports that as archived. Returns `OK` or an error code. */
   catchUp(target = FIRST): string {
-    const giveUpAt = this.world.now + 10_000;
     for (const end = this.length; ; ) {
       const after = this.positions.get(target) ?? 0;
       const archive = { archive: true, archiveTarget: target, archivedIndex: after };
@@ -110,8 +109,6 @@ class Scene {
         this.positions.set(target, changes?.index ?? after);
       });
       this.until('a reply', () => code !== '');
-      // A client gives up if its first connection is slow. A service then tries again.
-      if (code === 'UNAVAILABLE' && this.world.now < giveUpAt) continue;
       if (code !== 'OK' || after >= end) return code;
     }
   }
@@ -204,7 +201,7 @@ describe('the log for a backup service', () => {
   });
 
   it('holds a move back, also across a failover, until the archive has passed the snapshot', () => {
-    const scene = new Scene(5);
+    const scene = new Scene(1);
     scene.outgrowFirstEntry();
     scene.startMove();
     scene.failOver();
