@@ -68,6 +68,12 @@ export const SCENARIOS: readonly Scenario[] = [
     mixed: 0,
   },
   {
+    name: 'recovery',
+    text: 'a majority of replicas is lost and the partitions are recovered: nothing that the survivor had may be lost',
+    faults: ['lost-quorum'],
+    mixed: 0,
+  },
+  {
     name: 'surroundings',
     text: 'clock skew, and too few file descriptors or too little memory',
     faults: ['clock', 'limits'],

@@ -42,6 +42,7 @@ const EXPECTATIONS: Readonly<Record<string, readonly Expectation[]>> = {
   // The seeds make the fault draw these versions.
   'rolling-upgrade': [upgradeFrom(FRAMES_PROTOCOL - 1, 1), upgradeFrom(PROTOCOL_MAX - 1, 3)],
   damage: [{ held: ['G8'], proof: /in a key: damage_found/, damage: '1 of them flipped bits in keys' }],
+  'lost-quorum': [{ held: ['G1'], proof: /^[1-9]\d* partitions were recovered/ }],
   flood: [{ held: ['G9'] }],
   'kill-source': [KILLED_AT_EACH_STEP],
   'kill-target': [KILLED_AT_EACH_STEP],

@@ -53,7 +53,7 @@ it('continues from a survivor that is behind, and tells sessions and watches wha
   await survivor.kill();
   const { version } = await db.put('key', 'lost', { session });
   const changes = db.watch('other');
-  await changes.ready;
+  await changes.ready();
   await Promise.all(lost.map((node) => node.kill()));
   await survivor.restart();
 
@@ -109,9 +109,10 @@ it('does not report a transaction as aborted if the recovered home may have lost
       { id: waiting.id, waitsFor: [{ partition: home, reason: 'decisions_lost' }] },
     ]),
   );
-  expect(await cluster.run(['transactions', 'settle', waiting.id, '--abort', '--yes'])).toMatchObject({
-    status: 0,
-  });
+  // While the participant regains its replicas, a new leader of it may not have asked the home yet.
+  await soon(async () =>
+    expect((await cluster.run(['transactions', 'settle', waiting.id, '--abort', '--yes'])).status).toBe(0),
+  );
   await db.transaction(async (tx) => {
     tx.increment(homeKey);
     tx.increment(key);

@@ -10,6 +10,7 @@ import { EXPIRY_MUTANTS } from './expiry.ts';
 import type { Mutant } from './mutant.ts';
 import { QUIESCENCE_MUTANTS } from './quiescence.ts';
 import { READ_MUTANTS } from './reads.ts';
+import { RECOVERY_MUTANTS } from './recovery.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
 import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
@@ -28,4 +29,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_MUTANTS,
   ...SESSION_ARCHIVE_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...RECOVERY_MUTANTS,
 ];

@@ -89,6 +89,9 @@ export interface ClusterOverrides {
   readonly hasProductionTimeouts?: boolean;
 }
 
+/** The ghost commits an empty entry for each skipped index, so jumps are short. No run writes this many entries. */
+const INDEX_JUMP_GAP = 4_000;
+
 /** Default acknowledgements of clusters: of a third of the seeds each. */
 const DEFAULT_ACKS = ['quorum', 'leader', 'all'] as const;
 
@@ -223,13 +226,13 @@ export class Cluster {
     };
     this.ghosts = Array.from(
       { length: shape.partitions },
-      (_, partition) => new GhostPartition(world, partition, new DedupTable(limits)),
+      (_, partition) => new GhostPartition(world, partition, () => new DedupTable(limits)),
     );
     this.versions = new Versions(world, shape.transactions === true);
     for (const ghost of this.ghosts)
       ghost.onEntry = (where, entry) => this.versions.onCommitted(where, entry);
     this.invariants = new Invariants(world, this.ghosts);
-    this.rows = new RowChecks(world, this.ghosts);
+    this.rows = new RowChecks(world, this.ghosts, this.invariants);
     this.checks = new ClientChecks(world, this.ghosts, this.invariants);
     this.store = new SimTopologyStore({
       schedule: (delayMs, run) => world.schedule(delayMs, run),
@@ -499,7 +502,7 @@ export class Cluster {
       storeRetryMs: world.between(50, 500),
       quiesceAfterMs: world.between(30, 300),
     };
-    const options = this.overrides.hasProductionTimeouts ? {} : drawn;
+    const options = { ...(!this.overrides.hasProductionTimeouts && drawn), indexJumpGap: INDEX_JUMP_GAP };
     const leasing = etcd && { etcd, checks: new ElectionChecks(world, etcd) };
     const protocolMax = () => this.versions.startController(etcd !== null || shape.controllers === 1);
     const deps = { world, control, store, leasing, bootstrap, options, protocolMax };

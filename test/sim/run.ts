@@ -39,6 +39,8 @@ export interface SimulationOptions {
   readonly keepFaults?: ReadonlySet<number>;
   /** Mean time between two faults. */
   readonly faultEveryMs?: number;
+  /** Schedules an operator's commands, when the faults begin. */
+  readonly operate?: (cluster: Cluster) => void;
   /** Sees every trace line. */
   readonly print?: (line: string) => void;
   /** Flags of `npm run sim` that stand for these options in the text of a failure, each with a space before it. */
@@ -144,6 +146,7 @@ function run(
   }
   cluster.startTransactionClients();
   if (cluster.shape.transactions) upgradeOldNodes(cluster, durationMs / 2);
+  options.operate?.(cluster);
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
   world.run(world.now + durationMs);
   nemesis.heal();
@@ -182,7 +185,7 @@ function requireController(cluster: Cluster): void {
 }
 
 /** Every partition takes a quorum write of fresh clients, direct and routed, while the workload goes on. */
-function requireProgress(cluster: Cluster): void {
+export function requireProgress(cluster: Cluster): void {
   const { world, workload, shape } = cluster;
   const probes = [cluster.addClient('probe', 0), cluster.addClient('routed-probe', 0, true)];
   const done = new Set<string>();
@@ -254,7 +257,7 @@ function endTransactions(cluster: Cluster): void {
 }
 
 /** Clients stop; every voter then applies the whole committed log, and every copy equals the ghost's. */
-function settle(cluster: Cluster): void {
+export function settle(cluster: Cluster): void {
   const clients = [...cluster.clients, cluster.cacheClient, cluster.transactionClients].filter(
     (client) => client !== null,
   );
@@ -309,7 +312,8 @@ function endReaders(cluster: Cluster): void {
   runUntil(cluster, limitMs, 'watches are told everything', () => readers.open === 0);
 }
 
-function runUntil(cluster: Cluster, limitMs: number, description: string, until: () => boolean): void {
+/** Runs the simulation until a condition holds, and fails it if that takes longer than `limitMs`. */
+export function runUntil(cluster: Cluster, limitMs: number, description: string, until: () => boolean): void {
   const world: World = cluster.world;
   const limit = world.now + limitMs;
   // Checked on a timer, so that it costs nothing per event.
@@ -323,7 +327,8 @@ function runUntil(cluster: Cluster, limitMs: number, description: string, until:
   world.check(reached, () => `${description}: not within ${limitMs} ms\n${describeCluster(cluster)}`);
 }
 
-function isEstablished(cluster: Cluster): boolean {
+/** Whether every partition has a leader that has committed an entry. */
+export function isEstablished(cluster: Cluster): boolean {
   return cluster.ghosts.every(({ partition }) => cluster.invariants.record(partition)?.established === true);
 }
 

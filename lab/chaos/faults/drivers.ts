@@ -11,6 +11,7 @@ import { DISK_CALL_FAULTS } from './disk-calls.ts';
 import { EXTERNAL_PROCESS_FAULTS, type ExternalDriver } from './external-processes.ts';
 import type { FaultDriver } from './fault.ts';
 import { LIMIT_FAULTS } from './limits.ts';
+import { LOST_QUORUM_FAULT } from './lost-quorum.ts';
 import { MEMBER_FAULTS } from './members.ts';
 import { PROCESS_FAULTS } from './processes.ts';
 import { SLOW_LINK_FAULTS } from './slow-links.ts';
@@ -25,6 +26,7 @@ export const DRIVERS: readonly FaultDriver[] = [
   ...PROCESS_FAULTS,
   ...UPGRADE_FAULTS,
   ...DIRECTORY_FAULTS,
+  LOST_QUORUM_FAULT,
   ...CLIENT_FAULTS,
   ...DISK_CALL_FAULTS,
   ...CLOCK_FAULTS,

@@ -61,6 +61,13 @@ export class Floors {
     changes.push({ at: this.world.now, position });
   }
 
+  /** Forgets all positions, because a recovery may have given up what clients were shown. */
+  clear(): void {
+    this.keyFloors.clear();
+    this.changes.clear();
+    this.partitionFloors.fill(0);
+  }
+
   /** A read of a whole partition has ended at that position. */
   raisePartition(partition: number, position: number): void {
     this.partitionFloors[partition] = Math.max(this.partitionFloors[partition]!, position);

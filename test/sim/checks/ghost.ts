@@ -3,7 +3,7 @@
  * checks alone and never read by the cluster: what a replica does is compared with it.
  * It repeats the rules of the state machine in the simplest way: an unbounded memory of request ids, a history per
  * key. Only the question whether a session still exists is asked of the production table, replayed here in log order.
- * INVARIANT: the log only grows; a request id takes effect at most once (docs/internals/protocol.md, invariant 11).
+ * INVARIANT: the log only grows, unless an operator recovers the partition; a request id takes effect at most once (docs/internals/protocol.md, invariant 11).
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { SUB_COUNTER_RETENTION_MS } from '../../../src/common/limits.ts';
@@ -13,6 +13,7 @@ import {
   type Command,
   decodeEntry,
   type Entry,
+  encodeEntry,
   encodeItems,
   isSaltCommand,
   isSessionCommand,
@@ -24,7 +25,12 @@ import {
   type TransactionCommand,
 } from '../../../src/node/core/state/entry.ts';
 import { encodeRecord } from '../../../src/node/core/state/idempotency.ts';
-import { archivedSessionKey, type DueKey, preparedRowKey } from '../../../src/node/core/state/layout.ts';
+import {
+  archivedSessionKey,
+  type DueKey,
+  LOST_DECISIONS_KEY,
+  preparedRowKey,
+} from '../../../src/node/core/state/layout.ts';
 import type { ItemResult, WriteResult } from '../../../src/node/core/state/result.ts';
 import { isSubCounterSet, type SubCounterSet } from '../../../src/node/core/state/salt-sets.ts';
 import { closedSubCounterKey, openSubCounterKey } from '../../../src/node/core/state/sub-counter-rows.ts';
@@ -138,7 +144,8 @@ export class GhostPartition {
     string,
     { readonly fingerprint: string; readonly outcome: WriteOutcome }
   >();
-  private readonly sessions: DedupTable;
+  private readonly makeSessions: () => DedupTable;
+  private sessions: DedupTable;
   /** Told of every entry before it is committed. */
   onEntry: (where: string, entry: Entry) => void = () => {};
   /** Called after each entry is committed. */
@@ -149,13 +156,16 @@ export class GhostPartition {
   readonly locks = new Map<string, GhostPart>();
   /** Of salted counters. */
   private readonly subSets = new Map<string, SubCounterSet>();
+  /** The indexes at which the jumps of recoveries began. */
+  private readonly recoveryJumps = new Set<number>();
   /** Requests that were told `not_applied`, by name. */
   private readonly notApplied = new Set<string>();
 
-  constructor(world: World, partition: number, sessions: DedupTable) {
+  constructor(world: World, partition: number, makeSessions: () => DedupTable) {
     this.world = world;
     this.partition = partition;
-    this.sessions = sessions;
+    this.makeSessions = makeSessions;
+    this.sessions = makeSessions();
   }
 
   /** Index of the last committed entry. */
@@ -183,6 +193,50 @@ export class GhostPartition {
     const effect = this.applyEntry(entry);
     this.log.push({ entry, hash, effect, changes: this.changes });
     this.afterEntry(this.log.at(-1)!);
+  }
+
+  /**
+   * Commits empty entries up to `index`, which is what a jump of the log index amounts to. The jump of a recovery also
+   * records that earlier commit decisions may be missing.
+   */
+  jump(index: number, isRecovery: boolean): void {
+    const { entry } = this.log.at(-1)!;
+    if (isRecovery) this.markLostDecisions(entry.index);
+    while (this.length < index) this.extend(encodeEntry({ ...entry, index: this.length + 1 }), 0);
+  }
+
+  private markLostDecisions(jumpStart: number): void {
+    this.changes = [];
+    this.recoveryJumps.add(jumpStart);
+    this.push(toLatin1(LOST_DECISIONS_KEY), {
+      index: jumpStart - 1,
+      kind: 'value',
+      content: '',
+      expiresAt: 0,
+    });
+  }
+
+  /** Forgets the entries after `index`, which a recovery has given up, and everything that they did. */
+  rewind(index: number): void {
+    const kept = this.log.splice(0).slice(0, index);
+    for (const map of [
+      this.keys,
+      this.effects,
+      this.refusals,
+      this.repeats,
+      this.records,
+      this.locks,
+      this.subSets,
+    ])
+      map.clear();
+    this.parts.length = 0;
+    this.sessions = this.makeSessions();
+    for (const committed of kept) {
+      this.changes = [];
+      this.applyEntry(committed.entry);
+      this.log.push(committed);
+      if (this.recoveryJumps.has(this.length)) this.markLostDecisions(this.length);
+    }
   }
 
   /** The index at which a request took effect. */

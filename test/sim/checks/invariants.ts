@@ -10,6 +10,7 @@ import type { RecoveredReplica, WalAppend } from '../../../src/node/wal/contract
 import {
   REVISION_JUMP,
   rebuiltProblem,
+  recoveredProblem,
   sameRecord,
   transitionProblem,
 } from '../../../src/router/controller/state/record-rules.ts';
@@ -17,16 +18,19 @@ import type { PeerMessage, ReplicaReport, SealReply } from '../../../src/wire/pr
 import type { World } from '../world.ts';
 import { Facts, type NodeFacts, type PartitionFacts } from './facts.ts';
 import type { GhostPartition } from './ghost.ts';
+import { RecoveryChecks } from './recovery-checks.ts';
 import { type ShadowLog, ShadowWal } from './shadow.ts';
 
 /** All checks of one simulation. Every method throws a `SimulationFailure` when an invariant is broken. */
 export class Invariants {
   private readonly world: World;
   private readonly facts: Facts;
+  readonly recoveries: RecoveryChecks;
 
   constructor(world: World, ghosts: readonly GhostPartition[]) {
     this.world = world;
     this.facts = new Facts(world, ghosts);
+    this.recoveries = new RecoveryChecks(world, this.facts);
   }
 
   /** A node begins with an empty data directory; whatever it had before is gone for ever. */
@@ -70,6 +74,12 @@ export class Invariants {
   /** Whether what a replica held has been taken from it. */
   isDead(replica: string): boolean {
     return this.facts.replicas.get(replica)?.dead === true;
+  }
+
+  /** Whether a node's replica of a partition is one that a recovery has continued without. */
+  isLeftBehind(node: string, partition: number): boolean {
+    const replica = this.facts.node(node).wal.appended.get(partition)?.meta?.replica ?? '';
+    return this.recoveries.leftBehind.has(replica);
   }
 
   /** Whether every set of a partition's record keeps a quorum of intact replicas when this node's replica is lost (G1). */
@@ -200,7 +210,11 @@ export class Invariants {
     const world: World = this.world;
     const name = `p${record.partition} revision ${record.revision}`;
     const rebuilt = facts.restored && record.revision >= (before?.revision ?? 0) + REVISION_JUMP;
-    const problem = rebuilt ? rebuiltProblem(before, record) : transitionProblem(before, record);
+    const isRecovery = record.jump?.recoveryEpoch === record.epoch && before?.epoch !== record.epoch;
+    const problem = (isRecovery ? recoveredProblem : rebuilt ? rebuiltProblem : transitionProblem)(
+      before,
+      record,
+    );
     world.check(problem === '', () => `${name}: illegal record: ${problem}`);
     if (rebuilt) {
       const highestLed = this.facts.highestLedEpoch(facts);
@@ -218,6 +232,7 @@ export class Invariants {
         world.check(kept, () => `invariant 1: ${name}: the leader of epoch ${record.epoch} changes`);
       }
     }
+    if (isRecovery) this.recoveries.onRecovered(facts, record);
     facts.record = record;
     facts.epochMax = Math.max(facts.epochMax, record.epoch);
     if (record.leader !== null) {
@@ -390,11 +405,13 @@ export class Invariants {
     const { partition, replica, commitIndex } = report;
     const name = `${node} p${partition} (${replica})`;
     const log = facts.wal.appended.get(partition);
-    if (log?.meta?.replica !== replica) return;
+    if (log?.meta?.replica !== replica || this.recoveries.leftBehind.has(replica)) return;
     const known = facts.commits.get(partition);
     const before = known?.replica === replica ? known.commit : 0;
     world.check(
-      report.lastIndex === log.lastIndex && report.lastEpoch === log.lastEpoch,
+      // A replica follows a jump of its log index only once the WAL has made it durable.
+      (report.lastIndex === log.lastIndex || report.lastIndex === log.meta.jump?.from) &&
+        report.lastEpoch === log.lastEpoch,
       () =>
         `${name} reports ${report.lastEpoch}:${report.lastIndex}, its WAL ends at ${log.lastEpoch}:${log.lastIndex}`,
     );
@@ -410,6 +427,7 @@ export class Invariants {
     if (commitIndex === before) return;
     facts.commits.set(partition, { replica, commit: commitIndex });
     const part = this.facts.partition(partition);
+    this.recoveries.followJump(part, log, commitIndex);
     if (commitIndex > part.ghost.length) this.commit(node, part, report, log);
     const epoch = log.epochAt(commitIndex);
     world.check(
@@ -447,6 +465,7 @@ export class Invariants {
       const next = log.at(index);
       world.check(next !== undefined, () => `${name}: entry ${index} is not in the leader's log`);
       ghost.extend(next.payload, next.hash);
+      this.recoveries.onCommitted(part);
     }
     part.commits.push({ index: commitIndex, epoch: ledEpoch });
     for (const [epoch, { start, appender }] of part.epochs) {

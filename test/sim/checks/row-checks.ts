@@ -20,6 +20,7 @@ import type { StoreRow, StoreWrite } from '../../../src/node/store/contract.ts';
 import type { SimStore } from '../servers/sim-store.ts';
 import type { World } from '../world.ts';
 import type { GhostPartition, KeyState } from './ghost.ts';
+import type { Invariants } from './invariants.ts';
 
 const NO_ROW = new Uint8Array(0);
 
@@ -44,8 +45,10 @@ function parseStoreKey(bytes: Uint8Array): StoreKey {
 export class RowChecks {
   private readonly world: World;
   private readonly ghosts: readonly GhostPartition[];
+  private readonly invariants: Invariants;
 
-  constructor(world: World, ghosts: readonly GhostPartition[]) {
+  constructor(world: World, ghosts: readonly GhostPartition[], invariants: Invariants) {
+    this.invariants = invariants;
     this.world = world;
     this.ghosts = ghosts;
   }
@@ -55,6 +58,8 @@ export class RowChecks {
     for (const write of batch) {
       const key = parseStoreKey(write.key);
       if (key.table !== TABLE_META || write.value === null) continue;
+      // A checkpoint stores the applied index of a replica again, also if a recovery has given up its entries.
+      if (this.invariants.isLeftBehind(node, key.partition)) continue;
       const mark = decodeApplied(stripRowChecksum(key.row, write.value));
       this.checkMark(node, key.partition, mark);
       for (const other of batch) {
