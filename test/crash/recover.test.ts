@@ -5,7 +5,7 @@ import { connect, type RecoveryPlan, type RingkeepClient } from '../../src/clien
 import { INDEX_JUMP_GAP } from '../../src/common/limits.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
 
 const PARTITIONS = 6;
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`);
@@ -32,7 +32,9 @@ function run(
 async function startWithKeys(
   replicationFactor = 3,
 ): Promise<{ cluster: ProcessCluster; db: RingkeepClient }> {
-  const cluster = await startCluster({ partitions: PARTITIONS, replicationFactor });
+  const cluster = await prepareCluster({ partitions: PARTITIONS, replicationFactor });
+  await cluster.start();
+  await cluster.whenHealthy();
   const db = connect(cluster.url);
   onTestFinished(() => db.destroy());
   await Promise.all(KEYS.map((key) => db.put(key, key, { ack: 'all' })));
