@@ -20,19 +20,21 @@ import { type AdminSources, localStatus } from './router-admin.ts';
 /** Registers the metrics about backups. A series is absent while its value is unknown. */
 function exposeBackups(registry: Registry, sources: AdminSources): void {
   const backups = (): BackupStatus[] => sources.shell()?.backups() ?? [];
+  const define = (name: string, help: string, collect: () => MetricSeries[], label: string) =>
+    expose(registry, `ringkeep_router_${name}`, help, collect, [label]);
   const newestAge = (): MetricSeries[] => {
     const ageMs = backups()[0]?.ageMs ?? null;
     return ageMs === null ? [] : [[{}, ageMs / 1_000]];
   };
   const ageHelp = 'Age of the newest complete backup in any target.';
-  expose(registry, 'ringkeep_router_backup_age_seconds', ageHelp, newestAge, ['unused']);
+  define('backup_age_seconds', ageHelp, newestAge, 'unused');
   const perService = (name: string, help: string, read: (service: BackupService) => number | null): void => {
     const collect = (): MetricSeries[] =>
       backups().flatMap(({ target, service }): MetricSeries[] => {
         const ms = service && read(service);
         return ms === null ? [] : [[{ target }, ms / 1_000]];
       });
-    expose(registry, `ringkeep_router_${name}`, help, collect, ['target']);
+    define(name, help, collect, 'target');
   };
   perService('archive_lag_seconds', 'How far the archive of a backup service is behind.', archiveDelayMs);
   perService(

@@ -33,5 +33,4 @@ it('lists the backup targets, and marks one whose archive is behind', async () =
   await goTo(page, 'Cluster');
   await expectText(card(page, 'Backups'), /s3:[\s\S]*late\s+10.* ago[\s\S]*behind\s+\/mnt\/nightly\s+manual/);
   await expectNoMarkup(page);
-  await page.screenshot({ path: '/tmp/ops-shot.png', fullPage: true });
 });

@@ -48,6 +48,7 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     revision,
     partitions: 48,
     protocolGate: 6,
+    archives: { targets: ['0123abcd'] },
     replicationFactor: 3,
     acks: { cluster: 'ACK_LEADER', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] },
     moves: { bytesPerSecond: 2 ** 40, perNode: 3, lostAfterSeconds: 60, automatic: true, leaderZone: 'a' },
@@ -68,6 +69,7 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
         learners: [],
         leader: { replica: 'v1', node: 'n', boot: 1 },
         established: true,
+        jump: null,
       },
     ],
   };
@@ -92,6 +94,7 @@ function report(partition: number): ReplicaReport {
     paused: false,
     levelTarget: '',
     levelLearners: ['x'],
+    lacksArchiveLog: true,
     durableEpoch: 5,
   };
 }
