@@ -352,6 +352,8 @@ export class NodeCore implements Host {
       this.hotKeys.record(partition, request);
       return driver.read(handle, userKey(request.keyspace, request.key), get);
     }
+    if ((get?.level === 'READ_STALE' || get?.level === 'READ_SESSION') && driver?.replica.record === null)
+      return driver.replica.redirect(handle, 'UNAVAILABLE', 'this replica has no partition record yet');
     if (!driver?.leadership) return this.fail(handle, this.#notLeaderError(partition));
     if (request.snapshot) return this.#snapshots.request(handle, request.snapshot);
     this.hotKeys.record(partition, request);
