@@ -87,7 +87,7 @@ it('starts a partition without a survivor empty only on request, and frees the c
   const { status, stdout } = await cluster.run(['recover', node.id, '--yes', '--allow-empty']);
   expect(status).toBe(0);
   expect(stdout).toContain(
-    `ringkeep backup restore --from DIR --partitions ${partitions.join(',')} --keep-existing`,
+    `ringkeep backup restore --from LOCATION --partitions ${partitions.join(',')} --before-recovery --keep-existing`,
   );
   for (const key of KEYS) expect(await db.get(key)).toBe(lostKeys.includes(key) ? undefined : key);
   expect((await db.put(lostKeys[0]!, 1)).version).toBeGreaterThan(INDEX_JUMP_GAP);

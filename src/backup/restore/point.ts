@@ -45,7 +45,9 @@ function notRestorable(catalog: Catalog, until: number): RingkeepError {
     before
       ? `the nearest earlier moment is --until ${iso(before.until)}`
       : backup && `the nearest earlier moment is --backup ${backup.id} (${iso(backup.time)})`,
-    after && `the nearest later one is --backup ${after.id} (${iso(after.time)})`,
+    after
+      ? `the nearest later one is --backup ${after.id} (${iso(after.time)})`
+      : 'omit --until to restore the latest state',
     periods.length === 0 && 'moments between backups need the archive of `ringkeep backup run`',
   ];
   return new RingkeepError(

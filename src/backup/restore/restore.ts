@@ -8,7 +8,7 @@ import { listKeyspaces } from '../../client/features/index.ts';
 import type { Keyspace, RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX } from '../../common/limits.ts';
-import { keyText } from '../../common/text.ts';
+import { escapeText, keyText } from '../../common/text.ts';
 import { forEachPartition, Throttle } from '../pacing/index.ts';
 import { type LoadCounts, Loader } from './loader.ts';
 import { type Destination, type Selection, splitName } from './selection.ts';
@@ -48,6 +48,10 @@ export interface RestoreOptions {
   /** Without it, the restore must not run if a destination is occupied. */
   readonly existing?: ExistingKeys | undefined;
   readonly bytesPerSecond?: number | undefined;
+}
+
+function describeKey(name: string): string {
+  return escapeText(keyText(splitName(name).key));
 }
 
 /** One restore of a state through a connected client. */
@@ -130,11 +134,11 @@ export class Restore {
   #checkSize(name: string, keyBytes: number, valueBytes: number): void {
     const { valueBytesMax } = this.#client.context.cluster;
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX) {
-      const text = `with the new prefix, the key ${keyText(splitName(name).key)} would have ${keyBytes} bytes; 1 to ${KEY_BYTES_MAX} are allowed`;
+      const text = `with the new prefix, the key ${describeKey(name)} would have ${keyBytes} bytes; 1 to ${KEY_BYTES_MAX} are allowed`;
       throw new RingkeepError('KEY_TOO_LARGE', text);
     }
     if (valueBytes > valueBytesMax) {
-      const text = `the value of ${keyText(splitName(name).key)} has ${valueBytes} bytes, and the cluster accepts ${valueBytesMax}; start it with a larger --value-bytes-max`;
+      const text = `the value of ${describeKey(name)} has ${valueBytes} bytes, and the cluster accepts ${valueBytesMax}; start it with a larger --value-bytes-max`;
       throw new RingkeepError('VALUE_TOO_LARGE', text);
     }
   }

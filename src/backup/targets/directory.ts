@@ -70,8 +70,9 @@ class DirectoryTarget implements Target {
   #nextSweepAt = 0;
 
   constructor(location: string, options: TargetOptions) {
-    this.location = location;
     this.#root = resolve(location);
+    // The cluster lists targets by location, and a relative path would not tell two of them apart.
+    this.location = this.#root;
     this.#requests = new Requests(options, (error) => this.#explain(error));
   }
 

@@ -62,7 +62,7 @@ export function resultText(partitions: readonly PartitionRecovery[], lostNodes: 
   if (empty.length > 0)
     lines.push(
       `${plural(empty.length, 'partition')} started empty. To restore the keys from a backup, run:`,
-      `  ringkeep backup restore --from DIR --partitions ${empty.join(',')} --keep-existing`,
+      `  ringkeep backup restore --from LOCATION --partitions ${empty.join(',')} --before-recovery --keep-existing`,
     );
   return lines.join('\n');
 }

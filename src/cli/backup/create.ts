@@ -3,7 +3,6 @@ import { type Command, Option } from 'commander';
 import {
   type BackupProgress,
   ClusterReader,
-  type ClusterSettings,
   createBackup,
   type KeepRule,
   type Manifest,
@@ -66,10 +65,19 @@ const STOP_MS = 10_000;
 const UNENCRYPTED_USERS =
   'the backups contain the hashes of passwords and tokens, and are not encrypted; see --key-file';
 
-/** Reads the settings, which also checks the caller's rights. Resolves with whether they would be exposed. */
-async function exposesUsers(client: RingkeepClient, repository: Repository): Promise<boolean> {
-  const settings: ClusterSettings = await readSettings(client);
-  return settings.access !== null && !repository.isEncrypted;
+/** Connects to the cluster, and opens the target. A caller who lacks the rights for a backup sets no target up. */
+function capturing<T>(
+  flags: CaptureFlags,
+  warn: { readonly ofRetry: (problem: string) => void; readonly ofUnencryptedUsers: () => void },
+  use: (client: RingkeepClient, repository: Repository, targetId: string) => Promise<T>,
+): Promise<T> {
+  return withClient(flags, async (client) => {
+    const { access } = await readSettings(client);
+    return writingBackups(flags, client, warn.ofRetry, (repository, targetId) => {
+      if (access !== null && !repository.isEncrypted) warn.ofUnencryptedUsers();
+      return use(client, repository, targetId);
+    });
+  });
 }
 
 async function takeBackup(
@@ -78,7 +86,6 @@ async function takeBackup(
   flags: CreateFlags,
   signal: AbortSignal,
 ): Promise<Manifest> {
-  if (await exposesUsers(client, repository)) note(flags, `warning: ${UNENCRYPTED_USERS}`);
   let progress = (): BackupProgress => ({ keys: 0, total: null });
   const creating = createBackup(new ClusterReader(client.context), repository, {
     signal,
@@ -137,36 +144,31 @@ function serve(flags: RunFlags): Promise<void> {
   const destination = { write: (line: string) => process.stderr.write(line) };
   const log = createLog({ process: 'backup', ...omitUndefined({ level: flags.logLevel }), destination });
   ignoreClosedOutput();
-  return withClient(flags, (client) =>
-    writingBackups(
-      flags,
-      client,
-      (problem) => log.warn('target_retry', { problem }),
-      async (repository, targetId) => {
-        if (await exposesUsers(client, repository))
-          log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS });
-        const { location } = repository.target;
-        await interruptibly(async (signal) => {
-          signal.addEventListener('abort', () => setTimeout(() => process.exit(EXIT.OK), STOP_MS).unref());
-          await printResult(
-            flags,
-            { event: 'ready', location, pid: process.pid },
-            `backing up to ${escapeText(location)}; stop with Ctrl-C`,
-          );
-          await runBackupService(client, repository, {
-            targetId,
-            everyMs: flags.every,
-            fullEveryMs: flags.fullEvery,
-            intervalMs: flags.archiveEvery,
-            timeoutMs: flags.timeout,
-            ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
-            log,
-            signal,
-          });
-        });
-      },
-    ),
-  );
+  const warn = {
+    ofRetry: (problem: string) => log.warn('target_retry', { problem }),
+    ofUnencryptedUsers: () => log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS }),
+  };
+  return capturing(flags, warn, async (client, repository, targetId) => {
+    const { location } = repository.target;
+    await interruptibly(async (signal) => {
+      signal.addEventListener('abort', () => setTimeout(() => process.exit(EXIT.OK), STOP_MS).unref());
+      await printResult(
+        flags,
+        { event: 'ready', location, pid: process.pid },
+        `backing up to ${escapeText(location)}; stop with Ctrl-C`,
+      );
+      await runBackupService(client, repository, {
+        targetId,
+        everyMs: flags.every,
+        fullEveryMs: flags.fullEvery,
+        intervalMs: flags.archiveEvery,
+        timeoutMs: flags.timeout,
+        ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
+        log,
+        signal,
+      });
+    });
+  });
 }
 
 function withCapture(command: Command): Command {
@@ -199,11 +201,12 @@ export function addCaptureCommands(backup: Command, setStatus: SetStatus): void 
       ),
     )
     .action(async (flags: CreateFlags) => {
-      const onRetry = (problem: string): void => note(flags, `retrying: ${problem}`);
+      const warn = {
+        ofRetry: (problem: string) => note(flags, `retrying: ${problem}`),
+        ofUnencryptedUsers: () => note(flags, `warning: ${UNENCRYPTED_USERS}`),
+      };
       setStatus(
-        await withClient(flags, (client) =>
-          writingBackups(flags, client, onRetry, (repository, id) => create(client, repository, id, flags)),
-        ),
+        await capturing(flags, warn, (client, repository, id) => create(client, repository, id, flags)),
       );
     });
   const runHelp =

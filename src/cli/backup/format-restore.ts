@@ -49,7 +49,7 @@ export function describeSource({ options: { keyspace = '', prefix = '' } }: Sele
 
 function describeName(name: string): string {
   const { keyspace, key } = splitName(name);
-  return `${keyText(key)} in ${describePlace({ keyspace, prefix: '' })}`;
+  return `${escapeText(keyText(key))} in ${describePlace({ keyspace, prefix: '' })}`;
 }
 
 /** Describes one loss in a sentence. */

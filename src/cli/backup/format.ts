@@ -79,7 +79,8 @@ export function formatBackups(backups: readonly (BackupSummary & { restorable?: 
 
 /** Formats the periods that can be restored, and the gaps between them. */
 export function formatPeriods(periods: readonly Period[]): string {
-  if (periods.length === 0) return 'There is no archive, so only the moments of backups can be restored.';
+  if (periods.length === 0)
+    return 'Only the moments of backups can be restored. Others need the archive of `ringkeep backup run`.';
   const span = (from: number, until: number): string =>
     `from ${formatMoment(from)} to ${formatMoment(until)}`;
   const lines = periods.flatMap(({ from, until }, at) => [

@@ -64,7 +64,7 @@ async function list(repository: Repository, flags: TargetFlags): Promise<void> {
 
 async function verifyAll(repository: Repository, flags: TargetFlags): Promise<number> {
   let line = '';
-  const hide = showStatusLine(() => line);
+  const hide = flags.json ? undefined : showStatusLine(() => line);
   const verification = await verify(repository, (done, total) => {
     line = `${formatBar(done / total)}  ${formatBytes(done)}`;
   }).finally(hide);

@@ -11,6 +11,7 @@ import {
 } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { parseSecret, secretFile } from '../../common/credentials/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_KEY_CHARACTERS_MIN } from '../../common/limits.ts';
 import { invalidArgument, parseBytes, parseDurationMs, printNote } from '../shared/index.ts';
 import { type S3Flags, s3OptionsOf, withS3 } from './target-options.ts';
@@ -61,7 +62,9 @@ export function parseKeep(text: string): KeepRule[] {
 /** Parses `--until` into Unix ms: a date with a time, which is local unless it has a zone, or `15m ago`. */
 export function parseTime(input: string, now = Date.now()): number {
   const text = input.trim();
-  const agoMs = parseDurationMs(/^(\w+)[ -]ago$/.exec(text)?.[1] ?? '');
+  const [, count, unit = ''] =
+    /^(\d+) ?([smhd]|(?:sec|second|min|minute|hour|day)s?)[ -]ago$/.exec(text) ?? [];
+  const agoMs = parseDurationMs(`${count}${unit.slice(0, 1)}`);
   if (agoMs <= now) return now - agoMs;
   const [, date, time, zone = ''] =
     /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/i.exec(
@@ -78,15 +81,27 @@ export function parseTime(input: string, now = Date.now()): number {
   );
 }
 
-function readKey({ keyFile }: TargetFlags): string | null {
-  const fromEnvironment = process.env.RINGKEEP_BACKUP_KEY;
-  if (keyFile === undefined && fromEnvironment === undefined) return null;
-  const source = keyFile === undefined ? null : secretFile('key', keyFile);
-  const key = parseSecret('key', source?.label ?? 'RINGKEEP_BACKUP_KEY', source?.read() ?? fromEnvironment!);
-  if (key.length >= BACKUP_KEY_CHARACTERS_MIN) return key;
+function parseKey(label: string, content: string | Uint8Array): string {
+  try {
+    const key = parseSecret('key', label, content);
+    if (key.length >= BACKUP_KEY_CHARACTERS_MIN) return key;
+  } catch (error) {
+    // Its advice, to save the file as UTF-8, does not help with random bytes.
+    if (!(error instanceof RingkeepError)) throw error;
+  }
   throw invalidArgument(
-    `the key has fewer than ${BACKUP_KEY_CHARACTERS_MIN} characters; make one with \`openssl rand -base64 32\``,
+    `${label} must have one line of text with at least ${BACKUP_KEY_CHARACTERS_MIN} characters; ` +
+      'for a new target, make a key with `openssl rand -base64 32`',
   );
+}
+
+function readKey({ keyFile }: TargetFlags): string | null {
+  if (keyFile !== undefined) {
+    const source = secretFile('key', keyFile);
+    return parseKey(source.label, source.read());
+  }
+  const fromEnvironment = process.env.RINGKEEP_BACKUP_KEY;
+  return fromEnvironment === undefined ? null : parseKey('RINGKEEP_BACKUP_KEY', fromEnvironment);
 }
 
 async function usingTarget<T>(

@@ -9,6 +9,7 @@ import {
   Restore,
   RestoredState,
   type RestorePlan,
+  type RestorePoint,
   readCatalog,
   Selection,
   type SelectionOptions,
@@ -21,6 +22,7 @@ import { BACKUP_REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import {
   type ClusterOptions,
+  clusterStatus,
   confirm,
   EXIT,
   escapeJsonControls,
@@ -33,10 +35,12 @@ import {
   withClient,
   withCluster,
 } from '../shared/index.ts';
+import { beforeRecovery } from './before-recovery.ts';
 import { formatKeys, formatMoment, withProgress } from './format.ts';
 import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
 import {
   interruptibly,
+  note,
   parseTime,
   rateOption,
   readingBackups,
@@ -47,6 +51,7 @@ import {
 interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
   readonly until?: number;
   readonly backup?: string;
+  readonly beforeRecovery?: true;
   readonly keepExisting?: true;
   readonly overwrite?: true;
   readonly clean?: true;
@@ -67,21 +72,28 @@ const EXAMPLES = [
   'backup restore --from /mnt/backups',
   'backup restore --from /mnt/backups --until 2027-01-31T14:05:00Z',
   "backup restore --from /mnt/backups --until '15m ago' --keyspace users --as-keyspace users-before",
+  'backup restore --from /mnt/backups --partitions 3,5 --before-recovery --keep-existing',
 ];
 
 function existingKeysOf({ keepExisting, overwrite, clean }: RestoreFlags): ExistingKeys | undefined {
   return (keepExisting && 'keep') ?? (overwrite && 'overwrite') ?? (clean && 'clean');
 }
 
-/** Refuses a restore that would touch existing keys without leave, or that selects nothing. */
+/** Refuses a restore that would touch existing keys without permission, or that selects nothing. */
 function checkPlan(
   { occupied, keyspaces, expired }: RestorePlan,
   state: RestoredState,
   selection: Selection,
   flags: RestoreFlags,
 ): void {
-  if (selection.destination !== null && keyspaces.length + expired + state.losses.length === 0)
-    throw invalidArgument(`${describeSource(selection)} had no keys at ${formatMoment(state.time)}`);
+  if (!selection.isEverything && keyspaces.length + expired + state.losses.length === 0) {
+    const source = selection.destination === null ? 'the selected partitions' : describeSource(selection);
+    const advice =
+      flags.partitions === undefined || flags.beforeRecovery
+        ? ''
+        : '; if `ringkeep recover` has started the partitions empty, use --before-recovery';
+    throw invalidArgument(`${source} had no keys at ${formatMoment(state.time)}${advice}`);
+  }
   if (occupied.length === 0 || existingKeysOf(flags) !== undefined) return;
   throw invalidArgument(
     `the cluster has keys in ${describeOccupied(occupied)}, so nothing was restored; restore under another name with ` +
@@ -89,18 +101,27 @@ function checkPlan(
   );
 }
 
+/** Says how to finish a restore. It names the moment, because "15m ago" and the latest state will have moved on. */
+function describeRepeat({ time }: RestorePoint, flags: RestoreFlags): string {
+  const options = [
+    ...(flags.backup === undefined && !flags.beforeRecovery ? [`--until ${formatMoment(time)}`] : []),
+    ...(existingKeysOf(flags) === undefined ? ['--overwrite'] : []),
+  ];
+  return `to finish, repeat the command${options.length > 0 ? ` with ${options.join(' ')}` : ''}`;
+}
+
 /** Writes the keys, and then the settings, whose rate limits would slow the keys down. Resolves with false after a signal. */
 async function carryOut(
   restore: Restore,
   plan: RestorePlan,
   settings: SettingsPlan | null,
+  point: RestorePoint,
   flags: RestoreFlags,
 ): Promise<boolean> {
   const total = plan.keyspaces.reduce((sum, { keys }) => sum + keys, 0);
   const { counts } = restore;
-  const again = existingKeysOf(flags) === undefined ? ' with --overwrite' : '';
   const advice = (): string =>
-    `${formatKeys(counts.restored)} of ${total.toLocaleString('en')} are restored; repeat the command${again} to finish`;
+    `${formatKeys(counts.restored)} of ${total.toLocaleString('en')} are restored; ${describeRepeat(point, flags)}`;
   try {
     await interruptibly((signal) =>
       withProgress(
@@ -115,7 +136,7 @@ async function carryOut(
     if (!(error instanceof RingkeepError)) throw error;
     if (error.code !== 'CANCELLED')
       throw new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice()}`, 'unknown');
-    if (!flags.json) printNote(`interrupted: ${advice()}`);
+    note(flags, `interrupted: ${advice()}`);
     return false;
   }
 }
@@ -148,9 +169,12 @@ async function restoreState(
   if (!dryRun && !yes) {
     if (!process.stdin.isTTY)
       throw invalidArgument('cannot ask for confirmation without a terminal: add --yes to restore');
-    if (!(await confirm('Restore?'))) return EXIT.FAILED;
+    if (!(await confirm('Restore?'))) {
+      note(flags, 'Nothing was restored.');
+      return EXIT.FAILED;
+    }
   }
-  if (!dryRun && !(await carryOut(restore, plan, settings, flags))) return EXIT.INTERRUPTED;
+  if (!dryRun && !(await carryOut(restore, plan, settings, state.point, flags))) return EXIT.INTERRUPTED;
   const { restored, kept, expired } = restore.counts;
   const { keyspaces, versions } = plan;
   const lost = state.losses.map(summarizeLoss);
@@ -178,7 +202,13 @@ async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise
   const { keyspace, prefix, asKeyspace, asPrefix, partitions } = flags;
   for (const name of [keyspace, asKeyspace]) if (name) checkKeyspaceName(name);
   const selection = new Selection({ keyspace, prefix, asKeyspace, asPrefix, partitions });
-  const point = choosePoint(await readCatalog(repository), flags);
+  let catalog = await readCatalog(repository);
+  if (flags.beforeRecovery) {
+    const { topology } = await clusterStatus(flags);
+    if (!topology?.clusterId) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
+    catalog = beforeRecovery(catalog, topology, partitions!);
+  }
+  const point = choosePoint(catalog, flags);
   const count = point.backup.cut.length;
   if (partitions?.some((partition) => partition >= count))
     throw invalidArgument(`the backup has the partitions 0 to ${count - 1}`);
@@ -221,6 +251,12 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
         .conflicts('clean'),
     )
     .addOption(
+      new Option(
+        '--before-recovery',
+        'restore the last state of --partitions before `ringkeep recover`',
+      ).conflicts(['until', 'backup']),
+    )
+    .addOption(
       new Option('--keep-existing', 'write only the keys that the cluster lacks').conflicts([
         'overwrite',
         'clean',
@@ -232,7 +268,14 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
       'first delete all keys of the cluster, or of the keyspace or prefix that is restored into',
     )
     .option('--no-settings', 'restore no users, roles or settings')
-    .option('--overwrite-settings', 'replace users, roles and settings that exist')
+    .addOption(
+      new Option('--overwrite-settings', 'replace users, roles and settings that exist').conflicts([
+        'settings',
+        'keyspace',
+        'prefix',
+        'partitions',
+      ]),
+    )
     .option('--salvage', 'go on after damaged or missing files, and list what is lost', false)
     .addOption(rateOption('that the restore writes'))
     .option('--dry-run', 'only check the backup, and say what would be done', false)
@@ -245,6 +288,8 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
         (flags.keyspace ?? flags.prefix) === undefined
       )
         command.error("error: options '--as-keyspace' and '--as-prefix' need '--keyspace' or '--prefix'");
+      if (flags.beforeRecovery && flags.partitions === undefined)
+        command.error("error: option '--before-recovery' needs '--partitions'");
       setStatus(await readingBackups(flags, (repository) => restoreFrom(repository, flags)));
     });
 }

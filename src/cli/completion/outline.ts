@@ -1,7 +1,7 @@
 /**
  * Extracts the commands, options and values for shell completion from the command definitions. A value's
- * completions come from its declared choices or from its placeholder: `<file>`, `<dir>`, or alternatives such
- * as `<on|off>`. No cluster is contacted.
+ * completions come from its declared choices or from its placeholder: `<file>`, `<dir>`, a backup's `<location>`,
+ * or alternatives such as `<on|off>`. No cluster is contacted.
  */
 import type { Command, Option } from 'commander';
 
@@ -36,6 +36,7 @@ export interface Outline {
 function valuesOf(placeholder: string, choices: readonly string[] | undefined): Values {
   if (choices !== undefined) return choices;
   if (placeholder === 'file' || placeholder === 'dir') return placeholder;
+  if (placeholder === 'location') return 'dir';
   return placeholder.includes('|') ? placeholder.split('|') : [];
 }
 

@@ -1,0 +1,32 @@
+/**
+ * Finds the backups from before `ringkeep recover`. The service also backs up partitions that were started empty, so the
+ * latest state lacks their keys. A recovery makes a partition's log index jump, which orders it and the backups without clocks.
+ */
+import type { Catalog } from '../../backup/index.ts';
+import { recoveryEpochOf, type Topology } from '../../common/topology.ts';
+import { invalidArgument } from '../shared/index.ts';
+
+/**
+ * Returns the catalog without the backups that followed the latest recovery of `partitions`.
+ * @throws RingkeepError INVALID_ARGUMENT unless the partitions have the same backups before their recovery
+ */
+export function beforeRecovery(
+  catalog: Catalog,
+  { clusterId, records }: Topology,
+  partitions: readonly number[],
+): Catalog {
+  if (catalog.backups.some((backup) => backup.clusterId !== clusterId))
+    throw invalidArgument(
+      '--before-recovery needs the cluster that was backed up; choose a moment with --until',
+    );
+  const [backups = [], ...others] = partitions.map((partition) => {
+    const record = records[partition];
+    if (recoveryEpochOf(record) === 0)
+      throw invalidArgument(`partition ${partition} has not been recovered; run \`ringkeep recover\` first`);
+    return catalog.backups.filter(({ cut }) => cut[partition]!.index < record!.jump!.floor);
+  });
+  if (others.some(({ length }) => length !== backups.length))
+    throw invalidArgument('the partitions were recovered at different times; restore them separately');
+  if (backups.length === 0) throw invalidArgument('the location has no backup from before the recovery');
+  return { ...catalog, backups };
+}
