@@ -1,0 +1,171 @@
+/**
+ * Measures the backup commands on one cluster, first with a tenth of the data and then with all of it. At the
+ * full size it also measures `export` and `import`.
+ * INVARIANT: the part fails unless each restored cluster has exactly the records of the original.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect, type Keyspace } from '#src/client/index.ts';
+import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
+import { measureIdle } from '../servers/idle.ts';
+import { readProcessStats } from '../servers/sampler.ts';
+import type { Measurement, Metric, SectionContext } from '../study/index.ts';
+import type { Commands } from './commands.ts';
+import { changeRecords, checkRecords, type DataSet, loadRecords, type Order } from './records.ts';
+import type { Judged } from './targets.ts';
+
+/** The flags of the part `size`. */
+export interface SizeFlags {
+  readonly megabytes: number;
+  readonly valueSize: number;
+  readonly nodes: number;
+  readonly quick: boolean;
+}
+
+/** The commands that run at both sizes. */
+const BACKUP_STEPS = ['create', 'incremental', 'verify', 'restore'] as const;
+/** The commands in the order in which they run at the full size. */
+const STEPS = ['create', 'export', 'incremental', 'verify', 'restore', 'import'] as const;
+type Step = (typeof STEPS)[number];
+
+const METRICS: readonly Metric[] = [
+  { key: 'seconds', label: 'seconds' },
+  { key: 'cpuSeconds', label: 'CPU of the command, s' },
+  { key: 'serverCpuSeconds', label: 'CPU of the servers, s' },
+  { key: 'peakMiB', label: 'peak RSS, MiB' },
+  { key: 'storedMB', label: 'stored, MB' },
+];
+
+/** Peak memory counts as the same up to this ratio, because it varies with the timing of garbage collections. */
+const SAME_MEMORY_RATIO = 1.25;
+/** A cluster is idle below this percentage of one core. The study waits a limited time for that. */
+const IDLE_PERCENT = 25;
+const IDLE_WINDOW = { settleSeconds: 0, seconds: 0.5 };
+const IDLE_WINDOWS_MAX = 40;
+const REQUEST_TIMEOUT_MS = 60_000;
+
+/** A running cluster, and the keyspace of its records. */
+interface Site {
+  readonly cluster: ClusterUnderTest;
+  readonly store: Keyspace<Order>;
+}
+
+function cpuSecondsOf(cluster: ClusterUnderTest): number {
+  const times = cluster.servers().map(({ pid }) => readProcessStats(pid!)?.cpuMs ?? Number.NaN);
+  return times.reduce((sum, ms) => sum + ms, 0) / 1_000;
+}
+
+class SizePart {
+  readonly #flags: SizeFlags;
+  readonly #context: SectionContext;
+  readonly #commands: Commands;
+
+  constructor(flags: SizeFlags, context: SectionContext, commands: Commands) {
+    this.#flags = flags;
+    this.#context = context;
+    this.#commands = commands;
+  }
+
+  /** Runs `work` on a new cluster, and then deletes the cluster. */
+  async withCluster<T>(work: (site: Site) => Promise<T>): Promise<T> {
+    const directory = mkdtempSync(join(this.#context.directory, 'cluster-'));
+    const cluster = await spawnCluster({ nodes: this.#flags.nodes }, this.#context.stopped, directory);
+    const client = connect(cluster.url, { mode: 'direct', requestTimeoutMs: REQUEST_TIMEOUT_MS });
+    try {
+      await cluster.waitUntilHealthy();
+      return await work({ cluster, store: client.keyspace<Order>('orders', { codec: 'json' }) });
+    } finally {
+      await client.close();
+      await cluster.stop();
+      rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
+    }
+  }
+
+  /** Waits for the compactions that earlier steps have caused, so that no command pays for them. */
+  async #waitUntilIdle(cluster: ClusterUnderTest): Promise<void> {
+    for (let window = 0; window < IDLE_WINDOWS_MAX && !this.#flags.quick; window += 1)
+      if (((await measureIdle(cluster.servers(), IDLE_WINDOW, this.#context.stopped)) ?? 0) < IDLE_PERCENT)
+        return;
+  }
+
+  async #time({ cluster }: Site, args: readonly string[]): Promise<Measurement> {
+    await this.#waitUntilIdle(cluster);
+    const before = cpuSecondsOf(cluster);
+    const { stdout, ...usage } = await this.#commands.run([...args, '--json']);
+    const { addedBytes } = JSON.parse(stdout || '{}') as { addedBytes?: number };
+    const stored = addedBytes !== undefined && { storedMB: addedBytes / 1e6 };
+    return { values: { ...usage, serverCpuSeconds: cpuSecondsOf(cluster) - before, ...stored } };
+  }
+
+  /** Measures the steps on a cluster that has the records, and returns a function that looks a result up. */
+  async measure(
+    name: string,
+    source: Site,
+    dataSet: DataSet,
+    steps: readonly Step[],
+  ): Promise<(step: Step, metric: string) => number> {
+    const files = mkdtempSync(join(this.#context.directory, 'files-'));
+    const [target, exported] = [join(files, 'backups'), join(files, 'export.jsonl')];
+    const timeOn = (site: Site, ...args: string[]) => this.#time(site, [...args, '--url', site.cluster.url]);
+    const create = () => timeOn(source, 'backup', 'create', '--to', target);
+    const measures: Record<Step, () => Promise<Measurement>> = {
+      create,
+      export: () => timeOn(source, 'export', exported, '--all-keyspaces'),
+      incremental: () => changeRecords(source.store, dataSet).then(create),
+      verify: () => this.#time(source, ['backup', 'verify', '--from', target]),
+      restore: () =>
+        this.withCluster(async (site) => {
+          const measurement = await timeOn(site, 'backup', 'restore', '--from', target, '--yes');
+          await checkRecords(site.store, dataSet);
+          return { ...measurement, notes: [`the restored cluster has all ${dataSet.records} records`] };
+        }),
+      import: () => this.withCluster((site) => timeOn(site, 'import', exported)),
+    };
+    const { cases } = await this.#context.runSection({
+      name,
+      description: `${dataSet.records} records of ${dataSet.valueBytes} bytes; nodes: ${this.#flags.nodes}`,
+      tables: [{ title: 'command', metrics: METRICS }],
+      cases: steps.map((step) => ({ name: step })),
+      measure: (step) => measures[step.name](),
+    });
+    rmSync(files, { recursive: true });
+    return (step, metric) => cases[steps.indexOf(step)]!.summary[metric]!.median;
+  }
+}
+
+/** Measures the part `size`, and returns its targets. */
+export function measureSize(
+  flags: SizeFlags,
+  context: SectionContext,
+  commands: Commands,
+): Promise<Judged[]> {
+  const part = new SizePart(flags, context, commands);
+  const valueBytes = flags.valueSize;
+  const records = Math.ceil((flags.megabytes * 1e6) / valueBytes);
+  return part.withCluster(async (source) => {
+    const grow = async (from: number, to: number): Promise<DataSet> => {
+      context.log(`loading ${to - from} records`);
+      const dataSet = { records: to, valueBytes };
+      await loadRecords(source.store, dataSet, from);
+      return dataSet;
+    };
+    const tenth = Math.ceil(records / 10);
+    const small = await part.measure('a tenth of the size', source, await grow(0, tenth), BACKUP_STEPS);
+    const full = await part.measure('full size', source, await grow(tenth, records), STEPS);
+    const ratio = (step: Step, other: Step, metric: string) => full(step, metric) / full(other, metric);
+    return [
+      { label: 'time of create / export', limit: 1, measured: ratio('create', 'export', 'seconds') },
+      { label: 'time of restore / import', limit: 1, measured: ratio('restore', 'import', 'seconds') },
+      {
+        label: 'size of incremental / full, %',
+        limit: 5,
+        measured: 100 * ratio('incremental', 'create', 'storedMB'),
+      },
+      ...BACKUP_STEPS.map((step) => ({
+        label: `peak RSS of ${step}, full size / a tenth`,
+        limit: SAME_MEMORY_RATIO,
+        measured: full(step, 'peakMiB') / small(step, 'peakMiB'),
+      })),
+    ];
+  });
+}
