@@ -1,7 +1,7 @@
 /** Deliberate bugs of the recovery from a lost quorum. */
 import type { Mutant } from './mutant.ts';
 
-const SIMULATION = 'keeps all that the survivor had after a lost quorum';
+const SIMULATION = 'continues from the more advanced of two survivors';
 
 /** A part of list.ts. */
 export const RECOVERY_MUTANTS: readonly Mutant[] = [

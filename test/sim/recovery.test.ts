@@ -24,6 +24,10 @@ it('keeps all that the survivor had after a lost quorum, also when the lost node
   );
 });
 
+it('continues from the more advanced of two survivors, and shuts out the lost nodes', () => {
+  for (const seed of [1, 2]) simulateRecovery(seed, null, 'lagging survivor');
+});
+
 it('keeps every guarantee while the versions are raised amid faults', () => {
   for (const seed of SEEDS.filter((each) => each % 5 === 1))
     expect(simulateRaise(seed).has('node index_jumped')).toBe(true);

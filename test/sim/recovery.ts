@@ -16,6 +16,17 @@ import { onlyFaults } from './shrink.ts';
 import { World } from './world.ts';
 
 const LIMIT_MS = 60_000;
+/** Long enough for a failover, and for writes that a node which is cut off misses. */
+const LAG_MS = 2_000;
+/** Numbers of nodes, with replication factors. */
+const SHAPES = [
+  [3, 3],
+  [3, 3],
+  [4, 3],
+  [5, 3],
+  [5, 5],
+  [6, 5],
+] as const;
 const LEVELS = ['READ_LINEARIZABLE', 'READ_QUORUM', 'READ_SESSION', 'READ_STALE'] as const;
 
 function recordsOf({ ghosts, invariants }: Cluster): PartitionRecord[] {
@@ -43,7 +54,7 @@ function cutOff({ network }: Cluster, node: SimNode, others: readonly { id: stri
 }
 
 /** Lets clients work while replicas fall behind and move, and then crashes a majority of the voters of partition 0. */
-function loseQuorum(cluster: Cluster): SimNode[] {
+function loseQuorum(cluster: Cluster, laggard: SimNode | null): SimNode[] {
   const { world, nodes, invariants } = cluster;
   startClients(cluster, 'before');
   for (let round = 0; round < 4; round++) {
@@ -56,10 +67,16 @@ function loseQuorum(cluster: Cluster): SimNode[] {
     else if (fault === 'move') cluster.controller?.command((core) => core.moveVoter(0, voter, node.id));
     else cluster.network.heal();
   }
+  if (laggard !== null) {
+    cluster.network.heal();
+    cutOff(cluster, laggard, nodes);
+    world.run(world.now + LAG_MS);
+  }
   world.run(world.now + world.between(25, 250));
   const voters = invariants.record(0)!.voters.map(({ node }) => nodeOf(cluster, node));
   const count = nodes.length > voters.length && world.chance(0.2) ? voters.length : quorumSize(voters.length);
-  const lost = Array.from({ length: count }, () => voters.splice(world.random.integer(voters.length), 1)[0]!);
+  const others = voters.filter((node) => node !== laggard);
+  const lost = Array.from({ length: count }, () => others.splice(world.random.integer(others.length), 1)[0]!);
   // A node that is restarting would start again by itself.
   runUntil(cluster, LIMIT_MS, 'all nodes run', () => nodes.every(({ running }) => running));
   for (const node of lost) cluster.stopNode(node, 'power');
@@ -167,16 +184,10 @@ function restartEmpty(cluster: Cluster, node: SimNode): void {
 export function simulateRecovery(
   seed: number,
   print: ((line: string) => void) | null = null,
+  losses: 'random' | 'lagging survivor' = 'random',
 ): Map<string, number> {
   const world: World = new World(seed, print);
-  const [nodes, replicationFactor] = world.pick([
-    [3, 3],
-    [3, 3],
-    [4, 3],
-    [5, 3],
-    [5, 5],
-    [6, 5],
-  ] as const);
+  const [nodes, replicationFactor] = losses === 'random' ? world.pick(SHAPES) : [5, 5];
   const cluster = new Cluster(
     world,
     drawShape(world, { nodes, replicationFactor, spares: 0, controllers: 1 }),
@@ -188,7 +199,7 @@ export function simulateRecovery(
   const { checks, invariants, controllers } = cluster;
   for (const process of [...cluster.nodes, ...controllers]) process.start();
   runUntil(cluster, LIMIT_MS, 'the cluster is formed', () => isEstablished(cluster));
-  const lost = loseQuorum(cluster);
+  const lost = loseQuorum(cluster, losses === 'random' ? null : world.pick(cluster.nodes));
   for (const key of checkHistory(checks.history.splice(0))) world.check(false, () => describeKey(key));
   checks.floors.clear();
   const wiped = lost.filter(() => world.chance(0.3));
