@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { COALESCING_PROTOCOL } from '../../src/common/limits.ts';
 import { ConcurrencyControl } from '../../src/node/core/transactions/concurrency-control.ts';
+import { temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { underLoad } from '../support/faults.ts';
@@ -148,7 +149,7 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
   });
 
   it.each(['router', 'n1'])(
-    'transactions are refused at once while %s runs the released build',
+    'transactions and backups are refused at once while %s runs the released build',
     async (name) => {
       const cluster = await prepareCluster({ partitions: PARTITIONS });
       cluster.processes
@@ -160,6 +161,12 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
       await cluster.start();
       await whenSpread(cluster);
       await expectTransactionsRefused(cluster.url, PARTITIONS, name === 'router' ? 'router' : 'node');
+      expect(
+        await runCommand(['backup', 'create', '--to', temporaryFolder(), '--url', cluster.url]),
+      ).toMatchObject({
+        status: 1,
+        stderr: expect.stringMatching(/VERSION_MISMATCH.*upgrade/),
+      });
     },
   );
 

@@ -107,3 +107,22 @@ export async function expectGolden(client: RingkeepClient, golden: Golden, read:
   );
   expect(found, `read at ${read}`).toEqual(wanted);
 }
+
+/** Expects that a restore has given a cluster exactly these keys. Their versions are new, and their expiry times inexact. */
+export async function expectRestored(client: RingkeepClient, entries: readonly GoldenEntry[]): Promise<void> {
+  const live = entries.filter(
+    ({ absent, expiresAt = Number.POSITIVE_INFINITY }) => !absent && Date.now() < expiresAt,
+  );
+  const found: Record<string, unknown> = {};
+  for (const keyspace of ['', ...(await client.keyspaces())])
+    for await (const { key, value, expiresAt } of (keyspace === ''
+      ? client
+      : client.keyspace(keyspace)
+    ).scan())
+      found[`${keyspace}/${key}`] = [abbreviate(value), expiresAt];
+  const wanted = live.map((entry) => [
+    `${entry.keyspace}/${entry.key}`,
+    [abbreviate(expected(entry)), entry.expiresAt === undefined ? null : expect.closeTo(entry.expiresAt, -5)],
+  ]);
+  expect(found).toEqual(Object.fromEntries(wanted));
+}

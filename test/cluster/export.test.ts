@@ -1,4 +1,4 @@
-/** Backups with the command line: all keyspaces, compression, and what happens to a file that is replaced. */
+/** Exports with the command line: all keyspaces, compression, and what happens to a file that is replaced. */
 import {
   chmodSync,
   existsSync,
@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { RingkeepClient } from '../../src/client/index.ts';
+import { contentOf } from '../support/backup-command.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 
 const GOLDEN = join(import.meta.dirname, '../golden/exports');
@@ -47,14 +47,6 @@ beforeEach(() => {
   file = join(folder, 'backup.jsonl');
   onTestFinished(() => rmSync(folder, { recursive: true }));
 });
-
-async function contentOf(db: RingkeepClient): Promise<Record<string, Record<string, unknown>>> {
-  const content: Record<string, Record<string, unknown>> = {};
-  for (const name of ['', ...(await db.keyspaces())])
-    for await (const { key, value } of (name === '' ? db : db.keyspace(name)).scan())
-      content[name] = { ...content[name], [String(key)]: value };
-  return content;
-}
 
 function failure(text: string): object {
   return { status: 1, stderr: expect.stringContaining(text) };

@@ -1,0 +1,152 @@
+/** The golden backups as `ringkeep backup` sees them: intact, with each kind of file damaged, and with the wrong key. */
+import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import {
+  backup,
+  backupJson,
+  contentOf,
+  copyGoldenBackup,
+  GOLDEN_BACKUP,
+  temporaryFolder,
+} from '../support/backup-command.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { expectRestored } from '../support/golden.ts';
+
+const {
+  moments,
+  testOnlyCredentials: { key: KEY },
+} = GOLDEN_BACKUP;
+
+let cluster: OperatedCluster;
+let db: RingkeepClient;
+
+beforeAll(async () => {
+  cluster = await sharedCluster({ nodes: 1, partitions: 3 });
+  db = cluster.connect();
+});
+afterAll(() => cluster.close());
+beforeEach(() => cluster.clear());
+
+function keyFlags(content: string | Uint8Array): string[] {
+  const file = join(temporaryFolder(), 'key');
+  writeFileSync(file, content);
+  return ['--key-file', file];
+}
+
+function restore(from: string, ...flags: string[]) {
+  return backupJson('restore', '--from', from, '--url', cluster.url, '--yes', ...flags);
+}
+
+it.each(['plain', 'encrypted'] as const)('restores four moments of the %s golden backup', async (name) => {
+  const from = copyGoldenBackup(name);
+  const key = name === 'plain' ? [] : keyFlags(KEY);
+  const { backups, ...verdict } = await backupJson('verify', '--from', from, ...key);
+  expect(verdict).toMatchObject({ status: 0, ok: true, problems: [], periods: [{ from: backups[0].time }] });
+  expect(backups).toMatchObject([{ kind: 'full' }, { kind: 'incremental' }]);
+  for (const [moment, flags] of [
+    [moments.latest, []],
+    [moments.full, ['--backup', backups[0].id]],
+    [moments.archived, ['--until', moments.archived.time]],
+    [moments.incremental, ['--backup', backups[1].id]],
+  ] as const) {
+    const { settings } = await restore(from, '--clean', ...key, ...flags);
+    expect(settings.at(-1)).toMatch(/^Skip users, roles and tokens: this cluster is open/);
+    await expectRestored(db, moment.entries);
+  }
+  expect((await db.increment('salted')).exact).toBe(18n);
+});
+
+it('names the nearest moments if the requested one is not in the target', async () => {
+  const from = copyGoldenBackup('plain');
+  const { backups, periods } = await backupJson('list', '--from', from);
+  await expect(restore(from, '--until', '2020-01-01 00:00Z')).rejects.toThrow(
+    `the nearest later one is --backup ${backups[0].id}`,
+  );
+  await expect(restore(from, '--until', '2999-01-01 00:00Z')).rejects.toThrow(
+    `--until ${periods[0].until}; omit --until`,
+  );
+  await expect(restore(from, '--backup', 'x\u001b')).rejects.toThrow('there is no backup x\\u{1b}');
+  await restore(from, '--until', periods[0].until);
+  await expectRestored(db, moments.latest.entries);
+  rmSync(join(from, 'archive'), { recursive: true });
+  await expect(restore(from, '--until', moments.archived.time)).rejects.toThrow(
+    new RegExp(`earlier moment is --backup ${backups[0].id}.*later one is --backup ${backups[1].id}`),
+  );
+});
+
+it('reads key files as editors and shells write them, and refuses every other key', async () => {
+  const from = copyGoldenBackup('encrypted');
+  const list = (...flags: string[]) => backupJson('list', '--from', from, ...flags);
+  for (const content of [`\ufeff${KEY}\r\n`, Buffer.from(`\ufeff"${KEY}"\r\n`, 'utf16le')])
+    expect(await list(...keyFlags(content))).toMatchObject({ encrypted: true, problems: [] });
+  await expect(list()).rejects.toThrow('are encrypted; pass their key with --key-file');
+  await expect(list(...keyFlags(`${KEY}!`))).rejects.toThrow('were encrypted with another key');
+  for (const content of ['', 'short', `${KEY}\n${KEY}`, Buffer.alloc(32, 0x9f)])
+    await expect(list(...keyFlags(content))).rejects.toThrow('must have one line of text');
+  await expect(list('--key-file', KEY)).rejects.toThrow(/^INVALID_ARGUMENT(?!.*public key)/);
+  await expect(backup('list', '--from', copyGoldenBackup('plain'), ...keyFlags(KEY))).rejects.toThrow(
+    'are not encrypted',
+  );
+});
+
+it('refuses a location that is missing, is empty, or belongs to another cluster', async () => {
+  const empty = temporaryFolder();
+  await expect(backup('list', '--from', join(empty, 'typo'))).rejects.toThrow('it does not exist');
+  await expect(restore(empty)).rejects.toThrow('has no Ringkeep backups');
+  const create = (to: string) => backup('create', '--to', to, '--url', cluster.url);
+  await expect(create('')).rejects.toThrow('must be a directory or s3://');
+  await expect(create(copyGoldenBackup('plain'))).rejects.toThrow(/^WRONG_CLUSTER.*its own directory/);
+  expect(readdirSync(empty)).toEqual([]);
+});
+
+const HARMS: Record<string, (path: string) => void> = {
+  'has a flipped bit': (path) => {
+    const bytes = readFileSync(path);
+    bytes[bytes.length >> 1]! ^= 1;
+    writeFileSync(path, bytes);
+  },
+  'is truncated': (path) => truncateSync(path, statSync(path).size >> 1),
+  'is missing': (path) => rmSync(path),
+};
+
+describe.each(Object.keys(HARMS))('a file that %s', (harm) => {
+  /** Damages one of the files that match, counted from the end, and expects that `verify` names only that one. */
+  async function damage(pattern: RegExp, at = -1) {
+    const from = copyGoldenBackup('plain');
+    const file = readdirSync(from, { recursive: true, encoding: 'utf8' })
+      .filter((name) => pattern.test(name))
+      .sort()
+      .at(at)!;
+    HARMS[harm]!(join(from, file));
+    const verdict = await backupJson('verify', '--from', from);
+    expect(verdict).toMatchObject({ status: 1, ok: false, problems: [{ file }] });
+    return { from, file, verdict };
+  }
+
+  it.each([
+    ['rows', /\.rows$/, -1],
+    ['the log of a backup', /\.log$/, -1],
+    ['a manifest', /^backups\/./, -1],
+    ['a segment of the archive', /^archive\/./, -2],
+  ])('stops a restore if it holds %s, and a salvage lists it', async (_, pattern, at) => {
+    const { from, file, verdict } = await damage(pattern, at);
+    await expect(restore(from)).rejects.toThrow(new RegExp(`^DAMAGED.*${file}.*nothing was restored`));
+    expect(await contentOf(db)).toEqual({});
+    expect(await restore(from, '--salvage')).toMatchObject({ status: 3, lost: [{ file }] });
+    expect(await db.get('user:1')).toMatchObject({ name: 'Ada' });
+    expect(verdict.backups[0].restorable).toBe(true);
+    await restore(from, '--clean', '--until', moments.archived.time);
+    await expectRestored(db, moments.archived.entries);
+  });
+
+  it.each([
+    ['keys', /\.keys$/],
+    ['the descriptor', /^ringkeep-backup$/],
+  ])('does not stop a restore if it holds %s', async (_, pattern) => {
+    const { from } = await damage(pattern);
+    expect(await restore(from)).toMatchObject({ status: 0, lost: [] });
+    await expectRestored(db, moments.latest.entries);
+  });
+});

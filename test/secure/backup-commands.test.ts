@@ -1,0 +1,74 @@
+/** `ringkeep backup` in secure clusters: who may use it, and how it restores users, roles and tokens. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { copyGoldenBackup, GOLDEN_BACKUP } from '../support/backup-command.ts';
+import { expectRestored } from '../support/golden.ts';
+import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { ShellUser } from '../support/shell-user.ts';
+
+const {
+  moments,
+  testOnlyCredentials: { key, password, token },
+} = GOLDEN_BACKUP;
+
+function userOf(cluster: SecureCluster, credentials?: { token: string }): ShellUser {
+  const user = new ShellUser();
+  const files = certificateFiles(cluster.certs, 'user', 'admin');
+  Object.assign(
+    user.env,
+    { RINGKEEP_URL: cluster.url('r1'), RINGKEEP_CA: files.ca },
+    credentials
+      ? { RINGKEEP_TOKEN: credentials.token }
+      : { RINGKEEP_CERT: files.cert, RINGKEEP_KEY: files.key },
+  );
+  return user;
+}
+
+it('restores the users of the golden backup, and replaces existing ones only on request', async () => {
+  const cluster = await SecureCluster.start();
+  const admin = userOf(cluster);
+  admin.env.RINGKEEP_BACKUP_KEY = key;
+  const restore = `backup restore --from ${copyGoldenBackup('encrypted')} --yes --clean`;
+  const readAs = (credentials: object, name = 'user:1') =>
+    outcomeOf(cluster.client('r1', credentials).get(name));
+
+  expect(await admin.ok(`${restore} --no-settings`)).toContain('Users and settings are not restored');
+  await expectRestored(cluster.client('r1'), moments.latest.entries);
+  expect(await readAs({ username: 'ada', password })).toMatch(/^UNAUTHENTICATED/);
+
+  expect(await admin.ok(`${restore} --until ${moments.archived.time}`)).toContain('Add user ada');
+  expect(await readAs({ username: 'ada', password })).toBe('allowed');
+  expect(await readAs({ username: 'ada', password }, 'visits')).toMatch(/^PERMISSION_DENIED/);
+  expect(await readAs({ token })).toMatch(/^UNAUTHENTICATED/);
+  await admin.ok(restore);
+  expect(await readAs({ token })).toBe('allowed');
+
+  await cluster.accessCommand({ order: 'setPassword', name: 'ada', password: 'a later password' });
+  await admin.ok(restore);
+  expect(await readAs({ username: 'ada', password: 'a later password' })).toBe('allowed');
+  await admin.ok(`${restore} --overwrite-settings`);
+  expect(await readAs({ username: 'ada', password })).toBe('allowed');
+});
+
+it('warns about unencrypted users, and refuses a user who is not an administrator', async () => {
+  const cluster = await SecureCluster.start();
+  await cluster.client('r1').keyspace('shop').put('k', 1);
+  const admin = userOf(cluster);
+  expect(await admin.run('backup create --to bk')).toMatchObject({
+    status: 0,
+    stderr: expect.stringContaining('are not encrypted'),
+  });
+
+  const ada = userOf(
+    cluster,
+    await cluster.user('ada', { rights: ['read', 'write', 'watch'], keyspace: 'shop', prefix: '' }),
+  );
+  const restore = `restore --from ${join(admin.home, 'bk')} --yes --clean`;
+  await cluster.client('r1').keyspace('shop').put('k', 2);
+  for (const call of ['create --to bk', 'run --to bk', restore])
+    expect(await ada.refused(`backup ${call}`)).toContain('PERMISSION_DENIED');
+  expect(existsSync(join(ada.home, 'bk'))).toBe(false);
+  expect(await cluster.client('r1').keyspace('shop').get('k')).toBe(2);
+});

@@ -1,0 +1,70 @@
+/** Runs `ringkeep backup` in the test's own process, which saves the start of a process for each call. */
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { onTestFinished, vi } from 'vitest';
+import { buildProgram } from '../../src/cli/main.ts';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import type { CommandResult } from './command.ts';
+import type { GoldenEntry } from './golden.ts';
+
+const GOLDEN = join(import.meta.dirname, '../golden/backups/format-1');
+
+/** The manifest of the golden backups (scripts/golden/make-backup.mjs). */
+export const GOLDEN_BACKUP: {
+  readonly testOnlyCredentials: Record<'key' | 'password' | 'token', string>;
+  readonly moments: Record<
+    'full' | 'archived' | 'incremental' | 'latest',
+    { time: string; entries: GoldenEntry[] }
+  >;
+} = JSON.parse(readFileSync(join(GOLDEN, 'manifest.json'), 'utf8'));
+
+/** Creates a directory that is removed after the test. */
+export function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+/** Returns the path of a temporary copy of a golden target. */
+export function copyGoldenBackup(name: 'plain' | 'encrypted'): string {
+  const folder = temporaryFolder();
+  cpSync(join(GOLDEN, name), folder, { recursive: true });
+  return folder;
+}
+
+/** Runs `ringkeep backup ARGS`, one call at a time. Rejects with the error that the command would print. */
+export async function backup(...args: string[]): Promise<CommandResult> {
+  const result = { status: 0, stdout: '', stderr: '' };
+  const spies = (['stdout', 'stderr'] as const).map((name) =>
+    vi.spyOn(process[name], 'write').mockImplementation((text) => {
+      result[name] += String(text);
+      return true;
+    }),
+  );
+  try {
+    const argv = ['node', 'ringkeep', 'backup', ...args];
+    const program = await buildProgram(argv, (status) => {
+      result.status = status;
+    });
+    await program.parseAsync(argv);
+    return result;
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
+}
+
+/** Runs `ringkeep backup ARGS --json`, and resolves with its result and its exit `status`. */
+export async function backupJson(...args: string[]) {
+  const { status, stdout } = await backup(...args, '--json');
+  return { ...JSON.parse(stdout), status };
+}
+
+/** Resolves with all values of a cluster, by keyspace and key. */
+export async function contentOf(db: RingkeepClient): Promise<Record<string, Record<string, unknown>>> {
+  const content: Record<string, Record<string, unknown>> = {};
+  for (const name of ['', ...(await db.keyspaces())])
+    for await (const { key, value } of (name === '' ? db : db.keyspace(name)).scan())
+      content[name] = { ...content[name], [String(key)]: value };
+  return content;
+}
