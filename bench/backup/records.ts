@@ -3,7 +3,6 @@
  * INVARIANT: a record depends only on its number, revision and size, so the check needs no copy of the data.
  */
 import { createHash } from 'node:crypto';
-import type { Keyspace } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createRandom } from '#src/common/random.ts';
 import { keyName } from '../workload/records.ts';
@@ -22,7 +21,10 @@ export interface DataSet {
   readonly valueBytes: number;
 }
 
-type Store = Pick<Keyspace<Order>, 'put' | 'scan'>;
+interface Store {
+  put(key: string, value: Order): Promise<unknown>;
+  scan(): AsyncIterable<{ readonly key: string; readonly value: Order }>;
+}
 
 /** One in this many records is changed before the incremental backup. */
 const CHANGE_EVERY = 100;

@@ -43,6 +43,7 @@ const IDLE_PERCENT = 25;
 const IDLE_WINDOW = { settleSeconds: 0, seconds: 0.5 };
 const IDLE_WINDOWS_MAX = 40;
 const REQUEST_TIMEOUT_MS = 60_000;
+const KEYSPACE = 'orders';
 
 /** A running cluster, and the keyspace of its records. */
 interface Site {
@@ -73,7 +74,7 @@ class SizePart {
     const client = connect(cluster.url, { mode: 'direct', requestTimeoutMs: REQUEST_TIMEOUT_MS });
     try {
       await cluster.waitUntilHealthy();
-      return await work({ cluster, store: client.keyspace<Order>('orders', { codec: 'json' }) });
+      return await work({ cluster, store: client.keyspace<Order>(KEYSPACE, { codec: 'json' }) });
     } finally {
       await client.close();
       await cluster.stop();
@@ -81,20 +82,23 @@ class SizePart {
     }
   }
 
-  /** Waits for the compactions that earlier steps have caused, so that no command pays for them. */
-  async #waitUntilIdle(cluster: ClusterUnderTest): Promise<void> {
-    for (let window = 0; window < IDLE_WINDOWS_MAX && !this.#flags.quick; window += 1)
-      if (((await measureIdle(cluster.servers(), IDLE_WINDOW, this.#context.stopped)) ?? 0) < IDLE_PERCENT)
-        return;
+  /** Waits for the compactions that earlier steps have caused. Resolves with a note if they go on. */
+  async #waitUntilIdle(cluster: ClusterUnderTest): Promise<string[]> {
+    if (this.#flags.quick) return [];
+    for (let window = 0; window < IDLE_WINDOWS_MAX; window += 1) {
+      const percent = await measureIdle(cluster.servers(), IDLE_WINDOW, this.#context.stopped);
+      if (percent === null || percent < IDLE_PERCENT) return [];
+    }
+    return ['the servers were still busy when the command started'];
   }
 
   async #time({ cluster }: Site, args: readonly string[]): Promise<Measurement> {
-    await this.#waitUntilIdle(cluster);
+    const notes = await this.#waitUntilIdle(cluster);
     const before = cpuSecondsOf(cluster);
     const { stdout, ...usage } = await this.#commands.run([...args, '--json']);
     const { addedBytes } = JSON.parse(stdout || '{}') as { addedBytes?: number };
     const stored = addedBytes !== undefined && { storedMB: addedBytes / 1e6 };
-    return { values: { ...usage, serverCpuSeconds: cpuSecondsOf(cluster) - before, ...stored } };
+    return { values: { ...usage, serverCpuSeconds: cpuSecondsOf(cluster) - before, ...stored }, notes };
   }
 
   /** Measures the steps on a cluster that has the records, and returns a function that looks a result up. */
@@ -117,7 +121,8 @@ class SizePart {
         this.withCluster(async (site) => {
           const measurement = await timeOn(site, 'backup', 'restore', '--from', target, '--yes');
           await checkRecords(site.store, dataSet);
-          return { ...measurement, notes: [`the restored cluster has all ${dataSet.records} records`] };
+          this.#context.log(`  the restored cluster has all ${dataSet.records} records`);
+          return measurement;
         }),
       import: () => this.withCluster((site) => timeOn(site, 'import', exported)),
     };
@@ -147,6 +152,17 @@ export function measureSize(
       context.log(`loading ${to - from} records`);
       const dataSet = { records: to, valueBytes };
       await loadRecords(source.store, dataSet, from);
+      // The first read after loading costs the nodes twice as much as later ones, whichever command makes it.
+      await commands.run([
+        'scan',
+        '--count',
+        '--keyspace',
+        KEYSPACE,
+        '--url',
+        source.cluster.url,
+        '--timeout',
+        `${REQUEST_TIMEOUT_MS}`,
+      ]);
       return dataSet;
     };
     const tenth = Math.ceil(records / 10);
