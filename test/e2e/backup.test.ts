@@ -94,9 +94,10 @@ it('runs every command of the manual', async () => {
   expect(await contentOf(other.connect())).toEqual(content);
 
   // Partitions have lost their only replica, and the service has backed them up empty.
-  await cluster.node('n2').kill();
+  const lost = cluster.leaderOf('user0');
+  await lost.kill();
   const hint = /ringkeep backup restore .*--partitions (\S+).*/.exec(
-    await operator.ok('recover n2 --allow-empty --yes'),
+    await operator.ok(`recover ${lost.id} --allow-empty --yes`),
   )!;
   await soon(async () => expect((await list()).backups).toHaveLength(2));
   await waitForArchive();
@@ -115,8 +116,8 @@ it('runs every command of the manual', async () => {
   // The backup is damaged.
   const { backups, encrypted } = await list();
   expect(encrypted).toBe(true);
-  for (const number of [1, 2, 3])
-    rmSync(join(operator.home, 'offsite/data', backups[0].id, `${number}.rows`));
+  const folder = join(operator.home, 'offsite/data', backups[0].id);
+  for (const file of readdirSync(folder)) if (file.endsWith('.rows')) rmSync(join(folder, file));
   await operator.type('ringkeep backup verify --from offsite', { status: 1 });
   await other.clear();
   expect(await operator.type(next(), { url: other.url, status: 3 })).toMatch(

@@ -31,7 +31,7 @@ it('backs up, verifies, restores and prunes through faults, and prints no secret
   const printed: string[] = [];
   const run = async (call: string, status: number, env: NodeJS.ProcessEnv = {}): Promise<string> => {
     const result = await user.run(call, { env });
-    printed.push(result.stdout + result.stderr);
+    printed.push(result.stderr + result.stdout);
     expect(result.status, printed.at(-1)).toBe(status);
     return printed.at(-1)!;
   };
@@ -43,7 +43,7 @@ it('backs up, verifies, restores and prunes through faults, and prints no secret
   expect(await run('backup verify', 0)).toMatch(/retrying: .*All are intact/s);
   await db.clear('');
   proxy.inject([{ kind: 'stall-body' }, { kind: 'cut-body' }], /^GET .*\.rows/);
-  expect(await run('backup restore --yes --s3-timeout 2s', 0)).toMatch(/Restored 200 keys.*retrying: /s);
+  expect(await run('backup restore --yes --s3-timeout 2s', 0)).toMatch(/retrying: .*Restored 200 keys/s);
   expect(await contentOf(db)).toEqual(content);
   expect(JSON.parse(await run('backup prune --keep 1h --json', 0))).toMatchObject({ removedFiles: 0 });
   expect(await run('status', 0)).toContain(location);

@@ -15,6 +15,7 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { formatBytes } from '../../common/format.ts';
 import {
   BACKUP_ARCHIVE_INTERVAL_MS,
+  BACKUP_PROTOCOL,
   BACKUP_REQUEST_TIMEOUT_MS,
   CONNECT_TIMEOUT_MS,
 } from '../../common/limits.ts';
@@ -120,11 +121,12 @@ async function create(
       note(flags, 'interrupted; repeat the command to resume the backup');
       return EXIT.INTERRUPTED;
     }
-    if (/^(UNAUTHENTICATED|PERMISSION_DENIED|VERSION_MISMATCH)$/.test(error.code)) throw error;
-    throw new RingkeepError(
-      error.code,
-      `${messageWithoutCode(error)}; repeat the command to resume the backup`,
-    );
+    if (/^(UNAUTHENTICATED|PERMISSION_DENIED)$/.test(error.code)) throw error;
+    const advice =
+      error.code === 'VERSION_MISMATCH'
+        ? `backups need protocol ${BACKUP_PROTOCOL}, so use \`ringkeep export\` until the upgrade is complete`
+        : 'repeat the command to resume the backup';
+    throw new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice}`);
   }
   const { location } = repository.target;
   const summary = summarizeBackup(backup);
