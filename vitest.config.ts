@@ -88,7 +88,7 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       },
-      ...['etcd', 'secure', 'grpcurl', 's3', 'disk', 'netns', 'soak', 'monitoring'].map((name) => ({
+      ...['etcd', 'secure', 'grpcurl', 's3', 'backup', 'disk', 'netns', 'soak', 'monitoring'].map((name) => ({
         test: {
           name,
           include: [`test/${name}/**/*.test.ts`],

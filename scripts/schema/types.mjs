@@ -74,6 +74,7 @@ const OPTIONAL = {
   Row: ['expiresAt'],
   Rows: ['index', 'count', 'view', 'packed', 'backup'],
   Changes: ['more', 'archive', 'time'],
+  SnapshotPartition: ['time'],
   PeerMessage: ['relayed'],
   Append: ['traces', 'archivedIndex'],
   ReplicaReport: ['lacksArchiveLog'],

@@ -66,8 +66,9 @@ export function chooseKept(
   const { backups, segments } = catalog;
   const newest = Math.min(now, Math.max(backups.at(-1)?.time ?? 0, segments.at(-1)?.until ?? 0));
   const windowStart = newest - Math.min(...keep.map(({ count, unitMs }) => count * unitMs));
-  const windowBase = backups.findLast(({ time }) => time <= windowStart) ?? backups[0];
-  const archiveFrom = Math.min(windowBase?.time ?? 0, latestBase(catalog)?.time ?? 0);
+  // The last backup before the window need not be the one whose archive reaches furthest into it.
+  const older = backups.filter(({ time }) => time <= windowStart);
+  const archiveFrom = (latestBase({ ...catalog, backups: older }) ?? backups[0])?.time ?? 0;
   const kept = backups.filter(
     ({ time }, at) =>
       time >= archiveFrom ||
@@ -94,8 +95,9 @@ export async function prune(repository: Repository, { keep, isDryRun }: PruneOpt
   }
   const { kept, archiveFrom } = chooseKept(catalog, keep, Date.now());
   const removed = catalog.backups.filter((backup) => !kept.includes(backup));
-  const live = catalog.unfinished.filter(({ updatedAt }) => updatedAt > Date.now() - 2 * BACKUP_RESUME_MS);
-  const abandoned = catalog.unfinished.filter((copy) => !live.includes(copy));
+  const attempts = [...catalog.unfinished, ...catalog.superseded];
+  const live = attempts.filter(({ updatedAt }) => updatedAt > Date.now() - 2 * BACKUP_RESUME_MS);
+  const abandoned = attempts.filter((copy) => !live.includes(copy));
   const needed = new Set([...kept, ...live].flatMap(filesOf).map(({ name }) => name));
   const data = [...catalog.dataFiles]
     .filter(([name]) => !needed.has(name) && !live.some(({ id }) => id === backupIdOf(name)))

@@ -39,6 +39,7 @@ export const SUITES: readonly Suite[] = [
   },
   { name: 'grpcurl', command: vitest('--project grpcurl'), packages: ['grpcurl'] },
   { name: 's3', command: vitest('--project s3'), packages: ['minio-server'] },
+  { name: 'backup', command: vitest('--project backup'), packages: ['minio-server'] },
   {
     name: 'console',
     command: vitest('--project console'),

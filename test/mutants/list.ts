@@ -2,6 +2,7 @@
  * All mutants: at least one for each guarantee and each numbered invariant of the simulation, and one for a rule, not one for each
  * way to break it. One that survives means that its check, or the fault that brings it out, is gone.
  */
+import { BACKUP_MUTANTS } from './backups.ts';
 import { CLIENT_MUTANTS } from './clients.ts';
 import { COALESCING_MUTANTS } from './coalescing.ts';
 import { CONTROLLER_MUTANTS } from './controller.ts';
@@ -30,4 +31,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...SESSION_ARCHIVE_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...RECOVERY_MUTANTS,
+  ...BACKUP_MUTANTS,
 ];

@@ -20,7 +20,15 @@ const LOADER = pathToFileURL(join(ROOT, 'test/support/typescript-loader.mjs')).h
 const CHILD = join(import.meta.dirname, 'child.ts');
 const BROKEN_MUTANT = /ReferenceError|SyntaxError|TypeError|is not defined|is not a function|Test timed out/;
 const SOURCES = readSources('code', 'src');
-const TESTS = readSources('tests', 'src', 'test/sim', 'test/contract', 'test/store', 'test/etcd');
+const TESTS = readSources(
+  'tests',
+  'src',
+  'test/sim',
+  'test/contract',
+  'test/store',
+  'test/etcd',
+  'test/cluster/backup-engine',
+);
 
 /** Finds the one file that has a unit test of this title. */
 export function findTestFile(title: string): string {

@@ -11,7 +11,7 @@ import {
   unpackBackupRows,
   type WatchOperation,
 } from '../../wire/protocol/index.ts';
-import type { PartitionCut } from '../files/index.ts';
+import type { Manifest } from '../files/index.ts';
 
 /** The number of partitions whose logs are asked at a time. */
 export const LOG_REQUESTS_AT_A_TIME = 32;
@@ -103,11 +103,11 @@ export class ClusterReader {
     );
   }
 
-  /** Takes a snapshot, and resolves with its position in each partition. It closes the snapshot at once. */
-  async cut(options: RequestOptions): Promise<PartitionCut[]> {
+  /** Takes a snapshot, and resolves with its time and its position in each partition. It closes the snapshot at once. */
+  async cut(options: RequestOptions): Promise<Pick<Manifest, 'cut' | 'time'>> {
     const views = await takeSnapshot(this.#context, options);
     await sendToViews(this.#context, 'SNAPSHOT_CLOSE', views);
-    return this.partitions.map((partition) => {
+    const cut = this.partitions.map((partition) => {
       const { index, patches } = views.get(partition)!;
       const rows = [...patches].map(([name, { apply, isAddition }]): BackupRow => {
         const content = apply(undefined);
@@ -117,5 +117,7 @@ export class ClusterReader {
       });
       return { index, patches: packBackupRows(rows).toString('base64') };
     });
+    // All partitions are paused at the moment when the last one is.
+    return { cut, time: Math.max(...[...views.values()].map(({ time }) => time)) };
   }
 }

@@ -2,7 +2,8 @@
  * Takes a backup. It copies the partitions without a snapshot while it follows their logs, and ends at an exact cut.
  * It never changes a file that another backup needs, so any number of them may run at once.
  * INVARIANT: an attempt records its progress before it writes any data file, and removes that record only after it
- * has written its manifest. `prune` relies on this.
+ * has written its manifest. It never removes the record of another attempt, which may still be running. `prune` relies
+ * on this.
  */
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_LAYERS_MAX, BACKUP_RESUME_MS } from '../../common/limits.ts';
@@ -71,7 +72,7 @@ function chooseBase(
   const resumable = unfinished.filter(
     (copy) =>
       copy.clusterId === clusterId &&
-      copy.updatedAt > Math.max(Date.now() - BACKUP_RESUME_MS, newest?.time ?? 0) &&
+      copy.updatedAt > Date.now() - BACKUP_RESUME_MS &&
       (copy.isFull || !mustBeFull),
   );
   return resumable.sort((a, b) => a.updatedAt - b.updatedAt).at(-1) ?? (mustBeFull ? undefined : newest);
@@ -239,8 +240,7 @@ class Attempt {
     const anchor = this.#options.anchor?.() ?? (await listSegments(repository.target)).at(-1)?.name ?? null;
     let settings = await this.#options.readSettings();
     for (;;) {
-      const cut = await reader.cut(options);
-      const time = Math.max(...(await reader.logEnds(options)).map((end) => end.time));
+      const { cut, time } = await reader.cut(options);
       const before = settings;
       settings = await this.#options.readSettings();
       if (JSON.stringify(before) === JSON.stringify(settings)) return { cut, time, anchor, settings };
@@ -290,9 +290,7 @@ export async function createBackup(
     options.onStart?.(() => attempt.progress);
     try {
       const manifest = await attempt.run();
-      // An earlier attempt that is still running writes its record again.
-      const superseded = found.unfinished.filter(({ clusterId }) => clusterId === manifest.clusterId);
-      await repository.target.delete([...superseded, manifest].map(({ id }) => unfinishedName(id)));
+      await repository.target.delete([unfinishedName(manifest.id)]);
       return manifest;
     } catch (error) {
       const mayRetry = error instanceof HistoryLostError || error instanceof DamagedFileError;

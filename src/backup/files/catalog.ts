@@ -20,7 +20,10 @@ const READS_AT_A_TIME = 8;
 export interface Backups {
   /** The size of each data file, by name. */
   readonly dataFiles: ReadonlyMap<string, number>;
+  /** The attempts that have made progress since the newest complete backup. */
   readonly unfinished: readonly Unfinished[];
+  /** The other attempts. They are not worth resuming, but one that is still running needs its files. */
+  readonly superseded: readonly Unfinished[];
   /** The complete backups, the oldest first. */
   readonly backups: readonly Manifest[];
   /** The manifests that are damaged, and those that are missing although the data of their backup is the newest. */
@@ -62,17 +65,21 @@ async function readFolder<T>(repository: Repository, folder: string): Promise<[T
 /** Lists the backups of a target. */
 export async function readBackups(repository: Repository): Promise<Backups> {
   const listed = (await repository.target.list('data/')).filter(({ name }) => backupIdOf(name) !== null);
-  const [unfinished, damagedProgress] = await readFolder<Unfinished>(repository, 'unfinished/');
+  const [attempts, damagedProgress] = await readFolder<Unfinished>(repository, 'unfinished/');
   const [backups, damagedManifests] = await readFolder<Manifest>(repository, 'backups/');
   backups.sort((a, b) => a.time - b.time);
-  const known = [...unfinished, ...backups].map(({ id }) => id);
+  const known = [...attempts, ...backups].map(({ id }) => id);
   for (const { file } of [...damagedProgress, ...damagedManifests]) known.push(backupIdOf(file)!);
   const newest = backupIdOf(listed.at(-1)?.name ?? '');
   // Ids of the same second have no order.
   if (newest !== null && known.every((id) => id.slice(0, 16) < newest.slice(0, 16)))
     damagedManifests.push(missingFile(manifestName(newest)));
   const dataFiles = new Map(listed.map(({ name, bytes }) => [name, bytes]));
-  return { dataFiles, unfinished, backups, damagedManifests, damagedProgress };
+  const isSuperseded = ({ id, updatedAt }: Unfinished): boolean =>
+    backups.some((backup) => backup.id === id || backup.time >= updatedAt);
+  const unfinished = attempts.filter((attempt) => !isSuperseded(attempt));
+  const superseded = attempts.filter(isSuperseded);
+  return { dataFiles, unfinished, superseded, backups, damagedManifests, damagedProgress };
 }
 
 /** Lists the segments of a target's archive, sorted by name. */

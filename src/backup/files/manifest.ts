@@ -57,7 +57,7 @@ export interface PartitionCut {
 
 /** Describes a complete backup. */
 export interface Manifest extends Copy {
-  /** The cluster's time just after the cut, in Unix ms. */
+  /** The cluster's time at the cut, in Unix ms. */
   readonly time: number;
   /** By partition. */
   readonly cut: readonly PartitionCut[];

@@ -99,7 +99,7 @@ function keyError({ target, isEncrypted }: Repository, { problem }: KeyMismatchE
 }
 
 /**
- * Reads the descriptor. If it is damaged or missing, a manifest or a segment shows whether the key fits. Resolves
+ * Reads the descriptor. If it is damaged or missing, a manifest shows whether the key fits. Resolves
  * with null if the target is empty.
  */
 async function readDescriptor(repository: Repository): Promise<Descriptor | DamagedFileError | null> {

@@ -1,7 +1,9 @@
 /**
  * Sorts the changes of a restore by partition and name, in bounded memory. What does not fit is written to a temporary
  * file as sorted runs.
- * INVARIANT: changes of the same name keep the order in which they were added.
+ * INVARIANT: changes of the same name take effect in the order in which they were added.
+ * INVARIANT: a run yields at most one change of each name, so a key that was written very often costs a merge no more
+ * memory than any other.
  * INVARIANT: the temporary file has no name and is encrypted with a key that only this process knows, so a crash
  * leaves nothing behind.
  */
@@ -39,6 +41,17 @@ function* splitIntoBlocks(rows: readonly BackupRow[]): Generator<BackupRow[]> {
     start = at + 1;
     bytes = 0;
   }
+}
+
+/** Replaces the sorted puts, deletes and touches of each name with one change that has the same effect. */
+function collapse(changes: readonly BackupRow[]): BackupRow[] {
+  const collapsed: BackupRow[] = [];
+  for (const change of changes) {
+    const before = collapsed.at(-1)?.name === change.name ? collapsed.pop() : undefined;
+    const { version, expiresAt } = change;
+    collapsed.push(before && change.kind === 'touch' ? { ...before, version, expiresAt } : change);
+  }
+  return collapsed;
 }
 
 /** Collects changes, and returns them sorted. */
@@ -98,15 +111,20 @@ export class ChangeSorter {
     return { offset, length: bytes.length };
   }
 
+  async #read({ offset, length }: Block, isWanted: (row: BackupRow) => boolean): Promise<BackupRow[]> {
+    const { buffer } = await this.#file!.read(Buffer.alloc(length), 0, length, offset);
+    const content = await this.#envelope.unwrap(`temporary/${offset}`, buffer);
+    const rows = collapse(unpackBackupRows(content).filter(isWanted));
+    // A block with many changes of one name is large, and the copy lets go of it.
+    return content.length > 2 * BLOCK_BYTES ? unpackBackupRows(packBackupRows(rows)) : rows;
+  }
+
   /** Returns the sorted runs of a partition, the oldest first, with only the changes that `isWanted` accepts. */
   sources(partition: number, isWanted: (row: BackupRow) => boolean): RowSource[] {
     const read = async function* (this: ChangeSorter, run: readonly Block[]): AsyncGenerator<BackupRow[]> {
-      for (const { offset, length } of run) {
-        const { buffer } = await this.#file!.read(Buffer.alloc(length), 0, length, offset);
-        yield unpackBackupRows(await this.#envelope.unwrap(`temporary/${offset}`, buffer)).filter(isWanted);
-      }
+      for (const block of run) yield await this.#read(block, isWanted);
     };
-    const inMemory = (this.#unsorted.get(partition) ?? []).filter(isWanted).sort(byName);
+    const inMemory = collapse((this.#unsorted.get(partition) ?? []).filter(isWanted).sort(byName));
     return [...(this.#runs.get(partition) ?? []).map((run) => read.call(this, run)), sourceOf(inMemory)];
   }
 

@@ -158,7 +158,7 @@ export class RestoredState {
       await this.#visit(name);
       this.#frontier.advance();
     }
-    if (this.#options.isSalvage) this.#frontier.ignoreDependencies();
+    if (this.#losses.size > 0) this.#frontier.ignoreDependencies();
   }
 
   /** Applies a segment, after those of its predecessors that are needed and have not been read. */

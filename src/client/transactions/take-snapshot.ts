@@ -38,6 +38,8 @@ export interface PartitionView {
   readonly view: string;
   /** The log index of the partition's state in the view. */
   readonly index: number;
+  /** When the partition stopped committing for the snapshot, in Unix ms by its leader's clock. */
+  readonly time: number;
   /** The changes that the view lacks, by key name. */
   readonly patches: Map<string, Patch>;
 }
@@ -162,9 +164,9 @@ class SnapshotTaker {
   /** Reads the changes that the views lack. */
   async #complete(captured: ReadonlyMap<number, Captured>): Promise<Map<number, PartitionView>> {
     const result = new Map(
-      [...captured].map(([partition, { view, index }]) => [
+      [...captured].map(([partition, { view, index, time = 0 }]) => [
         partition,
-        { view, index, patches: new Map<string, Patch>() },
+        { view, index, time, patches: new Map<string, Patch>() },
       ]),
     );
     const add = (partition: number, patch: Patch): void =>

@@ -108,7 +108,10 @@ export class ReplicaDriver {
     if (operation === 'validate') return transactions.validate(handle, request.validate!);
     if (leader.isPaused)
       return this.replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
-    if (operation === 'watch') return readIndex.read(handle, () => watches.add(handle, request));
+    if (operation === 'watch') {
+      const arrivalTime = leader.clock;
+      return readIndex.read(handle, () => watches.add(handle, request, arrivalTime));
+    }
     if (operation === 'salt') return salting.request(handle, userKey(keyspace, request.key), request.salt!);
     if (operation === 'reserve') return transactions.reserve(handle, request.reserve!);
     if (operation === 'transact') return transactions.coordinator.transact(handle, request, client);

@@ -101,3 +101,21 @@ it('an idempotency key has at most so many bytes', () => {
   expect(codeOf(asked(IDEMPOTENCY_KEY_BYTES_MAX))).toBeUndefined();
   expect(codeOf(asked(IDEMPOTENCY_KEY_BYTES_MAX + 1))).toBe('INVALID_ARGUMENT');
 });
+
+describe('a page for a backup', () => {
+  const page = (fields: object): Request => {
+    const scan = { partition: 0, cursor: Buffer.alloc(0), bytesMax: 1, allKeyspaces: true, backup: true };
+    return batch([], { operation: 'scan', batch: null, scan: { ...scan, ...fields } });
+  };
+
+  it.each([
+    { reverse: true },
+    { keyspacesOnly: true },
+    { view: 'v' },
+    { viewUse: 'VIEW_OPEN' },
+    { content: 'SCAN_COUNT' },
+  ])('cannot have %j', (fields) => {
+    expect(codeOf(page({}))).toBeUndefined();
+    expect(checkRequest(page(fields), VALUE_MAX)?.message).toContain('a page for a backup cannot');
+  });
+});

@@ -127,3 +127,20 @@ it('names the role of each right', () => {
     [explain(rights, 'scan', '', 'ab'), explain(rights, 'scan', '', '')].map(({ allowed }) => allowed),
   ).toEqual([true, false]);
 });
+
+it.each([{ archive: true }, { archiveTarget: 'target' }])(
+  'lets only an administrator watch with %j',
+  (fields) => {
+    const watch = request({ watch: { allKeyspaces: true, ...fields } });
+    expect(missingRight(only(['watch', 'administer'], '', null), watch)).toBeNull();
+    expect(missingRight(only(['read', 'write', 'watch'], '', null), watch)).toBe('administer');
+    expect(missingRight(only(['administer'], '', null), watch)).toBe('watch');
+    expect(missingRight(only(ALL), request({ watch: { ...range, ...fields } }))).toBe('administer');
+  },
+);
+
+it('gives a page for a backup only to a user who may read all keys', () => {
+  const page = request({ scan: { allKeyspaces: true, backup: true } });
+  expect(missingRight(only(['read'], '', null), page)).toBeNull();
+  expect(missingRight(only(ALL, ''), page)).toBe('read');
+});

@@ -1370,15 +1370,17 @@ function writeSnapshotPartition(writer: ProtoWriter, message: wire.SnapshotParti
   for (const item of message.prepared) { const max = bytesMax, mark = writer.begin(3, max); writeSnapshotPart(writer, item); writer.end(mark); }
   for (const item of message.committed) { const max = bytesMax, mark = writer.begin(4, max); writeSnapshotPart(writer, item); writer.end(mark); }
   for (const item of message.counters) { const max = bytesMax, mark = writer.begin(5, max); writeSnapshotCounter(writer, item); writer.end(mark); }
+  if (message.time) writer.uint(6, message.time);
 }
 function readSnapshotPartition(reader: ProtoReader, outer: number): wire.SnapshotPartition {
-  const message: Writable<wire.SnapshotPartition> = { partition: 0, index: 0, prepared: [], committed: [], counters: [] };
+  const message: Writable<wire.SnapshotPartition> = { partition: 0, index: 0, prepared: [], committed: [], counters: [], time: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.index = reader.uint();
     else if (field === 3) message.prepared.push(readSnapshotPart(reader, reader.enter()));
     else if (field === 4) message.committed.push(readSnapshotPart(reader, reader.enter()));
     else if (field === 5) message.counters.push(readSnapshotCounter(reader, reader.enter()));
+    else if (field === 6) message.time = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

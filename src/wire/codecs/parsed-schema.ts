@@ -31,7 +31,7 @@ export const PARSED_SCHEMA: Readonly<Record<string, string>> = {
   SnapshotOperation: '{"fields":{"step":{"type":"SnapshotStep","id":1},"partition":{"type":"uint32","id":2},"view":{"type":"string","id":3},"holdMs":{"type":"uint32","id":4},"transaction":{"type":"string","id":5},"counter":{"type":"SnapshotCounter","id":6}}}',
   SnapshotStep: '{"values":{"SNAPSHOT_LOCATE":0,"SNAPSHOT_HOLD":1,"SNAPSHOT_RELEASE":2,"SNAPSHOT_READ_PREPARED":3,"SNAPSHOT_READ_SUB_COUNTER":4,"SNAPSHOT_RENEW":5,"SNAPSHOT_CLOSE":6}}',
   SnapshotReply: '{"fields":{"view":{"type":"string","id":1},"partitions":{"rule":"repeated","type":"SnapshotPartition","id":2}}}',
-  SnapshotPartition: '{"fields":{"partition":{"type":"uint32","id":1},"index":{"type":"uint64","id":2},"prepared":{"rule":"repeated","type":"SnapshotPart","id":3},"committed":{"rule":"repeated","type":"SnapshotPart","id":4},"counters":{"rule":"repeated","type":"SnapshotCounter","id":5}}}',
+  SnapshotPartition: '{"fields":{"partition":{"type":"uint32","id":1},"index":{"type":"uint64","id":2},"prepared":{"rule":"repeated","type":"SnapshotPart","id":3},"committed":{"rule":"repeated","type":"SnapshotPart","id":4},"counters":{"rule":"repeated","type":"SnapshotCounter","id":5},"time":{"type":"uint64","id":6}}}',
   SnapshotPart: '{"fields":{"transaction":{"type":"string","id":1},"partition":{"type":"uint32","id":2},"index":{"type":"uint64","id":3}}}',
   SnapshotCounter: '{"fields":{"keyspace":{"type":"string","id":1},"key":{"type":"bytes","id":2},"salts":{"type":"Salts","id":3}}}',
   SaltOperation: '{"fields":{"copies":{"type":"uint32","id":1},"counter":{"type":"bool","id":2},"delta":{"type":"sint64","id":3}}}',

@@ -226,6 +226,7 @@ export interface SnapshotPartition {
   prepared: SnapshotPart[]; // The parts of transactions that wait here to be written.
   committed: SnapshotPart[]; // The parts, in other partitions, of transactions that committed here.
   counters: SnapshotCounter[];
+  time?: number; // When the hold began, in Unix ms by the node's clock. No entry in the view is later.
 }
 /** The part of a transaction in one partition, identified by the log entry that prepared it. */
 export interface SnapshotPart {

@@ -71,7 +71,7 @@ function sizeOfConflict(conflict: TransactionConflict | null | undefined): numbe
 function sizeOfSnapshot({ view, partitions }: SnapshotReply): number {
   let size = text(view);
   for (const { prepared, committed, counters } of partitions) {
-    size += NESTED + 2 * NUMBER;
+    size += NESTED + 3 * NUMBER;
     for (const { transaction } of [...prepared, ...committed])
       size += NESTED + 2 * NUMBER + text(transaction);
     for (const counter of counters) size += sizeOfCounter(counter);

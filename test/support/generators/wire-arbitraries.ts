@@ -284,6 +284,7 @@ const snapshotPartition = fc.record({
   prepared: parts,
   committed: parts,
   counters: few(counter),
+  time: uint64,
 });
 const timing = fc.option(
   fc.record({

@@ -198,3 +198,13 @@ describe('a watch whose read fails', () => {
     expect(bench.node('a').eventNames).toContain('replica_damaged');
   });
 });
+
+it('tells a backup the time before the leader was confirmed, however long that took', () => {
+  const bench = benchWithWrites(1);
+  const leader = bench.node('a');
+  const arrivalTime = leader.driver.leadership!.leader.clock;
+  bench.latencyMs = 60;
+  const id = bench.put('a', { sequence: 1_000, operation: 'watch', watch: { ...ALL, archive: true } });
+  bench.advance(400);
+  expect(leader.replies.find((reply) => reply.id === id)?.changes?.time).toBe(arrivalTime);
+});

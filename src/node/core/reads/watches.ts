@@ -112,12 +112,12 @@ export class Watches {
 
   /**
    * Accepts a watch request, after the leadership has been confirmed as for a linearizable read. Answers it
-   * at once, or later when there are changes or its wait time ends.
+   * at once, or later when there are changes or its wait time ends. `arrivalTime` is the leader's clock
+   * before that confirmation, which says nothing about the writes that were acknowledged while it took place.
    */
-  add(handle: RequestHandle, { watch, keyspace }: Request): void {
+  add(handle: RequestHandle, { watch, keyspace }: Request, arrivalTime: number): void {
     const { after, now, keysOnly, bytesMax, waitMs, archive } = watch!;
     const decided = this.#machine.decidedIndex;
-    const arrivalTime = this.#leader.clock;
     const { archiveTarget, archivedIndex } = watch!;
     if (archive && archiveTarget && archivedIndex) this.#leader.onArchived(archiveTarget, archivedIndex);
     if (now) {

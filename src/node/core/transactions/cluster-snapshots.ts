@@ -37,6 +37,8 @@ interface Hold {
   readonly id: string;
   readonly user: number;
   readonly leaderships: readonly HeldLeadership[];
+  /** The latest clock of those leaders when the hold began, in Unix ms. */
+  readonly time: number;
   /** When the hold lapses, and once commits have resumed when the reply is due, in ms on the core's clock. */
   endsAt: number;
   isPaused: boolean;
@@ -144,7 +146,8 @@ export class ClusterSnapshots {
     if (refusal !== null) return this.#host.fail(handle, refusal);
     const leaderships = this.#leaderships().filter(({ leader }) => leader.serving);
     const id = this.#views.newId();
-    const state = { isPaused: true, captured: null, isOpen: false, release: null };
+    const time = Math.max(0, ...leaderships.map(({ leader }) => leader.clock));
+    const state = { time, isPaused: true, captured: null, isOpen: false, release: null };
     this.#holds.set(id, { id, user: handle.user, leaderships, endsAt: now + holdMs, ...state });
     for (const { leader } of leaderships) leader.commitHolds++;
     this.#reply(
@@ -180,7 +183,12 @@ export class ClusterSnapshots {
   #tryCapture(hold: Hold, current: readonly HeldLeadership[]): void {
     const replicas = current.map(({ leader }) => leader.replica);
     if (replicas.some(({ machine, log }) => machine.decidedIndex < log.commitIndex)) return;
-    hold.captured = new Map(current.map(({ leader }) => [leader, describePartition(leader.replica.machine)]));
+    hold.captured = new Map(
+      current.map(({ leader }) => [
+        leader,
+        { ...describePartition(leader.replica.machine), time: hold.time },
+      ]),
+    );
     const states = replicas.map((replica) => {
       const { machine } = replica;
       machine.submitDecided();
