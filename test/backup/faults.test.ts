@@ -45,6 +45,8 @@ const NODE_FLAGS = ['--wal-segment-bytes', '--wal-retention-bytes', '--checkpoin
   '131072',
 ]);
 const MOMENTS_PER_CHECK = 20;
+/** No moment is chosen this close to the end of the archive, which may lack the rest of a transaction. */
+const END_MARGIN_MS = 5_000;
 const WAIT_MS = 120_000;
 
 /** Keeps the files that never change in memory, so that a moment costs few requests. */
@@ -142,7 +144,6 @@ class Checker {
     await delay(Math.max(0, time + SKEW_MS - Date.now()));
     await this.#workload.catchUp();
     const claim = { time, isExact: moment.backup !== undefined, expiredUntil: time + SKEW_MS };
-    // Only a chosen moment near the end of the archive may lack the rest of a transaction, and none is chosen there.
     expect(time).toBe(moment.until ?? time);
     expect(this.#history.judge(keys, claim), JSON.stringify(moment)).toEqual([]);
     return time;
@@ -151,7 +152,7 @@ class Checker {
   /** Chooses a moment between the start and the acknowledgement of a transfer, by the clock of some node. */
   chooseMoment(from: number, until: number): number | null {
     const inside = this.#history.transfers.filter(
-      ({ call }) => call.start > from + SKEW_MS && call.end < until - SKEW_MS,
+      ({ call }) => call.start > from + SKEW_MS && call.end < until - END_MARGIN_MS,
     );
     if (inside.length === 0) return null;
     const pick = (): (typeof inside)[number]['call'] => inside[this.#random.integer(inside.length)]!.call;
@@ -377,19 +378,21 @@ it('restores only states that the history had, and loses no acknowledged write',
   await workload.stop();
   const stoppedAt = Date.now();
   await faults.waitForArchive(stoppedAt + 2 * SKEW_MS);
-  await faults.prune();
   await checker.checkAll();
-  expect(await checker.check({})).toBeGreaterThan(stoppedAt + SKEW_MS);
-  const { problems, periods } = await verify(repository);
-  expect([problems, periods.length, checker.chains.size]).toEqual([[], 1, 1]);
 
-  const time = checker.chooseMoment(periods[0]!.from, stoppedAt)!;
+  const time = checker.chooseMoment(periodsOf(await readCatalog(repository))[0]!.from, stoppedAt)!;
   const keys = await restoreIntoNewCluster(time, processes.env);
   expect(history.judge(keys, { time, isExact: false, expiredUntil: Date.now() })).toEqual([]);
   // The same keys must not pass for a later moment.
   expect(
     history.judge(keys, { time: stoppedAt + 2 * SKEW_MS, isExact: false, expiredUntil: Date.now() }),
   ).not.toEqual([]);
+
+  await faults.prune();
+  await checker.checkAll();
+  expect(await checker.check({})).toBeGreaterThan(stoppedAt + SKEW_MS);
+  const { problems, periods } = await verify(repository);
+  expect([problems, periods.length, checker.chains.size]).toEqual([[], 1, 1]);
 
   const happened = {
     ...faults.counts,
