@@ -168,6 +168,23 @@ it('restores partitions that a recovery started empty, although they have been b
   );
 });
 
+it('keeps, replaces and deletes salted counters as it does other keys', async () => {
+  const cluster = await openCluster({ nodes: 2, partitions: PARTITIONS, replicationFactor: 1 });
+  const client = cluster.connect();
+  await client.increment('hits', 5);
+  await create('--url', cluster.url);
+  for (const [flag, expected] of [
+    ['--keep-existing', 6],
+    ['--overwrite', 5],
+    ['--clean', 5],
+  ] as const) {
+    await soon(() => client.admin.saltCounter('hits', { copies: 1 }));
+    await client.add('hits');
+    await restore([flag], cluster);
+    expect(await client.get('hits')).toBe(expected);
+  }
+});
+
 it('prints no control character of a keyspace or a key', async () => {
   const name = 'x\u001b[2J\u009b\u0007';
   await source.clear();

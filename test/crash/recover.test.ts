@@ -1,11 +1,14 @@
 /** Runs the commands of docs/RECOVERY.md against real processes whose disks are lost. */
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RecoveryPlan, type RingkeepClient } from '../../src/client/index.ts';
 import { INDEX_JUMP_GAP } from '../../src/common/limits.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { cleanUp, startUp } from '../support/up-cluster.ts';
 
 const PARTITIONS = 6;
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`);
@@ -125,7 +128,35 @@ it('starts the partitions without a survivor empty, and keeps the others', async
   await Promise.all(['n2', 'n3'].map((name) => cluster.node(name).kill()));
   const { status, stdout } = await run(cluster, 'recover n2 n3 --allow-empty', '--yes');
   expect(status).toBe(0);
-  expect(stdout).toMatch(/backup restore --from DIR --partitions (\d,)+\d --keep-existing/);
+  expect(stdout).toMatch(
+    /backup restore --from LOCATION --partitions (\d,)+\d --before-recovery --keep-existing/,
+  );
   const values = await Promise.all(KEYS.map((key) => db.get(key)));
   expect(new Set(values.map((value) => typeof value))).toEqual(new Set(['string', 'undefined']));
+});
+
+it('recovers the cluster of `ringkeep up` after two of its three node directories were deleted', async () => {
+  const data = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+  onTestFinished(() => cleanUp().then(() => rmSync(data, { recursive: true })));
+  const args = ['--data', data, '--partitions', `${PARTITIONS}`, '--no-gateway'];
+  const writer = connect((await startUp(args)).ready.url);
+  await Promise.all(KEYS.map((key) => writer.put(key, key, { ack: 'all' })));
+  await writer.close();
+  expect(await runCommand(['down', '--data', data])).toMatchObject({ status: 0 });
+  for (const node of ['n2', 'n3']) rmSync(join(data, node), { recursive: true });
+
+  expect(await runCommand(['up', '--port', '0', ...args])).toMatchObject({
+    status: 1,
+    stderr: expect.stringContaining('--for-recovery'),
+  });
+  const { url } = (await startUp([...args, '--for-recovery'])).ready;
+  const { stdout } = await runCommand(['recover', '--url', url, '--yes', '--json']);
+  expect(JSON.parse(stdout)).toMatchObject({ recovered: true, partitions: { length: PARTITIONS } });
+  const db = connect(url);
+  onTestFinished(() => db.destroy());
+  await expectKeys(db);
+  await eventually('three replicas again', async (notYet) => {
+    const status = await runCommand(['status', '--url', url]);
+    return status.status === 0 || notYet(status.stdout);
+  });
 });

@@ -4,12 +4,16 @@
  * INVARIANT: a target holds the backups of one cluster, and either all its files are encrypted or none is.
  */
 import { randomBytes } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Target } from '../targets/index.ts';
 import { DamagedFileError, Envelope, KeyMismatchError } from './envelope.ts';
 
 /** The name of the file that describes a target. */
 export const DESCRIPTOR_FILE = 'ringkeep-backup';
+
+/** How long a process that has set a target up waits for others that do so at the same time. */
+const SETTLE_MS = 200;
 
 interface Descriptor {
   /** A random id, under which the cluster knows the target. */
@@ -154,5 +158,6 @@ export async function openForWriting(
   if (descriptor === found) return { repository, id: descriptor.id };
   await repository.writeJson(DESCRIPTOR_FILE, descriptor);
   // Another process may have set the target up at the same time. The last descriptor counts.
+  await delay(SETTLE_MS);
   return openForWriting(target, key, clusterId);
 }

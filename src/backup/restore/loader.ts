@@ -1,14 +1,16 @@
 /**
  * Writes the rows of a restore to a cluster, with a bounded amount in flight. Keys keep their expiry times, and those
- * that have expired are skipped.
+ * that have expired are skipped. A salted counter is unsalted before it is replaced or deleted.
  */
 import { putSpec } from '../../client/calls/index.ts';
-import { BulkLoader, type KeyspaceContext, WriteWindow } from '../../client/features/index.ts';
+import { BulkLoader, clearPrefix, type KeyspaceContext, WriteWindow } from '../../client/features/index.ts';
+import type { Key, Receipt, RingkeepClient } from '../../client/index.ts';
 import { fromLatin1 } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
 import { checkSignal, type Throttle } from '../pacing/index.ts';
-import type { Selection } from './selection.ts';
+import type { Destination, Selection } from './selection.ts';
 
 /** The most bytes and rows in flight. More would only queue at the nodes. */
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024;
@@ -27,8 +29,13 @@ export interface LoadCounts {
   kept: number;
 }
 
+function isSalted(error: unknown): boolean {
+  return error instanceof RingkeepError && error.code === 'COUNTER_SALTED';
+}
+
 /** Writes rows to a cluster. Several callers may `write` at once. */
 export class Loader {
+  readonly #client: RingkeepClient;
   readonly #context: KeyspaceContext;
   readonly #selection: Selection;
   readonly #throttle: Throttle;
@@ -41,8 +48,9 @@ export class Loader {
   #waiters: (() => void)[] = [];
   readonly counts: LoadCounts = { restored: 0, expired: 0, kept: 0 };
 
-  constructor(context: KeyspaceContext, selection: Selection, throttle: Throttle, keepsExisting: boolean) {
-    this.#context = context;
+  constructor(client: RingkeepClient, selection: Selection, throttle: Throttle, keepsExisting: boolean) {
+    this.#client = client;
+    this.#context = client.context;
     this.#selection = selection;
     this.#throttle = throttle;
     this.#keepsExisting = keepsExisting;
@@ -94,12 +102,17 @@ export class Loader {
       this.#window.end(bytes, performance.now() - startedAt);
       if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
     };
+    const putAlone = (ifAbsent: boolean): Promise<Receipt> => {
+      const options = { ack: 'quorum', ifAbsent, ...(ttlMs > 0 && { ttlMs }) } as const;
+      return this.#context.runner.submit(
+        putSpec({ ...this.#context, name: keyspace }, key, value, codec, options),
+      );
+    };
     if (this.#keepsExisting) {
-      const options = { ack: 'quorum', ifAbsent: true, ...(ttlMs > 0 && { ttlMs }) } as const;
-      const spec = putSpec({ ...this.#context, name: keyspace }, key, value, codec, options);
-      this.#context.runner
-        .submit(spec)
-        .then(({ applied }) => done(undefined, applied ? 'restored' : 'kept'), done);
+      putAlone(true).then(
+        ({ applied }) => done(undefined, applied ? 'restored' : 'kept'),
+        (error: unknown) => done(isSalted(error) ? undefined : error, 'kept'),
+      );
       return bytes;
     }
     const bulk = this.#loaders.get(keyspace) ?? {
@@ -109,9 +122,28 @@ export class Loader {
     if (bulk.inFlight++ === 0) this.#loaders.set(keyspace, bulk);
     bulk.loader.put(key, { value, codec, ttlMs }, (error) => {
       if (--bulk.inFlight === 0) this.#loaders.delete(keyspace);
-      done(error);
+      if (!isSalted(error)) return done(error);
+      this.#unsalt(keyspace, key)
+        .then(() => putAlone(false))
+        .then(() => done(), done);
     });
     return bytes;
+  }
+
+  #unsalt(keyspace: string, key: Key): Promise<unknown> {
+    return this.#client.admin.unsalt(key, keyspace === '' ? {} : { keyspace });
+  }
+
+  /** Deletes the keys of a destination. */
+  async clear({ keyspace, prefix }: Destination, signal: AbortSignal | undefined): Promise<void> {
+    const keys = keyspace === '' ? this.#client : this.#client.keyspace(keyspace);
+    await clearPrefix(keys.context, prefix, { ack: 'quorum', ...(signal && { signal }) }, (key, options) =>
+      keys.delete(key, options).catch(async (error: unknown) => {
+        if (!isSalted(error)) throw error;
+        await this.#unsalt(keyspace, key);
+        return keys.delete(key, options);
+      }),
+    );
   }
 
   /** Resolves when no write is in flight, with the error of the first one that has failed, if any. */

@@ -20,6 +20,9 @@ import type { RestoredState } from './state.ts';
  */
 export type ExistingKeys = 'keep' | 'overwrite' | 'clean';
 
+/** Allows for the versions that the backed-up cluster gave out after its last archived change. */
+const VERSIONS_MARGIN = 2 ** 32;
+
 /** What a restore has to write to one keyspace. */
 export interface KeyspaceSurvey {
   readonly keyspace: string;
@@ -68,14 +71,14 @@ export class Restore {
     this.#state = state;
     this.#options = options;
     const throttle = new Throttle(options.bytesPerSecond);
-    this.#loader = new Loader(client.context, options.selection, throttle, options.existing === 'keep');
+    this.#loader = new Loader(client, options.selection, throttle, options.existing === 'keep');
   }
 
   get counts(): Readonly<LoadCounts> {
     return this.#loader.counts;
   }
 
-  #keyspace(name: string): Pick<Keyspace, 'keys' | 'clear'> {
+  #keyspace(name: string): Pick<Keyspace, 'keys'> {
     return name === '' ? this.#client : this.#client.keyspace(name);
   }
 
@@ -146,10 +149,10 @@ export class Restore {
   /** Carries out a plan. It is not atomic: after a failure, the cluster has some of the keys. */
   async run({ occupied, versions }: RestorePlan, signal?: AbortSignal): Promise<void> {
     const { existing } = this.#options;
-    const options = signal && { signal };
-    if (versions === 'raised') await this.#client.admin.raiseVersions(this.#state.highestIndex);
+    if (versions === 'raised')
+      await this.#client.admin.raiseVersions(this.#state.highestIndex + VERSIONS_MARGIN);
     if (existing === 'clean')
-      for (const { keyspace, prefix } of occupied) await this.#keyspace(keyspace).clear(prefix, options);
+      for (const destination of occupied) await this.#loader.clear(destination, signal);
     const [loading] = await Promise.allSettled([
       forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
         for await (const rows of this.#state.rows(partition)) await this.#loader.write(rows, stopped);

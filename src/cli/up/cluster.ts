@@ -41,6 +41,8 @@ export interface ClusterFlags {
   readonly ack: Ack | undefined;
   /** If true, a secure cluster also accepts connections without TLS. */
   readonly allowPlain?: boolean;
+  /** If true, the cluster is ready once all its processes run, even if partitions have no leader. */
+  readonly forRecovery?: boolean;
   /** Additional flags to pass to `ringkeep node`. */
   readonly nodeArgs?: readonly string[];
 }
@@ -491,7 +493,9 @@ export class Cluster {
       if (this.#layout.existed) for (const { spec } of unattached) pids.delete(spec.name);
       const stats = statsFromStatus<RouterStats>(status);
       const routersWaitingFor = pendingRouters(stats, this.#layout.routers.names);
-      const missing = notReadyReason(topology, pids, unavailableIn(status));
+      const isUsable =
+        this.#flags.forRecovery === true && unattached.length === 0 && Boolean(topology?.clusterId);
+      const missing = isUsable ? null : notReadyReason(topology, pids, unavailableIn(status));
       return {
         topology,
         unattached,

@@ -121,7 +121,16 @@ function startBoth(
 }
 
 async function run(layout: Layout, flags: UpFlags): Promise<void> {
-  const { port, json, logLevel, startTimeout, ack, handedOver = false, allowPlain = false } = flags;
+  const {
+    port,
+    json,
+    logLevel,
+    startTimeout,
+    ack,
+    handedOver = false,
+    allowPlain = false,
+    forRecovery = false,
+  } = flags;
   if (allowPlain && !layout.secure)
     throw invalidArgument('--allow-plain applies only when switching a cluster to --secure');
   if (layout.secure) makePrivate(layout.directory);
@@ -131,7 +140,15 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     report.note('--ack is ignored: it is for a new cluster; `ringkeep ack LEVEL` changes this one');
   const cluster = new Cluster(
     layout,
-    { port, logLevel, slowRequestMs: flags.slowRequestMs, startMs: startTimeout, ack, allowPlain },
+    {
+      port,
+      logLevel,
+      slowRequestMs: flags.slowRequestMs,
+      startMs: startTimeout,
+      ack,
+      allowPlain,
+      forRecovery,
+    },
     report,
   );
   const gateway = createGateway(layout, cluster, flags, report);
@@ -153,6 +170,8 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     for (const text of [...layout.warnings, ...tracingSettingProblems()]) report.warn(text);
     if (allowPlain)
       warn('anyone on this machine has full access in plain text until you restart without --allow-plain');
+    if (forRecovery)
+      warn('partitions that have lost their quorum serve nothing until you run `ringkeep recover`');
     const started = await Promise.race([startBoth(cluster, gateway), stopRequested]).finally(
       showWaiting(cluster),
     );
@@ -227,6 +246,7 @@ export function addUpCommand(program: Command, setStatus: SetStatus): void {
     .addOption(new Option('--handed-over').hideHelp())
     .option('--secure', 'TLS, users and rights, with you as the administrator; later starts remember it')
     .option('--allow-plain', 'while switching to --secure: also accept connections without TLS')
+    .option('--for-recovery', 'start although most replicas are lost, so that `ringkeep recover` can be run')
     .option('--nodes <n>', 'storage nodes (default: 3)', integerParser(1, NODES_MAX))
     .option(
       '--routers <n>',

@@ -10,7 +10,7 @@ import { LOCK_NAME, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
 import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
-import { CERTS_NAME } from './data-directory.ts';
+import { CERTS_NAME, commandFor } from './data-directory.ts';
 import { isRouter } from './routers.ts';
 
 /**
@@ -48,7 +48,7 @@ export function recreateAdvice(directory: string): string {
   return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again`;
 }
 
-/** A loss of data from which the cluster cannot recover. */
+/** A loss of data that the cluster cannot repair by itself. */
 export interface DataLoss {
   readonly error: RingkeepError;
   /** True if every partition is lost. */
@@ -78,9 +78,13 @@ export function assessLoss(
       ? 'no keys are left'
       : `what is left on ${survivors.join(', ')} is not enough for ${lost.length} of ${records.length} partitions`;
   const text = `the data of ${wiped.join(', ')} was deleted or moved from ${directory}: ${effect}`;
+  const recovery =
+    survivors.length === 0
+      ? ''
+      : `To go on with what is left, run \`${commandFor('up', directory)} --for-recovery\`, and then \`ringkeep recover\`. `;
   const error = new RingkeepError(
     'DAMAGED',
-    `${text}. If it was moved, put it back. ${recreateAdvice(directory)}`,
+    `${text}. If it was moved, put it back. ${recovery}${recreateAdvice(directory)}`,
   );
   return { error, isTotal: lost.length === records.length };
 }

@@ -63,7 +63,8 @@ const SCALE_NAME = 'scale.json';
  * The cluster's size, router settings and security, as requested on the command line of `up`. A field is
  * undefined if its option was not given.
  */
-export type RequestedShape = Partial<Shape> & RouterShape & { readonly secure?: boolean };
+export type RequestedShape = Partial<Shape> &
+  RouterShape & { readonly secure?: boolean; readonly forRecovery?: boolean };
 
 /** The size of a cluster: its node count, replication factor and partition count. */
 export interface Shape {
@@ -447,9 +448,9 @@ async function acquireDirectory(directory: string): Promise<DirectoryLock> {
 
 /**
  * Returns warnings about data that was deleted since `up` last ran in this directory. Throws RingkeepError
- * DAMAGED if the cluster cannot recover from the loss.
+ * DAMAGED if the cluster cannot repair the loss by itself, unless it is started for `ringkeep recover`.
  */
-function checkDeletedData(layout: Layout): string[] {
+function checkDeletedData(layout: Layout, isForRecovery: boolean): string[] {
   const { directory } = layout;
   const names = layout.processesWithData();
   const wiped = findWiped(directory, names);
@@ -457,6 +458,7 @@ function checkDeletedData(layout: Layout): string[] {
   if (onlyLogs || (names.length > 0 && wiped.length === names.length))
     return [`all data of the earlier cluster in ${directory} was deleted or moved: this is a new, empty one`];
   const loss = assessLoss(directory, names, wiped);
+  if (loss !== null && isForRecovery) return [];
   if (loss !== null) throw loss.error;
   return wiped.map((name) => formatWiped(directory, name));
 }
@@ -499,7 +501,10 @@ export async function openLayout(data: string | null, requested: RequestedShape)
     // left for it. Those commands are no longer waiting.
     for (const name of [SCALE_NAME, STOP_NAME, PID_NAME, LINK_NAME])
       rmSync(join(directory, name), { force: true });
-    layout.warnings.push(...layout.routers.warnings, ...checkDeletedData(layout));
+    layout.warnings.push(
+      ...layout.routers.warnings,
+      ...checkDeletedData(layout, requested.forRecovery === true),
+    );
     if (
       saved?.secure &&
       saved.formed &&
