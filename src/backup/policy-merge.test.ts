@@ -7,7 +7,7 @@ import {
   type Provider,
   type Token,
 } from '../common/access/index.ts';
-import { mergePolicy } from './policy-merge.ts';
+import { type MergeOptions, mergePolicy } from './policy-merge.ts';
 
 const READ: Grant = { rights: ['read'], keyspace: 'shop', prefix: '' };
 const ALL: Grant = { rights: ['read', 'write', 'watch', 'administer'], keyspace: null, prefix: '' };
@@ -42,10 +42,15 @@ const SAVED = policyOf({
   providers: [PROVIDER],
 });
 
-function merge(current: Policy, saved: Policy, overwrite = false, caller = 'admin') {
+function merge(
+  current: Policy,
+  saved: Policy,
+  overwrite = false,
+  caller: Partial<MergeOptions['caller']> = {},
+) {
   const merged = mergePolicy(current, saved, {
     overwrite,
-    caller: { user: caller, by: 'password' },
+    caller: { user: 'admin', by: 'password', roles: ['admin'], ...caller },
     now: 10,
   });
   applyChange(current, { order: 'replacePolicy', policy: merged.policy, basedOn: 0 }, 10);
@@ -82,8 +87,30 @@ it('gives no token to a user who has more rights now, and no user to another pro
 it('never takes the rights or the password of the administrator who restores', () => {
   const ada = { ...user('ada', 'app'), password: 'current' };
   const current = policyOf({ roles: [{ name: 'app', grants: [ALL] }], users: [ada] });
-  const { policy, lines } = merge(current, SAVED, true, 'ada');
+  const { policy, lines } = merge(current, SAVED, true, { user: 'ada', roles: ['app'] });
   expect(policy.users).toContainEqual(ada);
   expect(policy.roles).toEqual(current.roles);
   expect(lines).toContain('Keep role app: overwriting it could lock out the administrators.');
 });
+
+it('keeps the password and the login of an administrator who restores after `ringkeep login`', () => {
+  const login = { ...token('t2', 'ada'), isLogin: true };
+  const current = policyOf({ users: [{ ...user('ada', 'admin'), password: 'current' }], tokens: [login] });
+  const saved = policyOf({ users: [{ ...user('ada', 'admin'), password: 'forgotten' }] });
+  expect(merge(current, saved, true, { user: 'ada', by: 'token' }).policy).toEqual(current);
+  expect(merge(current, saved, true).policy).toEqual(saved);
+});
+
+it.each(['admin', 'app'])(
+  'keeps the provider and the group role %s of an administrator who restores',
+  (role) => {
+    const current = policyOf({
+      roles: [{ name: 'app', grants: [ALL] }],
+      providers: [{ ...PROVIDER, groups: [{ group: 'operators', role }] }],
+    });
+    const { policy, lines } = merge(current, SAVED, true, { user: 'sso:eve', by: 'provider', roles: [role] });
+    expect(policy.providers).toEqual(current.providers);
+    expect(policy.roles).toEqual(role === 'app' ? current.roles : SAVED.roles);
+    expect(lines).toContain('Keep identity provider sso: overwriting it could lock out the administrators.');
+  },
+);

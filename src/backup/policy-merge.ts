@@ -2,7 +2,8 @@
  * Merges the access policy of a backup into that of a cluster, and describes every difference. It does no I/O.
  * INVARIANT: a restored user, token or group never gets a right that it lacked in the backup. A role or provider
  * that has the same name but other content in the cluster is therefore withheld from it.
- * INVARIANT: the user who restores remains an administrator, and keeps the password with which they signed in.
+ * INVARIANT: the user who restores remains an administrator, and keeps the password or the identity provider with
+ * which they signed in.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -28,14 +29,14 @@ export interface MergedPolicy {
 /** How to merge. `caller` is the user who restores, and `now` is in ms since the Unix epoch. */
 export interface MergeOptions {
   readonly overwrite: boolean;
-  readonly caller: Pick<Identity, 'user' | 'by'>;
+  readonly caller: Pick<Identity, 'user' | 'by' | 'roles'>;
   readonly now: number;
 }
 
 const byName = <T extends { readonly name: string }>(items: readonly T[]): Map<string, T> =>
   new Map(items.map((item) => [item.name, item]));
 
-const isAdministrator = (policy: Policy, { roles }: User): boolean =>
+const isAdministrator = (policy: Policy, { roles }: Pick<User, 'roles'>): boolean =>
   new Rights(rolesNamed(policy, roles)).isAdmin;
 
 /** Returns a role's grants in a form that does not depend on the order in which they were made. */
@@ -141,8 +142,15 @@ class Merge {
     return provider !== undefined && !this.#faithfulProviders.has(provider);
   }
 
+  /** Returns whether the caller may have signed in with this user's password, directly or through `ringkeep login`. */
+  #isPasswordInUse(name: string): boolean {
+    const { user, by } = this.#options.caller;
+    const hasLogin = this.#current.tokens.some((token) => token.isLogin && token.user === user);
+    return user === name && (by === 'password' || (by === 'token' && hasLogin));
+  }
+
   #mergeUsers(): Map<string, User> {
-    const { overwrite, caller } = this.#options;
+    const { overwrite } = this.#options;
     const users = byName(this.#current.users);
     // The first user of a new cluster is a default, not somebody's decision.
     const mayOverwrite = overwrite || isDeepStrictEqual(this.#current, INITIAL_POLICY);
@@ -155,7 +163,7 @@ class Merge {
       const existing = users.get(user.name);
       const isKept = existing !== undefined && !mayOverwrite;
       const roles = user.roles.filter((role) => isKept || this.#mayAssign(role, label));
-      const isInUse = existing !== undefined && caller.by === 'password' && caller.user === user.name;
+      const isInUse = existing !== undefined && this.#isPasswordInUse(user.name);
       if (isInUse && !isKept && existing.password !== user.password)
         this.#lines.push(`Keep the password of ${label}: this restore signs in with it.`);
       const password = isInUse && !isKept ? existing.password : user.password;
@@ -203,9 +211,18 @@ class Merge {
   }
 }
 
+/** Returns the labels of what makes a caller from an identity provider an administrator, possibly through a group. */
+function protectedForProvider(current: Policy, { user, roles }: MergeOptions['caller']): string[] {
+  const provider = providerOf(user);
+  if (provider === undefined) return [];
+  const adminRoles = roles.filter((role) => isAdministrator(current, { roles: [role] }));
+  return [`identity provider ${provider}`, `user ${user}`, ...adminRoles.map((role) => `role ${role}`)];
+}
+
 /** Merges a `saved` policy, which must be well-formed, into the `current` one. It removes no user, role or provider. */
 export function mergePolicy(current: Policy, saved: Policy, options: MergeOptions): MergedPolicy {
-  const merged = new Merge(current, saved, options, new Set()).run();
+  const callerLabels = protectedForProvider(current, options.caller);
+  const merged = new Merge(current, saved, options, new Set(callerLabels)).run();
   const administratorsOf = (policy: Policy): User[] =>
     policy.users.filter((user) => isAdministrator(policy, user));
   const [before, after] = [administratorsOf(current), administratorsOf(merged.policy)];
@@ -216,5 +233,5 @@ export function mergePolicy(current: Policy, saved: Policy, options: MergeOption
     `user ${name}`,
     ...roles.map((role) => `role ${role}`),
   ]);
-  return new Merge(current, saved, options, new Set(labels)).run();
+  return new Merge(current, saved, options, new Set([...callerLabels, ...labels])).run();
 }
