@@ -27,6 +27,7 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
     return ageMs === null ? [] : [[{}, ageMs / 1_000]];
   };
   const ageHelp = 'Age of the newest complete backup in any target.';
+  // A gauge without label names would report 0, which means a fresh backup, while there is none.
   define('backup_age_seconds', ageHelp, newestAge, 'unused');
   const perService = (name: string, help: string, read: (service: BackupService) => number | null): void => {
     const collect = (): MetricSeries[] =>

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { confirmWrites, controllerOf } from '../../../../test/support/fixtures/controller-context.ts';
 import * as limits from '../../../common/limits.ts';
-import { createRandom } from '../../../common/random.ts';
 import type { BackupTargetReport } from '../../../wire/protocol/index.ts';
 import {
   archiveTargets,
@@ -9,32 +9,13 @@ import {
   reportBackup,
   stepBackups,
 } from './backup-targets.ts';
-import { Context } from './context.ts';
-import { CONTROLLER_DEFAULTS } from './options.ts';
-import type { ClusterRecord } from './store-entries.ts';
+import type { Context } from './context.ts';
 
 const START = 1_800_000_000_000;
 const HOUR = 3_600_000;
 const idOf = (n: number): string => `${n}`.padStart(8, '0');
 
-function controllerOf(
-  value: ClusterRecord = { clusterId: 'c', partitions: 1, replicationFactor: 1 },
-): Context {
-  const bootstrap = { initialNodes: 1, partitions: 1, replicationFactor: 1 };
-  const context = new Context({ ...CONTROLLER_DEFAULTS, bootstrap }, createRandom(1));
-  context.store.load([{ key: 'cluster', revision: 1, value }]);
-  return context;
-}
-
-/** Confirms writes until none is left, and returns their number. */
-function settle(context: Context): number {
-  for (let writes = 0; ; writes++) {
-    const [write] = context.store.takeEffects().cas;
-    if (write === undefined) return writes;
-    context.store.casResult(write.tag, 'ok');
-    stepBackups(context);
-  }
-}
+const settle = (context: Context): number => confirmWrites(context, stepBackups);
 
 /** Reports on a target `ms` after the start, by default as a service that is up to date. Returns the writes. */
 function report(context: Context, ms: number, fields: Partial<BackupTargetReport> = {}): number {

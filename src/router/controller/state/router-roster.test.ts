@@ -1,30 +1,16 @@
 import { expect, it } from 'vitest';
+import {
+  CLUSTER,
+  confirmWrites,
+  controllerOf,
+} from '../../../../test/support/fixtures/controller-context.ts';
 import { ROUTERS_REMEMBERED_MAX } from '../../../common/limits.ts';
-import { createRandom } from '../../../common/random.ts';
-import { Context } from './context.ts';
-import { CONTROLLER_DEFAULTS } from './options.ts';
+import type { Context } from './context.ts';
 import { forgetRouter, missingRouters, observeRouters, stepRouterRoster } from './router-roster.ts';
-import type { ClusterRecord } from './store-entries.ts';
 
-const CLUSTER: ClusterRecord = { clusterId: 'c', partitions: 1, replicationFactor: 1 };
 const router = (id: string, address = `${id}:1`) => ({ id, address });
 
-function controllerOf(value: ClusterRecord): Context {
-  const bootstrap = { initialNodes: 1, partitions: 1, replicationFactor: 1 };
-  const context = new Context({ ...CONTROLLER_DEFAULTS, bootstrap }, createRandom(1));
-  context.store.load([{ key: 'cluster', revision: 1, value }]);
-  return context;
-}
-
-/** Confirms writes until none is left, and returns their number. */
-function settle(context: Context): number {
-  for (let writes = 0; ; writes++) {
-    const [write] = context.store.takeEffects().cas;
-    if (write === undefined) return writes;
-    context.store.casResult(write.tag, 'ok');
-    stepRouterRoster(context);
-  }
-}
+const settle = (context: Context): number => confirmWrites(context, stepRouterRoster);
 
 it('writes nothing for a sole router, or for routers that it knows', () => {
   const context = controllerOf(CLUSTER);
