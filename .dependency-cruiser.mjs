@@ -24,7 +24,7 @@ const DIRECTIONS = {
     pacing: [],
     files: ['targets'],
     capture: ['files', 'pacing'],
-    restore: ['files', 'pacing'],
+    restore: ['capture', 'files', 'pacing'],
   },
 
   'src/gateway': {

@@ -62,6 +62,11 @@ export const RECOVERY_PROTOCOL = 7;
  * takes a year at 35,000 writes a second.
  */
 export const INDEX_JUMP_GAP = 2 ** 40;
+/**
+ * How far a cluster's log indexes must be above a backup's for a restore to trust its fencing tokens, because the
+ * backed-up cluster has issued more tokens after the backup.
+ */
+export const RESTORE_VERSION_MARGIN = INDEX_JUMP_GAP / 2;
 /** The highest index from which a log may jump. The dedup table stores twice an index as a safe integer. */
 export const INDEX_JUMP_FROM_MAX = 2 ** 51;
 /** The number of lost data directories that a partition's record remembers: those of several recoveries. */

@@ -5,10 +5,11 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Manifest, openForReading } from '../../src/backup/index.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
+import { BACKUP_PROTOCOL, INDEX_JUMP_GAP } from '../../src/common/limits.ts';
 import { openForTest } from '../contract/backup-target.ts';
 import { backup, backupJson, contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
-import { soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
 
 const PARTITIONS = 4;
 const CONTENT = { '': { 'a:1': 1, 'a:2': 2, 'b:1': 3 }, users: { 'a:1': 'Ada', bob: 'Bob' } };
@@ -142,9 +143,23 @@ it('restores into other numbers of nodes and partitions, with expiry times, lock
   const next = await restored.lock('job', { ttlMs: 60_000 });
   expect(next.fence.token).toBeGreaterThan(lock.fence.token);
   await next.release();
+  expect((await restore(['--overwrite', '--dry-run'], target)).stdout).not.toContain('Warning');
+});
+
+it('distrusts the fencing tokens of a cluster that has only just passed the versions of the backup', async () => {
+  const small = await openCluster({ nodes: 1, partitions: 1 });
+  await small.connect().put('k', 1);
+  await create('--url', small.url);
+  const target = await openCluster({ nodes: 1, partitions: 1 });
+  const busier = target.connect();
+  for (let count = 0; count < 20; count++) await busier.put('other', count);
+
   expect((await restore(['--overwrite', '--dry-run'], target)).stdout).toContain(
     'Warning: versions and fencing tokens may be lower',
   );
+  await busier.delete('other');
+  await restore([], target);
+  expect((await busier.put('k', 2)).version).toBeGreaterThan(INDEX_JUMP_GAP);
 });
 
 it('restores partitions that a recovery started empty, although they have been backed up since', async () => {
@@ -184,6 +199,23 @@ it('keeps, replaces and deletes salted counters as it does other keys', async ()
     expect(await client.get('hits')).toBe(expected);
   }
 });
+
+it.each(['router', 'node'])(
+  'refuses to start a backup or the service while a %s is too old',
+  async (older) => {
+    const held = { protocolMax: BACKUP_PROTOCOL - 1 };
+    const site = new InProcessCluster();
+    await site.router('r1', older === 'router' ? held : {});
+    await site.startNodes(['r1'], ['n1', 'n2']);
+    await site.startNodes(['r1'], ['n3'], older === 'node' ? held : {});
+    await site.waitUntilBalanced('r1');
+    for (const command of ['create', 'run'])
+      await expect(backup(command, '--to', location, '--url', site.url('r1')), command).rejects.toThrow(
+        /VERSION_MISMATCH.*backups need protocol 7/,
+      );
+    expect(readdirSync(location)).toEqual([]);
+  },
+);
 
 it('prints no control character of a keyspace or a key', async () => {
   const name = 'x\u001b[2J\u009b\u0007';

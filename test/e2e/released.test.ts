@@ -161,12 +161,13 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
       await cluster.start();
       await whenSpread(cluster);
       await expectTransactionsRefused(cluster.url, PARTITIONS, name === 'router' ? 'router' : 'node');
-      expect(
-        await runCommand(['backup', 'create', '--to', temporaryFolder(), '--url', cluster.url]),
-      ).toMatchObject({
-        status: 1,
-        stderr: expect.stringMatching(/VERSION_MISMATCH.*upgrade/),
-      });
+      for (const command of ['create', 'run'])
+        expect(
+          await runCommand(['backup', command, '--to', temporaryFolder(), '--url', cluster.url]),
+        ).toMatchObject({
+          status: 1,
+          stderr: expect.stringMatching(/VERSION_MISMATCH.*upgrade/),
+        });
     },
   );
 

@@ -22,6 +22,8 @@ export interface RequestOptions {
   readonly timeoutMs: number;
 }
 
+type LogOptions = Pick<RequestOptions, 'timeoutMs'> & Partial<RequestOptions>;
+
 /** A piece of one partition's log. */
 export interface LogPage {
   /** Packed entries. */
@@ -77,7 +79,7 @@ export class ClusterReader {
   /** Reads a partition's log without waiting for changes. Rejects with TOO_OLD if the log no longer reaches `after`. */
   async log(
     watch: Pick<WatchOperation, 'partition'> & Partial<WatchOperation>,
-    { signal, timeoutMs }: RequestOptions,
+    { signal, timeoutMs }: LogOptions,
   ): Promise<LogPage> {
     const spec = createSpec(
       'watch',
@@ -88,14 +90,14 @@ export class ClusterReader {
     );
     const everything = { from: NO_BYTES, to: NO_BYTES, allKeyspaces: true, keysOnly: false };
     spec.watch = { after: 0, now: false, bytesMax: 0, waitMs: 0, archive: true, ...everything, ...watch };
-    spec.signal = signal;
+    if (signal !== undefined) spec.signal = signal;
     const { archive = NO_BYTES, index, time = 0, more = false } = await this.#context.runner.submit(spec);
     if (time === 0) throw tooOldForBackups(watch.partition);
     return { entries: archive, index, time, more };
   }
 
   /** Resolves with the end of each partition's log. */
-  logEnds(options: RequestOptions): Promise<LogPage[]> {
+  logEnds(options: LogOptions): Promise<LogPage[]> {
     return mapBounded(
       this.partitions,
       (partition) => this.log({ partition, now: true }, options),

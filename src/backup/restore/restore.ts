@@ -7,8 +7,9 @@
 import { listKeyspaces } from '../../client/features/index.ts';
 import type { Keyspace, RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { KEY_BYTES_MAX } from '../../common/limits.ts';
+import { KEY_BYTES_MAX, RESTORE_VERSION_MARGIN } from '../../common/limits.ts';
 import { escapeText, keyText } from '../../common/text.ts';
+import { ClusterReader } from '../capture/index.ts';
 import { forEachPartition, Throttle } from '../pacing/index.ts';
 import { type LoadCounts, Loader } from './loader.ts';
 import { type Destination, type Selection, splitName } from './selection.ts';
@@ -19,9 +20,6 @@ import type { RestoredState } from './state.ts';
  * replaces those that the backup has too, and `clean` deletes them all first.
  */
 export type ExistingKeys = 'keep' | 'overwrite' | 'clean';
-
-/** Allows for the versions that the backed-up cluster gave out after its last archived change. */
-const VERSIONS_MARGIN = 2 ** 32;
 
 /** What a restore has to write to one keyspace. */
 export interface KeyspaceSurvey {
@@ -39,8 +37,8 @@ export interface RestorePlan {
   /** The destinations that have keys in the cluster. For `clean`, also the keyspaces that the backup lacks. */
   readonly occupied: readonly Destination[];
   /**
-   * How versions, and with them fencing tokens, relate to those of the backup. They `continue` in the same cluster, are
-   * `raised` in another one that is empty, and may be `lower` otherwise.
+   * How versions, and with them fencing tokens, relate to those of the backup. They `continue` in the same cluster and in
+   * one whose versions are already far higher, are `raised` in another one that is empty, and may be `lower` otherwise.
    */
   readonly versions: 'continue' | 'raised' | 'lower';
 }
@@ -94,13 +92,33 @@ export class Restore {
     const occupied = used
       .filter((name) => existing === 'clean' || restored.has(name))
       .map((keyspace) => ({ keyspace, prefix: '' }));
-    const isSameCluster = this.#state.point.backup.clusterId === this.#client.context.cluster.clusterId;
     return {
       keyspaces,
       expired,
       occupied: selection.destination === null ? occupied : await this.#ifOccupied(selection.destination),
-      versions: isSameCluster ? 'continue' : used.length === 0 && selection.isEverything ? 'raised' : 'lower',
+      versions: await this.#planVersions(used.length === 0),
     };
+  }
+
+  /** The version above which the backed-up cluster is taken to have issued none, even after the backup. */
+  get #safeVersion(): number {
+    return this.#state.highestIndex + RESTORE_VERSION_MARGIN;
+  }
+
+  async #planVersions(isEmpty: boolean): Promise<RestorePlan['versions']> {
+    const { context } = this.#client;
+    if (this.#state.point.backup.clusterId === context.cluster.clusterId) return 'continue';
+    if (isEmpty && this.#options.selection.isEverything) return 'raised';
+    try {
+      // An earlier restore, such as an interrupted run of this one, may have raised the versions.
+      const ends = await new ClusterReader(context).logEnds({ timeoutMs: context.requestTimeoutMs });
+      return ends.every(({ index }) => index >= this.#safeVersion) ? 'continue' : 'lower';
+    } catch (error) {
+      // Restoring a keyspace needs neither an administrator nor a cluster that supports backups.
+      if (error instanceof RingkeepError && /^(PERMISSION_DENIED|VERSION_MISMATCH)$/.test(error.code))
+        return 'lower';
+      throw error;
+    }
   }
 
   async #ifOccupied(destination: Destination): Promise<Destination[]> {
@@ -149,8 +167,7 @@ export class Restore {
   /** Carries out a plan. It is not atomic: after a failure, the cluster has some of the keys. */
   async run({ occupied, versions }: RestorePlan, signal?: AbortSignal): Promise<void> {
     const { existing } = this.#options;
-    if (versions === 'raised')
-      await this.#client.admin.raiseVersions(this.#state.highestIndex + VERSIONS_MARGIN);
+    if (versions === 'raised') await this.#client.admin.raiseVersions(this.#safeVersion);
     if (existing === 'clean')
       for (const destination of occupied) await this.#loader.clear(destination, signal);
     const [loading] = await Promise.allSettled([

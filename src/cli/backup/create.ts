@@ -66,13 +66,33 @@ const STOP_MS = 10_000;
 const UNENCRYPTED_USERS =
   'the backups contain the hashes of passwords and tokens, and are not encrypted; see --key-file';
 
-/** Connects to the cluster, and opens the target. A caller who lacks the rights for a backup sets no target up. */
+function withAdvice(error: RingkeepError): RingkeepError {
+  if (/^(UNAUTHENTICATED|PERMISSION_DENIED)$/.test(error.code)) return error;
+  const advice =
+    error.code === 'VERSION_MISMATCH'
+      ? `backups need protocol ${BACKUP_PROTOCOL}, so use \`ringkeep export\` until the upgrade is complete`
+      : 'repeat the command to resume the backup';
+  return new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice}`);
+}
+
+/** Rejects if the cluster is too old for backups, or refuses the caller. A partition that is down may come back. */
+async function checkCanCapture(client: RingkeepClient): Promise<void> {
+  try {
+    await new ClusterReader(client.context).logEnds({ timeoutMs: CONNECT_TIMEOUT_MS });
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    if (/^(VERSION_MISMATCH|PERMISSION_DENIED)$/.test(error.code)) throw withAdvice(error);
+  }
+}
+
+/** Connects to the cluster, and opens the target. No target is set up if the cluster cannot be backed up. */
 function capturing<T>(
   flags: CaptureFlags,
   warn: { readonly ofRetry: (problem: string) => void; readonly ofUnencryptedUsers: () => void },
   use: (client: RingkeepClient, repository: Repository, targetId: string) => Promise<T>,
 ): Promise<T> {
   return withClient(flags, async (client) => {
+    await checkCanCapture(client);
     const { access } = await readSettings(client);
     return writingBackups(flags, client, warn.ofRetry, (repository, targetId) => {
       if (access !== null && !repository.isEncrypted) warn.ofUnencryptedUsers();
@@ -121,12 +141,7 @@ async function create(
       note(flags, 'interrupted; repeat the command to resume the backup');
       return EXIT.INTERRUPTED;
     }
-    if (/^(UNAUTHENTICATED|PERMISSION_DENIED)$/.test(error.code)) throw error;
-    const advice =
-      error.code === 'VERSION_MISMATCH'
-        ? `backups need protocol ${BACKUP_PROTOCOL}, so use \`ringkeep export\` until the upgrade is complete`
-        : 'repeat the command to resume the backup';
-    throw new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice}`);
+    throw withAdvice(error);
   }
   const { location } = repository.target;
   const summary = summarizeBackup(backup);
