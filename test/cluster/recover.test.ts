@@ -1,9 +1,12 @@
 /** `ringkeep recover` and `admin.raiseVersions` in a cluster that runs in this process. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { INDEX_JUMP_GAP } from '../../src/common/limits.ts';
 import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
-import { soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
 import { FOUR_NODES, stallTransaction } from '../support/waiting-transaction.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, at) => `key${at}`);
@@ -70,6 +73,34 @@ it('continues from a survivor that is behind, and tells sessions and watches wha
   await eventually('the event', async (notYet) =>
     (await db.admin.events()).some(({ kind }) => kind === 'partitions_recovered') ? true : notYet('none'),
   );
+});
+
+it('refuses while lost nodes answer that only the survivor knows, and deposes them when they reconnect', async () => {
+  const cluster = new InProcessCluster();
+  const lostNodes = ['n2', 'n3'];
+  await cluster.router('old');
+  await cluster.startNodes(['old']);
+  await cluster.waitUntilSettled('old');
+  await soon(() => {
+    const cached = readFileSync(join(cluster.directory, 'n1', 'TOPOLOGY'), 'latin1');
+    for (const id of lostNodes) expect(cached).toContain(cluster.address(id));
+  });
+  await Promise.all([cluster.kill('old'), cluster.kill('n1')]);
+  await cluster.router('new');
+  await cluster.startNodes(['new'], ['n1']);
+  const { admin } = cluster.client('new');
+  await soon(async () => expect((await admin.planRecovery({ lostNodes })).partitions).toHaveLength(4));
+  expect((await admin.planRecovery({ lostNodes })).refusals).toEqual(
+    lostNodes.map((id) => expect.stringContaining(`${id} still answers`)),
+  );
+
+  await cluster.kill('new');
+  const unused = `127.0.0.1:${await freePort()}`;
+  await cluster.router('new', { peers: new Map(lostNodes.map((id) => [id, unused])) });
+  await soon(() => cluster.client('new').admin.recover({ lostNodes }));
+  await cluster.kill('new');
+  await cluster.router('new', { listen: cluster.address('old') });
+  await soon(() => expect(cluster.logged('replica_dropped').filter(({ by }) => by !== 'n1')).toHaveLength(8));
 });
 
 it('starts a partition without a survivor empty only on request, and frees the counters that used it', async () => {

@@ -302,6 +302,17 @@ export class Controller {
   }
 
   /**
+   * Returns the last known record of a node, or null. If the topology store has lost it, it comes from the topology
+   * that another node has cached.
+   */
+  lastKnownNode(id: string): NodeRecord | null {
+    const { store, nodes } = this.#context;
+    const cached = nodes.attached().flatMap(({ knownTopology }) => knownTopology?.nodes ?? []);
+    const latestStart = cached.filter((node) => node.id === id).sort((a, b) => b.boot - a.boot)[0];
+    return store.node(id) ?? latestStart ?? null;
+  }
+
+  /**
    * Lists or recovers the partitions that have lost their quorum; see `recoverQuorums`. The cluster must be formed.
    * @throws RingkeepError INVALID_ARGUMENT
    */

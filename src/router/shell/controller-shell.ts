@@ -274,7 +274,7 @@ export class ControllerShell implements ControlHandler {
     this.#checkReady();
     const preview = this.#controller.recover({ ...call, apply: false });
     if (preview.partitions.length === 0 && !call.apply) return preview;
-    const declared = this.absentNodes().filter(({ id }) => call.lostNodes.includes(id));
+    const declared = [...new Set(call.lostNodes)].flatMap((id) => this.#controller.lastKnownNode(id) ?? []);
     const answering = await Promise.all(
       declared.map(async (node) => ((await answers(node)) ? [node.id] : [])),
     );

@@ -18,6 +18,7 @@ import type {
   RecoverReply,
   ReplicaReport,
 } from '../../../wire/protocol/index.ts';
+import { hasLostOneOfTwo } from '../leaders/index.ts';
 import {
   type Context,
   checkRecovered,
@@ -74,7 +75,7 @@ export function recoverQuorums(
     unknown === undefined ? findRefusals(context, losses, call, answering) : [`there is no node ${unknown}`];
   const partitions = losses.map((loss) => describeLoss(context, loss));
   if (call.apply && refusals.length > 0) throw new RingkeepError('INVALID_ARGUMENT', refusals.join('; '));
-  if (call.apply) for (const loss of losses) if (isReady(context, loss)) recover(context, loss);
+  if (call.apply) for (const loss of losses) if (isReady(context, loss)) recover(context, loss, declared);
   return {
     partitions,
     starting: records.filter(isStarting).map(({ partition }) => partition),
@@ -99,15 +100,21 @@ function findLoss(context: Context, state: PartitionState, declared: ReadonlySet
   const isReportedLost = (replica: Replica): boolean =>
     context.nodes.health(state.partition, replica) === 'lost';
   const isLost = (replica: Replica): boolean => declared.has(replica.node) || isReportedLost(replica);
+  const isBrokenPair = (set: readonly Replica[]): boolean => hasLostOneOfTwo(context, state.partition, set);
+  // The controller repairs a pair of voters by itself if the node of the lost one is running (two-voters.ts), unless
+  // a second such pair may hold commits too.
+  const canRepairPair =
+    !state.rebuilding && !(record.led && isBrokenPair(record.voters) && isBrokenPair(record.previousVoters));
   const lacksQuorum = (set: readonly Replica[]): boolean => {
     const left = set.filter((replica) => !isLost(replica)).length;
-    // The controller repairs a pair of voters by itself if the node of the lost one is running (two-voters.ts).
-    if (set.length === 2 && left === 1 && set.some(isReportedLost) && !state.rebuilding) return false;
+    if (left === 1 && isBrokenPair(set) && canRepairPair) return false;
     return set.length > 0 && left < quorumSize(set.length);
   };
-  // A change to voters that never had a leader is reverted, and an elected leader needs no previous voters.
-  const canRevert = !record.led && record.previousVoters.length > 0;
-  const needsPrevious = record.leader === null || state.rebuilding;
+  // A change to voters that never had a leader is reverted, and an elected leader needs no previous voters. But
+  // the controller takes neither step until both sets have confirmed that the record is current.
+  const isVerified = !state.rebuilding && !state.needsQuorumCheck;
+  const canRevert = isVerified && !record.led && record.previousVoters.length > 0;
+  const needsPrevious = record.leader === null || !isVerified;
   if (!(lacksQuorum(record.voters) && !canRevert) && !(lacksQuorum(record.previousVoters) && needsPrevious))
     return null;
   const running = runningNodes(context).filter(({ id }) => !declared.has(id));
@@ -228,11 +235,16 @@ function isReady({ nodes, store }: Context, { state, record, lost, silent, survi
   return survivors.every(({ id, report }) => !hasReplica(sealed, id) || report.promiseEpoch >= record.epoch);
 }
 
-/** Returns the data directories of the lost replicas, except those on which a node is running. */
-function lostIncarnations({ nodes }: Context, { record, lost }: Loss): string[] {
+/** Returns the data directories of the lost replicas, except those that a node still uses and was not named for. */
+function lostIncarnations(
+  { nodes }: Context,
+  { record, lost }: Loss,
+  declared: ReadonlySet<string>,
+): string[] {
   const incarnations = lost.flatMap(({ id, node }) => {
     const incarnation = parseReplicaId(id)?.incarnation;
-    return incarnation === undefined || incarnation === nodes.live(node)?.incarnation ? [] : incarnation;
+    const isInUse = !declared.has(node) && incarnation === nodes.get(node)?.incarnation;
+    return incarnation === undefined || isInUse ? [] : incarnation;
   });
   return [...new Set([...incarnations, ...(record.jump?.lostIncarnations ?? [])])].slice(
     0,
@@ -240,7 +252,7 @@ function lostIncarnations({ nodes }: Context, { record, lost }: Loss): string[] 
   );
 }
 
-function recover(context: Context, loss: Loss): void {
+function recover(context: Context, loss: Loss, declared: ReadonlySet<string>): void {
   const { state, record, survivors } = loss;
   const { partition } = state;
   const hosts = hostsOfEmpty(context);
@@ -268,7 +280,7 @@ function recover(context: Context, loss: Loss): void {
     jump: {
       floor,
       recoveryEpoch: epoch,
-      lostIncarnations: lostIncarnations(context, loss),
+      lostIncarnations: lostIncarnations(context, loss, declared),
       refillNodes: [...new Set(formerNodes)],
     },
   };

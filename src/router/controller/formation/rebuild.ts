@@ -166,12 +166,22 @@ function knownRecords({ record, unverifiedRecords }: PartitionState): PartitionR
   return record === null ? unverifiedRecords : [...unverifiedRecords, record];
 }
 
-/** Returns the newest record of a partition that the topology store holds or has held, or null if none is known. */
-export function newestRecord(state: PartitionState): PartitionRecord | null {
-  return knownRecords(state).reduce<PartitionRecord | null>(
+function newestOf(records: readonly PartitionRecord[]): PartitionRecord | null {
+  return records.reduce<PartitionRecord | null>(
     (newest, record) => (isNewer(record, newest ?? undefined) ? record : newest),
     null,
   );
+}
+
+/**
+ * Returns the newest record of a partition that the topology store holds or has held, or null if none is known. It has
+ * the newest known `jump`, even if it comes from an older build, which drops that field.
+ */
+export function newestRecord(state: PartitionState): PartitionRecord | null {
+  const records = knownRecords(state);
+  const newest = newestOf(records);
+  const jump = newestOf(records.filter((record) => record.jump))?.jump;
+  return newest && jump ? { ...newest, jump } : newest;
 }
 
 /** Returns a revision for a partition's record that no write of an earlier controller can expect. */

@@ -7,4 +7,4 @@ export { spreadLeaders } from './balance-rule.ts';
 export { balanceLeaders, drainLeaders } from './balance-steps.ts';
 export * from './failover.ts';
 export { bestTarget, countChanges, finishChange, startChange, stepPrepare } from './planned-change.ts';
-export { findStrayReplica, hasOneOfTwoVotersLeft } from './two-voters.ts';
+export { findStrayReplica, hasLostOneOfTwo, hasOneOfTwoVotersLeft } from './two-voters.ts';
