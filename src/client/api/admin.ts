@@ -404,7 +404,7 @@ export class ClientAdmin {
   }
 
   /**
-   * @internal Makes every partition issue only versions greater than `above`. A partition that has reached `above`
+   * @internal Makes every partition issue only versions greater than `above`. A partition past `above` + 2^39
    * is left alone; any other jumps to `above` + 2^40. Meanwhile it briefly has a single replica, and its watches end
    * with TOO_OLD, but no write is lost. Resolves when all partitions serve with all their voters. `timeoutMs` defaults
    * to two minutes. Rejects with the same errors as `recover`.

@@ -33,20 +33,23 @@ function committedIndex({ nodes }: Context, record: PartitionRecord): number | n
 }
 
 /**
- * Reports the partitions that may still issue versions up to `above`. With `apply`, orders the jump of those whose
+ * Reports the partitions whose versions are not yet far above `above`. With `apply`, orders the jump of those whose
  * voters are all healthy.
  * @throws RingkeepError INVALID_ARGUMENT if `above` is too high, VERSION_MISMATCH if a node is too old
  */
 export function raiseVersions(context: Context, { above, apply }: RaiseVersionsCall): RaiseVersionsReply {
   if (above > INDEX_JUMP_FROM_MAX)
     throw new RingkeepError('INVALID_ARGUMENT', `versions cannot be raised above ${INDEX_JUMP_FROM_MAX}`);
+  const { indexJumpGap } = context.options;
+  // Being just past `above` is not enough, because the source of a backup went on issuing versions after it.
+  const highEnough = above + indexJumpGap / 2;
   const reply: RaiseVersionsReply = { unordered: [], unfinished: [] };
   for (const state of context.partitions.values()) {
     const { record, partition } = state;
     const index = record === null ? null : committedIndex(context, record);
-    if (record === null || Math.max(record.jump?.floor ?? 0, index ?? 0) < above) {
+    if (record === null || Math.max(record.jump?.floor ?? 0, index ?? 0) < highEnough) {
       reply.unordered.push(partition);
-      if (apply && index !== null) orderJump(context, state, above + context.options.indexJumpGap);
+      if (apply && index !== null) orderJump(context, state, above + indexJumpGap);
     } else if (index === null || isJumpOpen(record)) reply.unfinished.push(partition);
   }
   return reply;
