@@ -79,7 +79,7 @@ export class Archiver {
     const follower = this.#follower;
     await this.#storePending();
     try {
-      await follower.poll(signal);
+      await follower.poll(signal, intervalMs / 10);
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
       // What the other partitions have returned is still worth keeping.

@@ -6,12 +6,12 @@
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { Segment } from '../files/index.ts';
-import { checkSignal } from '../pacing/index.ts';
+import { checkSignal, pause } from '../pacing/index.ts';
 import { type ClusterReader, LOG_REQUESTS_AT_A_TIME } from './cluster-reader.ts';
 
 /** How long one partition may delay a round. It is longer than a failover. */
 const READ_TIMEOUT_MS = 3_000;
-const POLL_INTERVAL_MS = 1_000;
+const POLL_INTERVAL_MS = 500;
 /** Clusters with many partitions are polled less often, so that polling stays below 200 requests a second. */
 const POLL_MS_PER_PARTITION = 5;
 
@@ -38,6 +38,10 @@ export class LogFollower {
   readonly #archiveTarget: string;
   /** The partitions that the current round has not yet read to their end. */
   #waiting: number[] = [];
+  /** True if a partition has had more than one page of entries in the current or the last poll. */
+  #isBehind = false;
+  /** When the last poll began, by `performance.now()`. */
+  #polledAt = performance.now();
   #bytes = 0;
   /** The last error of the current or the last round. Null if it has reached every partition. */
   problem: RingkeepError | null = null;
@@ -59,9 +63,8 @@ export class LogFollower {
 
   /** How long to wait before the next poll, in ms. */
   get pauseMs(): number {
-    return this.#waiting.length > 0
-      ? 0
-      : Math.max(POLL_INTERVAL_MS, POLL_MS_PER_PARTITION * this.#positions.length);
+    const intervalMs = Math.max(POLL_INTERVAL_MS, POLL_MS_PER_PARTITION * this.#positions.length);
+    return this.#waiting.length > 0 ? 0 : Math.max(0, this.#polledAt + intervalMs - performance.now());
   }
 
   /** Returns whether every partition has been read up to its index in `indexes`. */
@@ -70,16 +73,25 @@ export class LogFollower {
   }
 
   /**
-   * Reads every partition to its end, or until the follower is full. It notes other errors in `problem`.
+   * Reads every partition to its end, or until the follower is full. It notes other errors in `problem`. Unless the
+   * follower is behind, it spreads the partitions over `spreadMs`, because a burst of reads would delay the nodes' clients.
    * @throws HistoryLostError, or RingkeepError CANCELLED
    */
-  async poll(signal: AbortSignal): Promise<void> {
+  async poll(signal: AbortSignal, spreadMs = 0): Promise<void> {
+    const gapMs = this.#isBehind ? 0 : spreadMs / this.#positions.length;
+    this.#isBehind = false;
+    this.#polledAt = performance.now();
+    let nextAt = this.#polledAt;
     // Under heavy writes some partition is always behind. The others must still be read again.
     this.#waiting = [...new Set([...this.#waiting, ...this.#reader.partitions])];
     this.problem = null;
     const work = async (): Promise<void> => {
-      while (this.#waiting.length > 0 && !this.isFull && !signal.aborted)
-        await this.#read(this.#waiting.shift()!, signal);
+      while (this.#waiting.length > 0 && !this.isFull && !signal.aborted) {
+        const partition = this.#waiting.shift()!;
+        if (!this.#isBehind) nextAt += gapMs;
+        await pause(this.#isBehind ? 0 : nextAt - performance.now(), signal);
+        await this.#read(partition, signal);
+      }
     };
     const results = await Promise.allSettled(Array.from({ length: LOG_REQUESTS_AT_A_TIME }, work));
     checkSignal(signal);
@@ -101,6 +113,7 @@ export class LogFollower {
       this.#bytes += entries.length;
       position.through = index;
       position.time = Math.max(position.time, time);
+      this.#isBehind ||= more;
       if (more) this.#waiting.push(partition);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;

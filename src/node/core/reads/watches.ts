@@ -264,6 +264,7 @@ export class Watches {
     this.#remove(watcher);
     const reply: Changes = { changes, index, more: index < readIndex };
     if (archive !== null) {
+      this.#leader.onArchiveRead(index);
       reply.archive = Buffer.concat(archive);
       reply.time = reply.more ? watcher.scannedTime : watcher.arrivalTime;
     }

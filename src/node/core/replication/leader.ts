@@ -96,6 +96,7 @@ export class Leader {
   readonly #startedAt: number;
   /** Caches the result of `quorumContactAt` (`at`) and the time at which it was computed (`countedAt`). */
   #quorumContactCache = { computedAt: Number.NEGATIVE_INFINITY, at: Number.NEGATIVE_INFINITY };
+  #archiveRead = { index: 0, at: Number.NEGATIVE_INFINITY };
   /** The number of client calls dispatched to this leader, as a measure of its load. */
   requests = 0;
   /** True once an entry of this epoch is committed. Only then does the leader serve reads. */
@@ -275,9 +276,15 @@ export class Leader {
     return match;
   }
 
-  /** Returns the highest index that is durable on every follower and learner. */
-  minMatch(): number {
-    let match = Number.POSITIVE_INFINITY;
+  /** Notes that a backup has read the log up to `index`, and will soon read on. */
+  onArchiveRead(index: number): void {
+    this.#archiveRead = { index, at: this.#host.now };
+  }
+
+  /** Returns the highest index that every follower and learner has on disk, and that a running backup has read. */
+  evictableIndex(): number {
+    const { index, at } = this.#archiveRead;
+    let match = this.#host.now - at <= RECENTLY_SEEN_MS ? index : Number.POSITIVE_INFINITY;
     for (const progress of this.progress.values()) match = Math.min(match, progress.match);
     return match;
   }

@@ -50,7 +50,7 @@ export interface ReplicaEvents {
 export interface LeaderRole {
   readonly epoch: number;
   readonly requests: number;
-  minMatch(): number;
+  evictableIndex(): number;
 }
 
 /** The initial state of a replica. */
@@ -134,9 +134,9 @@ export class Replica {
           index <= this.log.commitIndex && index <= this.log.durableIndex,
           'an applied entry is committed and durable',
         );
-        // Evict the entries that every replica has. Keeping them would only promote them to V8's old
+        // Evict the entries that every replica and the archive have. Keeping them would only promote them to V8's old
         // generation. A replica that needs them later is served from the WAL.
-        this.log.evict(Math.min(index, this.leaderRole?.minMatch() ?? index), 0);
+        this.log.evict(Math.min(index, this.leaderRole?.evictableIndex() ?? index), 0);
         this.log.evict(index, host.logCacheBytes);
         this.machine.outcomes.evict(Math.min(index, this.log.firstInMemory - 1));
         host.markDirty(partition);
