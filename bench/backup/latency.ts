@@ -5,7 +5,7 @@
 import { existsSync, mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseSegmentName } from '#src/backup/files/index.ts';
+import { parseSegmentName } from '#src/backup/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { BackgroundTask } from '../experiment.ts';
 import { percentileMs } from '../load/histogram.ts';

@@ -11,6 +11,7 @@ export {
   openForReading,
   openForWriting,
   type Period,
+  parseSegmentName,
   periodsOf,
   type Repository,
   readCatalog,
