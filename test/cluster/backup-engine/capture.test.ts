@@ -320,6 +320,9 @@ it('takes a new backup and reports the gap when the nodes have lost the history'
   await client.put('during', 2);
   const inGap = await markTime();
   await shortenLogs(small, client, ['n1']);
+  // The leader also keeps the entries in memory that a backup is about to read.
+  await small.kill('n1');
+  await small.startNodes(['r1'], ['n1'], SHORT_LOG);
   await serveUntil('period_not_restorable');
   const periods = periodsOf(await readCatalog(repository));
   expect(periods).toHaveLength(2);
