@@ -989,3 +989,10 @@ export const BACKUP_RESUME_MS = 12 * 3_600_000;
 export const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 /** The minimum length of an encryption key, which is text. */
 export const BACKUP_KEY_CHARACTERS_MIN = 16;
+
+// ---------------------------------------------------------------- the value log
+
+/** Stored values of at least this size are kept in the value log. For smaller ones, the extra read outweighs the gain. */
+export const VALUE_LOG_BYTES_MIN = 1_024;
+/** The protocol gate at which nodes begin to use the value log. From then on, going back needs preparation anyway. */
+export const VALUE_LOG_PROTOCOL = 7;

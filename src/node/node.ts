@@ -39,7 +39,7 @@ import {
   type Welcome,
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
-import { NodeCore } from './core/index.ts';
+import { isValueKey, NodeCore } from './core/index.ts';
 import { decideRollback, Findings } from './damage/index.ts';
 import { type Format, TopologyFile } from './meta/index.ts';
 import {
@@ -135,6 +135,8 @@ class NodeShell {
       await this.#directory.open(unrepairable, {
         shouldDeferClear: () => this.#shouldDeferRemovals(),
         onDamage: (damage) => this.#onDamage(damage),
+        maySeparate: (key) => isValueKey(key) && this.#mayUseValueLog(),
+        inlinesValues: this.#protocolMax < limits.VALUE_LOG_PROTOCOL,
       });
       this.#createRunner();
       await this.#recover();
@@ -496,7 +498,8 @@ class NodeShell {
   }
 
   #status(): NodeStatus {
-    const diskBytes = this.#directory.openedWal.wal.bytes() + this.#directory.store.stats().tableBytes;
+    const { tableBytes, valueLogBytes } = this.#directory.store.stats();
+    const diskBytes = this.#directory.openedWal.wal.bytes() + tableBytes + valueLogBytes;
     const { diskFull } = this.#runner.core;
     const security = securityStatus(this.#guard, this.#isExposed);
     return {
@@ -609,6 +612,12 @@ class NodeShell {
     this.#topologyFile.save(full);
   }
 
+  /** Returns whether the store may use its value log. It may not during the repairs at startup. */
+  #mayUseValueLog(): boolean {
+    const isEnabled = (this.#runner?.core.protocolGate ?? 0) >= limits.VALUE_LOG_PROTOCOL;
+    return isEnabled && this.#formatUpgrader?.permitValueLog() === true;
+  }
+
   #noteStateFormat(partition: number): void {
     const replica = this.#runner.core.replicas.byPartition.get(partition);
     if (replica !== undefined)
@@ -626,7 +635,7 @@ class NodeShell {
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
       core.archiveRetention.check((floors) => wal.tailBytes(floors));
       for (const partition of core.replicas.byPartition.keys()) this.#noteStateFormat(partition);
-      this.#formatUpgrader.check(wal, core);
+      this.#formatUpgrader.check(wal, core, this.#directory.store.stats().valueLogFiles > 0);
     });
     this.#vitals.onSpaceChecked(performance.now(), free);
   }

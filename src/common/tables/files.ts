@@ -46,7 +46,7 @@ function throwDiskError(cause: unknown, file?: string): never {
   throw diskError(cause, file);
 }
 
-/** A file that is open for reading. It stays readable after it is unlinked. */
+/** A file that is open for reading, and for writing if `StoreFiles.create` has made it. It stays readable after it is unlinked. */
 export class OpenFile {
   readonly name: string;
   readonly #descriptor: number;
@@ -81,6 +81,18 @@ export class OpenFile {
     });
   }
 
+  /** Writes all of `pieces` at `offset`, on a worker thread. */
+  async write(pieces: readonly Uint8Array[], offset: number): Promise<void> {
+    const { bytesWritten } = await promisify(fs.writev)(
+      this.#descriptor,
+      pieces as Uint8Array[],
+      offset,
+    ).catch((error) => throwDiskError(error, this.name));
+    // A write can end early, as on a full disk. Writing the rest finishes it or reveals the cause.
+    if (bytesWritten < pieces.reduce((sum, { length }) => sum + length, 0))
+      await this.write([Buffer.concat(pieces).subarray(bytesWritten)], offset + bytesWritten);
+  }
+
   /**
    * Calls fdatasync on the file, which also makes durable what LevelDB has written to it through its own
    * descriptor.
@@ -90,8 +102,8 @@ export class OpenFile {
   }
 
   /**
-   * Closes the file. Call it once, when no read is in progress. Errors are ignored, since nothing was
-   * written.
+   * Closes the file. Call it once, when no read is in progress. Errors are ignored, since every write
+   * has been synced.
    */
   close(): void {
     fs.close(this.#descriptor, () => {});
@@ -130,6 +142,25 @@ export class StoreFiles {
     } catch (error) {
       throw readError(name, error);
     }
+  }
+
+  /** Creates an empty file whose name is durable, and opens it for reading and writing. */
+  async create(name: string): Promise<OpenFile> {
+    const path = join(this.directory, name);
+    const file = new OpenFile(
+      name,
+      await promisify(fs.open)(path, 'wx+').catch((error) => throwDiskError(error, path)),
+    );
+    await this.#syncDirectory().catch((error: unknown) => {
+      file.close();
+      throwDiskError(error, path);
+    });
+    return file;
+  }
+
+  async #syncDirectory(): Promise<void> {
+    const directory = await fs.promises.open(this.directory, 'r');
+    await directory.sync().finally(() => directory.close());
   }
 
   read(name: string): Promise<Buffer> {
@@ -171,8 +202,7 @@ export class StoreFiles {
     try {
       await fs.promises.writeFile(temporary, contents, { flush: true });
       await fs.promises.rename(temporary, join(this.directory, name));
-      const directory = await fs.promises.open(this.directory, 'r');
-      await directory.sync().finally(() => directory.close());
+      await this.#syncDirectory();
     } catch (error) {
       throwDiskError(error, join(this.directory, name));
     }

@@ -44,6 +44,7 @@ export {
   isBookkeepingKey,
   isLost,
   isTransactionCommand,
+  isValueKey,
   keyCommands,
   keyToHex,
   LOST_DECISIONS_KEY,

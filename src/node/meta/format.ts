@@ -29,8 +29,10 @@ import { TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/limits.ts';
 const UNGATED_FORMAT = 1;
 const EXPIRY_FORMAT = 2;
 export const TRANSACTION_FORMAT = 3;
+/** The format of a directory whose store may have a value log. Older builds would serve its pointers as values. */
+export const VALUE_LOG_FORMAT = 4;
 /** The highest data format that this build reads. */
-export const FORMAT_VERSION = TRANSACTION_FORMAT;
+export const FORMAT_VERSION = VALUE_LOG_FORMAT;
 
 /** Returns the data format of a directory that may contain entries and state of this protocol version. */
 export function formatOfProtocol(protocol: number): number {

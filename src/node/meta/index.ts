@@ -2,5 +2,12 @@
  * Exports the metadata files of a data directory: FORMAT, which identifies its node and cluster, and
  * TOPOLOGY, which caches the last topology received.
  */
-export { type Format, formatOfProtocol, openFormat, repairFormat, TRANSACTION_FORMAT } from './format.ts';
+export {
+  type Format,
+  formatOfProtocol,
+  openFormat,
+  repairFormat,
+  TRANSACTION_FORMAT,
+  VALUE_LOG_FORMAT,
+} from './format.ts';
 export { readTopology, TOPOLOGY_NAME, TopologyFile } from './topology-file.ts';

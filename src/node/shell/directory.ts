@@ -42,9 +42,11 @@ import { type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../w
 import type { NodeOptions } from './options.ts';
 
 /**
- * The callbacks with which the store reports damage, and asks whether it should postpone deleting key ranges.
+ * The callbacks with which the store reports damage, and asks whether it should postpone deleting key ranges or use its value log.
  */
-type StoreCallbacks = Required<Pick<LevelStoreOptions, 'shouldDeferClear' | 'onDamage'>>;
+type StoreCallbacks = Required<
+  Pick<LevelStoreOptions, 'shouldDeferClear' | 'onDamage' | 'maySeparate' | 'inlinesValues'>
+>;
 /** The listener for the WAL's events and the scheduler for its timers. */
 type WalCallbacks = Pick<OpenWalOptions, 'listener' | 'schedule'>;
 
@@ -223,7 +225,7 @@ export class NodeDirectory {
       return affected;
     };
     for (const { file, problem, action, lost } of this.repairs) {
-      const kind = file.endsWith('.ldb') ? 'table' : 'manifest';
+      const kind = /\.(ldb|values)$/.test(file) ? 'table' : 'manifest';
       this.#reportDamage(
         file === '' ? 'store' : kind,
         join(STORE_DIRECTORY, file),

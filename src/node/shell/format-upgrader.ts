@@ -8,10 +8,10 @@
  * INVARIANT: the format is lowered only after the removal of every newer entry and state is durable.
  */
 import { DiskError } from '../../common/disk/disk.ts';
-import { EXPIRY_PROTOCOL } from '../../common/limits.ts';
+import { EXPIRY_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { protocolOfEntry } from '../core/index.ts';
-import { type Format, formatOfProtocol } from '../meta/index.ts';
+import { type Format, formatOfProtocol, VALUE_LOG_FORMAT } from '../meta/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
 
 /** The LSNs of the WAL's last appended record and last fsynced record. */
@@ -46,7 +46,7 @@ export class FormatUpgrader {
     log: Pick<Log, 'info' | 'warn'>,
   ) {
     this.#format = format;
-    this.#targetFormat = formatOfProtocol(protocolMax);
+    this.#targetFormat = protocolMax >= VALUE_LOG_PROTOCOL ? VALUE_LOG_FORMAT : formatOfProtocol(protocolMax);
     this.#log = log;
     // Startup does not read the whole log, so assume that any recovered entry may be a newer one.
     if (format.version > this.#targetFormat)
@@ -60,6 +60,13 @@ export class FormatUpgrader {
    */
   onGateRaised(): void {
     this.#raise(Math.min(formatOfProtocol(EXPIRY_PROTOCOL), this.#targetFormat));
+  }
+
+  /** Raises the data format to that of the value log. Returns false if the node must not, or cannot yet, use it. */
+  permitValueLog(): boolean {
+    if (this.#targetFormat < VALUE_LOG_FORMAT) return false;
+    this.#raise(VALUE_LOG_FORMAT);
+    return this.#format.version >= VALUE_LOG_FORMAT;
   }
 
   /**
@@ -101,11 +108,12 @@ export class FormatUpgrader {
 
   /**
    * Retries raising the data format if that failed on a full disk. Lowers the format to the target format if
-   * no newer entry and no newer state is left. Call it periodically.
+   * no newer entry, no newer state and no value log is left. Call it periodically.
    */
-  check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition): void {
+  check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition, hasValueLog = false): void {
     if (this.#postponed !== null && this.#postponed >= this.#format.version) this.#write(this.#postponed);
-    if (this.#format.version <= this.#targetFormat || this.#partitionsWithNewerState.size > 0) return;
+    if (this.#format.version <= this.#targetFormat || this.#partitionsWithNewerState.size > 0 || hasValueLog)
+      return;
     for (const [partition, index] of this.#lastNewer) if (wal.firstIndex(partition) <= index) return;
     // The newer entries may have been removed by a snapshot or a replica drop whose WAL record is not yet
     // durable. Wait until that record is durable before lowering the format.

@@ -101,6 +101,11 @@ const STORAGE_METRICS: MetricTable<StorageStats> = {
     'tableBytesWritten',
     'Table bytes written by flushes and compactions, with a precision of 1 MiB per level.',
   ],
+  value_log_bytes: ['valueLogBytes', 'Bytes in the files of the value log, with their garbage.'],
+  value_log_written_bytes_total: [
+    'valueLogBytesWritten',
+    'Bytes written to the value log, also by garbage collection.',
+  ],
   batches_total: ['batches', 'Batches written to the store.'],
   batch_bytes_total: ['batchBytes', 'Bytes of keys and values in batches written to the store.'],
   slow_batches_total: ['slowBatches', `Batches that took over ${SLOW_BATCH_MS} ms.`],
@@ -109,7 +114,7 @@ const STORAGE_METRICS: MetricTable<StorageStats> = {
   level0_files: ['level0Files', 'Files in level 0. Writes slow down at 8 files and stop at 12.'],
   write_amplification: [
     'writeAmplification',
-    'Bytes written to the WAL and to tables per byte written by clients.',
+    'Bytes written to the WAL, to tables and to the value log per byte written by clients.',
   ],
   space_amplification: ['spaceAmplification', 'Bytes in all tables per byte in the deepest level.'],
   views: ['views', 'Open read views, scrubs and outgoing snapshots.'],

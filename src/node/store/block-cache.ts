@@ -53,19 +53,30 @@ export class BlockLoader {
     blocking: boolean,
     isTransient: boolean,
   ): Buffer | Promise<Buffer> {
-    const { offset, bytes } = block;
+    const stored = this.read(file, block.offset, block.bytes, blocking, true);
+    return stored instanceof Promise
+      ? stored.then((bytes) => decompressBlock(verifyBlock(file, block, bytes)))
+      : decompressBlock(verifyBlock(file, block, stored), isTransient);
+  }
+
+  /** Reads bytes in the way that `load` does, without verifying them. With `mayShare`, a synchronous result is transient. */
+  read(
+    file: OpenFile,
+    offset: number,
+    bytes: number,
+    blocking: boolean,
+    mayShare = false,
+  ): Buffer | Promise<Buffer> {
     const startedAt = performance.now();
     const isSmall = bytes <= SYNC_READ_BYTES_MAX;
     if (!blocking && (!isSmall || (this.#budgetRestoredAt - startedAt) * BLOCKING_SHARE > BLOCKING_MS_MAX))
-      return file
-        .read(Buffer.allocUnsafe(bytes), offset)
-        .then((stored) => decompressBlock(verifyBlock(file, block, stored)));
+      return file.read(Buffer.allocUnsafe(bytes), offset);
     const stored = file.readSync(
-      isSmall ? this.#scratch.subarray(0, bytes) : Buffer.allocUnsafe(bytes),
+      isSmall && mayShare ? this.#scratch.subarray(0, bytes) : Buffer.allocUnsafe(bytes),
       offset,
     );
     this.#recordRead(startedAt, performance.now() - startedAt);
-    return decompressBlock(verifyBlock(file, block, stored), isTransient);
+    return stored;
   }
 
   #recordRead(startedAt: number, elapsedMs: number): void {

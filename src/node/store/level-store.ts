@@ -1,7 +1,7 @@
 /**
  * Implements the node's `Store` on LevelDB. It owns the order of operations, crash durability and the
  * throttling of `clear`, and does not interpret keys. LevelDB only writes and compacts. All reads go through
- * reader.ts, which verifies checksums (docs/internals/store.md).
+ * reader.ts, which verifies checksums (docs/internals/store.md). Large values are kept in values/.
  * INVARIANT: LevelDB's own log is never trusted, and is deleted when the store is opened. It is written
  * without fsync, and after a power failure LevelDB skips unreadable blocks and continues after them
  * (db/log_reader.cc, kBadRecord), which would leave a gap in the writes. Only the tables listed in the
@@ -18,6 +18,7 @@
  * them out.
  */
 import { performance } from 'node:perf_hooks';
+import { setTimeout as delay } from 'node:timers/promises';
 import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import {
   isCorruption,
@@ -46,6 +47,7 @@ import { type InspectionResult, inspectStore } from './inspection.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
+import { Collector, openValueLog, type ValueHost } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View, ViewStats } from './views.ts';
 
@@ -93,6 +95,11 @@ export class BatchTimes {
 export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
   /** The bytes of the batches that are queued or being written. */
   readonly queuedBytes: number;
+  /** The size of the value log's files, and the bytes that have been appended to them since the store was opened. */
+  readonly valueLogBytes: number;
+  readonly valueLogBytesWritten: number;
+  /** The number of those files. */
+  readonly valueLogFiles: number;
 }
 
 interface WriteJob {
@@ -130,6 +137,8 @@ const SLICE_BYTES = 4 * 1024 * 1024;
  * verified.
  */
 const UNCHECKED_BUFFERS_MAX = 4;
+/** The pause before each write while the value log's garbage collection is behind. */
+const COLLECTOR_BEHIND_PAUSE_MS = 20;
 /**
  * The store directories that this process has open. A second attempt to open one must fail before it touches
  * any file.
@@ -165,7 +174,9 @@ export async function openLevelStore(
     await reader.tables.pinAll();
     database = await openLevel(directory, { ...settings, cacheBytes: 0 });
     await reader.start();
-    return new LevelStore(database, reader, settings, checked);
+    const store = new LevelStore(database, reader, settings, checked);
+    await store.openValueLog();
+    return store;
   } catch (error) {
     openDirectories.delete(directory);
     await database?.close();
@@ -244,7 +255,11 @@ export class LevelStore implements Store {
   #pendingGets: PendingGet[] = [];
 
   /** The result of verifying the store's files when it was opened. */
-  readonly checked: StartupCheck;
+  checked: StartupCheck;
+  readonly #valueHost: ValueHost;
+  readonly #collector: Collector;
+  /** Resolves when the garbage collection's current step has ended. */
+  #collecting: Promise<unknown> = Promise.resolve();
 
   /** Takes ownership of an open LevelDB database. Called only by `openLevelStore`. */
   constructor(
@@ -257,6 +272,47 @@ export class LevelStore implements Store {
     this.#reader = reader;
     this.#options = options;
     this.checked = checked;
+    this.#valueHost = {
+      getStored: (key) => reader.getStored(key, false),
+      pageStored: (range) => reader.pageStored(range, reader.state()),
+      // The queue `step` keeps rewrites from a range that a deletion is compacting.
+      rewrite: (prepare) => this.#runQueued('step', () => this.#runExclusively(() => this.#rewrite(prepare))),
+      sync: () => new Promise((resolve, reject) => this.sync((error) => (error ? reject(error) : resolve()))),
+      recordLost: (ranges) => reader.tables.recordLost(ranges),
+    };
+    this.#collector = new Collector(reader.values, this.#valueHost, options);
+  }
+
+  /** Verifies and repairs the value log, and starts its garbage collection. Called only by `openLevelStore`. */
+  async openValueLog(): Promise<void> {
+    const reader = this.#reader;
+    const { fileRepairs, lost } = this.checked;
+    const repairsDamage = this.#options.repairsDamage === true;
+    const repairs = await openValueLog(reader.values, this.#valueHost, {
+      hasLostRows: lost.length > 0,
+      repairsDamage,
+    });
+    this.checked = { ...this.checked, fileRepairs: [...fileRepairs, ...repairs], lost: reader.tables.lost };
+    let hasCollected = false;
+    const collect = async (): Promise<void> => {
+      hasCollected = false;
+      if (this.#closing || this.#failure !== null) return;
+      const step = reader.values.set.retainDuring(this.#collector.step(reader.recent.sequence));
+      this.#collecting = step.catch(() => undefined);
+      hasCollected = await step.catch((error: unknown) => reader.fail(toDiskError(error, 'collect garbage')));
+      if (hasCollected) reader.views.enforceCaps();
+    };
+    void reader.repeat(() => (hasCollected ? 0 : this.#options.collectPauseMs), collect);
+  }
+
+  /** Writes for the value log. No other write may be running. */
+  async #rewrite(prepare: () => Promise<readonly StoreWrite[]>): Promise<void> {
+    if (this.#closing) throw closedError();
+    if (this.#failure !== null) throw this.#failure;
+    await this.#writeBatches([await prepare()]).catch((error: unknown) => {
+      this.#failure ??= toDiskError(error, 'write');
+      throw this.#failure;
+    });
   }
 
   write(batch: readonly StoreWrite[], done: Callback): void {
@@ -365,6 +421,7 @@ export class LevelStore implements Store {
   async #close(): Promise<void> {
     let isCaughtUp = false;
     try {
+      await this.#collecting;
       await this.#database.close();
       await this.#reader.refresh();
       isCaughtUp = true;
@@ -378,7 +435,13 @@ export class LevelStore implements Store {
   stats(): LevelStoreStats {
     const { stats } = this.#batchTimes;
     const views = this.#reader.views.stats();
-    return { ...readStats(this.#database), ...stats, ...views, queuedBytes: this.#queuedBytes };
+    const { set, writtenBytes } = this.#reader.values;
+    const valueLog = {
+      valueLogBytes: set.bytes,
+      valueLogBytesWritten: writtenBytes,
+      valueLogFiles: set.byNumber.size,
+    };
+    return { ...readStats(this.#database), ...stats, ...views, ...valueLog, queuedBytes: this.#queuedBytes };
   }
 
   /** Returns the number of key ranges that are being deleted or are waiting to be deleted. */
@@ -387,10 +450,14 @@ export class LevelStore implements Store {
   }
 
   /**
-   * Returns the approximate number of bytes that the tables hold for a key range, excluding the memtable.
-   * Rejects with DiskError.
+   * Returns the approximate number of bytes that the tables and the value log hold for a key range, excluding the
+   * memtable. Rejects with DiskError.
    */
   async sizeOf(from: Uint8Array, to: Uint8Array): Promise<number> {
+    return (await this.#tableBytesOf(from, to)) + this.#reader.values.sizeOf({ from, to });
+  }
+
+  async #tableBytesOf(from: Uint8Array, to: Uint8Array): Promise<number> {
     if (this.#closing) throw closedError();
     return this.#reader.sizeOf({ from, to });
   }
@@ -406,8 +473,8 @@ export class LevelStore implements Store {
     this.#enqueue({ batch, bytes, done });
   }
 
-  #enqueue(job: WriteJob | Barrier): void {
-    this.#queue.push(job);
+  #enqueue(job: WriteJob | Barrier, position = this.#queue.length): void {
+    this.#queue.splice(position, 0, job);
     if (this.#writing || this.#pumping) return;
     this.#pumping = true;
     // Start writing in a microtask, so that all batches from the current event loop callback are merged into
@@ -467,22 +534,35 @@ export class LevelStore implements Store {
     });
   }
 
+  async #writeGroup(group: readonly WriteJob[]): Promise<void> {
+    if (this.#collector.isBehind) await delay(COLLECTOR_BEHIND_PAUSE_MS);
+    return this.#writeBatches(group.map(({ batch }) => batch));
+  }
+
+  /** Writes batches atomically, with their large values in the value log. */
+  #writeBatches(batches: readonly (readonly StoreWrite[])[]): Promise<void> {
+    const { values } = this.#reader;
+    if (!batches.some((batch) => batch.some((write) => values.takes(write))))
+      return this.#writeToLevel(batches);
+    return values.separate(batches.flat(), (writes) => this.#writeToLevel([writes]));
+  }
+
   /**
    * Writes the batches as one LevelDB batch, without fsync. It uses a chained batch, which needs a third less
    * CPU per row than an array of operations.
    */
-  async #writeGroup(group: readonly WriteJob[]): Promise<void> {
+  async #writeToLevel(batches: readonly (readonly StoreWrite[])[]): Promise<void> {
     const { recent } = this.#reader;
     if (recent.bytes > UNCHECKED_BUFFERS_MAX * this.#options.writeBufferBytes) await this.#reader.refresh();
     const chained = this.#database.batch();
-    for (const { batch } of group) {
+    for (const batch of batches) {
       for (const { key, value } of batch) {
         if (value === null) chained.del(key);
         else chained.put(key, value);
       }
     }
     await chained.write().catch((error: unknown) => this.#reader.fail(asDamage(error)));
-    for (const { batch } of group) recent.add(batch);
+    for (const batch of batches) recent.add(batch);
   }
 
   /**
@@ -492,7 +572,7 @@ export class LevelStore implements Store {
    */
   async #scheduleClear(range: RowRange, deferredUntil: number): Promise<void> {
     const isLarge = await this.#runQueued('small', async () => {
-      if ((await this.sizeOf(range.from, range.to)) >= this.#options.reclaimBytesMin) return true;
+      if ((await this.#tableBytesOf(range.from, range.to)) >= this.#options.reclaimBytesMin) return true;
       await this.#clear(range, 0);
       return false;
     });
@@ -511,9 +591,11 @@ export class LevelStore implements Store {
       isClosing: () => this.#closing,
       isDeferred: () => performance.now() < deferredUntil && this.#options.shouldDeferClear?.() === true,
       level0Files: () => readStats(this.#database).level0Files,
-      sizeOf: (from, to) => this.sizeOf(from, to),
+      sizeOf: (from, to) => this.#tableBytesOf(from, to),
       keys: async (from, to, rowsMax) =>
-        (await this.page({ from, to, rowsMax, bytesMax: SLICE_BYTES })).rows.map(({ key }) => key),
+        (await this.#valueHost.pageStored({ from, to, rowsMax, bytesMax: SLICE_BYTES })).rows.map(
+          ({ key }) => key,
+        ),
       remove: (keys) => this.#runQueued('step', () => this.#remove(keys)),
       compact: async (from, to) => {
         await this.#runQueued('step', () => this.#database.compactRange(from, to));
@@ -596,10 +678,10 @@ export class LevelStore implements Store {
     return [...before.keys()].filter((number) => after.has(number));
   }
 
-  /** Runs `task` after all earlier writes have finished and before any later write starts. */
+  /** Runs `task` between two writes, ahead of those that are waiting. */
   #runExclusively<T>(task: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#enqueue(() => {
+      const run = (): void => {
         this.#writing = true;
         task()
           .then(resolve, reject)
@@ -607,7 +689,8 @@ export class LevelStore implements Store {
             this.#writing = false;
             this.#pump();
           });
-      });
+      };
+      this.#enqueue(run, this.#first);
     });
   }
 }

@@ -111,6 +111,11 @@ export class LiveTables {
     return this.#serialize(() => this.#save(this.set.list, this.lost));
   }
 
+  /** Durably adds key ranges to those that are lost to damage. */
+  recordLost(ranges: readonly RowRange[]): Promise<void> {
+    return this.#serialize(() => this.#save(this.set.list, [...this.lost, ...ranges]));
+  }
+
   /**
    * Removes the key ranges lost to damage from the CHECKED file. Call it once the loss is durably recorded
    * for the affected replicas.

@@ -1,6 +1,6 @@
 /** Defines the options for opening a LevelDB store, with their defaults and the reasons for them. */
 import type { Disk } from '../../common/disk/disk.ts';
-import { VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
+import { VALUE_LOG_BYTES_MIN, VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
 import type { StoreDamage } from '../../common/tables/index.ts';
 
 /** The default store options, sized for a node with two cores and a few GiB of data. */
@@ -55,6 +55,13 @@ export const LEVEL_STORE_DEFAULTS = {
   /** Limits on the memory and disk space that long-lived read views retain. See views.ts. */
   viewMemoryBytesMax: VIEW_MEMORY_BYTES_MAX,
   viewDiskBytes: VIEW_DISK_BYTES,
+  /** The smallest value that goes to the value log. */
+  valueLogBytesMin: VALUE_LOG_BYTES_MIN,
+  /** The bounds of the size at which a file of the value log ends. It grows with the value log. */
+  valueFileBytesMin: 4 * 1024 * 1024,
+  valueFileBytesMax: 32 * 1024 * 1024,
+  /** The pause between two steps of the value log's garbage collection, unless it has more work. */
+  collectPauseMs: 250,
 } as const;
 
 type Numbers<T> = { readonly [name in keyof T]: number };
@@ -69,6 +76,13 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
    * then handle the lost ranges in `checked.lost`.
    */
   readonly repairsDamage?: boolean;
+  /**
+   * Returns whether a large value of this key may go to the value log now. Without it, none does. Older builds cannot
+   * read the value log, so it must first make them refuse the directory.
+   */
+  readonly maySeparate?: (key: Uint8Array) => boolean;
+  /** If true, the store moves the values of its value log back into LevelDB. `maySeparate` must then return false. */
+  readonly inlinesValues?: boolean;
   /**
    * Returns true while other work should take priority over range deletions, which cost as much as writing
    * the rows did.

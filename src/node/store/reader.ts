@@ -11,7 +11,7 @@ import { hashOfKey } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
 import { StoreDamage, type StoreFiles } from '../../common/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
-import type { Page, PageRange, RowRange } from './contract.ts';
+import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
@@ -19,10 +19,13 @@ import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { readPage } from './sorted-runs.ts';
 import type { TableSet } from './table-set.ts';
+import { decodePointer, FILE_ROWS, type ValueFileSet, ValueLog } from './values/index.ts';
 import { OpenViews, type StoreState } from './views.ts';
 
 const ROW_CACHE_ADMIT_EVERY = 16;
 const IDLE_REFRESH_FACTOR = 10;
+/** The number of values that one page reads at a time on worker threads, which the WAL needs too. */
+const PAGE_READS_MAX = 4;
 
 /**
  * Reads a store's rows from recent writes and verified tables, and runs the background verification. Failures
@@ -31,6 +34,7 @@ const IDLE_REFRESH_FACTOR = 10;
 export class StoreReader {
   readonly recent: RecentRows;
   readonly tables: LiveTables;
+  readonly values: ValueLog;
   readonly views: OpenViews;
   readonly #options: LevelStoreOptions;
   readonly #closed = new AbortController();
@@ -44,8 +48,10 @@ export class StoreReader {
   constructor(files: StoreFiles, inspected: InspectionResult, options: LevelStoreOptions) {
     this.#options = options;
     this.recent = new RecentRows(inspected.list.sequence);
+    const loader = new BlockLoader();
+    this.values = new ValueLog(files, loader, options);
     this.tables = new LiveTables(files, inspected, {
-      loader: new BlockLoader(),
+      loader,
       rows: new BlockCache(options.cacheBytes, ROW_CACHE_ADMIT_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
     });
@@ -57,11 +63,11 @@ export class StoreReader {
    */
   async start(): Promise<void> {
     await this.tables.start();
-    void this.#repeat(
+    void this.repeat(
       () => this.#refreshPauseMs(),
       () => this.refresh(),
     );
-    void this.#repeat(
+    void this.repeat(
       () => this.#options.checkIntervalMs,
       () => this.#checkAll(),
     );
@@ -72,6 +78,31 @@ export class StoreReader {
    * no disk wait is needed, and otherwise a promise.
    */
   get(key: Uint8Array, blocking: boolean): Buffer | undefined | Promise<Buffer | undefined> {
+    const { set } = this.values;
+    const stored = this.getStored(key, blocking);
+    if (!(stored instanceof Promise)) return stored && this.#resolve(key, stored, set, blocking);
+    return set.retainDuring(stored.then((found) => found && this.#resolve(key, found, set, false)));
+  }
+
+  /** Returns a stored value, or the value to which it points. */
+  #resolve<T extends Uint8Array>(
+    key: Uint8Array,
+    stored: T,
+    set: ValueFileSet,
+    blocking: boolean,
+  ): T | Buffer | Promise<Buffer> {
+    const pointer = decodePointer(stored);
+    if (pointer === null) return stored;
+    try {
+      const value = set.read(key, pointer, blocking);
+      return value instanceof Promise ? value.catch((error: unknown) => this.fail(error)) : value;
+    } catch (error) {
+      return this.fail(error);
+    }
+  }
+
+  /** Works like `get`, but returns the pointer of a value that is in the value log. */
+  getStored(key: Uint8Array, blocking: boolean): Buffer | undefined | Promise<Buffer | undefined> {
     if (this.#closed.signal.aborted) throw closedError();
     const hash = hashOfKey(key);
     const recent = this.recent.find(key, hash);
@@ -89,19 +120,45 @@ export class StoreReader {
   /** Returns the tables and recent rows that hold all finished writes. */
   state(): StoreState {
     const { slabs, sequence } = this.recent;
-    return { tables: this.tables.set, slabs, sequence };
+    return { tables: this.tables.set, values: this.values.set, slabs, sequence };
   }
 
   /**
    * Reads a page of rows from the given tables and recent writes, which are either the store's current ones
    * or those that an open view retains.
    */
-  page(range: PageRange, { tables, slabs, sequence }: StoreState): Promise<Page> {
+  page(range: PageRange, state: StoreState): Promise<Page> {
+    const { values } = state;
+    if (values.byNumber.size === 0) return this.pageStored(range, state);
+    const to = Buffer.compare(range.to, FILE_ROWS.from) > 0 ? FILE_ROWS.from : range.to;
+    return values.retainDuring(
+      this.pageStored({ ...range, to }, state).then((page) => this.#resolvePage(page, values)),
+    );
+  }
+
+  async #resolvePage(page: Page, values: ValueFileSet): Promise<Page> {
+    const rows: StoreRow[] = page.rows;
+    const waiting = rows.entries();
+    const work = async (): Promise<void> => {
+      for (const [at, { key, value: stored }] of waiting) {
+        const value = this.#resolve(key, stored, values, false);
+        if (value !== stored) rows[at] = { key, value: value instanceof Promise ? await value : value };
+      }
+    };
+    // The files must stay open until every worker has stopped, even if one has failed.
+    const results = await Promise.allSettled(Array.from({ length: PAGE_READS_MAX }, work));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    return page;
+  }
+
+  /** Works like `page`, but returns the pointers of values that are in the value log, and the rows that list its files. */
+  pageStored(range: PageRange, { tables, slabs, sequence }: StoreState): Promise<Page> {
     const wanted = { from: range.from, to: range.to, reverse: range.reverse === true };
     const recent = slabs.map((slab) => slab.sortedRun(wanted, sequence));
     return this.#withTables(() => readPage([...recent, ...tables.sortedRuns(wanted)], range), tables);
   }
 
+  /** Returns the approximate number of bytes that the tables hold for a key range. */
   sizeOf(range: RowRange): Promise<number> {
     return this.#withTables((set) => set.sizeOf(range));
   }
@@ -150,6 +207,7 @@ export class StoreReader {
   close(isCaughtUp: boolean): Promise<void> {
     this.#closed.abort();
     this.views.closeAll();
+    this.values.set.release();
     return this.tables.close(isCaughtUp);
   }
 
@@ -178,7 +236,8 @@ export class StoreReader {
     return this.#options.refreshMs * (isIdle ? IDLE_REFRESH_FACTOR : 1);
   }
 
-  async #repeat(pauseMs: () => number, task: () => Promise<void>): Promise<void> {
+  /** Runs a task after each pause, until the store is closed or damaged. */
+  async repeat(pauseMs: () => number, task: () => Promise<void>): Promise<void> {
     while (await this.#pause(pauseMs())) {
       // Disk errors can be ignored here. Damage has already been reported. A lack of space or file
       // descriptors may be temporary, and otherwise makes a `sync` or a write fail.
@@ -195,6 +254,12 @@ export class StoreReader {
       if (table === undefined) continue;
       await this.#withTables(() => this.tables.checkTable(table));
       if (!(await this.#pause((1_000 * bytes) / this.#options.checkBytesPerSecond))) return;
+    }
+    for (const file of this.values.set.files) {
+      const { set } = this.values;
+      if (!set.byNumber.has(file.number)) continue;
+      await set.retainDuring(this.values.check(file)).catch((error: unknown) => this.fail(error));
+      if (!(await this.#pause((1_000 * file.bytes) / this.#options.checkBytesPerSecond))) return;
     }
   }
 }

@@ -7,6 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareAt } from '../../common/bytes.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
+import { pointedBytes } from './values/index.ts';
 
 /** The number of elements that each version occupies in `Versions.fields`. */
 const FIELDS_PER_VERSION = 5;
@@ -52,11 +53,12 @@ export class Version {
     return this.versions.fields[this.at + 2] === DELETED;
   }
 
-  /** Returns the combined length of the key and the value. Must not be called for a deletion. */
+  /** Returns the combined length of the key and the value, also one in the value log. Must not be called for a deletion. */
   get bytes(): number {
     const { at, versions } = this;
     const { fields } = versions;
-    return fields[at + 1]! - fields[at]! + fields[at + 3]! - fields[at + 2]!;
+    const pointed = pointedBytes(versions.values, fields[at + 2], fields[at + 3]);
+    return fields[at + 1]! - fields[at]! + (pointed >= 0 ? pointed : fields[at + 3]! - fields[at + 2]!);
   }
 
   hasKey(key: Uint8Array): boolean {

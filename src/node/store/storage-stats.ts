@@ -4,8 +4,7 @@
  * read the disk. All counters start at zero when the node starts.
  */
 
-import type { LevelStats } from '../../common/disk/leveldb.ts';
-import type { BatchStats } from './level-store.ts';
+import type { BatchStats, LevelStoreStats } from './level-store.ts';
 import type { ViewStats } from './views.ts';
 
 /**
@@ -25,13 +24,16 @@ export interface StorageStats extends BatchStats, ViewStats {
    * own log is not included.
    */
   readonly tableBytesWritten: number;
+  /** The size of the value log's files, and the bytes written to them, also by garbage collection. */
+  readonly valueLogBytes: number;
+  readonly valueLogBytesWritten: number;
   /** The current size of all tables in bytes, with a precision of 1 MiB per level. */
   readonly tableBytes: number;
   /** The size in bytes of the tables in LevelDB's deepest non-empty level, with a precision of 1 MiB. */
   readonly deepestBytes: number;
   /** The current number of files in level 0. LevelDB slows writes down at 8 files and stops them at 12. */
   readonly level0Files: number;
-  /** (`walBytesWritten` + `tableBytesWritten`) / `clientBytes`; null before clients have written a MiB. */
+  /** (`walBytesWritten` + `tableBytesWritten` + `valueLogBytesWritten`) / `clientBytes`; null before clients have written a MiB. */
   readonly writeAmplification: number | null;
   /**
    * `tableBytes` / `deepestBytes`, the usual estimate of space amplification in an LSM tree. The deepest
@@ -46,17 +48,21 @@ export interface StorageStats extends BatchStats, ViewStats {
 export function computeStorageStats(
   clientBytes: number,
   walBytesWritten: number,
-  store: LevelStats & BatchStats & ViewStats,
+  store: Omit<LevelStoreStats, 'queuedBytes' | 'valueLogFiles'>,
 ): StorageStats {
   const { tableBytesWritten, tableBytes, deepestBytes, level0Files } = store;
+  const { valueLogBytes, valueLogBytesWritten } = store;
   const { batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs } = store;
   const { views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews } = store;
   return {
     ...{ clientBytes, walBytesWritten, tableBytesWritten, tableBytes, deepestBytes, level0Files },
+    ...{ valueLogBytes, valueLogBytesWritten },
     ...{ batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs },
     ...{ views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews },
     writeAmplification:
-      clientBytes < AMPLIFICATION_BYTES_MIN ? null : (walBytesWritten + tableBytesWritten) / clientBytes,
+      clientBytes < AMPLIFICATION_BYTES_MIN
+        ? null
+        : (walBytesWritten + tableBytesWritten + valueLogBytesWritten) / clientBytes,
     spaceAmplification: deepestBytes > 0 ? tableBytes / deepestBytes : null,
   };
 }

@@ -13,10 +13,12 @@ import type { LevelStoreOptions } from './options.ts';
 import { RecentRows, type Slab } from './recent-rows.ts';
 import type { Table } from './table.ts';
 import type { TableSet } from './table-set.ts';
+import type { ValueFile, ValueFileSet } from './values/index.ts';
 
 /** The contents of a store at one moment. */
 export interface StoreState {
   readonly tables: TableSet;
+  readonly values: ValueFileSet;
   /**
    * The in-memory buffers of recent writes, newest first. The first one may still grow, but only its rows
    * with sequence numbers up to `sequence` belong to this state.
@@ -66,6 +68,9 @@ export const EMPTY_VIEW_STATS: ViewStats = {
   revokedViews: 0,
 };
 
+/** What a view can retain. In this file, tables stand for the files of the value log too. */
+type Part = Slab | Table | ValueFile;
+
 type ViewOptions = Pick<LevelStoreOptions, 'viewMemoryBytesMax' | 'viewDiskBytes' | 'diskSpace'>;
 
 /**
@@ -73,40 +78,48 @@ type ViewOptions = Pick<LevelStoreOptions, 'viewMemoryBytesMax' | 'viewDiskBytes
  * alive, with their total sizes.
  */
 interface Retained {
-  readonly parts: readonly (Slab | Table)[];
+  readonly parts: readonly Part[];
   readonly memoryBytes: number;
   readonly diskBytes: number;
+}
+
+function filesOf({ tables, values }: StoreState): (Table | ValueFile)[] {
+  return [...tables.byNumber.values(), ...values.files];
+}
+
+function sizeOf(files: readonly (Table | ValueFile)[]): number {
+  return files.reduce((sum, file) => sum + ('entry' in file ? file.entry.bytes : file.bytes), 0);
 }
 
 /**
  * Returns the buffers of recent writes (slabs) and the tables of `state` that are not in the set `counted`,
  * with their total sizes.
  */
-function retainedBy(state: StoreState, counted: ReadonlySet<Slab | Table>): Retained {
+function retainedBy(state: StoreState, counted: ReadonlySet<Part>): Retained {
   const slabs = state.slabs.filter((slab) => !counted.has(slab));
-  const tables = [...state.tables.byNumber.values()].filter((table) => !counted.has(table));
+  const tables = filesOf(state).filter((table) => !counted.has(table));
   return {
     parts: [...slabs, ...tables],
     memoryBytes: slabs.reduce((sum, slab) => sum + slab.allocatedBytes, 0),
-    diskBytes: tables.reduce((sum, table) => sum + table.entry.bytes, 0),
+    diskBytes: sizeOf(tables),
   };
 }
 
 /** Returns the size of the tables that some views retain and the store no longer uses. */
 function replacedTableBytes(views: readonly View[], current: StoreState): number {
-  const tables = new Set(views.flatMap(({ state }) => [...state!.tables.byNumber.values()]));
-  for (const table of current.tables.byNumber.values()) tables.delete(table);
-  return [...tables].reduce((sum, table) => sum + table.entry.bytes, 0);
+  const tables = new Set(views.flatMap(({ state }) => filesOf(state!)));
+  for (const table of filesOf(current)) tables.delete(table);
+  return sizeOf([...tables]);
 }
 
 /**
  * Returns a store state with the same contents within `range`. Its buffers of recent writes (slabs) are
  * copies that hold only the rows of that range.
  */
-function copySlabsInRange({ tables, slabs, sequence }: StoreState, range: RowRange): StoreState {
+function copySlabsInRange({ tables, values, slabs, sequence }: StoreState, range: RowRange): StoreState {
   const copy = new RecentRows(0);
   for (const slab of slabs.toReversed()) copy.add(slab.writesTo(range, sequence));
-  return { tables, slabs: copy.slabs, sequence: copy.sequence };
+  return { tables, values, slabs: copy.slabs, sequence: copy.sequence };
 }
 
 /**
@@ -147,9 +160,10 @@ export class OpenViews {
 
   /** Opens a view of the current state. */
   open(scope: ViewScope | undefined): View {
-    const { tables, slabs, sequence } = this.#current();
+    const { tables, values, slabs, sequence } = this.#current();
     const state = {
       tables: scope === undefined ? tables.retain() : tables.within(scope.range),
+      values: values.retain(),
       slabs,
       sequence,
     };
@@ -173,6 +187,7 @@ export class OpenViews {
     this.#views.delete(view);
     if (view.scope !== undefined) this.#lastCountedState = null;
     view.state?.tables.release();
+    view.state?.values.release();
     view.state = null;
   }
 
@@ -196,7 +211,9 @@ export class OpenViews {
     }
     const current = this.#current();
     const isUnchanged =
-      this.#lastCountedState?.tables === current.tables && this.#lastCountedState.slabs === current.slabs;
+      this.#lastCountedState?.tables === current.tables &&
+      this.#lastCountedState.values === current.values &&
+      this.#lastCountedState.slabs === current.slabs;
     const retainedBytes = isUnchanged ? this.#diskBytes : replacedTableBytes(scoped, current);
     const caps = this.#diskCaps(current, retainedBytes, viewsFor('snapshot')[0]);
     if (isUnchanged && retainedBytes <= caps.others) return;
@@ -238,7 +255,7 @@ export class OpenViews {
    * tables that are already in `counted`. If a total would exceed its limit, revokes (closes) the view
    * instead and returns false.
    */
-  #admit(view: View, counted: Set<Slab | Table>, diskBytesMax: number): boolean {
+  #admit(view: View, counted: Set<Part>, diskBytesMax: number): boolean {
     const { parts, memoryBytes, diskBytes } = retainedBy(view.state!, counted);
     const exceedsMemory = this.#memoryBytes + memoryBytes > this.#options.viewMemoryBytesMax;
     const exceedsDisk = diskBytes > 0 && this.#diskBytes + diskBytes > diskBytesMax;
@@ -265,7 +282,7 @@ export class OpenViews {
    * that each retained whole buffers would not fit. Clients' read views are never copied, because hundreds of
    * them on one partition can share the same buffers.
    */
-  #dropOtherRows(view: View, counted: ReadonlySet<Slab | Table>): void {
+  #dropOtherRows(view: View, counted: ReadonlySet<Part>): void {
     const { memoryBytes } = retainedBy(view.state!, counted);
     const fits = memoryBytes === 0 || this.#memoryBytes + memoryBytes <= this.#options.viewMemoryBytesMax / 2;
     if (fits || view.hasOwnSlabs) return;
@@ -288,8 +305,8 @@ export class OpenViews {
   ): { snapshots: number; others: number } {
     const { viewDiskBytes, diskSpace } = this.#options;
     const { freeBytes = Number.POSITIVE_INFINITY, reserveBytes = 0 } = diskSpace?.() ?? {};
-    const bySize = Math.max(viewDiskBytes, current.tables.bytes);
-    const snapshotBytes = oldestSnapshot?.state?.tables.bytes ?? 0;
+    const bySize = Math.max(viewDiskBytes, sizeOf(filesOf(current)));
+    const snapshotBytes = oldestSnapshot?.state ? sizeOf(filesOf(oldestSnapshot.state)) : 0;
     const writable = freeBytes + retainedBytes - reserveBytes;
     return {
       snapshots: Math.min(Math.max(bySize, snapshotBytes), writable + reserveBytes / 2),

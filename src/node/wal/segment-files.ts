@@ -21,6 +21,8 @@ import { summaryName } from './summary.ts';
  * from different positions.
  */
 const OPEN_MAX = 32;
+/** Space is preallocated only after a batch of at most this fraction of that space. */
+const PREALLOCATED_BATCH_FRACTION = 1 / 4;
 
 /**
  * Segment sizes in bytes. `segmentBytes` is the size at which a segment is full. Until then, the file is
@@ -160,8 +162,12 @@ export class SegmentFiles {
     const segment = this.#current;
     const end = segment.bytes + length;
     const preallocatedEnd = Math.min(end + this.#sizes.preallocateBytes, this.#sizes.segmentBytes);
+    // Large batches would outgrow the zeroes at once, so that nearly every byte would be written twice.
+    const isSmall = length <= this.#sizes.preallocateBytes * PREALLOCATED_BATCH_FRACTION;
     const padding =
-      mayPreallocate && end > this.#fileEnd && preallocatedEnd > end ? [zeroFill(preallocatedEnd - end)] : [];
+      mayPreallocate && isSmall && end > this.#fileEnd && preallocatedEnd > end
+        ? [zeroFill(preallocatedEnd - end)]
+        : [];
     this.#fileEnd = Math.max(this.#fileEnd, padding.length > 0 ? preallocatedEnd : end);
     this.writtenBytes += length + (padding[0]?.length ?? 0);
     file.write(segment.bytes, [...chunks, ...padding], (writeError) => {

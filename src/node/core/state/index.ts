@@ -60,6 +60,7 @@ export {
   INTERNAL_KEY_PREFIX,
   isArchivedSessionKey,
   isBookkeepingKey,
+  isValueKey,
   LOST_DECISIONS_KEY,
   PREPARED_ROWS_RANGE,
   preparedRowKey,

@@ -109,6 +109,11 @@ export function generationOf(key: Uint8Array): number {
   return asBuffer(key).readUInt32BE(4);
 }
 
+/** Returns whether a store key belongs to the table of values. */
+export function isValueKey(key: Uint8Array): boolean {
+  return key[8] === TABLE_VALUES;
+}
+
 /** Returns the row key of a store key, which is the part after the table number. */
 export function rowKey(key: Uint8Array): Uint8Array {
   return key.subarray(PREFIX_BYTES);

@@ -1,0 +1,164 @@
+/**
+ * Collects the garbage of the value log. It estimates each file's live bytes from its samples, and rewrites the live
+ * values of the emptiest files.
+ * INVARIANT: a value is rewritten only if its key still points to it while no other write runs.
+ * INVARIANT: a file is deleted only after the removal of its row, and so every rewrite before that, is durable.
+ */
+import { fromLatin1 } from '../../../common/bytes.ts';
+import type { StoreWrite } from '../contract.ts';
+import type { LevelStoreOptions } from '../options.ts';
+import { decodePointer, fileRow } from './format.ts';
+import type { ValueHost } from './host.ts';
+import type { Sample, ValueFile, ValueRecord } from './value-file.ts';
+import type { ValueLog } from './value-log.ts';
+
+/**
+ * The ratios of all bytes to live bytes at which collection starts and ends, and above which writes are slowed down. The
+ * closer they are to 2, the less is rewritten. Under random overwrites, these cost about a third of a byte per byte.
+ */
+const SPACE = { start: 1.88, end: 1.82, behind: 1.96 };
+const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05, behind: Number.POSITIVE_INFINITY };
+/** The number of samples that a step checks. It rises while they turn out to be garbage. */
+const PROBES_MIN = 128;
+const PROBES_MAX = 2_048;
+/** Collected files are deleted together, to save syncs, once they hold this fraction of the value log. */
+const DELETE_FRACTION = 1 / 48;
+const REWRITE_BYTES = 1024 * 1024;
+
+/** Collects the garbage of one store's value log. */
+export class Collector {
+  readonly #log: ValueLog;
+  readonly #host: ValueHost;
+  readonly #options: LevelStoreOptions;
+  /** The samples that the current pass has yet to check. Null between passes. */
+  #pass: Iterator<[ValueFile, Sample]> | null = null;
+  /** The store's write sequence number when the last pass began. */
+  #passSequence = -1;
+  #probes = PROBES_MIN;
+  /** True while garbage is made faster than it is collected. The store then slows its writes down. */
+  isBehind = false;
+
+  constructor(log: ValueLog, host: ValueHost, options: LevelStoreOptions) {
+    this.#log = log;
+    this.#host = host;
+    this.#options = options;
+  }
+
+  /** Updates the estimates, and collects files if that is due. `sequence` changes with every write. Resolves with true if it has deleted files. */
+  async step(sequence: number): Promise<boolean> {
+    if (this.#log.set.byNumber.size === 0) return false;
+    if (this.#pass === null && sequence !== this.#passSequence) {
+      this.#pass = this.#samples();
+      this.#passSequence = sequence;
+    }
+    await this.#probe();
+    try {
+      const collected = await (this.#options.inlinesValues ? this.#collectOldest() : this.#collectEmptiest());
+      if (collected.length > 0) await this.#delete(collected);
+      return collected.length > 0;
+    } finally {
+      this.isBehind = false;
+    }
+  }
+
+  *#samples(): Generator<[ValueFile, Sample]> {
+    for (const file of this.#log.set.files) for (const sample of [...file.samples]) yield [file, sample];
+  }
+
+  async #probe(): Promise<void> {
+    let garbage = 0;
+    for (let count = 0; this.#pass !== null && count < this.#probes; count++) {
+      const next = this.#pass.next();
+      if (next.done) this.#pass = null;
+      else if (await this.#isGarbage(...next.value)) garbage++;
+    }
+    this.#probes =
+      garbage * 64 >= this.#probes
+        ? Math.min(PROBES_MAX, 2 * this.#probes)
+        : Math.max(PROBES_MIN, this.#probes / 2);
+  }
+
+  async #isGarbage(file: ValueFile, sample: Sample): Promise<boolean> {
+    if (await this.#isLive(file, fromLatin1(sample.key), sample.offset)) return false;
+    file.dropSample(sample);
+    return true;
+  }
+
+  async #isLive({ number }: ValueFile, key: Uint8Array, offset: number): Promise<boolean> {
+    const stored = await this.#host.getStored(key);
+    const pointer = stored === undefined ? null : decodePointer(stored);
+    return pointer?.file === number && pointer.offset === offset;
+  }
+
+  /** Moves the values of one file back into LevelDB. */
+  async #collectOldest(): Promise<ValueFile[]> {
+    const oldest = this.#log.set.files.filter((file) => !this.#log.isNewest(file)).slice(0, 1);
+    for (const file of oldest) await this.#rewrite(file);
+    return oldest;
+  }
+
+  /** Rewrites the live values of the emptiest files, and resolves with those files. */
+  async #collectEmptiest(): Promise<ValueFile[]> {
+    const { diskSpace, valueFileBytesMin, valueFileBytesMax } = this.#options;
+    const { freeBytes = Number.POSITIVE_INFINITY, reserveBytes = 0 } = diskSpace?.() ?? {};
+    const space = freeBytes < 2 * reserveBytes ? SPACE_ON_FULL_DISK : SPACE;
+    const collected: ValueFile[] = [];
+    let collectedBytes = 0;
+    for (let ratio = space.start; ; ratio = space.end) {
+      const files = this.#log.set.files.filter((file) => !collected.includes(file));
+      const [bytes, liveBytes] = files.reduce(
+        ([all, live], file) => [all + file.bytes, live + file.liveBytes],
+        [0, 0],
+      );
+      const exceeds = (factor: number): boolean =>
+        bytes > Math.max(factor * liveBytes, liveBytes + 2 * valueFileBytesMin);
+      const [emptiest] = files
+        .filter((file) => !this.#log.isNewest(file))
+        .sort((a, b) => a.liveBytes / a.bytes - b.liveBytes / b.bytes);
+      // A write that finds the disk full would stop the node.
+      const fits =
+        emptiest !== undefined &&
+        freeBytes - collectedBytes > Math.min(reserveBytes / 2, 2 * valueFileBytesMax) + emptiest.liveBytes;
+      if (!fits || !exceeds(ratio) || emptiest.liveBytes * space.end > emptiest.bytes) break;
+      this.isBehind = exceeds(space.behind);
+      await this.#rewrite(emptiest);
+      collected.push(emptiest);
+      collectedBytes += emptiest.liveBytes;
+      if (collected.reduce((sum, file) => sum + file.bytes, 0) >= bytes * DELETE_FRACTION) break;
+    }
+    return collected;
+  }
+
+  /** Writes the live values of a file again. */
+  async #rewrite(file: ValueFile): Promise<void> {
+    let live: ValueRecord[] = [];
+    let liveBytes = 0;
+    for await (const records of file.records(file.bytes)) {
+      for (const record of records) {
+        if (!(await this.#isLive(file, record.key, record.offset))) continue;
+        live.push(record);
+        liveBytes += record.value.length;
+      }
+      if (liveBytes < REWRITE_BYTES) continue;
+      await this.#rewriteRecords(file, live);
+      [live, liveBytes] = [[], 0];
+    }
+    if (live.length > 0) await this.#rewriteRecords(file, live);
+  }
+
+  #rewriteRecords(file: ValueFile, records: readonly ValueRecord[]): Promise<void> {
+    return this.#host.rewrite(async () => {
+      const writes: StoreWrite[] = [];
+      for (const record of records)
+        if (await this.#isLive(file, record.key, record.offset)) writes.push(record);
+      return writes;
+    });
+  }
+
+  async #delete(files: readonly ValueFile[]): Promise<void> {
+    const numbers = files.map(({ number }) => number);
+    await this.#host.rewrite(async () => numbers.map((number) => fileRow(number, null)));
+    await this.#host.sync();
+    await this.#log.delete(numbers);
+  }
+}

@@ -1,0 +1,97 @@
+/** Encodes the records of the value log, the pointers to them, and the rows that list its files (docs/internals/value-log.md). */
+import { asBuffer } from '../../../common/bytes.ts';
+import { crc32c } from '../../../common/crc32c.ts';
+import type { RowRange, StoreWrite } from '../contract.ts';
+
+/** The size of a record without its key and value. */
+export const RECORD_HEADER_BYTES = 12;
+const POINTER_MAGIC = Buffer.from('f7a1c0de9b3e52d1ff00fe64', 'hex');
+const POINTER_BYTES = POINTER_MAGIC.length + 16;
+const FILE_ROW_PREFIX = Buffer.concat([Buffer.alloc(63, 0xff), Buffer.of(0xfe)]);
+
+/** The keys of the rows that list the files. They sort after every key of the store's callers. */
+export const FILE_ROWS: RowRange = { from: FILE_ROW_PREFIX, to: Buffer.alloc(64, 0xff) };
+
+/** Locates a value. */
+export interface Pointer {
+  readonly file: number;
+  /** Where the value's record begins. */
+  readonly offset: number;
+  readonly valueBytes: number;
+  readonly checksum: number;
+}
+
+/** Returns the length of the value to which the bytes from `from` to `to` point, or -1 if they are no pointer. */
+export function pointedBytes(bytes: Uint8Array, from = 0, to = bytes.length): number {
+  if (to - from !== POINTER_BYTES) return -1;
+  for (let at = 0; at < POINTER_MAGIC.length; at++) if (bytes[from + at] !== POINTER_MAGIC[at]) return -1;
+  return asBuffer(bytes).readUInt32LE(from + 20);
+}
+
+/** Decodes what LevelDB holds for a key. Returns null if it is the value itself. */
+export function decodePointer(stored: Uint8Array): Pointer | null {
+  const valueBytes = pointedBytes(stored);
+  if (valueBytes < 0) return null;
+  const bytes = asBuffer(stored);
+  return {
+    file: bytes.readUInt32LE(12),
+    offset: bytes.readUInt32LE(16),
+    valueBytes,
+    checksum: bytes.readUInt32LE(24),
+  };
+}
+
+/** Returns the checksum of a record. */
+export function checksumOf(key: Uint8Array, value: Uint8Array): number {
+  return crc32c(value, crc32c(key));
+}
+
+/** Returns the part of a record that precedes its value, and the pointer to the record at this position. */
+export function encodeRecord(
+  key: Uint8Array,
+  value: Uint8Array,
+  file: number,
+  offset: number,
+): { head: Buffer; pointer: Buffer } {
+  const checksum = checksumOf(key, value);
+  const head = Buffer.allocUnsafe(RECORD_HEADER_BYTES + key.length);
+  head.writeUInt32LE(key.length, 0);
+  head.writeUInt32LE(value.length, 4);
+  head.writeUInt32LE(checksum, 8);
+  head.set(key, RECORD_HEADER_BYTES);
+  const pointer = Buffer.allocUnsafe(POINTER_BYTES);
+  pointer.set(POINTER_MAGIC);
+  pointer.writeUInt32LE(file, 12);
+  pointer.writeUInt32LE(offset, 16);
+  pointer.writeUInt32LE(value.length, 20);
+  pointer.writeUInt32LE(checksum, 24);
+  return { head, pointer };
+}
+
+/** Returns the name of a file of the value log. */
+export function valueFileName(number: number): string {
+  return `${String(number).padStart(6, '0')}.values`;
+}
+
+/** Reverses `valueFileName`. Returns null for any other name. */
+export function parseValueFileName(name: string): number | null {
+  return /^\d+\.values$/.test(name) ? Number.parseInt(name, 10) : null;
+}
+
+/** Returns the write that lists a file with its length, or that removes it from the list if `bytes` is null. */
+export function fileRow(number: number, bytes: number | null): StoreWrite {
+  const key = Buffer.concat([FILE_ROW_PREFIX, Buffer.alloc(4)]);
+  key.writeUInt32BE(number, FILE_ROW_PREFIX.length);
+  if (bytes === null) return { key, value: null };
+  const value = Buffer.alloc(4);
+  value.writeUInt32LE(bytes);
+  return { key, value };
+}
+
+/** Reverses `fileRow`. */
+export function decodeFileRow(key: Uint8Array, value: Uint8Array): { number: number; bytes: number } {
+  return {
+    number: asBuffer(key).readUInt32BE(FILE_ROW_PREFIX.length),
+    bytes: asBuffer(value).readUInt32LE(0),
+  };
+}

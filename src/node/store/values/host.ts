@@ -1,0 +1,16 @@
+/** Defines what garbage collection and repair need from the store. They see pointers, where callers see values. */
+import type { Page, PageRange, RowRange, StoreWrite } from '../contract.ts';
+
+/** The store below the value log. Every method rejects with DiskError. */
+export interface ValueHost {
+  /** Reads what LevelDB holds for a key, reflecting all finished writes. */
+  getStored(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined>;
+  /** Reads a page of what LevelDB holds. */
+  pageStored(range: PageRange): Promise<Page>;
+  /** Calls `prepare` while no other write runs, and writes its result before any other write. */
+  rewrite(prepare: () => Promise<readonly StoreWrite[]>): Promise<void>;
+  /** Makes all finished writes durable. */
+  sync(): Promise<void>;
+  /** Durably adds key ranges to those that are lost to damage. */
+  recordLost(ranges: readonly RowRange[]): Promise<void>;
+}

@@ -1,0 +1,177 @@
+/**
+ * Reads one file of the value log, and keeps a sample of its records from which its live bytes are estimated.
+ * INVARIANT: a value is returned only if its record has the key and the checksum that the pointer expects.
+ * INVARIANT: a file stays open, even after it is deleted, until the last set that contains it is released.
+ */
+import { compareAt, toLatin1 } from '../../../common/bytes.ts';
+import { crc32c, crc32cBetween } from '../../../common/crc32c.ts';
+import { type OpenFile, StoreDamage } from '../../../common/tables/index.ts';
+import type { BlockLoader } from '../block-cache.ts';
+import { type Pointer, RECORD_HEADER_BYTES, valueFileName } from './format.ts';
+
+/** The number of samples of a full file. Their estimate of its live share is typically off by 5 percentage points. */
+const SAMPLES_PER_FILE = 64;
+const READ_BYTES = 1024 * 1024;
+
+/** A record that stands for `bytes` of its file. */
+export interface Sample {
+  /** As latin1. */
+  readonly key: string;
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+/** A record that was read in sequence. Its buffers are shared with its neighbours. */
+export interface ValueRecord {
+  readonly key: Buffer;
+  readonly value: Buffer;
+  readonly offset: number;
+}
+
+/** An open file of the value log. */
+export class ValueFile {
+  readonly number: number;
+  readonly handle: OpenFile;
+  /** The length of the complete records. */
+  bytes = 0;
+  /** The samples that are not known to be garbage. */
+  readonly samples = new Set<Sample>();
+  /** The bytes that `samples` stand for. */
+  liveBytes = 0;
+  /** One byte is sampled at random from each stretch of this length. */
+  readonly #strideBytes: number;
+  #strides = 0;
+  #nextSampleAt: number;
+  #refCount = 0;
+
+  constructor(number: number, handle: OpenFile, expectedBytes: number) {
+    this.number = number;
+    this.handle = handle;
+    this.#strideBytes = Math.max(1, expectedBytes / SAMPLES_PER_FILE);
+    this.#nextSampleAt = this.#strideBytes * Math.random();
+  }
+
+  /** Notes the next record of the file. */
+  addRecord(key: Uint8Array, valueBytes: number): void {
+    const offset = this.bytes;
+    this.bytes += RECORD_HEADER_BYTES + key.length + valueBytes;
+    let bytes = 0;
+    for (; this.#nextSampleAt < this.bytes; bytes += this.#strideBytes)
+      this.#nextSampleAt = this.#strideBytes * (++this.#strides + Math.random());
+    if (bytes === 0) return;
+    this.samples.add({ key: toLatin1(key), offset, bytes });
+    this.liveBytes += bytes;
+  }
+
+  /** Notes that a sampled record is garbage. */
+  dropSample(sample: Sample): void {
+    if (this.samples.delete(sample))
+      this.liveBytes = this.samples.size === 0 ? 0 : this.liveBytes - sample.bytes;
+  }
+
+  /** Reads and verifies the records of the first `length` bytes, in batches. Throws StoreDamage. */
+  async *records(length: number): AsyncGenerator<ValueRecord[]> {
+    for (let start = 0, wanted = READ_BYTES; start < length; ) {
+      const chunk = await this.handle.read(Buffer.allocUnsafe(Math.min(wanted, length - start)), start);
+      const records: ValueRecord[] = [];
+      let at = 0;
+      wanted = READ_BYTES;
+      while (start + at < length) {
+        const hasHeader = at + RECORD_HEADER_BYTES <= chunk.length;
+        const valueAt = at + RECORD_HEADER_BYTES + (hasHeader ? chunk.readUInt32LE(at) : 0);
+        const end = valueAt + (hasHeader ? chunk.readUInt32LE(at + 4) : 0);
+        if (start + end > length) throw this.#damageAt(start + at);
+        if (end > chunk.length) {
+          wanted = Math.max(wanted, end - at);
+          break;
+        }
+        // Zeroes would pass as an empty record, but every record has a key.
+        const isEmpty = end === at + RECORD_HEADER_BYTES;
+        if (isEmpty || crc32cBetween(chunk, at + RECORD_HEADER_BYTES, end) !== chunk.readUInt32LE(at + 8))
+          throw this.#damageAt(start + at);
+        records.push({
+          key: chunk.subarray(at + RECORD_HEADER_BYTES, valueAt),
+          value: chunk.subarray(valueAt, end),
+          offset: start + at,
+        });
+        at = end;
+      }
+      start += at;
+      yield records;
+    }
+  }
+
+  #damageAt(offset: number): StoreDamage {
+    return new StoreDamage(this.handle.name, `the record at ${offset} fails its checksum`);
+  }
+
+  /** Reads the value of a key, synchronously if `blocking` is set or the disk has been fast. Throws StoreDamage. */
+  read(
+    key: Uint8Array,
+    { offset, valueBytes, checksum }: Pointer,
+    loader: BlockLoader,
+    blocking: boolean,
+  ): Buffer | Promise<Buffer> {
+    const verify = (bytes: Buffer): Buffer => {
+      if (crc32c(bytes) !== checksum || compareAt(bytes, 0, key.length, key) !== 0)
+        throw this.#damageAt(offset);
+      return bytes.subarray(key.length);
+    };
+    const bytes = loader.read(this.handle, offset + RECORD_HEADER_BYTES, key.length + valueBytes, blocking);
+    return bytes instanceof Promise ? bytes.then(verify) : verify(bytes);
+  }
+
+  retain(): void {
+    this.#refCount++;
+  }
+
+  release(): void {
+    if (--this.#refCount === 0) this.handle.close();
+  }
+}
+
+/** An immutable, reference-counted set of files. The creator holds the first reference and must release it. */
+export class ValueFileSet {
+  readonly byNumber: ReadonlyMap<number, ValueFile>;
+  readonly #loader: BlockLoader;
+  #refCount = 1;
+
+  constructor(files: readonly ValueFile[], loader: BlockLoader) {
+    this.byNumber = new Map(files.map((file) => [file.number, file]));
+    this.#loader = loader;
+    for (const file of files) file.retain();
+  }
+
+  /** The oldest first. */
+  get files(): ValueFile[] {
+    return [...this.byNumber.values()];
+  }
+
+  get bytes(): number {
+    return this.files.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Reads the value to which a key's pointer leads, like `ValueFile.read`. The files stay open until it has finished. */
+  read(key: Uint8Array, pointer: Pointer, blocking: boolean): Buffer | Promise<Buffer> {
+    const file = this.byNumber.get(pointer.file);
+    if (file === undefined) throw new StoreDamage(valueFileName(pointer.file), 'it is missing');
+    const value = file.read(key, pointer, this.#loader, blocking);
+    return value instanceof Promise ? this.retainDuring(value) : value;
+  }
+
+  /** Keeps the files open until the matching `release`. */
+  retain(): this {
+    this.#refCount++;
+    return this;
+  }
+
+  /** Keeps the files open until a read has ended. */
+  retainDuring<T>(read: Promise<T>): Promise<T> {
+    this.retain();
+    return read.finally(() => this.release());
+  }
+
+  release(): void {
+    if (--this.#refCount === 0) for (const file of this.byNumber.values()) file.release();
+  }
+}

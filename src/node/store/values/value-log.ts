@@ -1,0 +1,137 @@
+/**
+ * Owns the files of the value log, and appends to the newest one. docs/internals/value-log.md has the crash argument.
+ * INVARIANT: pointers are stored only when their records, and the name of their file, are durable.
+ * INVARIANT: the batch that has the pointers to new records also has the row with their file's new length.
+ */
+import { toLatin1 } from '../../../common/bytes.ts';
+import { assert } from '../../../common/errors.ts';
+import { StoreDamage, type StoreFiles } from '../../../common/tables/index.ts';
+import type { BlockLoader } from '../block-cache.ts';
+import type { RowRange, StoreWrite } from '../contract.ts';
+import type { LevelStoreOptions } from '../options.ts';
+import { encodeRecord, fileRow, parseValueFileName, pointedBytes, valueFileName } from './format.ts';
+import { ValueFile, ValueFileSet } from './value-file.ts';
+
+/** A file holds about this fraction of the value log, because the newest one cannot be collected. */
+const FILE_FRACTION = 1 / 64;
+
+/** The files of an open store's value log. Its methods reject with DiskError. */
+export class ValueLog {
+  /** The files to which current pointers can lead. */
+  set: ValueFileSet;
+  /** The bytes that have been appended since the store was opened. */
+  writtenBytes = 0;
+  readonly #directory: StoreFiles;
+  readonly #loader: BlockLoader;
+  readonly #options: LevelStoreOptions;
+  /** The file that takes new records, with the length at which the next one begins. */
+  #newest: { readonly file: ValueFile; readonly bytesMax: number } | null = null;
+  #lastNumber: number;
+
+  constructor(directory: StoreFiles, loader: BlockLoader, options: LevelStoreOptions) {
+    this.#directory = directory;
+    this.#loader = loader;
+    this.#options = options;
+    this.set = new ValueFileSet([], loader);
+    this.#lastNumber = this.listDirectory().reduce((a, b) => Math.max(a, b), 0);
+  }
+
+  /** Returns the numbers of the files in the directory, listed or not. */
+  listDirectory(): number[] {
+    return this.#directory.list().flatMap((name) => parseValueFileName(name) ?? []);
+  }
+
+  /** Opens a file of the directory. Its records are unknown until they are added to it. Throws StoreDamage. */
+  open(number: number, expectedBytes: number): ValueFile {
+    this.#lastNumber = Math.max(this.#lastNumber, number);
+    return new ValueFile(number, this.#directory.open(valueFileName(number)), expectedBytes);
+  }
+
+  /** Adds files to the set. */
+  add(files: readonly ValueFile[]): void {
+    this.#replaceSet([...this.set.files, ...files]);
+  }
+
+  /** Deletes files whose rows have been removed durably. Open views can still read them. */
+  async delete(numbers: readonly number[]): Promise<void> {
+    const deleted = new Set(numbers);
+    this.#replaceSet(this.set.files.filter(({ number }) => !deleted.has(number)));
+    await this.#directory.remove(numbers.map(valueFileName));
+  }
+
+  #replaceSet(files: readonly ValueFile[]): void {
+    const old = this.set;
+    this.set = new ValueFileSet(files, this.#loader);
+    old.release();
+  }
+
+  /** Returns whether new records may still be appended to a file. */
+  isNewest(file: ValueFile): boolean {
+    return this.#newest?.file === file;
+  }
+
+  /** Returns whether a write's value goes to the value log. */
+  takes({ key, value }: StoreWrite): boolean {
+    if (value === null) return false;
+    if (value.length < this.#options.valueLogBytesMin) return pointedBytes(value) >= 0;
+    return this.#options.maySeparate?.(key) === true;
+  }
+
+  /**
+   * Appends the values that it `takes`, and passes the writes with their pointers to `store`. Only one call may run at a
+   * time, and none after one has failed.
+   */
+  async separate(
+    writes: readonly StoreWrite[],
+    store: (writes: readonly StoreWrite[]) => Promise<void>,
+  ): Promise<void> {
+    if (this.#newest === null || this.#newest.file.bytes >= this.#newest.bytesMax) await this.#beginFile();
+    const { file } = this.#newest!;
+    const pieces: Uint8Array[] = [];
+    const taken: StoreWrite[] = [];
+    let end = file.bytes;
+    const separated = writes.map((write) => {
+      if (!this.takes(write)) return write;
+      const { head, pointer } = encodeRecord(write.key, write.value!, file.number, end);
+      pieces.push(head, write.value!);
+      taken.push(write);
+      end += head.length + write.value!.length;
+      return { key: write.key, value: pointer };
+    });
+    assert(end < 2 ** 32, 'the offsets of a value file fit into 32 bits');
+    await file.handle.write(pieces, file.bytes);
+    await file.handle.sync();
+    this.writtenBytes += end - file.bytes;
+    if (end > 0) separated.push(fileRow(file.number, end));
+    await store(separated);
+    // A record that was sampled before its pointer is stored could be taken for garbage.
+    for (const { key, value } of taken) file.addRecord(key, value!.length);
+  }
+
+  async #beginFile(): Promise<void> {
+    const { valueFileBytesMin, valueFileBytesMax } = this.#options;
+    const bytesMax = Math.min(valueFileBytesMax, Math.max(valueFileBytesMin, this.set.bytes * FILE_FRACTION));
+    const number = ++this.#lastNumber;
+    const handle = await this.#directory.create(valueFileName(number));
+    const file = new ValueFile(number, handle, bytesMax);
+    this.#newest = { file, bytesMax };
+    this.add([file]);
+  }
+
+  /** Estimates the live bytes of the values in a key range. */
+  sizeOf(range: RowRange): number {
+    const [from, to] = [toLatin1(range.from), toLatin1(range.to)];
+    let sum = 0;
+    for (const { samples } of this.set.byNumber.values())
+      for (const { key, bytes } of samples) if (key >= from && key < to) sum += bytes;
+    return Math.round(sum);
+  }
+
+  /** Verifies a file's records, and that its name still refers to the file that this process has open. */
+  async check(file: ValueFile): Promise<void> {
+    const { handle } = file;
+    if (this.#directory.stat(handle.name)?.ino !== handle.stat().ino && this.set.byNumber.has(file.number))
+      throw new StoreDamage(handle.name, 'it was removed or replaced');
+    for await (const _ of file.records(file.bytes));
+  }
+}
