@@ -6,10 +6,11 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type * as StoreModule from '../../src/node/store/index.ts';
 import { call } from '../contract/callbacks.ts';
-import type { DriverConfig } from './run.ts';
+import { type DriverConfig, usesValueLog } from './run.ts';
 import { bytesOf, KEY_COUNT, KEYS_PER_GROUP, keyOf, Model, type Step, stepOf } from './workload.ts';
 
 /** Every batch writes its step's number under this key, which sorts behind all others. */
@@ -17,7 +18,7 @@ const STEP_KEY = Buffer.from('step');
 const VIEWS_MAX = 4;
 const PURPOSES = ['readView', 'scrub', 'snapshot'] as const;
 /** The mean number of steps between two events of each kind. */
-const EVERY = { view: 60, page: 8, largeKeys: 40, sync: 80, reopen: 900, crash: 600 };
+const EVERY = { view: 60, page: 8, largeKeys: 40, sync: 80, reopen: 900, drain: 100, crash: 600 };
 
 interface OpenView {
   readonly view: StoreModule.StoreView;
@@ -27,9 +28,11 @@ interface OpenView {
 }
 
 const config = JSON.parse(process.argv[2]!) as DriverConfig;
+const DRAINS = usesValueLog(config.seed) && config.seed % 2 === 1;
 const { openLevelStore } = (await import(config.storeModule)) as typeof StoreModule;
 
-function open(): Promise<StoreModule.LevelStore> {
+/** Opens the store. With `drains`, it moves the values of its value log back into LevelDB. */
+function open(drains = false): Promise<StoreModule.LevelStore> {
   const { root, seed } = config;
   const disk = {
     listSync: (path: string) => readdirSync(join(root, path)),
@@ -40,7 +43,23 @@ function open(): Promise<StoreModule.LevelStore> {
   // Every third seed has a cap that its views exceed.
   const caps = seed % 3 === 0 ? { viewMemoryBytesMax: 8 << 20 } : {};
   const timing = { refreshMs: 10, clearDeferMs: 0, clearPauseMs: 0 };
-  return openLevelStore(join(root, 'store'), { disk, path: 'store', ...sizes, ...caps, ...timing });
+  const values = {
+    maySeparate: () => usesValueLog(seed) && !drains,
+    inlinesValues: drains,
+    valueLogBytesMin: 250,
+    valueFileBytesMin: 256 << 10,
+    collectPauseMs: 2,
+    // A disk that seems nearly full makes the store collect files that are mostly live, and so move values constantly.
+    ...(usesValueLog(seed) && { diskSpace: () => ({ freeBytes: 3e9, reserveBytes: 2e9 }) }),
+  };
+  return openLevelStore(join(root, 'store'), {
+    disk,
+    path: 'store',
+    ...sizes,
+    ...caps,
+    ...timing,
+    ...values,
+  });
 }
 
 function expectValue(label: string, found: Uint8Array | undefined, expected: Buffer | null): void {
@@ -58,14 +77,18 @@ class Driver {
   #views: OpenView[] = [];
   /** Calls that have been made and have not finished. */
   #pending: Promise<unknown>[] = [];
+  #isDraining = false;
+  /** The size of the value log when the store was opened. */
+  #valueLogBytesAtOpen: number;
 
   constructor(store: StoreModule.LevelStore) {
     this.#store = store;
+    this.#valueLogBytesAtOpen = store.stats().valueLogBytes;
     const stored = store.getSync(STEP_KEY);
     const step = stored === undefined ? 0 : Number(Buffer.from(stored).toString());
     const synced = existsSync(config.syncedFile) ? Number(readFileSync(config.syncedFile, 'utf8')) : 0;
     assert(step >= synced, `wrong result: step ${synced} was synced, but the store ends at step ${step}`);
-    assert.deepEqual(store.checked.lost, []);
+    assert.deepEqual([store.checked.lost, store.checked.fileRepairs], [[], []]);
     this.#model = Model.after(config.seed, step);
   }
 
@@ -79,7 +102,37 @@ class Driver {
       await this.#checkAndMaintain();
     }
     await this.#checkEverything();
+    if (usesValueLog(config.seed))
+      assert(
+        existsSync(config.collectedFile),
+        'no file of the value log was collected; write more megabytes',
+      );
+    if (DRAINS) await this.#drain();
     await this.#close();
+  }
+
+  /** Moves all values back into LevelDB while a view is open. */
+  async #drain(): Promise<void> {
+    await this.#reopen(true);
+    this.#openView();
+    while (this.#store.stats().valueLogFiles > 0) await delay(10);
+    await this.#checkEverything();
+  }
+
+  async #reopen(drains: boolean): Promise<void> {
+    await this.#close();
+    this.#store = await open(drains);
+    this.#isDraining = drains;
+    this.#valueLogBytesAtOpen = this.#store.stats().valueLogBytes;
+    await this.#checkGets(1);
+  }
+
+  #noteCollection(): void {
+    if (this.#isDraining || existsSync(config.collectedFile)) return;
+    const { valueLogBytes, valueLogBytesWritten } = this.#store.stats();
+    // More than the batches in flight, whose bytes count as written before they count towards the size.
+    const deletedBytes = this.#valueLogBytesAtOpen + valueLogBytesWritten - valueLogBytes;
+    if (deletedBytes > 4e6) writeFileSync(config.collectedFile, '');
   }
 
   #happens(event: keyof typeof EVERY): boolean {
@@ -141,11 +194,11 @@ class Driver {
       await call((done) => this.#store.sync(done));
       writeFileSync(config.syncedFile, `${step}`);
     }
-    if (this.#happens('reopen')) {
-      await this.#close();
-      this.#store = await open();
-      await this.#checkGets(1);
-    }
+    if (usesValueLog(config.seed)) this.#noteCollection();
+    if (this.#happens('reopen')) await this.#reopen(false);
+    // Draining starts only after a collection, and lasts until the next crash or reopening.
+    else if (DRAINS && this.#happens('drain') && existsSync(config.collectedFile))
+      await this.#reopen(!this.#isDraining);
   }
 
   async #close(): Promise<void> {

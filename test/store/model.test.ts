@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { runStoreSeed } from './run.ts';
 
-// Seed 3 has a cap on views, and seed 1 has none.
+// Seed 3 has a cap on views, and uses and drains the value log. Seed 1 does neither.
 it.each([1, 3])(
   'shows exactly what was written, through compactions, open views, syncs and crashes (seed %i)',
   { timeout: 900_000 },

@@ -12,6 +12,11 @@ const OWN_STORE = join(import.meta.dirname, '../../src/node/store/index.ts');
 /** A process that runs longer hangs. It is ended with SIGTERM, which counts as a failure. */
 const HANG_MS = 600_000;
 
+/** Returns whether a seed keeps its large values in the value log. Of these seeds, every second one also drains it. */
+export function usesValueLog(seed: number): boolean {
+  return seed % 4 >= 2;
+}
+
 /** What a driver process is started with. */
 export interface DriverConfig {
   readonly seed: number;
@@ -22,6 +27,8 @@ export interface DriverConfig {
   readonly root: string;
   /** Holds the number of the last step that a finished sync covers. */
   readonly syncedFile: string;
+  /** Exists once a process has seen garbage collection delete a file of the value log. */
+  readonly collectedFile: string;
   /** The URL of the module that exports `openLevelStore`. */
   readonly storeModule: string;
 }
@@ -32,7 +39,8 @@ export interface DriverConfig {
  */
 export async function runStoreSeed(seed: number, megabytes: number, store = OWN_STORE): Promise<number> {
   const { path: root, remove } = temporaryDirectory();
-  const fixed = { seed, bytes: megabytes * 1e6, root, syncedFile: join(root, 'synced') };
+  const files = { syncedFile: join(root, 'synced'), collectedFile: join(root, 'collected') };
+  const fixed = { seed, bytes: megabytes * 1e6, root, ...files };
   try {
     for (let life = 0; ; life++) {
       const config: DriverConfig = { ...fixed, life, storeModule: pathToFileURL(store).href };

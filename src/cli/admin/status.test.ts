@@ -19,6 +19,7 @@ function report(partition: number, replica: string, commitIndex: number): Replic
 const STORAGE = computeStorageStats(2_000_000, 3_000_000, {
   ...{ level0Files: 3, tableBytes: 1_250, deepestBytes: 1_000, tableBytesWritten: 5_000_000 },
   ...{ batches: 9, batchBytes: 1_100, slowBatches: 2, slowBatchMs: 1_234, longestBatchMs: 1_100 },
+  ...{ valueLogBytes: 0, valueLogBytesWritten: 0 },
   ...EMPTY_VIEW_STATS,
 });
 

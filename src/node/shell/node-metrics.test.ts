@@ -28,6 +28,7 @@ const STATS: NodeStats = {
 };
 const TABLES = {
   ...{ level0Files: 3, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 },
+  ...{ valueLogBytes: 0, valueLogBytesWritten: 0 },
   ...{ views: 2, oldestViewMs: 4_500, viewMemoryBytes: 30, viewDiskBytes: 700, revokedViews: 1 },
 };
 

@@ -30,6 +30,7 @@ import {
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
+import { parseValueFileName } from './values/index.ts';
 
 /**
  * The number of tables verified concurrently, so that disk reads overlap with computing checksums on the
@@ -61,6 +62,8 @@ export interface InspectionResult {
    * earlier build that opened LevelDB snapshots, which can cause that (see version-order.ts).
    */
   readonly isOrdered: boolean;
+  /** The damage that the store found in its value log when it was last open. The caller must repair it. */
+  readonly valueDamage: StoreDamage | null;
 }
 
 class Inspection {
@@ -70,6 +73,7 @@ class Inspection {
   readonly #repairs: FileRepair[] = [];
   readonly #layouts = new Map<number, TableLayout>();
   readonly #damaged = new Map<number, StoreDamage>();
+  #valueDamage: StoreDamage | null = null;
 
   constructor(files: StoreFiles, repairsDamage: boolean) {
     this.#files = files;
@@ -85,7 +89,8 @@ class Inspection {
     const isOrdered = checkedList?.ordered === true && checkedList.manifest === list.manifest;
     if (this.#repairs.length + this.#damaged.size > 0) ({ list, lost } = await this.#repair(list, lost));
     await this.#files.remove([...this.#names].filter((name) => name.endsWith('.kept')));
-    return { list, layouts: this.#layouts, fileRepairs: this.#repairs, lost, isOrdered };
+    const valueDamage = this.#valueDamage;
+    return { list, layouts: this.#layouts, fileRepairs: this.#repairs, lost, isOrdered, valueDamage };
   }
 
   #recordRepair(damage: StoreDamage, action: string, lost: readonly RowRange[] = []): null {
@@ -97,9 +102,12 @@ class Inspection {
   async #readCheckedList(): Promise<CheckedList | null> {
     if (!this.#names.has(CHECKED_NAME)) return null;
     const checkedList = await catchDamage(this.#files.read(CHECKED_NAME).then(decodeChecked));
-    return checkedList instanceof StoreDamage
-      ? this.#recordRepair(checkedList, 'rewritten from the manifest')
-      : checkedList;
+    if (checkedList instanceof StoreDamage)
+      return this.#recordRepair(checkedList, 'rewritten from the manifest');
+    const { met, ...withoutDamage } = checkedList;
+    if (met === undefined || parseValueFileName(met.file) === null) return checkedList;
+    this.#valueDamage = new StoreDamage(met.file, met.problem);
+    return withoutDamage;
   }
 
   #manifestNumbers(): number[] {

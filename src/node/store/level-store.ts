@@ -47,7 +47,7 @@ import { type InspectionResult, inspectStore } from './inspection.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
-import { Collector, openValueLog, type ValueHost } from './values/index.ts';
+import { Collector, openValueLog, type ValueHost, withoutFileRows } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View, ViewStats } from './views.ts';
 
@@ -175,7 +175,7 @@ export async function openLevelStore(
     database = await openLevel(directory, { ...settings, cacheBytes: 0 });
     await reader.start();
     const store = new LevelStore(database, reader, settings, checked);
-    await store.openValueLog();
+    await store.openValueLog(inspection.valueDamage);
     return store;
   } catch (error) {
     openDirectories.delete(directory);
@@ -284,12 +284,13 @@ export class LevelStore implements Store {
   }
 
   /** Verifies and repairs the value log, and starts its garbage collection. Called only by `openLevelStore`. */
-  async openValueLog(): Promise<void> {
+  async openValueLog(knownDamage: StoreDamage | null): Promise<void> {
     const reader = this.#reader;
     const { fileRepairs, lost } = this.checked;
     const repairsDamage = this.#options.repairsDamage === true;
     const repairs = await openValueLog(reader.values, this.#valueHost, {
       hasLostRows: lost.length > 0,
+      knownDamage,
       repairsDamage,
     });
     this.checked = { ...this.checked, fileRepairs: [...fileRepairs, ...repairs], lost: reader.tables.lost };
@@ -299,7 +300,7 @@ export class LevelStore implements Store {
       if (this.#closing || this.#failure !== null) return;
       const step = reader.values.set.retainDuring(this.#collector.step(reader.recent.sequence));
       this.#collecting = step.catch(() => undefined);
-      hasCollected = await step.catch((error: unknown) => reader.fail(toDiskError(error, 'collect garbage')));
+      hasCollected = await step.catch((error: unknown) => reader.fail(error));
       if (hasCollected) reader.views.enforceCaps();
     };
     void reader.repeat(() => (hasCollected ? 0 : this.#options.collectPauseMs), collect);
@@ -390,7 +391,7 @@ export class LevelStore implements Store {
   }
 
   clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
-    const range = { from, to };
+    const range = withoutFileRows({ from, to });
     const deferredUntil = performance.now() + this.#options.clearDeferMs;
     this.#clearing.add(range);
     this.#enqueue(() => {

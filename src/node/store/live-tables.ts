@@ -103,8 +103,9 @@ export class LiveTables {
   }
 
   /**
-   * Durably records in the CHECKED file that a table was found damaged. The next start might not find the
-   * damage itself, because a compaction may delete the table before then.
+   * Durably records in the CHECKED file that a table or a file of the value log was found damaged. The next
+   * start might not find the damage itself, because a compaction may delete the table before then, and because
+   * it does not compare every record of the value log with its pointer.
    */
   recordDamage({ file, problem }: StoreDamage): Promise<void> {
     this.#damageRecord = { met: { file, problem } };

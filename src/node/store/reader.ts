@@ -19,7 +19,7 @@ import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { readPage } from './sorted-runs.ts';
 import type { TableSet } from './table-set.ts';
-import { decodePointer, FILE_ROWS, type ValueFileSet, ValueLog } from './values/index.ts';
+import { decodePointer, type ValueFileSet, ValueLog, withoutFileRows } from './values/index.ts';
 import { OpenViews, type StoreState } from './views.ts';
 
 const ROW_CACHE_ADMIT_EVERY = 16;
@@ -130,9 +130,9 @@ export class StoreReader {
   page(range: PageRange, state: StoreState): Promise<Page> {
     const { values } = state;
     if (values.byNumber.size === 0) return this.pageStored(range, state);
-    const to = Buffer.compare(range.to, FILE_ROWS.from) > 0 ? FILE_ROWS.from : range.to;
-    return values.retainDuring(
-      this.pageStored({ ...range, to }, state).then((page) => this.#resolvePage(page, values)),
+    return this.#withValues(
+      async () => this.#resolvePage(await this.pageStored(withoutFileRows(range), state), values),
+      values,
     );
   }
 
@@ -194,7 +194,7 @@ export class StoreReader {
       this.#damage = error;
       // Ignore a failure to record the damage, for example on a full disk. The next opening of the store
       // still finds the damaged table, because a hard link preserves it even if LevelDB deletes it.
-      if (error.file.endsWith('.ldb')) this.tables.recordDamage(error).catch(() => {});
+      if (/\.(ldb|values)$/.test(error.file)) this.tables.recordDamage(error).catch(() => {});
       this.#options.onDamage?.(error);
     }
     throw error;
@@ -214,6 +214,11 @@ export class StoreReader {
   #withTables<T>(read: (set: TableSet) => Promise<T>, set = this.tables.set): Promise<T> {
     if (this.#closed.signal.aborted) return Promise.reject(closedError());
     return set.retainDuring(read(set)).catch((error: unknown) => this.fail(error));
+  }
+
+  #withValues<T>(read: () => Promise<T>, set = this.values.set): Promise<T> {
+    if (this.#closed.signal.aborted) return Promise.reject(closedError());
+    return set.retainDuring(read()).catch((error: unknown) => this.fail(error));
   }
 
   /**
@@ -256,9 +261,8 @@ export class StoreReader {
       if (!(await this.#pause((1_000 * bytes) / this.#options.checkBytesPerSecond))) return;
     }
     for (const file of this.values.set.files) {
-      const { set } = this.values;
-      if (!set.byNumber.has(file.number)) continue;
-      await set.retainDuring(this.values.check(file)).catch((error: unknown) => this.fail(error));
+      if (!this.values.set.byNumber.has(file.number)) continue;
+      await this.#withValues(() => this.values.check(file));
       if (!(await this.#pause((1_000 * file.bytes) / this.#options.checkBytesPerSecond))) return;
     }
   }

@@ -21,7 +21,7 @@ describe('BatchTimes', () => {
 });
 
 describe('storageFigures', () => {
-  const none = { ...new BatchTimes().stats, ...EMPTY_VIEW_STATS };
+  const none = { ...new BatchTimes().stats, ...EMPTY_VIEW_STATS, valueLogBytes: 0, valueLogBytesWritten: 0 };
 
   it('relates what was written to what clients wrote, and all tables to the deepest level', () => {
     const store = { level0Files: 2, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 };
@@ -30,6 +30,12 @@ describe('storageFigures', () => {
       ...{ clientBytes: mib, walBytesWritten: 4 * mib - 2_500, ...store, ...none },
       ...{ writeAmplification: 4, spaceAmplification: 1.2 },
     });
+  });
+
+  it('counts the bytes written to the value log towards the write amplification', () => {
+    const mib = 1024 * 1024;
+    const store = { ...EMPTY, ...none, valueLogBytesWritten: 1.5 * mib };
+    expect(computeStorageStats(mib, mib, store).writeAmplification).toBe(2.5);
   });
 
   it('knows no ratio to next to nothing', () => {

@@ -93,14 +93,25 @@ export class Collector {
   /** Moves the values of one file back into LevelDB. */
   async #collectOldest(): Promise<ValueFile[]> {
     const oldest = this.#log.set.files.filter((file) => !this.#log.isNewest(file)).slice(0, 1);
-    for (const file of oldest) await this.#rewrite(file);
+    if (oldest[0] === undefined || !this.#hasRoomFor(oldest[0].liveBytes)) return [];
+    await this.#rewrite(oldest[0]);
     return oldest;
+  }
+
+  #diskSpace(): { freeBytes: number; reserveBytes: number } {
+    return this.#options.diskSpace?.() ?? { freeBytes: Number.POSITIVE_INFINITY, reserveBytes: 0 };
+  }
+
+  /** Returns whether this many bytes can be rewritten safely. A write that finds the disk full would stop the node. */
+  #hasRoomFor(bytes: number): boolean {
+    const { freeBytes, reserveBytes } = this.#diskSpace();
+    return freeBytes - bytes > Math.min(reserveBytes / 2, 2 * this.#options.valueFileBytesMax);
   }
 
   /** Rewrites the live values of the emptiest files, and resolves with those files. */
   async #collectEmptiest(): Promise<ValueFile[]> {
-    const { diskSpace, valueFileBytesMin, valueFileBytesMax } = this.#options;
-    const { freeBytes = Number.POSITIVE_INFINITY, reserveBytes = 0 } = diskSpace?.() ?? {};
+    const { valueFileBytesMin } = this.#options;
+    const { freeBytes, reserveBytes } = this.#diskSpace();
     const space = freeBytes < 2 * reserveBytes ? SPACE_ON_FULL_DISK : SPACE;
     const collected: ValueFile[] = [];
     let collectedBytes = 0;
@@ -115,10 +126,7 @@ export class Collector {
       const [emptiest] = files
         .filter((file) => !this.#log.isNewest(file))
         .sort((a, b) => a.liveBytes / a.bytes - b.liveBytes / b.bytes);
-      // A write that finds the disk full would stop the node.
-      const fits =
-        emptiest !== undefined &&
-        freeBytes - collectedBytes > Math.min(reserveBytes / 2, 2 * valueFileBytesMax) + emptiest.liveBytes;
+      const fits = emptiest !== undefined && this.#hasRoomFor(collectedBytes + emptiest.liveBytes);
       if (!fits || !exceeds(ratio) || emptiest.liveBytes * space.end > emptiest.bytes) break;
       this.isBehind = exceeds(space.behind);
       await this.#rewrite(emptiest);

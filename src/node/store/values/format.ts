@@ -12,6 +12,11 @@ const FILE_ROW_PREFIX = Buffer.concat([Buffer.alloc(63, 0xff), Buffer.of(0xfe)])
 /** The keys of the rows that list the files. They sort after every key of the store's callers. */
 export const FILE_ROWS: RowRange = { from: FILE_ROW_PREFIX, to: Buffer.alloc(64, 0xff) };
 
+/** Returns the part of a caller's range that lies before the rows that list the files. */
+export function withoutFileRows<T extends RowRange>(range: T): T {
+  return Buffer.compare(range.to, FILE_ROWS.from) > 0 ? { ...range, to: FILE_ROWS.from } : range;
+}
+
 /** Locates a value. */
 export interface Pointer {
   readonly file: number;
@@ -75,7 +80,7 @@ export function valueFileName(number: number): string {
 
 /** Reverses `valueFileName`. Returns null for any other name. */
 export function parseValueFileName(name: string): number | null {
-  return /^\d+\.values$/.test(name) ? Number.parseInt(name, 10) : null;
+  return /^(\d{6}|[1-9]\d{6,})\.values$/.test(name) ? Number.parseInt(name, 10) : null;
 }
 
 /** Returns the write that lists a file with its length, or that removes it from the list if `bytes` is null. */

@@ -1,6 +1,6 @@
 /** The value log, which keeps large values out of LevelDB (docs/internals/value-log.md). */
 export { Collector } from './collector.ts';
-export { decodePointer, FILE_ROWS, parseValueFileName, pointedBytes } from './format.ts';
+export { decodePointer, parseValueFileName, pointedBytes, withoutFileRows } from './format.ts';
 export type { ValueHost } from './host.ts';
 export { openValueLog } from './repair.ts';
 export type { ValueFile, ValueFileSet } from './value-file.ts';

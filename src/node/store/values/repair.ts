@@ -5,10 +5,17 @@
  * INVARIANT: afterwards, every pointer leads to an intact record within the listed length of an intact file.
  */
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import { catchDamage, StoreDamage } from '../../../common/tables/index.ts';
+import { catchDamage, lowerBound, StoreDamage } from '../../../common/tables/index.ts';
 import type { RowRange, StoreRow, StoreWrite } from '../contract.ts';
 import type { FileRepair } from '../inspection.ts';
-import { decodeFileRow, decodePointer, FILE_ROWS, fileRow, RECORD_HEADER_BYTES } from './format.ts';
+import {
+  decodeFileRow,
+  decodePointer,
+  FILE_ROWS,
+  fileRow,
+  parseValueFileName,
+  RECORD_HEADER_BYTES,
+} from './format.ts';
 import type { ValueHost } from './host.ts';
 import type { ValueFile } from './value-file.ts';
 import type { ValueLog } from './value-log.ts';
@@ -49,6 +56,12 @@ function mergeRanges(ranges: readonly RowRange[]): RowRange[] {
   return merged;
 }
 
+/** Returns whether one of the sorted ranges contains a key. */
+function covers(ranges: readonly RowRange[], key: Uint8Array): boolean {
+  const range = ranges[lowerBound(ranges.length, (at) => Buffer.compare(ranges[at]!.to, key) <= 0)];
+  return range !== undefined && Buffer.compare(range.from, key) <= 0;
+}
+
 class Repair {
   readonly #log: ValueLog;
   readonly #host: ValueHost;
@@ -62,8 +75,8 @@ class Repair {
     this.#host = host;
   }
 
-  /** Opens and verifies the files, and resolves with the damage. */
-  async open(): Promise<StoreDamage[]> {
+  /** Opens and verifies the files, and resolves with the damage, which includes `known`. */
+  async open(known: StoreDamage | null): Promise<StoreDamage[]> {
     const opened: ValueFile[] = [];
     const read = async (number: number, bytes: number): Promise<void> => {
       const file = this.#log.open(number, bytes);
@@ -83,6 +96,12 @@ class Repair {
       }
     } finally {
       this.#log.add(opened);
+    }
+    const knownFile = known === null ? null : parseValueFileName(known.file);
+    if (knownFile !== null) {
+      // Intact records in the wrong place pass the check above. Only their pointers reveal them.
+      this.#intact.delete(knownFile);
+      this.#suspect.set(knownFile, this.#suspect.get(knownFile) ?? known);
     }
     return [...this.#suspect.values()].filter((damage) => damage !== null);
   }
@@ -118,8 +137,12 @@ class Repair {
     return { lost, damage };
   }
 
-  /** Deletes the keys whose values cannot be read, and moves the other values out of the suspect files. */
-  async rewrite(): Promise<void> {
+  /**
+   * Deletes the keys whose values cannot be read, and moves the other values out of the suspect files. A failing disk may
+   * refuse a value that `findLost` could still read. Records such keys outside `lost` as lost too, and resolves with them.
+   */
+  async rewrite(lost: readonly RowRange[]): Promise<RowRange[]> {
+    const lostSince: RowRange[] = [];
     for await (const rows of storedPages(this.#host, CALLER_ROWS)) {
       const writes: StoreWrite[] = [];
       for (const row of rows) {
@@ -127,10 +150,16 @@ class Repair {
         if (result !== undefined)
           writes.push({ key: row.key, value: result instanceof StoreDamage ? null : result });
       }
+      const unrecorded = writes
+        .filter(({ key, value }) => value === null && !covers(lost, key))
+        .map(({ key }) => ({ from: Buffer.from(key), to: keyAfter(key) }));
+      if (unrecorded.length > 0) await this.#host.recordLost(unrecorded);
+      lostSince.push(...unrecorded);
       if (writes.length > 0) await this.#host.rewrite(async () => writes);
     }
     await this.#host.rewrite(async () => [...this.#suspect.keys()].map((number) => fileRow(number, null)));
     await this.#host.sync();
+    return lostSince;
   }
 
   deleteSuspectFiles(): Promise<void> {
@@ -138,24 +167,30 @@ class Repair {
   }
 }
 
-/**
- * Opens the value log, and resolves with the repairs that it has made. `hasLostRows` says that the tables have lost rows,
- * so that old pointers may have returned and files may lack their rows. Without `repairsDamage`, damage rejects with
- * StoreDamage.
- */
+interface OpenOptions {
+  /** True if the tables have lost rows, so that old pointers may have returned and files may lack their rows. */
+  readonly hasLostRows: boolean;
+  /** The damage that was found in the value log when the store was last open. */
+  readonly knownDamage: StoreDamage | null;
+  /** If false, damage rejects with StoreDamage. */
+  readonly repairsDamage: boolean;
+}
+
+/** Opens the value log, and resolves with the repairs that it has made. */
 export async function openValueLog(
   log: ValueLog,
   host: ValueHost,
-  { hasLostRows, repairsDamage }: { readonly hasLostRows: boolean; readonly repairsDamage: boolean },
+  { hasLostRows, knownDamage, repairsDamage }: OpenOptions,
 ): Promise<FileRepair[]> {
   const repair = new Repair(log, host);
-  const found = await repair.open();
+  const found = await repair.open(knownDamage);
   if (found.length > 0 && !repairsDamage) throw found[0];
   const repairs: FileRepair[] = [];
   if (found.length > 0 || hasLostRows) {
     const { lost, damage } = await repair.findLost();
     if (lost.length > 0) await host.recordLost(lost);
-    if (lost.length > 0 || log.set.byNumber.size + found.length > 0) await repair.rewrite();
+    if (lost.length > 0 || log.set.byNumber.size + found.length > 0)
+      lost.push(...(await repair.rewrite(lost)));
     const action =
       lost.length > 0 ? 'replaced without the values that cannot be read' : 'replaced, with all its values';
     for (const { file, problem } of found.length === 0 && damage !== null ? [damage] : found)

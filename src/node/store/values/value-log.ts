@@ -73,8 +73,8 @@ export class ValueLog {
   /** Returns whether a write's value goes to the value log. */
   takes({ key, value }: StoreWrite): boolean {
     if (value === null) return false;
-    if (value.length < this.#options.valueLogBytesMin) return pointedBytes(value) >= 0;
-    return this.#options.maySeparate?.(key) === true;
+    if (pointedBytes(value) >= 0) return true;
+    return value.length >= this.#options.valueLogBytesMin && this.#options.maySeparate?.(key) === true;
   }
 
   /**
