@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { drawRatios } from './chart.ts';
 import { type CompareEnvironment, createDocument, formatDocument } from './document.ts';
 import { MEASUREMENTS, type RoundResult, SYSTEMS } from './measurements.ts';
+import { renderComparison } from './page.ts';
 
 const ENVIRONMENT: CompareEnvironment = {
   ...{
@@ -36,10 +38,12 @@ describe('createDocument', () => {
     const document = createDocument({ measured: measureAll(), idle: [], failures: [] }, PACE, ENVIRONMENT);
     expect(document.rounds).toBe(3);
     expect(Object.keys(document.ratios)).toEqual([
+      ...['routed_put_64_16kib_vs_etcd', 'routed_put_256_1kib_vs_etcd', 'routed_put_256_32_clients_vs_etcd'],
+      ...['routed_put_64_32_clients_vs_etcd', 'routed_put_256_vs_etcd', 'put_p99_at_2000_vs_etcd'],
       ...['put_quorum_256_vs_etcd', 'put_quorum_1024_vs_etcd', 'get_linearizable_256_vs_etcd'],
-      ...['put_p99_at_2000_vs_etcd', 'put_1_p50_vs_etcd', 'put_quorum_256_vs_redis_wait'],
+      ...['put_1_p50_vs_etcd', 'put_quorum_256_vs_redis_wait'],
       ...['put_quorum_256_vs_redis_wait_64', 'put_quorum_64_vs_redis_wait_64', 'routed_vs_direct'],
-      ...['routed_put_256_vs_etcd', 'if_version_256_vs_etcd', 'increment_256_vs_etcd'],
+      ...['if_version_256_vs_etcd', 'increment_256_vs_etcd'],
     ]);
     expect(document.ratios.put_quorum_256_vs_etcd).toBeCloseTo(3);
     expect(document.ratios.put_1_p50_vs_etcd).toBeCloseTo(1 / 3);
@@ -47,7 +51,7 @@ describe('createDocument', () => {
     expect(document.spread.get_linearizable_256_vs_etcd).toMatchObject({
       ...{ figure: 'throughput', required: { atLeast: 3 }, goal: { atLeast: 8 }, met: true },
     });
-    expect(document.measurements).toHaveLength(3 * (5 + 4 + 13));
+    expect(document.measurements).toHaveLength(3 * (9 + 4 + 17));
     expect(document.measurements[0]).toMatchObject({ round: 1, system: 'etcd', throughput: 2_000 });
     const etcd = document.medians.find(({ system, name }) => system === 'etcd' && name === 'put_256');
     expect(etcd?.throughput).toEqual({ median: 4_000, min: 2_000, max: 6_000 });
@@ -66,8 +70,8 @@ describe('createDocument', () => {
     const text = formatDocument(document);
     expect(text).toContain('redis is skipped: redis-server not found; install: apt-get install it');
     expect(text).toMatch(/put_quorum_256_vs_redis_wait +not measured/);
-    expect(text).toMatch(/put_quorum_256_vs_etcd +3\.00$/m);
-    expect(text).toMatch(/put_p99_at_2000_vs_etcd +0\.33$/m);
+    expect(text).toMatch(/put_quorum_256_vs_etcd +3\.00 +≥ 2 +≥ 4 +met$/m);
+    expect(text).toMatch(/put_p99_at_2000_vs_etcd +0\.33 +≤ 1\.2 +≤ 0\.5 +met$/m);
     expect(text).toMatch(/idle CPU, % of a core +not measured/);
   });
 
@@ -77,7 +81,23 @@ describe('createDocument', () => {
       return createDocument({ measured: [], idle, failures: [] }, PACE, ENVIRONMENT);
     };
     expect(of(2, 4).idleCpuPercent).toMatchObject({ median: 3, byRound: [null, 2, 4], met: true });
-    expect(formatDocument(of(3.1))).toMatch(/idle CPU, % of a core +3\.10$/m);
+    expect(formatDocument(of(3.1))).toMatch(/idle CPU, % of a core +3\.10 +≤ 3 +≤ 1 +missed$/m);
+  });
+
+  it('judges the bytes written by their median, and omits disk space that was not measured', () => {
+    const measured = measureAll()
+      .filter(({ system, name }) => system === 'ringkeep' && name === 'routed_put_64_16kib')
+      .map((one) => ({ ...one, figures: { ...one.figures, writtenPerValueByte: 1 + one.round } }));
+    expect(createDocument({ measured, idle: [], failures: [] }, PACE, ENVIRONMENT).disk).toEqual({
+      writtenPerValueByte: {
+        median: 3,
+        min: 2,
+        max: 4,
+        required: { atMost: 2.5 },
+        goal: { atMost: 1.2 },
+        met: false,
+      },
+    });
   });
 
   it('warns of errors, rates that were not reached, data in memory and a machine that was busy', () => {
@@ -94,5 +114,33 @@ describe('createDocument', () => {
     expect(createDocument({ measured: [], idle: [], failures: [] }, PACE, ENVIRONMENT).warnings).toHaveLength(
       1,
     );
+  });
+});
+
+describe('the chart and the page', () => {
+  const measured = measureAll()
+    .filter(({ name }) => name === 'routed_put_64_16kib')
+    .map((one) => ({
+      ...one,
+      figures: { ...one.figures, throughput: one.system === 'etcd' ? 4 : 2 ** one.round },
+    }));
+  const failures = [{ round: 1, system: 'etcd', measurement: null, message: '<script>' }];
+  const document = createDocument({ measured, idle: [], failures }, PACE, ENVIRONMENT);
+
+  it('draws only measured ratios, with median, range, target and goal on a logarithmic axis', () => {
+    const svg = drawRatios(document);
+    expect(svg).toContain('puts of 16 KiB, 64 in flight');
+    expect(svg).not.toContain('32 clients');
+    expect(svg).toContain('1.00 (0.50–2.00)');
+    // The axis runs from 0.5 at x = 370 to 2 at x = 770.
+    for (const mark of ['cx="570"', 'M370 79L770 79', 'M570 69L570 89', 'M770 73l'])
+      expect(svg).toContain(mark);
+  });
+
+  it('shows the chart on the page, and escapes error messages', () => {
+    const page = renderComparison(document);
+    expect(page).toContain(drawRatios(document));
+    expect(page).toContain('failed: etcd start in round 1');
+    expect(page).not.toContain('<script>');
   });
 });

@@ -12,6 +12,8 @@ import type { Comparison, RoundFailure } from './measure.ts';
 import {
   type CompareOptions,
   computeRatio,
+  DISK_FIGURES,
+  type DiskUse,
   IDLE,
   MEASUREMENTS,
   type MeasurementResult,
@@ -54,6 +56,13 @@ export interface IdleSummary extends RatioResult {
   readonly goal: Bound;
 }
 
+/** A figure of Ringkeep's disk use over all rounds. `required` and `met` are null if the figure has no target. */
+export interface DiskSummary extends Spread {
+  readonly required: Bound | null;
+  readonly goal: Bound | null;
+  readonly met: boolean | null;
+}
+
 /** The median, minimum and maximum results of one measurement over all rounds. */
 export interface MedianSummary {
   readonly system: SystemName;
@@ -84,6 +93,8 @@ export interface CompareDocument extends CompareEnvironment {
   readonly spread: Readonly<Record<string, RatioSummary>>;
   /** CPU usage of the idle Ringkeep cluster. Null if it was not measured. */
   readonly idleCpuPercent: IdleSummary | null;
+  /** Ringkeep's disk use with values of 16 KiB. Figures that were not measured are omitted. */
+  readonly disk: Readonly<Partial<Record<keyof DiskUse, DiskSummary>>>;
   readonly medians: readonly MedianSummary[];
   readonly measurements: readonly (Omit<RoundResult, 'figures'> & MeasurementResult)[];
   readonly failures: readonly RoundFailure[];
@@ -146,6 +157,19 @@ function idleOf(idle: Comparison['idle'], rounds: number): IdleSummary | null {
   };
 }
 
+function diskOf(measured: readonly RoundResult[]): CompareDocument['disk'] {
+  const atMost = (value: number | null) => (value === null ? null : { atMost: value });
+  return Object.fromEntries(
+    DISK_FIGURES.flatMap(({ key, required, goal }): [string, DiskSummary][] => {
+      const values = measured.flatMap(({ figures }) => figures[key] ?? []);
+      if (values.length === 0) return [];
+      const spread = spreadOf(values);
+      const met = required === null ? null : spread.median <= required;
+      return [[key, { ...spread, required: atMost(required), goal: atMost(goal), met }]];
+    }),
+  );
+}
+
 /** Builds the JSON document from the results of a comparison. */
 export function createDocument(
   { measured, idle, failures }: Comparison,
@@ -169,6 +193,7 @@ export function createDocument(
     ratios: Object.fromEntries(results.map(({ plan, result }) => [plan.name, result?.median ?? null])),
     spread: Object.fromEntries(spread),
     idleCpuPercent: idleOf(idle, options.rounds),
+    disk: diskOf(measured),
     medians: mediansOf(measured),
     measurements: measured.map(({ figures, ...rest }) => ({ ...rest, ...figures })),
     failures,
@@ -179,23 +204,42 @@ export function createDocument(
 const formatInteger = (value: number) => Math.round(value).toLocaleString('en');
 const formatDecimal = (value: number) => value.toFixed(2);
 
-function medianRows(medians: readonly MedianSummary[]): string[][] {
-  return medians.map(({ system, name, throughput, mean, p50, p99, errors }) => [
+/** Returns the table of throughputs and latencies. Its first row is the header. */
+export function medianTable({ medians }: CompareDocument): string[][] {
+  const rows = medians.map(({ system, name, throughput, mean, p50, p99, errors }) => [
     `${system} ${name}`,
     formatSpread(throughput, formatInteger),
     ...[mean, p50, p99].map((latency) => formatSpread(latency, formatDecimal)),
     errors === null ? '–' : formatInteger(errors),
   ]);
+  return [['median (lowest–highest)', 'operations/s', 'mean ms', 'p50 ms', 'p99 ms', 'errors'], ...rows];
 }
 
-function ratioRow(name: string, spread: Spread | null): string[] {
-  return [name, spread === null ? 'not measured' : formatSpread(spread, formatDecimal)];
+function formatBound(bound: Bound | null): string {
+  if (bound === null) return '–';
+  return 'atLeast' in bound ? `≥ ${bound.atLeast}` : `≤ ${bound.atMost}`;
 }
 
-function ratioRows({ spread, idleCpuPercent }: CompareDocument): string[][] {
+function targetRow(name: string, summary: DiskSummary | RatioSummary | IdleSummary | null = null): string[] {
+  if (summary === null) return [name, 'not measured', '', '', ''];
+  const { required, goal, met } = summary;
+  const verdict = met ? 'met' : 'missed';
   return [
-    ...RATIOS.map(({ name }) => ratioRow(name, spread[name] ?? null)),
-    ratioRow('idle CPU, % of a core', idleCpuPercent),
+    name,
+    formatSpread(summary, formatDecimal),
+    formatBound(required),
+    formatBound(goal),
+    met === null ? '' : verdict,
+  ];
+}
+
+/** Returns the table of the ratios and of the other figures that have targets. Its first row is the header. */
+export function targetTable({ spread, disk, idleCpuPercent }: CompareDocument): string[][] {
+  return [
+    ['ratio', 'median (lowest–highest)', 'target', 'goal', ''],
+    ...RATIOS.map(({ name }) => targetRow(name, spread[name])),
+    ...DISK_FIGURES.map(({ key, label }) => targetRow(label, disk[key])),
+    targetRow('idle CPU, % of a core', idleCpuPercent),
   ];
 }
 
@@ -204,28 +248,46 @@ export function formatSkipped({ system, missing, install }: SkippedSystem): stri
   return `${system} is skipped: ${missing.join(' and ')} not found; install: ${install}`;
 }
 
-/** Formats a comparison document as human-readable text. */
-export function formatDocument(document: CompareDocument): string {
-  const { machine, fileSystem, options, systems, skipped, failures, warnings } = document;
+/** Describes the rounds, the durations and the data of a comparison. */
+export function describeOptions({
+  rounds,
+  seconds,
+  valueBytes,
+  fillMegabytes,
+}: CompareDocument['options']): string {
+  const fill = fillMegabytes === undefined ? '' : `; large values on a store that holds ${fillMegabytes} MB`;
+  return `${rounds} rounds, ${seconds} s each, values of ${valueBytes} bytes unless stated${fill}`;
+}
+
+/** Describes the versions and the configuration of a system in one line. */
+export function describeSystem({ name, versions, setting }: ComparedSystem): string {
+  const versionList = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
+  return `${name} (${versionList.join(', ')}): ${setting}`;
+}
+
+/** Returns one line for each skipped system, failure and warning. */
+export function remarksOf({ skipped, failures, warnings }: CompareDocument): string[] {
   return [
-    `${machine.cpu}, ${machine.cores} cores; data on ${fileSystem}; ${options.rounds} rounds, ${options.seconds} s each, values of ${options.valueBytes} bytes`,
-    ...systems.map(({ name, versions, setting }) => {
-      const versionList = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
-      return `${name} (${versionList.join(', ')}): ${setting}`;
-    }),
-    '',
-    textTable([
-      ['median (lowest–highest)', 'operations/s', 'mean ms', 'p50 ms', 'p99 ms', 'errors'],
-      ...medianRows(document.medians),
-    ]),
-    '',
-    textTable([['ratio', 'median (lowest–highest)'], ...ratioRows(document)]),
-    '',
     ...skipped.map(formatSkipped),
     ...failures.map(
       ({ round, system, measurement, message }) =>
         `failed: ${system} ${measurement ?? 'start'} in round ${round}: ${message}`,
     ),
     ...warnings.map((text) => `note: ${text}`),
+  ];
+}
+
+/** Formats a comparison document as human-readable text. */
+export function formatDocument(document: CompareDocument): string {
+  const { machine, fileSystem, options, systems } = document;
+  return [
+    `${machine.cpu}, ${machine.cores} cores; data on ${fileSystem}; ${describeOptions(options)}`,
+    ...systems.map(describeSystem),
+    '',
+    textTable(medianTable(document)),
+    '',
+    textTable(targetTable(document)),
+    '',
+    ...remarksOf(document),
   ].join('\n');
 }

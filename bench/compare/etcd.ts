@@ -1,9 +1,10 @@
 /**
- * Runs a three-member etcd cluster with default settings for the comparison. h2load sends requests for a
+ * Runs a three-member etcd cluster for the comparison, with default settings except for its quota. h2load sends requests for a
  * single key to the leader, using gRPC over HTTP/2 without TLS. h2load sees only the HTTP status, which is
  * 200 even for gRPC errors. Its counts are therefore checked against etcd's own: the revision for writes, and
  * the handled-calls metric for reads.
  */
+import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -28,11 +29,14 @@ const REQUEST_TIMEOUT_MS = 5_000;
 const STREAMS_MAX = 32;
 const OPEN_LOOP_CONNECTIONS = 8;
 const KEY = Buffer.from('compare');
-const VALUE = Buffer.alloc(VALUE_BYTES, 'v');
+/** etcd keeps every revision, so puts of 16 KiB would reach its default quota of 2 GiB within a minute. */
+const QUOTA_BYTES = 64 * 1_024 ** 3;
 
 interface MemberStatus {
   readonly header: { readonly member_id: string; readonly revision: string };
   readonly leader?: string;
+  /** Active alarms, such as an exceeded quota. */
+  readonly errors?: readonly string[];
 }
 
 async function post<T>(url: string, path: string, body: object): Promise<T> {
@@ -58,7 +62,7 @@ async function findLeader(urls: readonly string[]): Promise<string | null> {
  * Returns the h2load parameters for a measurement: connections, streams per connection, and requests per
  * second per connection (null in a closed loop). Connections times streams limits the requests in flight.
  */
-export function h2loadShape({ inFlight, rate }: Measurement): {
+export function h2loadShape({ inFlight, rate, clients }: Measurement): {
   readonly connections: number;
   readonly streams: number;
   readonly rate: number | null;
@@ -67,8 +71,14 @@ export function h2loadShape({ inFlight, rate }: Measurement): {
     const connections = OPEN_LOOP_CONNECTIONS;
     return { connections, streams: Math.ceil(inFlight / connections), rate: rate / connections };
   }
+  if (clients !== undefined) return { connections: clients, streams: inFlight / clients, rate: null };
   const streams = Math.min(STREAMS_MAX, inFlight);
   return { connections: Math.ceil(inFlight / streams), streams, rate: null };
+}
+
+/** Returns the request body of a measurement. The value of a put consists of random bytes. */
+export function requestBodyOf({ operation, valueBytes = VALUE_BYTES }: Measurement): Uint8Array {
+  return operation === 'put' ? putBody(KEY, randomBytes(valueBytes)) : rangeBody(KEY);
 }
 
 class Etcd implements RunningSystem {
@@ -83,10 +93,11 @@ class Etcd implements RunningSystem {
   /** Writes the benchmark key and verifies it by reading it back. */
   async load(): Promise<void> {
     const key = KEY.toString('base64');
-    await post(this.#leader, '/v3/kv/put', { key, value: VALUE.toString('base64') });
+    const value = randomBytes(VALUE_BYTES).toString('base64');
+    await post(this.#leader, '/v3/kv/put', { key, value });
     type Range = { readonly kvs?: readonly { readonly value: string }[] };
     const { kvs = [] } = await post<Range>(this.#leader, '/v3/kv/range', { key });
-    if (kvs[0]?.value !== VALUE.toString('base64')) {
+    if (kvs[0]?.value !== value) {
       throw new RingkeepError('INTERNAL', 'etcd did not return the value that was just written');
     }
   }
@@ -95,7 +106,7 @@ class Etcd implements RunningSystem {
     const { directory, options, processes, stopped } = this.#context;
     const isPut = measurement.operation === 'put';
     const file = (name: string) => join(directory, `${measurement.name}.${name}`);
-    writeFileSync(file('body'), isPut ? putBody(KEY, VALUE) : rangeBody(KEY));
+    writeFileSync(file('body'), requestBodyOf(measurement));
     const { connections, streams, rate } = h2loadShape(measurement);
     const [warmUpMs, durationMs] = [options.warmUpSeconds * 1_000, options.seconds * 1_000];
     const before = await this.#completedCount(isPut);
@@ -111,6 +122,8 @@ class Etcd implements RunningSystem {
       stopped,
     );
     processes.checkServers();
+    const { errors = [] } = await statusOf(this.#leader);
+    if (errors.length > 0) throw new RingkeepError('UNAVAILABLE', `etcd reports: ${errors.join('; ')}`);
     const confirmed = (await this.#completedCount(isPut)) - before;
     const requests = parseLog(readFileSync(file('log'), 'utf8'));
     for (const name of ['log', 'body']) rmSync(file(name));
@@ -162,6 +175,7 @@ export async function startEtcd(
       ...['--listen-client-urls', client, '--advertise-client-urls', client],
       ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
       ...['--initial-cluster', cluster, '--initial-cluster-state', 'new'],
+      ...['--quota-backend-bytes', `${QUOTA_BYTES}`],
       ...['--logger', 'zap', '--log-level', 'error'],
     ];
     context.processes.startServer(name, 'etcd', args, context.directory);
@@ -181,7 +195,7 @@ export const etcdSystem: SystemUnderTest = {
   name: 'etcd',
   programs: ['etcd', 'h2load'],
   install: 'apt-get install etcd-server nghttp2-client (Debian, Ubuntu), brew install etcd nghttp2 (macOS)',
-  setting: `${MEMBERS} members with default settings; h2load sends requests for one key to the leader`,
+  setting: `${MEMBERS} members with default settings and a quota of ${QUOTA_BYTES / 1_024 ** 3} GiB; h2load sends requests for one key to the leader`,
   versions: () => ({
     etcd: versionOf('etcd', /etcd Version: (\S+)/),
     h2load: versionOf('h2load', /nghttp2\/(\S+)/),

@@ -1,18 +1,21 @@
 /**
  * `npm run bench:compare`: compares Ringkeep with etcd and Redis on this machine, in interleaved rounds. It
  * reports progress on stderr, prints medians and ratios on stdout, and writes all results as one JSON
- * document. docs/BENCHMARKS.md describes the method. The exit status is 0 if everything was measured,
+ * document, with an HTML page and an SVG chart beside it. docs/BENCHMARKS.md describes the method. The exit status is 0 if everything was measured,
  * regardless of the ratios, and 1 if something failed to run.
  */
-import { Command } from 'commander';
+import { writeFileSync } from 'node:fs';
+import { Command, Option } from 'commander';
 import { integerParser, printNote } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
+import { drawRatios } from './chart.ts';
 import { type CompareDocument, createDocument, formatDocument, formatSkipped } from './document.ts';
 import { etcdSystem } from './etcd.ts';
 import { runComparison } from './measure.ts';
 import {
+  APPLICATION_NAMES,
   type CompareOptions,
   estimateSeconds,
   NAMES,
@@ -20,6 +23,7 @@ import {
   type SystemName,
   systemsFor,
 } from './measurements.ts';
+import { renderComparison } from './page.ts';
 import { redisSystem } from './redis.ts';
 import { ringkeepSystem } from './ringkeep.ts';
 import { partitionByInstalled, type SkippedSystem, type SystemUnderTest } from './system.ts';
@@ -31,13 +35,15 @@ interface Flags {
   readonly records: number;
   readonly only: readonly SystemName[];
   readonly measure?: readonly string[];
+  readonly applications?: boolean;
+  readonly fill?: number;
   readonly smoke: boolean;
 }
 
 const ALL: readonly SystemUnderTest[] = [etcdSystem, redisSystem, ringkeepSystem];
 /** The settings of `--smoke`: a run that checks that everything works and is too short to measure speed. */
 const SMOKE: CompareOptions = { rounds: 1, seconds: 1, warmUpSeconds: 0.2, records: 1_000 };
-const MINUTES_MAX = 20;
+const MINUTES_MAX = 30;
 
 const command = new Command()
   .description('compare with etcd and Redis on this machine')
@@ -49,6 +55,17 @@ const command = new Command()
     ...SYSTEMS,
   ])
   .option('--measure <names>', `run only these measurements: ${NAMES.join(', ')}`, subsetParser(NAMES))
+  .addOption(
+    new Option(
+      '--applications',
+      'run only the loads that applications have: many clients, large values, a steady rate',
+    ).conflicts('measure'),
+  )
+  .option(
+    '--fill <megabytes>',
+    'before the large-value measurements, fill Ringkeep with this much data and overwrite it until its disk space is steady',
+    integerParser(1, 1e6),
+  )
   .option('--smoke', 'a short run that only shows that the study works', false);
 
 function logPlan(
@@ -72,14 +89,21 @@ function logPlan(
 await runStudy<Flags, CompareDocument>({
   name: 'compare',
   command,
-  suffix: ({ smoke, only, measure }) => (smoke || measure || only.length < SYSTEMS.length ? '-part' : ''),
-  async run({ only, measure = NAMES, smoke, rounds, seconds, warmup, records }, context, output) {
+  suffix: ({ smoke, only, measure, applications }) =>
+    smoke || measure || applications || only.length < SYSTEMS.length ? '-part' : '',
+  page: renderComparison,
+  async run(flags, context, output) {
+    const { only, smoke, rounds, seconds, warmup, records, fill } = flags;
+    const measure = flags.applications ? APPLICATION_NAMES : (flags.measure ?? NAMES);
     const wanted = systemsFor(only, measure);
     if (wanted.length === 0) {
       throw new RingkeepError('INVALID_ARGUMENT', 'no system in --only supports a measurement in --measure');
     }
     const { systems, skipped } = partitionByInstalled(ALL.filter(({ name }) => wanted.includes(name)));
-    const options = smoke ? SMOKE : { rounds, seconds, warmUpSeconds: warmup, records };
+    const options = {
+      ...(smoke ? SMOKE : { rounds, seconds, warmUpSeconds: warmup, records }),
+      ...(fill !== undefined && { fillMegabytes: fill }),
+    };
     const compared = systems.map(({ name, setting, versions }) => ({ name, versions: versions(), setting }));
     logPlan(systems, skipped, measure, options);
     const comparison = await runComparison(systems, measure, options, context);
@@ -88,6 +112,7 @@ await runStudy<Flags, CompareDocument>({
       skipped,
       systems: compared,
     });
+    writeFileSync(output.file.replace(/(\.json)?$/, '.svg'), drawRatios(document));
     await output.publish(document, formatDocument(document));
   },
 });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { rotateForRound } from '../study/cases.ts';
 import {
+  APPLICATION_NAMES,
   computeRatio,
   estimateSeconds,
   isMet,
@@ -60,7 +61,7 @@ describe('ratioOver', () => {
 describe('isMet', () => {
   it('wants throughputs at least, latencies at most as required', () => {
     expect([1.9, 2].map((value) => isMet(PUT, value))).toEqual([false, true]);
-    expect([1.5, 1.6].map((value) => isMet(plan('put_p99_at_2000_vs_etcd'), value))).toEqual([true, false]);
+    expect([1.2, 1.3].map((value) => isMet(plan('put_p99_at_2000_vs_etcd'), value))).toEqual([true, false]);
     expect([0.4, 0.45].map((value) => isMet(plan('routed_vs_direct'), value))).toEqual([false, true]);
   });
 });
@@ -81,6 +82,21 @@ describe('the plan', () => {
     expect(systemsFor(SYSTEMS, ['idle'])).toEqual(['ringkeep']);
   });
 
+  it('selects exactly the loads of applications, with the steady rate on warm servers', () => {
+    const selected = (system: SystemName) =>
+      selectMeasurements(system, APPLICATION_NAMES).measurements.map(({ name }) => name);
+    const shared = [
+      'routed_put_256_32_clients',
+      'routed_put_64_32_clients',
+      'put_at_2000',
+      'routed_put_256_1kib',
+      'routed_put_64_16kib',
+    ];
+    expect(selected('ringkeep')).toEqual(['routed_put_256', ...shared]);
+    expect(selected('etcd')).toEqual(['put_256', ...shared]);
+    expect(systemsFor(SYSTEMS, APPLICATION_NAMES)).toEqual(['etcd', 'ringkeep']);
+  });
+
   it('lets each round begin with another system, and all of them take part', () => {
     const orders = [1, 2, 3, 4].map((round) => rotateForRound(SYSTEMS, round));
     expect(orders.map(([first]) => first)).toEqual(['etcd', 'redis', 'ringkeep', 'etcd']);
@@ -88,10 +104,10 @@ describe('the plan', () => {
     expect(rotateForRound([], 1)).toEqual([]);
   });
 
-  it('stays below twenty minutes as it is by default', () => {
+  it('stays below thirty minutes as it is by default', () => {
     const options = { rounds: 3, seconds: 8, warmUpSeconds: 5, records: 100_000 };
     const seconds = estimateSeconds(SYSTEMS, options);
-    expect(seconds).toBeLessThan(20 * 60);
+    expect(seconds).toBeLessThan(30 * 60);
     expect(seconds).toBeGreaterThan(3 * 14 * 10);
   });
 });

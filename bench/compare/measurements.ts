@@ -14,6 +14,8 @@ export const SYSTEMS = ['etcd', 'redis', 'ringkeep'] as const;
 export type SystemName = (typeof SYSTEMS)[number];
 
 export const VALUE_BYTES = 100;
+/** The value size at which disk use is measured, and with which `--fill` fills Ringkeep. */
+export const LARGE_VALUE_BYTES = 16 * 1_024;
 /** The target rate of the open-loop measurements, in operations per second. */
 export const OPEN_LOOP_RATE = 2_000;
 
@@ -26,16 +28,24 @@ export interface Measurement {
   readonly inFlight: number;
   /** The target rate in operations per second. Null for a closed loop. */
   readonly rate: number | null;
-  /**
-   * The number of SDK clients (default 1). The next field, `valueBytes`, overrides the default value size
-   * `VALUE_BYTES`. Only Ringkeep's measurements use these two fields.
-   */
+  /** The number of Ringkeep's SDK clients (default 1), or of connections to etcd. Redis ignores it. */
   readonly clients?: number;
+  /** The size of the values (default `VALUE_BYTES`). Redis ignores it. */
   readonly valueBytes?: number;
 }
 
+/** Ringkeep's use of the disk while values of `LARGE_VALUE_BYTES` are written. Each figure is a mean over the nodes. */
+export interface DiskUse {
+  /** The bytes written to storage per byte of acknowledged values. Absent if the kernel does not count them. */
+  readonly writtenPerValueByte?: number;
+  /** The peak size of the data directory, divided by the bytes of the live values. Absent without `--fill`. */
+  readonly spaceOverLiveData?: number;
+  /** The same for the store alone, without the WAL. */
+  readonly storeOverLiveData?: number;
+}
+
 /** The result of one measurement. Latencies are in ms and cover successful operations only. */
-export interface MeasurementResult {
+export interface MeasurementResult extends DiskUse {
   /** The number of successful operations in the measured period. */
   readonly count: number;
   /** The number of failed operations. Null if the load generator does not report errors. */
@@ -65,24 +75,38 @@ const closedLoop = (name: string, operation: Measurement['operation'], inFlight:
  */
 const OPEN_LOOP_IN_FLIGHT_MAX = 4_096;
 
-/**
- * The measurements that run on both etcd and Ringkeep. The latency measurements come last, so that the
- * servers have already been under load, as production servers have.
- */
-const ETCD_AND_RINGKEEP: readonly Measurement[] = [
+const THROUGHPUT: readonly Measurement[] = [
   closedLoop('get_256', 'get', 256),
   closedLoop('put_256', 'put', 256),
   closedLoop('put_1024', 'put', 1_024),
+];
+const MANY_CLIENTS: readonly Measurement[] = [
+  { ...closedLoop('routed_put_256_32_clients', 'put', 256), clients: 32 },
+  { ...closedLoop('routed_put_64_32_clients', 'put', 64), clients: 32 },
+];
+/** These run after the throughput measurements, so that the servers have been under load, as production servers have. */
+const LATENCY: readonly Measurement[] = [
   closedLoop('put_1', 'put', 1),
   { name: 'put_at_2000', operation: 'put', inFlight: OPEN_LOOP_IN_FLIGHT_MAX, rate: OPEN_LOOP_RATE },
 ];
 
+/** The measurement of puts of 1 KiB. `--fill` takes effect before it. */
+export const PUT_1KIB: Measurement = { ...closedLoop('routed_put_256_1kib', 'put', 256), valueBytes: 1_024 };
+/** The measurement of puts of 16 KiB, which also measures Ringkeep's disk use. `--fill` takes effect before it. */
+export const PUT_16KIB: Measurement = {
+  ...closedLoop('routed_put_64_16kib', 'put', 64),
+  valueBytes: LARGE_VALUE_BYTES,
+};
+/** These run last, so that the data that they leave behind slows down no other load. */
+export const LARGE_VALUES: readonly Measurement[] = [PUT_1KIB, PUT_16KIB];
+
 /**
  * The measurements of each system, in execution order. Measurements that are compared with each other run in
- * the same order on every system.
+ * the same order on every system. The prefix `routed` sends Ringkeep's load through the router, and means
+ * nothing to etcd.
  */
 export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> = {
-  etcd: ETCD_AND_RINGKEEP,
+  etcd: [...THROUGHPUT, ...MANY_CLIENTS, ...LATENCY, ...LARGE_VALUES],
   redis: [
     closedLoop('get_256', 'get', 256),
     closedLoop('set_256', 'put', 256),
@@ -90,12 +114,14 @@ export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> 
     closedLoop('set_wait_64', 'put', 64),
   ],
   ringkeep: [
-    ...ETCD_AND_RINGKEEP,
+    ...THROUGHPUT,
     closedLoop('routed_put_256', 'put', 256),
+    ...MANY_CLIENTS,
+    ...LATENCY,
     closedLoop('put_64', 'put', 64),
     closedLoop('if_version_256', 'ifVersion', 256),
     closedLoop('increment_256', 'increment', 256),
-    // The following measurements have no etcd or Redis counterpart. They show whether an optimization of
+    // The next four measurements have no etcd or Redis counterpart. They show whether an optimization of
     // Ringkeep also helps other loads.
     { ...closedLoop('put_256_10_clients', 'put', 256), clients: 10 },
     closedLoop('ycsb_a_256', 'a', 256),
@@ -103,6 +129,7 @@ export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> 
     // This measurement overwrites records with longer values. It must run after all measurements that read,
     // because those verify the values that they get.
     { ...closedLoop('put_256_1kib', 'put', 256), valueBytes: 1_024 },
+    ...LARGE_VALUES,
   ],
 };
 
@@ -112,19 +139,41 @@ export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> 
  */
 export const IDLE = { name: 'idle', system: 'ringkeep', required: 3, goal: 1 } as const;
 
+/** The figures of disk use. `required` and `goal` are upper bounds, and null where there is none. */
+export const DISK_FIGURES = [
+  {
+    key: 'writtenPerValueByte',
+    label: 'bytes written per byte of value and node, at 16 KiB',
+    required: 2.5,
+    goal: 1.2,
+  },
+  { key: 'storeOverLiveData', label: 'disk space of the store over live data', required: 2, goal: null },
+  {
+    key: 'spaceOverLiveData',
+    label: 'disk space of the store and the WAL over live data',
+    required: null,
+    goal: null,
+  },
+] as const;
+
 /** All measurement names that `--measure` accepts. */
 export const NAMES: readonly string[] = [
   ...new Set(SYSTEMS.flatMap((system) => MEASUREMENTS[system].map(({ name }) => name))),
   IDLE.name,
 ];
 
-/** Returns the measurements of a system that `names` selects, and whether to measure its idle CPU. */
+/**
+ * Returns the measurements of a system that `names` selects, and whether to measure its idle CPU. A name of the
+ * form `system:name` selects a measurement of one system only.
+ */
 export function selectMeasurements(
   system: SystemName,
   names: readonly string[],
 ): { readonly measurements: readonly Measurement[]; readonly idle: boolean } {
   return {
-    measurements: MEASUREMENTS[system].filter(({ name }) => names.includes(name)),
+    measurements: MEASUREMENTS[system].filter(
+      ({ name }) => names.includes(name) || names.includes(`${system}:${name}`),
+    ),
     idle: system === IDLE.system && names.includes(IDLE.name),
   };
 }
@@ -145,6 +194,8 @@ interface Operand {
 /** Defines a ratio between the same metric of two measurements, and the bound that the ratio must meet. */
 export interface RatioPlan {
   readonly name: string;
+  /** Describes the ratio in the chart and on the HTML page. */
+  readonly label: string;
   readonly figure: 'throughput' | 'p50' | 'p99';
   readonly numerator: Operand;
   readonly denominator: Operand;
@@ -162,27 +213,119 @@ const etcd = (name: string): Operand => ({ system: 'etcd', name });
 const redis = (name: string): Operand => ({ system: 'redis', name });
 
 const ratio = (
-  name: string,
+  [name, label]: readonly [name: string, label: string],
   figure: RatioPlan['figure'],
   numerator: Operand,
   denominator: Operand,
   [required, goal]: readonly [required: number, goal: number | null],
-): RatioPlan => ({ name, figure, numerator, denominator, required, goal });
+): RatioPlan => ({ name, label, figure, numerator, denominator, required, goal });
+
+const throughputVsEtcd = (
+  name: string,
+  label: string,
+  bounds: readonly [required: number, goal: number],
+): RatioPlan => ratio([`${name}_vs_etcd`, label], 'throughput', ringkeep(name), etcd(name), bounds);
+
+/** The ratios of the loads that applications typically have. */
+const APPLICATION_RATIOS: readonly RatioPlan[] = [
+  throughputVsEtcd(PUT_16KIB.name, 'puts of 16 KiB, 64 in flight', [1, 2]),
+  throughputVsEtcd(PUT_1KIB.name, 'puts of 1 KiB, 256 in flight', [1.4, 3]),
+  throughputVsEtcd('routed_put_256_32_clients', 'puts of 100 B, 32 clients with 8 in flight each', [1.4, 3]),
+  throughputVsEtcd('routed_put_64_32_clients', 'puts of 100 B, 32 clients with 2 in flight each', [1.2, 2]),
+  ratio(
+    ['routed_put_256_vs_etcd', 'puts of 100 B, one client with 256 in flight'],
+    'throughput',
+    ringkeep('routed_put_256'),
+    etcd('put_256'),
+    [2, 4],
+  ),
+  ratio(
+    ['put_p99_at_2000_vs_etcd', 'p99 at 2,000 puts/s, direct'],
+    'p99',
+    ringkeep('put_at_2000'),
+    etcd('put_at_2000'),
+    [1.2, 0.5],
+  ),
+];
+
+/** The measurements that `--applications` selects, in the form that `selectMeasurements` takes. */
+export const APPLICATION_NAMES: readonly string[] = APPLICATION_RATIOS.flatMap(({ numerator, denominator }) =>
+  [numerator, denominator].map(({ system, name }) => `${system}:${name}`),
+);
 
 /** The ratios to compute, with the names that they have in the JSON document. */
 export const RATIOS: readonly RatioPlan[] = [
-  ratio('put_quorum_256_vs_etcd', 'throughput', ringkeep('put_256'), etcd('put_256'), [2, 4]),
-  ratio('put_quorum_1024_vs_etcd', 'throughput', ringkeep('put_1024'), etcd('put_1024'), [3, 5]),
-  ratio('get_linearizable_256_vs_etcd', 'throughput', ringkeep('get_256'), etcd('get_256'), [3, 8]),
-  ratio('put_p99_at_2000_vs_etcd', 'p99', ringkeep('put_at_2000'), etcd('put_at_2000'), [1.5, 0.5]),
-  ratio('put_1_p50_vs_etcd', 'p50', ringkeep('put_1'), etcd('put_1'), [1.2, 1]),
-  ratio('put_quorum_256_vs_redis_wait', 'throughput', ringkeep('put_256'), redis('set_wait_256'), [1, 2]),
-  ratio('put_quorum_256_vs_redis_wait_64', 'throughput', ringkeep('put_256'), redis('set_wait_64'), [1, 2]),
-  ratio('put_quorum_64_vs_redis_wait_64', 'throughput', ringkeep('put_64'), redis('set_wait_64'), [1, 2]),
-  ratio('routed_vs_direct', 'throughput', ringkeep('routed_put_256'), ringkeep('put_256'), [0.45, null]),
-  ratio('routed_put_256_vs_etcd', 'throughput', ringkeep('routed_put_256'), etcd('put_256'), [1.2, 3]),
-  ratio('if_version_256_vs_etcd', 'throughput', ringkeep('if_version_256'), etcd('put_256'), [0.8, 1.2]),
-  ratio('increment_256_vs_etcd', 'throughput', ringkeep('increment_256'), etcd('put_256'), [0.8, 1.2]),
+  ...APPLICATION_RATIOS,
+  ratio(
+    ['put_quorum_256_vs_etcd', 'direct puts, 256 in flight'],
+    'throughput',
+    ringkeep('put_256'),
+    etcd('put_256'),
+    [2, 4],
+  ),
+  ratio(
+    ['put_quorum_1024_vs_etcd', 'direct puts, 1,024 in flight'],
+    'throughput',
+    ringkeep('put_1024'),
+    etcd('put_1024'),
+    [3, 5],
+  ),
+  ratio(
+    ['get_linearizable_256_vs_etcd', 'direct gets, 256 in flight'],
+    'throughput',
+    ringkeep('get_256'),
+    etcd('get_256'),
+    [3, 8],
+  ),
+  ratio(
+    ['put_1_p50_vs_etcd', 'p50 of one put at a time, direct'],
+    'p50',
+    ringkeep('put_1'),
+    etcd('put_1'),
+    [1.2, 1],
+  ),
+  ratio(
+    ['put_quorum_256_vs_redis_wait', 'direct puts, 256 in flight, to Redis with 256'],
+    'throughput',
+    ringkeep('put_256'),
+    redis('set_wait_256'),
+    [1, 2],
+  ),
+  ratio(
+    ['put_quorum_256_vs_redis_wait_64', 'direct puts, 256 in flight, to Redis with 64'],
+    'throughput',
+    ringkeep('put_256'),
+    redis('set_wait_64'),
+    [1, 2],
+  ),
+  ratio(
+    ['put_quorum_64_vs_redis_wait_64', 'direct puts, 64 in flight, to Redis with 64'],
+    'throughput',
+    ringkeep('put_64'),
+    redis('set_wait_64'),
+    [1, 2],
+  ),
+  ratio(
+    ['routed_vs_direct', 'routed puts to direct puts'],
+    'throughput',
+    ringkeep('routed_put_256'),
+    ringkeep('put_256'),
+    [0.45, null],
+  ),
+  ratio(
+    ['if_version_256_vs_etcd', 'direct ifVersion on one partition'],
+    'throughput',
+    ringkeep('if_version_256'),
+    etcd('put_256'),
+    [0.8, 1.2],
+  ),
+  ratio(
+    ['increment_256_vs_etcd', 'direct increment on one partition'],
+    'throughput',
+    ringkeep('increment_256'),
+    etcd('put_256'),
+    [0.8, 1.2],
+  ),
 ];
 
 /** A ratio summarized over all rounds in which both its numerator and its denominator were measured. */
@@ -227,6 +370,8 @@ export interface CompareOptions {
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly records: number;
+  /** The megabytes of large values that Ringkeep holds during the `LARGE_VALUES` measurements. Default: no fill. */
+  readonly fillMegabytes?: number;
 }
 
 /**
@@ -247,6 +392,9 @@ const LOAD_RATE: Readonly<Record<SystemName, number>> = { etcd: Infinity, redis:
 /** Approximate seconds that a load generator takes to start and stop, per measurement. */
 const MEASUREMENT_SECONDS = 1.5;
 
+/** Approximate seconds to write a megabyte of `--fill` and to overwrite it twice. */
+const FILL_SECONDS_PER_MEGABYTE = 0.15;
+
 /** Estimates the duration of a comparison in seconds. */
 export function estimateSeconds(
   systems: readonly SystemName[],
@@ -257,8 +405,14 @@ export function estimateSeconds(
   const secondsPerSystem = systems.map((system) => {
     const { measurements, idle } = selectMeasurements(system, names);
     const idleSeconds = idle ? settleSecondsOf(options) + options.seconds : 0;
+    const isFilled = system === 'ringkeep' && measurements.some((item) => LARGE_VALUES.includes(item));
+    const fillSeconds = isFilled ? (options.fillMegabytes ?? 0) * FILL_SECONDS_PER_MEGABYTE : 0;
     return (
-      START_SECONDS[system] + options.records / LOAD_RATE[system] + measurements.length * each + idleSeconds
+      START_SECONDS[system] +
+      fillSeconds +
+      options.records / LOAD_RATE[system] +
+      measurements.length * each +
+      idleSeconds
     );
   });
   return options.rounds * secondsPerSystem.reduce((sum, seconds) => sum + seconds, 0);

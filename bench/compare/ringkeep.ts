@@ -4,7 +4,10 @@
  * JIT-compiled as in any long-running Node.js program. Values are derived from keys, and every read is
  * verified.
  */
-import { createJob, runExperiment, unlessStopped } from '../experiment.ts';
+import { join } from 'node:path';
+import { isRouter } from '#src/cli/up/routers.ts';
+import { RingkeepError } from '#src/common/errors.ts';
+import { type BackgroundTask, createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { latencyOf } from '../load/histogram.ts';
 import { SILENT } from '../progress.ts';
@@ -13,10 +16,15 @@ import { measureIdle } from '../servers/idle.ts';
 import { readVersion } from '../servers/machine.ts';
 import type { Settings } from '../settings.ts';
 import { PRESETS, type Properties, readParameters } from '../workload/parameters.ts';
+import { type DiskActivity, type NodeOnDisk, overwriteUntilSteady, readSpace, watchDisk } from './disk.ts';
 import {
   type CompareOptions,
+  LARGE_VALUE_BYTES,
+  LARGE_VALUES,
   type Measurement,
   type MeasurementResult,
+  PUT_1KIB,
+  PUT_16KIB,
   settleSecondsOf,
   VALUE_BYTES,
 } from './measurements.ts';
@@ -28,6 +36,20 @@ const CLIENT_PROCESSES = 1;
 const REPLICATION_FACTOR = 3;
 /** The settings for writing the initial records, independent of which measurement runs first. */
 const LOAD: Measurement = { name: 'load', operation: 'put', inFlight: 256, rate: null };
+
+/** The keyspace of the values of 16 KiB. Other measurements must not replace them with smaller ones. */
+const LARGE_TABLE = 'large';
+
+/** Returns the number of keys of a measurement. With `--fill`, puts of 16 KiB overwrite the filled records. */
+function recordsOf({ valueBytes }: Measurement, { records, fillMegabytes }: CompareOptions): number {
+  if (valueBytes !== LARGE_VALUE_BYTES || fillMegabytes === undefined) return records;
+  return Math.ceil((fillMegabytes * 1e6) / LARGE_VALUE_BYTES);
+}
+
+/** Returns the bytes of all values after the fill. With a replica of everything on each node, that is one node's live data. */
+function liveBytesOf(options: CompareOptions): number {
+  return LARGE_VALUES.reduce((sum, item) => sum + recordsOf(item, options) * item.valueBytes!, 0);
+}
 
 function mixOf(operation: Measurement['operation']): Properties {
   const [readproportion, updateproportion] = operation === 'get' ? ['1', '0'] : ['0', '1'];
@@ -43,7 +65,8 @@ export function settingsOf(
   const { operation, clients = 1, valueBytes = VALUE_BYTES } = measurement;
   const isDependent = operation === 'ifVersion' || operation === 'increment';
   const { workload } = readParameters({
-    recordcount: `${options.records}`,
+    recordcount: `${recordsOf(measurement, options)}`,
+    ...(valueBytes === LARGE_VALUE_BYTES && { table: LARGE_TABLE }),
     ...mixOf(operation),
     ...{ fieldcount: '1', fieldlength: `${valueBytes}`, dataintegrity: 'true' },
   });
@@ -64,6 +87,7 @@ class Ringkeep implements RunningSystem {
   readonly #cluster: ClusterUnderTest;
   readonly #clients = new Clients(CLIENT_PROCESSES);
   #loaded = false;
+  #filled = false;
 
   constructor(context: SystemContext, cluster: ClusterUnderTest) {
     this.#context = context;
@@ -72,9 +96,31 @@ class Ringkeep implements RunningSystem {
 
   async measure(measurement: Measurement): Promise<MeasurementResult> {
     await this.#load();
+    if (LARGE_VALUES.includes(measurement)) await this.#fill();
     const settings = settingsOf(measurement, this.#context, this.#cluster.url);
-    const { stopped } = this.#context;
-    const { steps } = await runExperiment(settings, SILENT, stopped, this.#clients);
+    return measurement === PUT_16KIB ? this.#runWatchingDisk(settings) : this.#run(settings);
+  }
+
+  async #runWatchingDisk(settings: Settings): Promise<MeasurementResult> {
+    const { options, stopped } = this.#context;
+    let activity!: DiskActivity;
+    const result = await this.#run(settings, async (period) => {
+      activity = await watchDisk(this.#nodes(), period, stopped);
+    });
+    const { writtenBytes, allBytes, storeBytes } = activity;
+    const [valueBytes, liveBytes] = [result.count * LARGE_VALUE_BYTES, liveBytesOf(options)];
+    return {
+      ...result,
+      ...(writtenBytes !== null && valueBytes > 0 && { writtenPerValueByte: writtenBytes / valueBytes }),
+      ...(this.#filled && {
+        spaceOverLiveData: allBytes / liveBytes,
+        storeOverLiveData: storeBytes / liveBytes,
+      }),
+    };
+  }
+
+  async #run(settings: Settings, background: BackgroundTask | null = null): Promise<MeasurementResult> {
+    const { steps } = await runExperiment(settings, SILENT, this.#context.stopped, this.#clients, background);
     const { counts, elapsedMs, throughput, all } = steps[0]!.runs[0]!;
     const { mean, p50, p99 } = latencyOf(all);
     return {
@@ -95,11 +141,53 @@ class Ringkeep implements RunningSystem {
 
   async #load(): Promise<void> {
     if (this.#loaded) return;
-    const { url } = this.#cluster;
-    const connected = this.#clients.connect(createJob(settingsOf(LOAD, this.#context, url), url));
-    const loaded = connected.then(() => this.#clients.load(LOAD.inFlight, () => {}));
-    await unlessStopped(loaded, this.#context.stopped);
+    await this.#writeRecords(LOAD);
     this.#loaded = true;
+  }
+
+  /** Writes each record of a measurement once. */
+  async #writeRecords(measurement: Measurement): Promise<void> {
+    const { url } = this.#cluster;
+    const connected = this.#clients.connect(createJob(settingsOf(measurement, this.#context, url), url));
+    const loaded = connected.then(() => this.#clients.load(measurement.inFlight, () => {}));
+    await unlessStopped(loaded, this.#context.stopped);
+  }
+
+  /** Carries out `--fill`, if it was given and has not been done yet. */
+  async #fill(): Promise<void> {
+    const { options, log, seed } = this.#context;
+    if (this.#filled || options.fillMegabytes === undefined) return;
+    log(`  ringkeep: filling with ${options.fillMegabytes} MB`);
+    // The records of 1 KiB are written too. As new live data, they would postpone collection in their measurement.
+    await this.#writeRecords(PUT_1KIB);
+    await this.#writeRecords(PUT_16KIB);
+    const settings = settingsOf(PUT_16KIB, this.#context, this.#cluster.url);
+    let step = 0;
+    const overwrites = await overwriteUntilSteady(async (fraction) => {
+      const operations = Math.ceil(fraction * settings.workload.recordCount);
+      step += 1;
+      // With the same seed, every step and the measurement would overwrite the same keys in the same order.
+      const { errors } = await this.#run({
+        ...settings,
+        seed: seed + 1_000 * step,
+        warmUpMs: 0,
+        durationMs: null,
+        operations,
+      });
+      if (errors !== 0) throw new RingkeepError('UNAVAILABLE', `${errors} puts failed during the fill`);
+      const { storeBytes } = readSpace(this.#nodes());
+      log(
+        `  ringkeep: the store takes ${(storeBytes / liveBytesOf(options)).toFixed(2)} times the live data`,
+      );
+      return storeBytes;
+    });
+    log(`  ringkeep: steady after overwriting the data ${overwrites} times`);
+    this.#filled = true;
+  }
+
+  #nodes(): NodeOnDisk[] {
+    const nodes = this.#cluster.servers().filter(({ name }) => !isRouter(name));
+    return nodes.map(({ name, pid }) => ({ pid, directory: join(this.#context.directory, name) }));
   }
 
   async stop(): Promise<void> {

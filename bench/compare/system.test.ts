@@ -1,9 +1,11 @@
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { deflateRawSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
+import { OperationGenerator } from '../workload/workload.ts';
 import { formatSkipped } from './document.ts';
-import { etcdSystem, h2loadShape, parseReadCount } from './etcd.ts';
+import { etcdSystem, h2loadShape, parseReadCount, requestBodyOf } from './etcd.ts';
 import { MEASUREMENTS } from './measurements.ts';
 import { redisSystem } from './redis.ts';
 import { ringkeepSystem, settingsOf } from './ringkeep.ts';
@@ -61,6 +63,14 @@ describe('h2loadShape', () => {
     expect(h2loadShape(measurement('put_256'))).toEqual({ connections: 8, streams: 32, rate: null });
     expect(h2loadShape(measurement('put_1024'))).toEqual({ connections: 32, streams: 32, rate: null });
     expect(h2loadShape(measurement('put_1'))).toEqual({ connections: 1, streams: 1, rate: null });
+    expect(h2loadShape(measurement('routed_put_256_32_clients'))).toMatchObject({
+      connections: 32,
+      streams: 8,
+    });
+    expect(h2loadShape(measurement('routed_put_64_32_clients'))).toMatchObject({
+      connections: 32,
+      streams: 2,
+    });
     const { connections, rate } = h2loadShape(measurement('put_at_2000'));
     expect(connections * rate!).toBe(2_000);
   });
@@ -96,6 +106,35 @@ describe('settingsOf', () => {
     expect(of('put_1024')).toMatchObject({ inFlightMax: 1_024, workload: { proportions: { UPDATE: 1 } } });
     expect(of('put_at_2000')).toMatchObject({ rate: 2_000, arrival: 'fixed' });
     expect(of('routed_put_256')).toMatchObject({ mode: 'routed', inFlightMax: 256 });
+  });
+
+  it.each([
+    ['routed_put_256_32_clients', 100],
+    ['routed_put_256_1kib', 1_024],
+    ['routed_put_64_16kib', 16_384],
+  ])('gives both systems incompressible values of the same size in %s', (name, bytes) => {
+    const { workload, mode } = settingsOf(
+      measurement(name),
+      { options: { ...options, records: 100_000 }, seed: 1 },
+      '',
+    );
+    expect([mode, workload.requestDistribution]).toEqual(['routed', 'uniform']);
+    const generator = new OperationGenerator(workload, { part: 0, parts: 1, seed: 1, expected: 0 });
+    const values = Buffer.concat(
+      Array.from({ length: 200 }, (_, at) => generator.value(generator.records.key(at))),
+    );
+    expect(values).toHaveLength(200 * bytes);
+    expect(deflateRawSync(values).length).toBeGreaterThan(0.95 * values.length);
+    const body = requestBodyOf(measurement(name));
+    expect(body.length - bytes).toBeLessThan(20);
+    expect(deflateRawSync(body).length).toBeGreaterThan(bytes);
+  });
+
+  it('overwrites the filled records with puts of 16 KiB, in their own keyspace', () => {
+    const filled = (name: string) =>
+      settingsOf(measurement(name), { options: { ...options, fillMegabytes: 2_000 }, seed: 1 }, '').workload;
+    expect(filled('routed_put_64_16kib')).toMatchObject({ recordCount: 122_071, table: 'large' });
+    expect(filled('routed_put_256_1kib')).toMatchObject({ recordCount: 500, table: 'usertable' });
   });
 
   it('varies one thing in each of the further loads', () => {

@@ -50,14 +50,17 @@ describe('the comparison', () => {
       expect(p50, `${system} ${name}`).toBeGreaterThan(0);
       expect(p99).toBeGreaterThanOrEqual(p50);
     }
-    const shared = ['get_256', 'put_256', 'put_1024', 'put_1', 'put_at_2000'];
+    const first = ['get_256', 'put_256', 'put_1024'];
+    const shared = ['routed_put_256_32_clients', 'routed_put_64_32_clients', 'put_1', 'put_at_2000'];
+    const large = ['routed_put_256_1kib', 'routed_put_64_16kib'];
     expect(Object.fromEntries(measured)).toEqual({
-      etcd: shared,
+      etcd: [...first, ...shared, ...large],
       redis: ['get_256', 'set_256', 'set_wait_256', 'set_wait_64'],
       ringkeep: [
-        ...shared,
-        ...['routed_put_256', 'put_64', 'if_version_256', 'increment_256'],
+        ...[...first, 'routed_put_256', ...shared],
+        ...['put_64', 'if_version_256', 'increment_256'],
         ...['put_256_10_clients', 'ycsb_a_256', 'ycsb_b_256', 'put_256_1kib'],
+        ...large,
       ],
     });
     if (process.platform === 'linux') expect(document.idleCpuPercent?.median).toBeGreaterThan(0);
@@ -69,6 +72,8 @@ describe('the comparison', () => {
     for (const { system, name, errors } of document.measurements) {
       expect(errors ?? 0, `${system} ${name}`).toBe(0);
     }
+    const chart = readFileSync(join(root, 'compare.svg'), 'utf8');
+    expect(readFileSync(join(root, 'compare.html'), 'utf8')).toContain(chart);
     expect(readdirSync(data)).toEqual([]);
     expect(processesIn(root)).toEqual([]);
   });

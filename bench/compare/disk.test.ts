@@ -1,0 +1,42 @@
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { overwriteUntilSteady, readSpace } from './disk.ts';
+
+const MEBIBYTE = 1024 * 1024;
+
+describe('readSpace', () => {
+  it('counts the store separately from the whole data directory', () => {
+    const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    for (const folder of ['store', 'wal']) {
+      mkdirSync(join(directory, folder));
+      writeFileSync(join(directory, folder, 'file'), randomBytes(MEBIBYTE));
+    }
+    const { allBytes, storeBytes } = readSpace([{ pid: null, directory }]);
+    expect(allBytes / MEBIBYTE).toBeCloseTo(2, 1);
+    expect(storeBytes / MEBIBYTE).toBeCloseTo(1, 1);
+  });
+});
+
+describe('overwriteUntilSteady', () => {
+  /** Simulates a store whose garbage is collected once it takes `limit` times the live data. */
+  function storeLimitedTo(limit: number): (fraction: number) => Promise<number> {
+    let size = 1;
+    return async (fraction) => {
+      size = Math.min(limit, size + fraction);
+      return size;
+    };
+  }
+
+  it('overwrites the data at least twice, and until the store stops growing', async () => {
+    expect(await overwriteUntilSteady(storeLimitedTo(1.9))).toBe(2);
+    expect(await overwriteUntilSteady(storeLimitedTo(4))).toBe(3.25);
+  });
+
+  it('rejects if garbage is never collected', async () => {
+    await expect(overwriteUntilSteady(storeLimitedTo(Infinity))).rejects.toThrow(/still grows/);
+  });
+});
