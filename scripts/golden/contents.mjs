@@ -166,6 +166,23 @@ export async function putBasics(db) {
   await putCounters(db);
 }
 
+/** Writes a value of the value log whose text names its key and `round`. */
+export async function putLarge(db, key, round) {
+  const repeat = { text: `${key}, round ${round}. `, times: 100 };
+  await put(db, key, repeat.text.repeat(repeat.times), { repeat });
+}
+
+/** Writes values to the value log, and turns some of them into garbage by overwriting and deleting them. */
+export async function putLargeValues(db) {
+  for (let at = 0; at < 8; at += 1) await putLarge(db, `large:${at}`, 1);
+  // Otherwise the store might only get the last write of each key.
+  await delay(CHECKPOINT_MS);
+  for (const key of ['large:0', 'large:1']) await putLarge(db, key, 2);
+  await put(db, 'large:2', 'small again', { value: 'small again' });
+  await db.delete('large:3');
+  note(db, 'large:3', { absent: true });
+}
+
 /**
  * Writes until everything so far is in tables, and then some keys that are only in the logs if the cluster is killed at once.
  * `beforeTail` runs in between.

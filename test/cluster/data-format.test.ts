@@ -1,9 +1,24 @@
 /** The number in a node's FORMAT file, which keeps earlier builds away from logs that they cannot read. */
-import { expect, it } from 'vitest';
-import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
-import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../support/in-process-cluster.ts';
+import { dirname } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import {
+  EXPIRY_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+  UNGATED_PROTOCOL,
+  VALUE_LOG_PROTOCOL,
+} from '../../src/common/limits.ts';
+import { StoreFiles } from '../../src/common/tables/index.ts';
+import {
+  formatOf,
+  InProcessCluster,
+  SHORT_LOG,
+  shortenLogs,
+  soon,
+  valueFilesOf,
+} from '../support/in-process-cluster.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 
+const NODES = ['n1', 'n2', 'n3'];
 const HELD = { protocolMax: UNGATED_PROTOCOL };
 
 /** Starts or restarts the router, and waits until the gate is at its highest protocol version. */
@@ -58,13 +73,12 @@ it('falls on a node that is held at protocol 5 only once these entries have left
     await client.put('filler', 'x'.repeat(32_768), { ack: 'all' });
     expect(site.logged('format_lowered')).toMatchObject([{ by: 'n3' }]);
   }, 50_000);
-  expect(['n1', 'n2', 'n3'].map((node) => formatOf(site, node))).toEqual([2, 2, 1]);
+  expect(NODES.map((node) => formatOf(site, node))).toEqual([2, 2, 1]);
 });
 
 it('rises with the first transaction, and falls only after held nodes have finished the last one', async () => {
   const site = new InProcessCluster();
-  const nodes = ['n1', 'n2', 'n3'];
-  const formats = (): number[] => nodes.map((node) => formatOf(site, node));
+  const formats = (): number[] => NODES.map((node) => formatOf(site, node));
   await setGate(site, TRANSACTION_PROTOCOL);
   await site.waitUntilSettled('r1');
   await writeConditionally(site);
@@ -75,14 +89,14 @@ it('rises with the first transaction, and falls only after held nodes have finis
   await soon(() => expect(formats()).toEqual([3, 3, 3]));
 
   await setGate(site, EXPIRY_PROTOCOL);
-  for (const node of nodes) {
+  for (const node of NODES) {
     await site.nodes.get(node)!.stop();
     await site.startNodes(['r1'], [node], { protocolMax: EXPIRY_PROTOCOL, ...SHORT_LOG });
     await soon(() => client.put('filler', '', { ack: 'all' }));
   }
   await site.waitUntilBalanced('r1');
-  await shortenLogs(site, client, nodes);
-  await shortenLogs(site, client, nodes);
+  await shortenLogs(site, client, NODES);
+  await shortenLogs(site, client, NODES);
   expect(formats()).toEqual([3, 3, 3]);
   resume();
   expect(await client.getMany(keys, { timeoutMs: 60_000 })).toEqual(keys.map(() => 'committed'));
@@ -91,3 +105,75 @@ it('rises with the first transaction, and falls only after held nodes have finis
     expect(formats()).toEqual([2, 2, 2]);
   });
 });
+
+it('rises to 4 before the first file of the value log, and neither for small values nor below its gate', async () => {
+  const site = new InProcessCluster();
+  const formatsAtCreation: number[] = [];
+  const { create } = StoreFiles.prototype;
+  const spy = vi.spyOn(StoreFiles.prototype, 'create').mockImplementation(function (this: StoreFiles, name) {
+    formatsAtCreation.push(formatOf({ directory: dirname(this.directory) }, '.'));
+    return create.call(this, name);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await site.router('r1', { protocolMax: EXPIRY_PROTOCOL, initialNodes: 1, replicationFactor: 1 });
+  await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+  const client = site.client('r1');
+  await client.put('below the gate', 'x'.repeat(5_000), { timeoutMs: 60_000 });
+  await shortenLogs(site, client, ['n1']);
+  expect([formatOf(site, 'n1'), valueFilesOf(site, 'n1')]).toEqual([2, []]);
+
+  await setGate(site, VALUE_LOG_PROTOCOL);
+  await shortenLogs(site, client, ['n1']);
+  expect([formatOf(site, 'n1'), valueFilesOf(site, 'n1')]).toEqual([2, []]);
+
+  await soon(async () => {
+    await client.put('large', 'y'.repeat(5_000));
+    expect(valueFilesOf(site, 'n1')).toHaveLength(1);
+  });
+  expect(formatsAtCreation).toEqual([4]);
+  expect(await client.getMany(['below the gate', 'large'])).toEqual(['x'.repeat(5_000), 'y'.repeat(5_000)]);
+});
+
+it.each([
+  [EXPIRY_PROTOCOL, 2],
+  [UNGATED_PROTOCOL, 1],
+])(
+  'falls from 4 on a node held at protocol %i only after its values have moved back',
+  async (protocolMax, lowered) => {
+    const site = new InProcessCluster();
+    await site.router('r1', { initialNodes: 1, replicationFactor: 1 });
+    await site.startNodes(['r1'], ['n1']);
+    const client = site.client('r1');
+    const values = new Map(Array.from({ length: 40 }, (_, at) => [`key:${at}`, `${at},`.repeat(2_000)]));
+    await soon(async () => {
+      await client.putMany(values);
+      expect(valueFilesOf(site, 'n1')).not.toEqual([]);
+    });
+    const formatsAtRemoval: number[] = [];
+    const { remove } = StoreFiles.prototype;
+    const spy = vi.spyOn(StoreFiles.prototype, 'remove').mockImplementation(async function (
+      this: StoreFiles,
+      names,
+    ) {
+      if (names.some((name) => name.endsWith('.values'))) {
+        // The log no longer holds the format up.
+        await shortenLogs(site, client, ['n1']);
+        await shortenLogs(site, client, ['n1']);
+        formatsAtRemoval.push(formatOf(site, 'n1'));
+      }
+      return remove.call(this, names);
+    });
+    onTestFinished(() => spy.mockRestore());
+
+    await setGate(site, protocolMax);
+    const restartHeld = async (): Promise<void> => {
+      await site.nodes.get('n1')!.stop();
+      await site.startNodes(['r1'], ['n1'], { protocolMax, ...SHORT_LOG });
+    };
+    await restartHeld();
+    await soon(() => expect(formatOf(site, 'n1')).toBe(lowered));
+    expect([formatsAtRemoval, valueFilesOf(site, 'n1')]).toEqual([[4], []]);
+    await restartHeld();
+    expect(await client.getMany(values.keys(), { timeoutMs: 60_000 })).toEqual([...values.values()]);
+  },
+);

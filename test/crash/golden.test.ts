@@ -22,7 +22,7 @@ import {
   stripRowChecksum,
   TABLE_META,
 } from '../../src/node/core/index.ts';
-import { FORMAT_VERSION } from '../../src/node/meta/format.ts';
+import { FORMAT_VERSION, VALUE_LOG_FORMAT } from '../../src/node/meta/format.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { HEADER_BYTES } from '../../src/node/wal/record.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
@@ -38,6 +38,7 @@ import {
 
 const GOLDEN = goldenDirectories();
 const TIMEOUT_MS = 240_000;
+const POINTER_BYTES = 28;
 /** Often enough for scrubs between any two versions. */
 const SCRUB_MS = '2000';
 /** What would say that a good replica was taken for a bad one. */
@@ -151,17 +152,42 @@ it.each(GOLDEN.filter(({ stalled }) => stalled !== undefined))(
       return decodeEntry(bytes.subarray(0, line.payloadBytes)).command.kind;
     });
     expect(kinds).toEqual(expect.arrayContaining(['prepare', 'commit', 'finish', 'forget']));
-    const level = new Level<Buffer, Buffer>(join(data, 'store'), {
-      keyEncoding: 'buffer',
-      valueEncoding: 'buffer',
-    });
-    const marks = (await level.iterator().all()).filter(([key]) => relativeKey(key)[0] === TABLE_META);
-    await level.close();
+    const marks = (await levelRows(data)).filter(([key]) => relativeKey(key)[0] === TABLE_META);
     const states = marks.map(([, row]) => decodeTrailer(appliedMarkTrailer(stripRowChecksum(NO_BYTES, row))));
     expect(states.flatMap(({ transactions }) => [...transactions.locks]).length).toBeGreaterThanOrEqual(3);
     expect(states.flatMap(({ transactions }) => [...transactions.decisions])).not.toEqual([]);
   },
 );
+
+it.each(GOLDEN.filter(({ format }) => format >= VALUE_LOG_FORMAT))(
+  'format $format has a value log with live values and garbage, and only pointers in its tables',
+  async (golden) => {
+    const { cluster, files } = await unpacked(golden);
+    for (const { name, data } of cluster.nodes) {
+      const paths = files.filter((file) => file.startsWith(`${name}/store/`) && file.endsWith('.values'));
+      const valueLog = Buffer.concat(paths.map((path) => readFileSync(join(cluster.directory, path))));
+      // The first two are live, and the others have been overwritten and deleted.
+      const texts = ['large:0, round 2', 'large:7, round 1', 'large:0, round 1', 'large:3, round 1'];
+      expect(
+        texts.filter((text) => valueLog.includes(text)),
+        name,
+      ).toEqual(texts);
+      const rows = (await levelRows(data)).filter(([key]) => key.includes('large:7'));
+      expect(
+        rows.map(([, value]) => value.length),
+        name,
+      ).toEqual([POINTER_BYTES]);
+    }
+  },
+);
+
+async function levelRows(data: string): Promise<[Buffer, Buffer][]> {
+  const options = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
+  const level = new Level<Buffer, Buffer>(join(data, 'store'), options);
+  const rows = await level.iterator().all();
+  await level.close();
+  return rows;
+}
 
 function segment(record: Record<string, unknown>): number {
   return Number(record.segment);

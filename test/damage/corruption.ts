@@ -11,6 +11,7 @@ const CORRUPTION_MODES = ['bit', 'bit', 'bit', 'zeroed page', 'old page', 'cut s
 /** Paths below the directory of a node, or of the router. */
 const FILES = {
   table: /^store\/\d+\.ldb$/,
+  'value file': /^store\/\d+\.values$/,
   'list of tables': /^store\/(MANIFEST-\d+|CURRENT|CHECKED)$/,
   'other file of the store': /^store\/(\d+\.log|LOG)$/,
   'WAL segment': /\.wal$/,
@@ -20,6 +21,8 @@ const FILES = {
   'topology store': /^topology\/(MANIFEST-\d+|CURRENT|\d+\.ldb|\d+\.log)$/,
 };
 type FileKind = keyof typeof FILES;
+/** Most damage goes to these. */
+const KINDS_WITH_ROWS: readonly FileKind[] = ['table', 'table', 'value file'];
 
 /** Where damage may be done. */
 export interface CorruptionContext {
@@ -51,7 +54,7 @@ function filesOf(directory: string, kind: FileKind): string[] {
 
 /** Null: this attempt would change nothing. */
 function tryCorrupt(context: CorruptionContext, random: Random): Corruption | null {
-  const kind = random.next() < 0.55 ? 'table' : pick(random, Object.keys(FILES) as FileKind[]);
+  const kind = pick(random, random.next() < 0.6 ? KINDS_WITH_ROWS : (Object.keys(FILES) as FileKind[]));
   const owner = kind === 'topology store' ? 'router' : context.victim;
   const files = filesOf(join(context.directory, owner), kind);
   if (files.length === 0) return null;
@@ -79,7 +82,7 @@ function tryCorrupt(context: CorruptionContext, random: Random): Corruption | nu
     overwrite(path, from, page);
   }
   return {
-    kind: kind === 'table' ? `table: ${part === null ? mode : `bit in ${part}`}` : kind,
+    kind: KINDS_WITH_ROWS.includes(kind) ? `${kind}: ${part === null ? mode : `bit in ${part}`}` : kind,
     path: `${mode}: ${path}`,
     at,
   };
@@ -95,7 +98,9 @@ function earlierBytes(
   const same = path.replace(directory, earlier);
   const others = ofKind.filter((other) => dirname(other) === dirname(same));
   if (others.length === 0) return Buffer.alloc(0);
-  return fs.readFileSync(others.includes(same) && !same.endsWith('.ldb') ? same : pick(random, others));
+  return fs.readFileSync(
+    others.includes(same) && !/\.(ldb|values)$/.test(same) ? same : pick(random, others),
+  );
 }
 
 function overwrite(path: string, at: number, bytes: Buffer): void {

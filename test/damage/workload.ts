@@ -4,6 +4,7 @@ import { exportChunks } from '../../src/cli/import-export/export-pages.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LostRange } from '../../src/common/damage.ts';
 import { partitionOf } from '../../src/common/hash.ts';
+import { VALUE_LOG_BYTES_MIN } from '../../src/common/limits.ts';
 import type { Random } from '../../src/common/random.ts';
 import { PARTITIONS, RECOVERY_TIMEOUT_MS } from './in-process-cluster.ts';
 
@@ -15,7 +16,10 @@ const counterOf = (tag: string): string => `{${tag}}key-2-count`;
 const KEYS = TAGS.flatMap(keysOf);
 const EVERY_KEY = [...KEYS, ...TAGS.map(counterOf)];
 
-/** Overwrites and deletes a `share` of the keys, so that tables shadow each other. Half of the values do not compress. */
+/**
+ * Overwrites and deletes a `share` of the keys, so that tables shadow each other. Half of the values do not compress, and a fifth go
+ * to the value log.
+ */
 export async function writeRound(
   db: RingkeepClient,
   model: Model,
@@ -25,7 +29,8 @@ export async function writeRound(
   const write = async (key: string): Promise<unknown> => {
     if (random.next() < 0.2) return model.delete(key) && db.delete(key);
     const noise = () => Array.from({ length: 30 }, () => random.id()).join('');
-    model.set(key, key < '{e' ? noise() : random.id().repeat(12));
+    const text = key < '{e' ? noise() : random.id().repeat(12);
+    model.set(key, random.next() < 0.2 ? text.padEnd(2 * VALUE_LOG_BYTES_MIN, text) : text);
     return db.put(key, model.get(key), random.next() < 0.1 ? { ttlMs: 86_400_000 } : {});
   };
   await Promise.all(KEYS.filter(() => random.next() < share).map(write));

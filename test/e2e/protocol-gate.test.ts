@@ -10,6 +10,7 @@ import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';
+import { valueFilesOf } from '../support/in-process-cluster.ts';
 import {
   type ClusterProcess,
   eventually,
@@ -196,6 +197,13 @@ it('goes back to the old build by the documented steps, and forward again', {
   const accounts = [0, 1, 2].map((partition) => keyIn(partition, 'account', PARTITIONS));
   const deposit = () => client.transaction((tx) => accounts.forEach((key) => void tx.increment(key)));
   await Promise.all([deposit(), deposit()]);
+  // The old build cannot read the value log.
+  const large = 'large'.repeat(1_000);
+  await client.put('large', large, { ack: 'all' });
+  await eventually('a value log on all nodes', (missing) => {
+    const late = cluster.nodes.find(({ name }) => valueFilesOf(cluster, name).length === 0);
+    return late === undefined || missing(late.name);
+  });
 
   await mixed.change(cluster.router, HELD);
   await mixed.whenGate(UNGATED_PROTOCOL);
@@ -211,7 +219,7 @@ it('goes back to the old build by the documented steps, and forward again', {
   });
   for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, 'old');
   await mixed.expectAgreement();
-  expect(await client.get('session:0')).toBe(2);
+  expect(await client.getMany(['session:0', 'large'])).toEqual([2, large]);
   expect(await client.getMany(accounts)).toEqual([2, 2, 2]);
   await expect(deposit()).rejects.toMatchObject({ code: 'VERSION_MISMATCH', outcome: 'not_applied' });
 

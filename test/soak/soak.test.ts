@@ -1,12 +1,16 @@
 /**
- * Writes several GB through real processes at the default sizes, so that LevelDB compacts its deeper levels, while scrubs,
- * read views, moves and kills go on. Every key is compared with a model before each write of it, and at the end.
+ * Writes several GB through real processes at the default sizes, while scrubs, read views, moves and kills go on: once with the
+ * value log, whose garbage is collected, and once without it, so that LevelDB compacts its deeper levels.
+ * Every key is compared with a model before each write of it, and at the end.
  * RINGKEEP_SOAK_GB sets the bytes of values (default 3), and RINGKEEP_SEED the seed.
  */
 import { createCipheriv } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type Keyspace, RingkeepError } from '../../src/client/index.ts';
+import { PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../src/common/limits.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { MovesReply } from '../../src/wire/protocol/index.ts';
 import { runCommand } from '../support/command.ts';
@@ -16,7 +20,7 @@ const BYTES = Number(process.env.RINGKEEP_SOAK_GB ?? 3) * 1e9;
 const SEED = Number(process.env.RINGKEEP_SEED ?? 1);
 const PARTITIONS = 4;
 const WRITERS = 24;
-/** About 500 MB of live values in all, which reach LevelDB's level 3. */
+/** About 500 MB of live values in all, which reach LevelDB's level 3 without the value log. */
 const KEYS_PER_WRITER = 1_000;
 const VALUE_BYTES_MAX = 100_000;
 /** Only a hang takes this long. */
@@ -168,21 +172,34 @@ class Soak {
   }
 }
 
-it('returns every key as it was last written, through scrubs, views, moves and kills', async () => {
-  console.log(`seed ${SEED}`);
-  const cluster = await startCluster({ nodes: 4, partitions: PARTITIONS });
-  const client = connect(cluster.url, { requestTimeoutMs: 300_000 });
-  onTestFinished(() => client.destroy());
-  const soak = new Soak(cluster, client.keyspace<Uint8Array>('soak', { codec: 'bytes' }));
-  await soak.run();
-  await cluster.whenHealthy(HANG_MS);
-  await soak.checkAll();
-  console.log(JSON.stringify({ keys: soak.model.size, ...soak.counts }));
-  expect(soak.wrong).toEqual([]);
-  const last = await runCommand(['scrub', '--url', cluster.url], { timeoutMs: HANG_MS });
-  expect(last.status, last.stdout).toBe(0);
-  for (const node of cluster.nodes) expect(await node.logged('replica_damaged'), node.name).toEqual([]);
-  const { bytes, viewReads, scrubs, moves, kills } = soak.counts;
-  expect(bytes).toBeGreaterThanOrEqual(BYTES);
-  expect(Math.min(viewReads, scrubs, moves, kills)).toBeGreaterThan(0);
-}, 3_600_000);
+it.each([
+  { place: 'the value log', protocol: PROTOCOL_MAX },
+  { place: 'LevelDB', protocol: VALUE_LOG_PROTOCOL - 1 },
+])(
+  'returns every key as it was last written, through scrubs, views, moves and kills, with large values in $place',
+  async ({ protocol }) => {
+    console.log(`seed ${SEED}`);
+    const cluster = await startCluster({
+      nodes: 4,
+      partitions: PARTITIONS,
+      nodeFlags: ['--protocol-max', `${protocol}`],
+    });
+    const client = connect(cluster.url, { requestTimeoutMs: 300_000 });
+    onTestFinished(() => client.destroy());
+    const soak = new Soak(cluster, client.keyspace<Uint8Array>('soak', { codec: 'bytes' }));
+    await soak.run();
+    await cluster.whenHealthy(HANG_MS);
+    await soak.checkAll();
+    console.log(JSON.stringify({ keys: soak.model.size, ...soak.counts }));
+    expect(soak.wrong).toEqual([]);
+    const last = await runCommand(['scrub', '--url', cluster.url], { timeoutMs: HANG_MS });
+    expect(last.status, last.stdout).toBe(0);
+    for (const node of cluster.nodes) expect(await node.logged('replica_damaged'), node.name).toEqual([]);
+    const files = cluster.nodes.flatMap(({ data }) => readdirSync(join(data, 'store')));
+    expect(files.some((name) => name.endsWith('.values'))).toBe(protocol >= VALUE_LOG_PROTOCOL);
+    const { bytes, viewReads, scrubs, moves, kills } = soak.counts;
+    expect(bytes).toBeGreaterThanOrEqual(BYTES);
+    expect(Math.min(viewReads, scrubs, moves, kills)).toBeGreaterThan(0);
+  },
+  3_600_000,
+);

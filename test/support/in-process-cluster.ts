@@ -34,7 +34,15 @@ export function formatOf({ directory }: { readonly directory: string }, node: st
   return JSON.parse(readFileSync(join(directory, node, 'FORMAT'), 'utf8').split('\n')[0]!).format;
 }
 
-/** Writes until the logs of these nodes, which run with SHORT_LOG, have dropped their present entries. */
+/** Returns the names of the files of a node's value log. */
+export function valueFilesOf({ directory }: { readonly directory: string }, node: string): string[] {
+  return readdirSync(join(directory, node, 'store')).filter((name) => name.endsWith('.values'));
+}
+
+/**
+ * Writes until the logs of these nodes, which run with SHORT_LOG, have dropped their present entries. The values are too small for
+ * the value log, so the data format stays as it is.
+ */
 export async function shortenLogs(
   { directory }: { readonly directory: string },
   db: RingkeepClient,
@@ -47,7 +55,8 @@ export async function shortenLogs(
     });
   const before = segments();
   await soon(async () => {
-    await db.put('filler', 'x'.repeat(32_768), { timeoutMs: 60_000 });
+    const put = () => db.put('filler', 'x'.repeat(900), { timeoutMs: 60_000 });
+    await Promise.all(Array.from({ length: 36 }, put));
     expect(segments().filter((name) => before.includes(name))).toEqual([]);
   });
 }

@@ -4,7 +4,7 @@ import { meta, WalMachine } from '../../../test/support/fixtures/wal-machine.ts'
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { createRandom } from '../../common/random.ts';
-import { openFormat, repairFormat } from './format.ts';
+import { FORMAT_VERSION, openFormat, repairFormat } from './format.ts';
 
 const disk = (random: () => number = () => 0.5) => new SimDisk(() => {}, random);
 let ids = 0;
@@ -220,11 +220,11 @@ test('keeps a raised format across starts until it is lowered', () => {
     JSON.parse(Buffer.from(data.readSync('FORMAT')).toString().split('\n')[0]!).format;
   const start = () => openFormat(data, { nodeId: 'n1', newId });
   expect([start().version, stored()]).toEqual([1, 1]);
-  for (const version of [2, 3, 1]) {
+  for (const version of [2, 3, 4, 1]) {
     start().setVersion(version);
     expect([start().version, stored()]).toEqual([version, version]);
   }
 });
 
-const NEWER = '{"format":4,"shape":"unknown"}';
+const NEWER = `{"format":${FORMAT_VERSION + 1},"shape":"unknown"}`;
 const NEWER_SUM = crc32c(Buffer.from(NEWER)).toString(16).padStart(8, '0');

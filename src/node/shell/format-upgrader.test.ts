@@ -45,8 +45,8 @@ function open({ version = 1, protocolMax = PROTOCOL_MAX }) {
   const log = createLog({ process: 'test', level: 'silent' });
   const upgrader = new FormatUpgrader(format, [{ partition: 0, lastIndex: 10 }], protocolMax, log);
   /** Returns the format after a check. */
-  const check = (firstIndex: number, durableLsn = 100): number => {
-    upgrader.check({ firstIndex: () => firstIndex }, { appendedLsn: 100, durableLsn });
+  const check = (firstIndex: number, durableLsn = 100, hasValueLog = false): number => {
+    upgrader.check({ firstIndex: () => firstIndex }, { appendedLsn: 100, durableLsn }, hasValueLog);
     return format.version;
   };
   return { format, upgrader, check };
@@ -80,6 +80,19 @@ describe('FormatUpgrader', () => {
     expect(check(1)).toBe(1);
     format.isFull = false;
     expect(check(1)).toBe(3);
+  });
+
+  it('permits the value log only once the format is 4, which a full disk postpones', () => {
+    const { format, upgrader, check } = open({ version: 2 });
+    format.isFull = true;
+    expect([upgrader.permitValueLog(), check(1), upgrader.permitValueLog()]).toEqual([false, 2, false]);
+    format.isFull = false;
+    expect([check(1), upgrader.permitValueLog(), check(11)]).toEqual([4, true, 4]);
+  });
+
+  it('permits no value log on a held node, and keeps format 4 while one is left', () => {
+    const { upgrader, check } = open({ version: 4, protocolMax: EXPIRY_PROTOCOL });
+    expect([upgrader.permitValueLog(), check(11, 100, true), check(11)]).toEqual([false, 4, 2]);
   });
 
   it('never lowers the format of a node that is not held', () => {
