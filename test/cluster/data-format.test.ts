@@ -8,6 +8,7 @@ import {
   VALUE_LOG_PROTOCOL,
 } from '../../src/common/limits.ts';
 import { StoreFiles } from '../../src/common/tables/index.ts';
+import { ValueLog } from '../../src/node/store/values/value-log.ts';
 import {
   formatOf,
   InProcessCluster,
@@ -151,18 +152,18 @@ it.each([
     });
     await shortenLogs(site, client, ['n1']);
     const formatsAtRemoval: number[] = [];
-    const { remove } = StoreFiles.prototype;
-    const spy = vi.spyOn(StoreFiles.prototype, 'remove').mockImplementation(async function (
-      this: StoreFiles,
-      names,
+    const deleteFiles = ValueLog.prototype.delete;
+    const spy = vi.spyOn(ValueLog.prototype, 'delete').mockImplementation(async function (
+      this: ValueLog,
+      numbers,
     ) {
-      if (names.some((name) => name.endsWith('.values'))) {
-        // The log no longer holds the format up.
+      if (numbers.length > 0) {
+        // After this, only the value log holds the format up.
         await shortenLogs(site, client, ['n1']);
         await shortenLogs(site, client, ['n1']);
         formatsAtRemoval.push(formatOf(site, 'n1'));
       }
-      return remove.call(this, names);
+      return deleteFiles.call(this, numbers);
     });
     onTestFinished(() => spy.mockRestore());
 
@@ -172,8 +173,8 @@ it.each([
       await site.startNodes(['r1'], ['n1'], { protocolMax, ...SHORT_LOG });
     };
     await restartHeld();
-    await soon(() => expect(formatOf(site, 'n1')).toBe(lowered));
-    expect([formatsAtRemoval, valueFilesOf(site, 'n1')]).toEqual([[4], []]);
+    await soon(() => expect([formatOf(site, 'n1'), valueFilesOf(site, 'n1')]).toEqual([lowered, []]));
+    expect(formatsAtRemoval).toEqual([4]);
     await restartHeld();
     expect(await client.getMany(values.keys(), { timeoutMs: 60_000 })).toEqual([...values.values()]);
   },
