@@ -18,7 +18,6 @@
  * them out.
  */
 import { performance } from 'node:perf_hooks';
-import { setTimeout as delay } from 'node:timers/promises';
 import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import {
   isCorruption,
@@ -137,8 +136,6 @@ const SLICE_BYTES = 4 * 1024 * 1024;
  * verified.
  */
 const UNCHECKED_BUFFERS_MAX = 4;
-/** The pause before each write while the value log's garbage collection is behind. */
-const COLLECTOR_BEHIND_PAUSE_MS = 20;
 /**
  * The store directories that this process has open. A second attempt to open one must fail before it touches
  * any file.
@@ -238,6 +235,10 @@ export class LevelStore implements Store {
   readonly #batchTimes = new BatchTimes();
   #writing = false;
   #pumping = false;
+  /** True while writes wait for the value log's garbage collection, whose own writes go ahead of them. */
+  #isPaused = false;
+  /** The pause that writes have incurred and that is still too short for a timer. */
+  #pauseOwedMs = 0;
   #failure: DiskError | null = null;
   #closing = false;
   #flushing = false;
@@ -294,16 +295,23 @@ export class LevelStore implements Store {
       repairsDamage,
     });
     this.checked = { ...this.checked, fileRepairs: [...fileRepairs, ...repairs], lost: reader.tables.lost };
-    let hasCollected = false;
-    const collect = async (): Promise<void> => {
-      hasCollected = false;
-      if (this.#closing || this.#failure !== null) return;
-      const step = reader.values.set.retainDuring(this.#collector.step(reader.recent.sequence));
-      this.#collecting = step.catch(() => undefined);
-      hasCollected = await step.catch((error: unknown) => reader.fail(error));
-      if (hasCollected) reader.views.enforceCaps();
-    };
-    void reader.repeat(() => (hasCollected ? 0 : this.#options.collectPauseMs), collect);
+    void reader.repeat(
+      // A store that cannot write takes no steps, so the collector's last one must not set the pace.
+      () => (this.#isWritable() ? this.#collector.pauseMs() : this.#options.collectPauseMs),
+      () => this.#collect(),
+    );
+  }
+
+  #isWritable(): boolean {
+    return !this.#closing && this.#failure === null;
+  }
+
+  async #collect(): Promise<void> {
+    if (!this.#isWritable()) return;
+    const reader = this.#reader;
+    const step = reader.values.set.retainDuring(this.#collector.step(reader.recent.sequence));
+    this.#collecting = step.catch(() => undefined);
+    if (await step.catch((error: unknown) => reader.fail(error))) reader.views.enforceCaps();
   }
 
   /** Writes for the value log. No other write may be running. */
@@ -502,6 +510,8 @@ export class LevelStore implements Store {
       if (typeof job === 'function') {
         this.#first += 1;
         job();
+      } else if (this.#isPaused) {
+        return;
       } else {
         this.#startWrite();
       }
@@ -524,20 +534,33 @@ export class LevelStore implements Store {
     }
     this.#writing = true;
     const startedAt = performance.now();
-    const written = this.#failure === null ? this.#writeGroup(group) : Promise.reject(this.#failure);
+    const { values } = this.#reader;
+    const appendedBefore = values.writtenBytes;
+    const written =
+      this.#failure === null
+        ? this.#writeBatches(group.map(({ batch }) => batch))
+        : Promise.reject(this.#failure);
     settle(written, 'write', (error) => {
       if (error === null) this.#batchTimes.add(bytes, performance.now() - startedAt);
       this.#failure ??= error;
       this.#writing = false;
       this.#queuedBytes -= bytes;
+      this.#pauseForCollector(values.writtenBytes - appendedBefore);
       this.#pump();
       for (const job of group) job.done(error);
     });
   }
 
-  async #writeGroup(group: readonly WriteJob[]): Promise<void> {
-    if (this.#collector.isBehind) await delay(COLLECTOR_BEHIND_PAUSE_MS);
-    return this.#writeBatches(group.map(({ batch }) => batch));
+  /** Pauses writes in proportion to the bytes that they have appended to the value log, if its collection is behind. */
+  #pauseForCollector(appendedBytes: number): void {
+    this.#pauseOwedMs += appendedBytes * this.#collector.pauseMsPerByte;
+    if (this.#pauseOwedMs < 1) return;
+    this.#isPaused = true;
+    setTimeout(() => {
+      this.#isPaused = false;
+      this.#pump();
+    }, this.#pauseOwedMs);
+    this.#pauseOwedMs = 0;
   }
 
   /** Writes batches atomically, with their large values in the value log. */

@@ -14,16 +14,29 @@ import type { ValueLog } from './value-log.ts';
 
 /**
  * The ratios of all bytes to live bytes at which collection starts and ends, and above which writes are slowed down. The
- * closer they are to 2, the less is rewritten. Under random overwrites, these cost about a third of a byte per byte.
+ * higher they are, the less is rewritten. The margin to 2 is for estimates that lag behind the writes, and for what is
+ * written during a step. Under random overwrites, these cost about a third of a byte per byte.
  */
-const SPACE = { start: 1.88, end: 1.82, behind: 1.96 };
+const SPACE = { start: 1.8, end: 1.76, behind: 1.86 };
 const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05, behind: Number.POSITIVE_INFINITY };
+/**
+ * The pause after each MiB of large values while collection is behind. It rises from `min` to `max` as the ratio exceeds
+ * `behind` by up to `span`, so that writes settle at the rate that collection achieves.
+ */
+const PAUSE_MS_PER_MIB = { min: 10, max: 100, span: 0.06 };
 /** The number of samples that a step checks. It rises while they turn out to be garbage. */
 const PROBES_MIN = 128;
 const PROBES_MAX = 2_048;
 /** Collected files are deleted together, to save syncs, once they hold this fraction of the value log. */
 const DELETE_FRACTION = 1 / 48;
+/** While values are appended, the collector checks this many times per `collectPauseMs` whether a step is due. */
+const CHECKS_PER_PAUSE = 16;
 const REWRITE_BYTES = 1024 * 1024;
+
+function pauseMsPerByte(excess: number): number {
+  const { min, max, span } = PAUSE_MS_PER_MIB;
+  return (min + (max - min) * Math.min(1, excess / span)) / (1024 * 1024);
+}
 
 /** Collects the garbage of one store's value log. */
 export class Collector {
@@ -35,8 +48,10 @@ export class Collector {
   /** The store's write sequence number when the last pass began. */
   #passSequence = -1;
   #probes = PROBES_MIN;
-  /** True while garbage is made faster than it is collected. The store then slows its writes down. */
-  isBehind = false;
+  /** When the last step began, the bytes appended until then, and whether it deleted files. */
+  #last = { at: Number.NEGATIVE_INFINITY, writtenBytes: 0, hasDeleted: false };
+  /** The time for which the store pauses its writes per byte that it appends. It is 0 unless collection is behind. */
+  pauseMsPerByte = 0;
 
   constructor(log: ValueLog, host: ValueHost, options: LevelStoreOptions) {
     this.#log = log;
@@ -44,20 +59,41 @@ export class Collector {
     this.#options = options;
   }
 
-  /** Updates the estimates, and collects files if that is due. `sequence` changes with every write. Resolves with true if it has deleted files. */
+  /** Returns the time until `step` should be called again. */
+  pauseMs(): number {
+    if (this.#last.hasDeleted) return 0;
+    const isIdle = performance.now() - this.#log.writtenAt > this.#options.collectPauseMs;
+    return this.#options.collectPauseMs / (isIdle ? 1 : CHECKS_PER_PAUSE);
+  }
+
+  /** Returns whether the last step has left work, or is a pause or a file's worth of values ago. */
+  #isDue(): boolean {
+    const { at, writtenBytes, hasDeleted } = this.#last;
+    const hasFilledFile = this.#log.writtenBytes - writtenBytes >= this.#log.nextFileBytes();
+    return hasDeleted || hasFilledFile || performance.now() - at >= this.#options.collectPauseMs;
+  }
+
+  /**
+   * Updates the estimates, and collects files if that is due. `sequence` changes with every write. Resolves with true if it
+   * has deleted files.
+   */
   async step(sequence: number): Promise<boolean> {
-    if (this.#log.set.byNumber.size === 0) return false;
+    if (!this.#isDue()) return false;
+    const last = { at: performance.now(), writtenBytes: this.#log.writtenBytes, hasDeleted: false };
+    this.#last = last;
     if (this.#pass === null && sequence !== this.#passSequence) {
       this.#pass = this.#samples();
       this.#passSequence = sequence;
     }
-    await this.#probe();
     try {
+      await this.#probe();
       const collected = await (this.#options.inlinesValues ? this.#collectOldest() : this.#collectEmptiest());
       if (collected.length > 0) await this.#delete(collected);
-      return collected.length > 0;
+      last.hasDeleted = collected.length > 0;
+      return last.hasDeleted;
     } finally {
-      this.isBehind = false;
+      // Pausing writes helps only a collection that makes progress.
+      if (!last.hasDeleted) this.pauseMsPerByte = 0;
     }
   }
 
@@ -128,7 +164,9 @@ export class Collector {
         .sort((a, b) => a.liveBytes / a.bytes - b.liveBytes / b.bytes);
       const fits = emptiest !== undefined && this.#hasRoomFor(collectedBytes + emptiest.liveBytes);
       if (!fits || !exceeds(ratio) || emptiest.liveBytes * space.end > emptiest.bytes) break;
-      this.isBehind = exceeds(space.behind);
+      // Collected files take space until they are deleted, so only the first round sets the pause.
+      if (collected.length === 0)
+        this.pauseMsPerByte = exceeds(space.behind) ? pauseMsPerByte(bytes / liveBytes - space.behind) : 0;
       await this.#rewrite(emptiest);
       collected.push(emptiest);
       collectedBytes += emptiest.liveBytes;

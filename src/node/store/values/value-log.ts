@@ -21,6 +21,8 @@ export class ValueLog {
   set: ValueFileSet;
   /** The bytes that have been appended since the store was opened. */
   writtenBytes = 0;
+  /** The time of the last append, on the monotonic clock. */
+  writtenAt = Number.NEGATIVE_INFINITY;
   readonly #directory: StoreFiles;
   readonly #loader: BlockLoader;
   readonly #options: LevelStoreOptions;
@@ -102,15 +104,21 @@ export class ValueLog {
     await file.handle.write(pieces, file.bytes);
     await file.handle.sync();
     this.writtenBytes += end - file.bytes;
+    this.writtenAt = performance.now();
     if (end > 0) separated.push(fileRow(file.number, end));
     await store(separated);
     // A record that was sampled before its pointer is stored could be taken for garbage.
     for (const { key, value } of taken) file.addRecord(key, value!.length);
   }
 
-  async #beginFile(): Promise<void> {
+  /** Returns the size at which a file would end that began now. */
+  nextFileBytes(): number {
     const { valueFileBytesMin, valueFileBytesMax } = this.#options;
-    const bytesMax = Math.min(valueFileBytesMax, Math.max(valueFileBytesMin, this.set.bytes * FILE_FRACTION));
+    return Math.min(valueFileBytesMax, Math.max(valueFileBytesMin, this.set.bytes * FILE_FRACTION));
+  }
+
+  async #beginFile(): Promise<void> {
+    const bytesMax = this.nextFileBytes();
     const number = ++this.#lastNumber;
     const handle = await this.#directory.create(valueFileName(number));
     const file = new ValueFile(number, handle, bytesMax);

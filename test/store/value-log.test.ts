@@ -1,0 +1,241 @@
+/** The value log of the real store: its space, views, crashes, full disks and draining. */
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { describe, expect, it, vi } from 'vitest';
+import { DiskError } from '../../src/common/disk/disk.ts';
+import { createRandom } from '../../src/common/random.ts';
+import { OpenFile, StoreFiles } from '../../src/common/tables/index.ts';
+import type { Page, StoreView } from '../../src/node/store/index.ts';
+import { encodeRecord } from '../../src/node/store/values/format.ts';
+import { ValueLog } from '../../src/node/store/values/index.ts';
+import { call } from '../contract/callbacks.ts';
+import {
+  ALL,
+  eventually,
+  expectRows,
+  FILE_BYTES,
+  keyOf,
+  NEVER_MS,
+  RECORD_BYTES,
+  span,
+  VALUE_BYTES,
+  ValueLogFixture,
+} from './value-log-fixture.ts';
+
+/** The garbage that a small store may hold, and one unfinished file. */
+const SLACK_BYTES = 3 * FILE_BYTES;
+const open: ValueLogFixture['open'] = (options) => new ValueLogFixture().open(options);
+const isOdd = (index: number): boolean => index % 2 === 1;
+const openView = ({ store }: ValueLogFixture): Promise<StoreView> =>
+  call((done) => store.openView(done, { range: ALL, purpose: 'readView' }));
+const read = (view: StoreView): Promise<Page> => call((done) => view.read(ALL, done));
+
+describe('the space of the value log', () => {
+  it.each([
+    ['uniform', 1],
+    ['skewed', 4],
+  ])('stays within twice the live data under %s overwrites', async (_, exponent) => {
+    const keys = 256;
+    const fixture = await open();
+    const random = createRandom(exponent);
+    await fixture.put(span(0, keys));
+    let [largest, written] = [0, keys * RECORD_BYTES];
+    for (; written < 4 * keys * RECORD_BYTES; written += FILE_BYTES) {
+      await fixture.put(span(0, 16).map(() => Math.floor(keys * random.next() ** exponent)));
+      // Collection runs in the background, so its pace depends on the machine. It must catch up after every batch.
+      await eventually(() => expect(fixture.diskBytes()).toBeLessThan(2 * keys * RECORD_BYTES + FILE_BYTES));
+      largest = Math.max(largest, fixture.diskBytes());
+    }
+    expect(largest).toBeGreaterThan(1.5 * keys * RECORD_BYTES);
+    expect(fixture.store.stats().valueLogBytesWritten).toBeLessThan(1.6 * written);
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('pauses writes after a large value while collection is behind', async () => {
+    const fixture = await open({ collectPauseMs: NEVER_MS });
+    await fixture.put(span(0, 64));
+    await fixture.delete(span(0, 64));
+    await fixture.close();
+    // Holds the collector at the end of its second step.
+    let resume = (): void => {};
+    const remove = vi.spyOn(ValueLog.prototype, 'delete');
+    remove.mockResolvedValueOnce().mockImplementationOnce(() => new Promise((resolve) => (resume = resolve)));
+    await fixture.open();
+    await eventually(() => expect(remove).toHaveBeenCalledTimes(2));
+    const startedAt = performance.now();
+    await fixture.put([1], () => randomBytes(2 * 1024 * 1024));
+    await fixture.delete([0]).finally(resume);
+    expect(performance.now() - startedAt).toBeGreaterThan(190);
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('is freed after deletes, also of values from before a restart', async () => {
+    const fixture = await open();
+    await fixture.put(span(0, 256));
+    await fixture.open();
+    await fixture.delete(span(0, 256).filter((index) => index % 8 > 0));
+    await eventually(() => expect(fixture.diskBytes()).toBeLessThan(2 * 32 * RECORD_BYTES + SLACK_BYTES));
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('is freed after a clear, and a clear to the last possible key keeps the list of files', async () => {
+    const fixture = await open();
+    await fixture.put(span(0, 256));
+    await call((done) => fixture.store.clear(keyOf(16), ALL.to, done));
+    for (const index of span(16, 256)) fixture.model.delete(index);
+    await eventually(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(FILE_BYTES + SLACK_BYTES));
+    await fixture.open();
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('counts towards the size of a key range while the values are live', async () => {
+    const fixture = await open();
+    await fixture.put(span(0, 128));
+    const records = async (from: number, to: number): Promise<number> =>
+      Math.round((await fixture.store.sizeOf(keyOf(from), keyOf(to))) / RECORD_BYTES);
+    expect([await records(0, 128), await records(10, 30), await records(200, 300)]).toEqual([128, 20, 0]);
+    await fixture.delete(span(0, 20));
+    await expect.poll(() => records(10, 30), { timeout: 60_000 }).toBe(10);
+  });
+
+  it('is collected sooner on a nearly full disk, but not while the live values would not fit', async () => {
+    const space = { freeBytes: 0, reserveBytes: 1e6 };
+    const diskSpace = vi.fn(() => space);
+    const fixture = await open({ diskSpace });
+    await fixture.put(span(0, 256));
+    await fixture.delete(span(0, 256).filter((index) => index % 4 === 0));
+    await expect
+      .poll(() => fixture.store.sizeOf(ALL.from, ALL.to), { timeout: 60_000 })
+      .toBe(192 * RECORD_BYTES);
+    diskSpace.mockClear();
+    await eventually(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(6));
+    expect(fixture.store.stats().valueLogBytesWritten).toBe(256 * RECORD_BYTES);
+    space.freeBytes = 1.5e6;
+    await eventually(() =>
+      expect(fixture.diskBytes()).toBeLessThanOrEqual(192 * RECORD_BYTES + 2 * FILE_BYTES),
+    );
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+});
+
+describe('a view of the value log', () => {
+  it('reads files that have been collected, and closes them when it is closed', async () => {
+    const opened = vi.spyOn(StoreFiles.prototype, 'create');
+    const closed = vi.spyOn(OpenFile.prototype, 'close');
+    const closedFiles = () =>
+      (closed.mock.contexts as OpenFile[]).flatMap(({ name }) => (name.endsWith('.values') ? name : []));
+    const fixture = await open();
+    await fixture.put(span(0, 128));
+    const [view, values] = [await openView(fixture), new Map(fixture.model)];
+    await fixture.delete(span(0, 128));
+    await eventually(() => expect(fixture.store.stats().viewDiskBytes).toBe(6 * FILE_BYTES));
+    expect(fixture.paths()).toHaveLength(2);
+    expectRows(await read(view), values);
+    expect(closedFiles()).toEqual([]);
+    view.close();
+    await eventually(() => expect(closedFiles()).toHaveLength(6));
+    await fixture.close();
+    await expect(read(view)).rejects.toThrow('closed');
+    expect(closedFiles().sort()).toEqual(opened.mock.calls.flat());
+  });
+
+  it('is revoked when the collected files exceed its cap', async () => {
+    const fixture = await open({ viewDiskBytes: FILE_BYTES });
+    await fixture.put(span(0, 128));
+    const view = await openView(fixture);
+    await fixture.delete(span(0, 128));
+    await eventually(() => expect(view.isRevoked).toBe(true));
+    await expect(read(view)).rejects.toMatchObject({ code: 'ESTALE' });
+  });
+});
+
+describe('a value in the value log', () => {
+  it('counts with its whole length towards the limit of a page', async () => {
+    const fixture = await open();
+    await fixture.put(span(0, 16));
+    const { rows, more } = await fixture.store.page({ ...ALL, bytesMax: 3 * VALUE_BYTES });
+    expect([rows.length, more]).toEqual([3, true]);
+  });
+
+  it.each([1, 1_024])('may look like a pointer (threshold of %i bytes)', async (valueLogBytesMin) => {
+    const fixture = await open();
+    await fixture.put([0]);
+    await fixture.open({ valueLogBytesMin, maySeparate: () => false });
+    await fixture.put([1], () => encodeRecord(keyOf(0), fixture.model.get(0)!, 1, 0).pointer);
+    expect(await fixture.expectIntact()).toEqual([]);
+    await fixture.open();
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('may be larger than a file and than a read of the collector', async () => {
+    const fixture = await open();
+    await fixture.put(span(0, 3), () => randomBytes(1_500_000));
+    await fixture.open();
+    await fixture.delete([0, 2]);
+    await eventually(() => expect(fixture.diskBytes()).toBeLessThan(1_600_000));
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('is moved back into LevelDB by draining, while writes continue', async () => {
+    const fixture = await open();
+    await fixture.put(span(0, 128));
+    await fixture.open({ inlinesValues: true, maySeparate: () => false });
+    for (const index of span(0, 128).filter(isOdd)) await fixture.put([index]);
+    await eventually(() => expect([fixture.paths(), fixture.store.stats().valueLogFiles]).toEqual([[], 0]));
+    await fixture.open({ repairsDamage: false });
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+});
+
+describe('the value log after a crash', () => {
+  it('ignores a torn tail, and deletes a file that is not listed', async () => {
+    const fixture = await open();
+    await fixture.put(span(0, 8));
+    await fixture.sync();
+    const synced = new Map(fixture.model);
+    await fixture.put(span(0, 48));
+    const paths = fixture.paths();
+    await fixture.capture()();
+    fs.truncateSync(paths[0]!, 10.5 * RECORD_BYTES);
+    fixture.model = synced;
+    await fixture.open({ repairsDamage: false });
+    expect([paths.length, fixture.paths()]).toEqual([3, [paths[0]]]);
+    await fixture.put(span(4, 12));
+    await fixture.open({ repairsDamage: false });
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('has every value, at whichever step the crash interrupts a collection', async () => {
+    const fixture = await open({ collectPauseMs: NEVER_MS });
+    await fixture.put(span(0, 96));
+    await fixture.delete(span(0, 96).filter((index) => index % 4 > 0));
+    await fixture.close();
+    const crashes = fixture.captureSteps();
+    await fixture.open();
+    await eventually(() =>
+      expect(fixture.diskBytes()).toBeLessThanOrEqual(24 * RECORD_BYTES + 2 * FILE_BYTES),
+    );
+    vi.restoreAllMocks();
+    expect(crashes.length).toBeGreaterThan(8);
+    for (const restore of crashes) {
+      await restore();
+      await fixture.open({ repairsDamage: false, collectPauseMs: NEVER_MS });
+      expect(await fixture.expectIntact()).toEqual([]);
+    }
+  });
+
+  it.each(['write', 'sync'] as const)(
+    'has no part of a batch whose %s has failed, and no later batch',
+    async (step) => {
+      const fixture = await open({ refreshMs: NEVER_MS });
+      await fixture.put(span(0, 8));
+      await fixture.sync();
+      vi.spyOn(OpenFile.prototype, step).mockRejectedValueOnce(new DiskError('ENOSPC', 'the disk is full'));
+      await expect(fixture.put(span(4, 12))).rejects.toMatchObject({ code: 'ENOSPC' });
+      await expect(fixture.delete([0])).rejects.toMatchObject({ code: 'ENOSPC' });
+      expect(await fixture.expectIntact()).toEqual([]);
+      await fixture.open({ repairsDamage: false });
+      expect(await fixture.expectIntact()).toEqual([]);
+    },
+  );
+});
