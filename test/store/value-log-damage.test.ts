@@ -93,10 +93,12 @@ describe('a damaged value log', () => {
   it('is reported by the collector, which keeps the file for the repair', async () => {
     const onDamage = vi.fn();
     const fixture = await filled();
-    await fixture.open({ checkIntervalMs: NEVER_MS, onDamage });
+    await fixture.open(QUIET);
+    // The second file becomes the emptiest.
+    await fixture.delete(span(0, 48).filter((index) => index % 16 > 3 && index !== 4 && index !== 36));
+    await fixture.open({ checkIntervalMs: NEVER_MS, collectPauseMs: 50, onDamage });
     const path = fixture.paths()[1]!;
     flip(path, offsetOf(18) + 100);
-    await fixture.delete(span(0, 48).filter((index) => index % 16 > 3 && index !== 4 && index !== 36));
     await eventually(() => expect(onDamage).toHaveBeenCalledOnce());
     await expectRepair(fixture, path, [18]);
   });
