@@ -129,7 +129,7 @@ describe('a view of the value log', () => {
     const [view, values] = [await openView(fixture), new Map(fixture.model)];
     await fixture.delete(span(0, 128));
     await eventually(() => expect(fixture.store.stats().viewDiskBytes).toBe(6 * FILE_BYTES));
-    expect(fixture.paths()).toHaveLength(2);
+    await eventually(() => expect(fixture.paths()).toHaveLength(2));
     expectRows(await read(view), values);
     expect(closedFiles()).toEqual([]);
     view.close();
