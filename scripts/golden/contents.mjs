@@ -168,7 +168,7 @@ export async function putBasics(db) {
 
 /** Writes a value of the value log whose text names its key and `round`. */
 export async function putLarge(db, key, round) {
-  const repeat = { text: `${key}, round ${round}. `, times: 100 };
+  const repeat = { text: `${key}, round ${round}. `, times: 300 };
   await put(db, key, repeat.text.repeat(repeat.times), { repeat });
 }
 

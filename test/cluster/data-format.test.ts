@@ -145,7 +145,7 @@ it.each([
     await site.router('r1', { initialNodes: 1, replicationFactor: 1 });
     await site.startNodes(['r1'], ['n1'], SHORT_LOG);
     const client = site.client('r1');
-    const values = new Map(Array.from({ length: 40 }, (_, at) => [`key:${at}`, `${at},`.repeat(2_000)]));
+    const values = new Map(Array.from({ length: 40 }, (_, at) => [`key:${at}`, `${at},`.repeat(3_000)]));
     await soon(async () => {
       await client.putMany(values);
       expect(valueFilesOf(site, 'n1')).not.toEqual([]);

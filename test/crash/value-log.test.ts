@@ -19,7 +19,7 @@ import {
 const PATIENT = { timeoutMs: 60_000 };
 const OPTIONS = { ...SHORT_LOG, tableCheckIntervalMs: 200 };
 const VALUES = new Map(
-  Array.from({ length: 60 }, (_, at) => [`key-${at}`, randomBytes(3_000).toString('base64')]),
+  Array.from({ length: 60 }, (_, at) => [`key-${at}`, randomBytes(4_500).toString('base64')]),
 );
 
 /** Starts a cluster whose nodes have the values only in their value logs. */
@@ -33,7 +33,7 @@ async function startFilled(nodes: string[]): Promise<[InProcessCluster, Ringkeep
   );
   const db = site.client('r1');
   await soon(async () => {
-    await db.put('probe', 'x'.repeat(2_000), { ack: 'all' });
+    await db.put('probe', 'x'.repeat(5_000), { ack: 'all' });
     for (const node of nodes) expect(formatOf(site, node)).toBe(4);
   });
   await db.delete('probe');

@@ -71,7 +71,12 @@ export class ValueLogFixture {
     await this.close();
     this.#store = await openLevelStore(this.folder, {
       ...{ disk: new NodeDisk(this.#root), path: 'store', repairsDamage: true },
-      ...{ maySeparate: () => true, valueFileBytesMin: FILE_BYTES, collectPauseMs: 1 },
+      ...{
+        maySeparate: () => true,
+        valueLogBytesMin: 1_024,
+        valueFileBytesMin: FILE_BYTES,
+        collectPauseMs: 1,
+      },
       ...options,
     });
     return this;
