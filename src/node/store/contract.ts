@@ -33,6 +33,14 @@ export interface RowRange {
   readonly to: Uint8Array;
 }
 
+/** A damaged store file, the action taken to repair it, and the key ranges that were lost. */
+export interface FileRepair {
+  readonly file: string;
+  readonly problem: string;
+  readonly action: string;
+  readonly lost: readonly RowRange[];
+}
+
 /** Checks whether two key ranges overlap. */
 export function rangesOverlap(one: RowRange, other: RowRange): boolean {
   return Buffer.compare(one.from, other.to) < 0 && Buffer.compare(other.from, one.to) < 0;

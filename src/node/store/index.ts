@@ -3,7 +3,6 @@
  * docs/internals/store.md.
  */
 export * from './contract.ts';
-export type { FileRepair } from './inspection.ts';
 export {
   BatchTimes,
   LevelStore,

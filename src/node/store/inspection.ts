@@ -28,7 +28,7 @@ import {
   type TableList,
   tableName,
 } from '../../common/tables/index.ts';
-import type { RowRange } from './contract.ts';
+import type { FileRepair, RowRange } from './contract.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
 import { parseValueFileName } from './values/index.ts';
 
@@ -37,14 +37,6 @@ import { parseValueFileName } from './values/index.ts';
  * event loop.
  */
 const READ_CONCURRENCY = 4;
-
-/** A damaged store file, the action taken to repair it, and the key ranges that were lost. */
-export interface FileRepair {
-  readonly file: string;
-  readonly problem: string;
-  readonly action: string;
-  readonly lost: readonly RowRange[];
-}
 
 /** Describes a store directory that has been verified and that LevelDB may open. */
 export interface InspectionResult {

@@ -6,8 +6,7 @@
  */
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { catchDamage, lowerBound, StoreDamage } from '../../../common/tables/index.ts';
-import type { RowRange, StoreRow, StoreWrite } from '../contract.ts';
-import type { FileRepair } from '../inspection.ts';
+import type { FileRepair, RowRange, StoreRow, StoreWrite } from '../contract.ts';
 import {
   decodeFileRow,
   decodePointer,
