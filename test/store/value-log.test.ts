@@ -6,7 +6,7 @@ import { DiskError } from '../../src/common/disk/disk.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { OpenFile, StoreFiles } from '../../src/common/tables/index.ts';
 import type { Page, StoreView } from '../../src/node/store/index.ts';
-import { encodeRecord } from '../../src/node/store/values/format.ts';
+import { putRecord } from '../../src/node/store/values/format.ts';
 import { ValueLog } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
 import {
@@ -161,7 +161,8 @@ describe('a value in the value log', () => {
     const fixture = await open();
     await fixture.put([0]);
     await fixture.open({ valueLogBytesMin, maySeparate: () => false });
-    await fixture.put([1], () => encodeRecord(keyOf(0), fixture.model.get(0)!, 1, 0).pointer);
+    const row = { key: keyOf(0), value: fixture.model.get(0)! };
+    await fixture.put([1], () => putRecord(Buffer.alloc(RECORD_BYTES), 0, row, { file: 1, offset: 0 }));
     expect(await fixture.expectIntact()).toEqual([]);
     await fixture.open();
     expect(await fixture.expectIntact()).toEqual([]);

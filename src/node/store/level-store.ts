@@ -237,8 +237,6 @@ export class LevelStore implements Store {
   #pumping = false;
   /** True while writes wait for the value log's garbage collection, whose own writes go ahead of them. */
   #isPaused = false;
-  /** The pause that writes have incurred and that is still too short for a timer. */
-  #pauseOwedMs = 0;
   #failure: DiskError | null = null;
   #closing = false;
   #flushing = false;
@@ -259,8 +257,6 @@ export class LevelStore implements Store {
   checked: StartupCheck;
   readonly #valueHost: ValueHost;
   readonly #collector: Collector;
-  /** Resolves when the garbage collection's current step has ended. */
-  #collecting: Promise<unknown> = Promise.resolve();
 
   /** Takes ownership of an open LevelDB database. Called only by `openLevelStore`. */
   constructor(
@@ -309,9 +305,8 @@ export class LevelStore implements Store {
   async #collect(): Promise<void> {
     if (!this.#isWritable()) return;
     const reader = this.#reader;
-    const step = reader.values.set.retainDuring(this.#collector.step(reader.recent.sequence));
-    this.#collecting = step.catch(() => undefined);
-    if (await step.catch((error: unknown) => reader.fail(error))) reader.views.enforceCaps();
+    if (await this.#collector.step().catch((error: unknown) => reader.fail(error)))
+      reader.views.enforceCaps();
   }
 
   /** Writes for the value log. No other write may be running. */
@@ -430,7 +425,7 @@ export class LevelStore implements Store {
   async #close(): Promise<void> {
     let isCaughtUp = false;
     try {
-      await this.#collecting;
+      await this.#collector.idle;
       await this.#database.close();
       await this.#reader.refresh();
       isCaughtUp = true;
@@ -545,30 +540,24 @@ export class LevelStore implements Store {
       this.#failure ??= error;
       this.#writing = false;
       this.#queuedBytes -= bytes;
-      this.#pauseForCollector(values.writtenBytes - appendedBefore);
+      this.#pause(this.#collector.writePauseMs(values.writtenBytes - appendedBefore));
       this.#pump();
       for (const job of group) job.done(error);
     });
   }
 
-  /** Pauses writes in proportion to the bytes that they have appended to the value log, if its collection is behind. */
-  #pauseForCollector(appendedBytes: number): void {
-    this.#pauseOwedMs += appendedBytes * this.#collector.pauseMsPerByte;
-    if (this.#pauseOwedMs < 1) return;
+  #pause(ms: number): void {
+    if (ms === 0) return;
     this.#isPaused = true;
     setTimeout(() => {
       this.#isPaused = false;
       this.#pump();
-    }, this.#pauseOwedMs);
-    this.#pauseOwedMs = 0;
+    }, ms);
   }
 
   /** Writes batches atomically, with their large values in the value log. */
   #writeBatches(batches: readonly (readonly StoreWrite[])[]): Promise<void> {
-    const { values } = this.#reader;
-    if (!batches.some((batch) => batch.some((write) => values.takes(write))))
-      return this.#writeToLevel(batches);
-    return values.separate(batches.flat(), (writes) => this.#writeToLevel([writes]));
+    return this.#reader.values.write(batches, (separated) => this.#writeToLevel(separated));
   }
 
   /**

@@ -166,7 +166,7 @@ export class LiveTables {
   close(isCaughtUp: boolean): Promise<void> {
     return this.#serialize(async () => {
       this.#manifest?.close();
-      this.set.release();
+      this.set.refs.release();
       if (isCaughtUp) await this.#unpin(this.set.list.tables);
     });
   }
@@ -230,11 +230,11 @@ export class LiveTables {
       await this.#manifest!.sync();
       await this.#save(next.list, this.lost);
     } catch (error) {
-      next.release();
+      next.refs.release();
       throw error;
     }
     this.set = next;
-    old.release();
+    old.refs.release();
     await this.#unpin(removed);
   }
 

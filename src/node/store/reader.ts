@@ -81,7 +81,7 @@ export class StoreReader {
     const { set } = this.values;
     const stored = this.getStored(key, blocking);
     if (!(stored instanceof Promise)) return stored && this.#resolve(key, stored, set, blocking);
-    return set.retainDuring(stored.then((found) => found && this.#resolve(key, found, set, false)));
+    return set.refs.retainDuring(stored.then((found) => found && this.#resolve(key, found, set, false)));
   }
 
   /** Returns a stored value, or the value to which it points. */
@@ -207,18 +207,18 @@ export class StoreReader {
   close(isCaughtUp: boolean): Promise<void> {
     this.#closed.abort();
     this.views.closeAll();
-    this.values.set.release();
+    this.values.set.refs.release();
     return this.tables.close(isCaughtUp);
   }
 
   #withTables<T>(read: (set: TableSet) => Promise<T>, set = this.tables.set): Promise<T> {
     if (this.#closed.signal.aborted) return Promise.reject(closedError());
-    return set.retainDuring(read(set)).catch((error: unknown) => this.fail(error));
+    return set.refs.retainDuring(read(set)).catch((error: unknown) => this.fail(error));
   }
 
   #withValues<T>(read: () => Promise<T>, set = this.values.set): Promise<T> {
     if (this.#closed.signal.aborted) return Promise.reject(closedError());
-    return set.retainDuring(read()).catch((error: unknown) => this.fail(error));
+    return set.refs.retainDuring(read()).catch((error: unknown) => this.fail(error));
   }
 
   /**

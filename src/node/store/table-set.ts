@@ -14,6 +14,7 @@ import {
 } from '../../common/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
+import { RefCount } from './ref-count.ts';
 import type { RunRange, SortedRun, Versions } from './sorted-runs.ts';
 import { type LookupResult, Table, type TableCaches } from './table.ts';
 
@@ -55,7 +56,9 @@ export class TableSet {
    * Its tables are sorted by key and do not overlap.
    */
   readonly #layers: Table[][] = [];
-  #refCount = 1;
+  readonly refs = new RefCount(() => {
+    for (const table of this.byNumber.values()) table.release();
+  });
 
   /** Creates a set of the tables in `list`. `tables` must contain each of them, by table number. */
   constructor(list: TableList, tables: ReadonlyMap<number, Table>) {
@@ -82,22 +85,6 @@ export class TableSet {
     const numbers = new Set(this.#tablesIn(range).map(({ entry }) => entry.number));
     const tables = this.list.tables.filter(({ number }) => numbers.has(number));
     return new TableSet({ ...this.list, tables }, this.byNumber);
-  }
-
-  /** Keeps the tables open until the matching `release`. */
-  retain(): this {
-    this.#refCount++;
-    return this;
-  }
-
-  /** Keeps the tables open until a read has ended. */
-  retainDuring<T>(read: Promise<T>): Promise<T> {
-    this.retain();
-    return read.finally(() => this.release());
-  }
-
-  release(): void {
-    if (--this.#refCount === 0) for (const table of this.byNumber.values()) table.release();
   }
 
   /**

@@ -166,7 +166,7 @@ export async function repairVersionOrder(
     await files.remove(repairer.added.map((table) => tableName(table)));
     throw error;
   } finally {
-    set.release();
+    set.refs.release();
   }
   let { list } = inspection;
   if (repairer.added.length > 0) {

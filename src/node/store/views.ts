@@ -161,9 +161,11 @@ export class OpenViews {
   /** Opens a view of the current state. */
   open(scope: ViewScope | undefined): View {
     const { tables, values, slabs, sequence } = this.#current();
+    if (scope === undefined) tables.refs.retain();
+    values.refs.retain();
     const state = {
-      tables: scope === undefined ? tables.retain() : tables.within(scope.range),
-      values: values.retain(),
+      tables: scope === undefined ? tables : tables.within(scope.range),
+      values,
       slabs,
       sequence,
     };
@@ -186,8 +188,8 @@ export class OpenViews {
   close(view: View): void {
     this.#views.delete(view);
     if (view.scope !== undefined) this.#lastCountedState = null;
-    view.state?.tables.release();
-    view.state?.values.release();
+    view.state?.tables.refs.release();
+    view.state?.values.refs.release();
     view.state = null;
   }
 

@@ -15,7 +15,15 @@ import { type Method, methods } from '../codecs/index.ts';
 import type { Inbound, Rpcs } from '../protocol/index.ts';
 import { parseAddress } from './address.ts';
 import { Channel } from './channel.ts';
-import { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
+import {
+  encodeFrame,
+  FrameReader,
+  Keepalive,
+  PREFACE_BYTES,
+  PREFACES,
+  type StreamName,
+  writeFrame,
+} from './frames.ts';
 import { socketLookup } from './host-lookup.ts';
 import type { Route } from './route.ts';
 import { handshakeFailure, tlsConnectOptions } from './tls.ts';
@@ -170,7 +178,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     if (this.#grpcFallback !== null) return this.#grpcFallback.write(message, onWritten);
     this.#keepalive?.markSent();
     try {
-      this.#socket.write(encodeFrame(this.#method.requestSerialize(message)), onWritten);
+      writeFrame(this.#socket, this.#socket, this.#method.requestSerialize(message), onWritten);
     } catch (cause) {
       this.#fail(unavailableError('the request could not be encoded or sent', cause));
     }

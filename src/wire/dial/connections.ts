@@ -58,7 +58,7 @@ type ServerEnvelope = { readonly failure: Failure | null; readonly welcome?: Wel
  * hello. `compose` builds each message after the handshake from the queued items, such as requests.
  */
 interface SendOptions<Item, Message>
-  extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems'> {
+  extends Pick<OutboxOptions<Item>, 'sizeOf' | 'bytesMax' | 'messageItems' | 'waitsForTurn'> {
   first(hello: Hello): Message;
   compose(items: Item[]): Message;
 }
@@ -333,6 +333,8 @@ export function createConnector(credentials: Credentials | null): Connector {
         compose: composeRequests,
         sizeOf: sizeOfRequestItem,
         bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
+        // A router forwards the requests of many clients, each of which arrives in its own callback.
+        waitsForTurn: hello.role === 'router',
       };
       connection.openDuplex('session', sendOptions, ({ replies, goaway, routers }) => {
         if (replies.length > 0) handlers.onReplies(replies);

@@ -31,6 +31,8 @@ export const PREFACE_BYTES = 24;
 export type StreamName = keyof typeof PREFACES;
 
 const HEADER_BYTES = 4;
+/** A copy of a longer message would not fit into Node's buffer pool, and costs more than a second buffer. */
+const COPIED_BYTES_MAX = 4_000;
 const PING_LENGTH = 0xffff_ffff;
 const PING_FRAME = Buffer.alloc(HEADER_BYTES, 0xff);
 
@@ -40,6 +42,25 @@ export function encodeFrame(message: Uint8Array): Buffer {
   frame.writeUInt32BE(message.length, 0);
   frame.set(message, HEADER_BYTES);
   return frame;
+}
+
+/**
+ * Writes a message as a frame through `writer`, which must lead to `socket`. A large message is not copied: its
+ * length is a buffer of its own, and both leave in one system call.
+ */
+export function writeFrame(
+  socket: Socket,
+  writer: { write(bytes: Buffer, onWritten: () => void): unknown },
+  message: Buffer,
+  onWritten: () => void,
+): void {
+  if (message.length <= COPIED_BYTES_MAX) return void writer.write(encodeFrame(message), onWritten);
+  const header = Buffer.allocUnsafe(HEADER_BYTES);
+  header.writeUInt32BE(message.length, 0);
+  socket.cork();
+  writer.write(header, () => {});
+  writer.write(message, onWritten);
+  socket.uncork();
 }
 
 /**

@@ -11,7 +11,15 @@ export { FAILURE_TRAILER } from './channel.ts';
 export { CloseAwareCredentials } from './close-aware-credentials.ts';
 export { createConnector, grpcConnector } from './connections.ts';
 export { type Credentials, checkListen } from './credentials.ts';
-export { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, type StreamName } from './frames.ts';
+export {
+  encodeFrame,
+  FrameReader,
+  Keepalive,
+  PREFACE_BYTES,
+  PREFACES,
+  type StreamName,
+  writeFrame,
+} from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
 export { awaitEtcdCheck, nullIfUnanswered, surveyFacts } from './health-survey.ts';
 export { Outage } from './outage.ts';

@@ -1,7 +1,7 @@
 /**
  * The outbox is the coalescing send queue of a stream. Items, such as requests or replies, that are pushed
- * during one event-loop callback, including its promise jobs, are sent as one message without waiting for
- * another turn of the loop. The outbox owns the queue, its limits and the byte count, and the caller composes
+ * during one event-loop callback, including its promise jobs, are sent as one message. With
+ * `waitsForTurn`, so are those of a whole turn of the loop. The outbox owns the queue, its limits and the byte count, and the caller composes
  * and writes the messages. Sending a message costs as much as many operations, so this batching is the source
  * of a stream's throughput. Items are sent in the order in which they were pushed.
  * INVARIANT: at most IN_TRANSPORT_MAX messages are pending in the transport (the socket or gRPC call). All
@@ -34,6 +34,11 @@ export interface OutboxOptions<T> {
   readonly messageItems?: number;
   /** If true, items are queued but not sent until `Outbox.startSending` is called. */
   readonly held?: boolean;
+  /**
+   * If true, items wait until the event loop has read all sockets that are ready, so that items from different
+   * connections share a message.
+   */
+  readonly waitsForTurn?: boolean | undefined;
 }
 
 /**
@@ -70,7 +75,7 @@ export class Outbox<T> {
   }
 
   /**
-   * Queues an item for the message that is sent when the current callback finishes.
+   * Queues an item for the next message.
    * @returns false if the item was not queued, because the byte limit is reached or the outbox is closed
    * @throws RingkeepError MESSAGE_TOO_LARGE if the item alone exceeds the maximum message size
    */
@@ -128,11 +133,14 @@ export class Outbox<T> {
   #schedule(): void {
     if (this.#scheduled || this.#held || this.#inTransport >= IN_TRANSPORT_MAX) return;
     this.#scheduled = true;
-    process.nextTick(() => {
-      this.#scheduled = false;
-      this.#flush();
-    });
+    if (this.#options.waitsForTurn === true) setImmediate(this.#runScheduled);
+    else process.nextTick(this.#runScheduled);
   }
+
+  readonly #runScheduled = (): void => {
+    this.#scheduled = false;
+    this.#flush();
+  };
 
   #flush(): void {
     // Guards against reentry, because a transport may call `onWritten` from inside `write`.

@@ -9,7 +9,7 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { KEEPALIVE_MS, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
-import { encodeFrame, FrameReader, Keepalive, PREFACES, type StreamName } from '../dial/index.ts';
+import { FrameReader, Keepalive, PREFACES, type StreamName, writeFrame } from '../dial/index.ts';
 import { PieceWriter } from './piece-writer.ts';
 import { peerOf } from './port.ts';
 import type { Call, Gate } from './streams.ts';
@@ -78,7 +78,7 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
   write(message: unknown, onWritten: () => void): void {
     this.#keepalive.markSent();
     try {
-      this.#writer.write(encodeFrame(this.#method.responseSerialize(message)), onWritten);
+      writeFrame(this.#socket, this.#writer, this.#method.responseSerialize(message), onWritten);
     } catch {
       // As with gRPC, a message that cannot be encoded ends only its own stream.
       this.#socket.destroy();

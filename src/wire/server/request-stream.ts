@@ -96,6 +96,8 @@ export class ServerRequestStream implements ReplyStream {
       sizeOf: (item) => ('goaway' in item ? 4 + sizeOfRouters(item.routers) : sizeOfReply(item)),
       compose: composeReplies,
       bytesMax: Number.POSITIVE_INFINITY,
+      // A router gets a client's replies from several nodes. A node produces all replies of a turn at once.
+      waitsForTurn: context.identity().role === 'router',
       onMessageWritten: () => {
         this.#applyBackpressure();
         if (this.#requests.mayResume(performance.now())) this.#resumeSoon();

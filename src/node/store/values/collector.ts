@@ -1,6 +1,6 @@
 /**
- * Collects the garbage of the value log. It estimates each file's live bytes from its samples, and rewrites the live
- * values of the emptiest files.
+ * Collects the garbage of the value log. It rewrites the live values of the emptiest files, and slows writes down
+ * while it is behind.
  * INVARIANT: a value is rewritten only if its key still points to it while no other write runs.
  * INVARIANT: a file is deleted only after the removal of its row, and so every rewrite before that, is durable.
  */
@@ -9,28 +9,28 @@ import type { StoreWrite } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
 import { decodePointer, fileRow } from './format.ts';
 import type { ValueHost } from './host.ts';
-import type { Sample, ValueFile, ValueRecord } from './value-file.ts';
+import type { Sample } from './samples.ts';
+import type { ValueFile, ValueRecord } from './value-file.ts';
 import type { ValueLog } from './value-log.ts';
 
 /**
  * The ratios of all bytes to live bytes at which collection starts and ends, and above which writes are slowed down. The
- * higher they are, the less is rewritten. The margin to 2 is for estimates that lag behind the writes, and for what is
- * written during a step. Under random overwrites, these cost about a third of a byte per byte.
+ * higher they are, the less is rewritten. The margin to 2 is for the error of the estimates, and for files that
+ * await their deletion. Under random overwrites, these cost about a third of a byte per byte.
  */
 const SPACE = { start: 1.8, end: 1.76, behind: 1.86 };
-const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05, behind: Number.POSITIVE_INFINITY };
+const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05 };
 /**
  * The pause after each MiB of large values while collection is behind. It rises from `min` to `max` as the ratio exceeds
  * `behind` by up to `span`, so that writes settle at the rate that collection achieves.
  */
 const PAUSE_MS_PER_MIB = { min: 10, max: 100, span: 0.06 };
-/** The number of samples that a step checks. It rises while they turn out to be garbage. */
-const PROBES_MIN = 128;
-const PROBES_MAX = 2_048;
+/** The number of samples from before the start of the process that a step checks. */
+const PROBES_PER_STEP = 2_048;
 /** Collected files are deleted together, to save syncs, once they hold this fraction of the value log. */
 const DELETE_FRACTION = 1 / 48;
-/** While values are appended, the collector checks this many times per `collectPauseMs` whether a step is due. */
-const CHECKS_PER_PAUSE = 16;
+/** While values are appended, the collector takes this many steps per `collectPauseMs`. */
+const STEPS_PER_PAUSE = 16;
 const REWRITE_BYTES = 1024 * 1024;
 
 function pauseMsPerByte(excess: number): number {
@@ -38,20 +38,37 @@ function pauseMsPerByte(excess: number): number {
   return (min + (max - min) * Math.min(1, excess / span)) / (1024 * 1024);
 }
 
+/** The bytes of some files, and the estimate of those that are live. */
+interface Usage {
+  bytes: number;
+  liveBytes: number;
+}
+
+function usageOf(files: Iterable<ValueFile>): Usage {
+  const usage = { bytes: 0, liveBytes: 0 };
+  for (const { bytes, samples } of files) {
+    usage.bytes += bytes;
+    usage.liveBytes += samples.liveBytes;
+  }
+  return usage;
+}
+
 /** Collects the garbage of one store's value log. */
 export class Collector {
   readonly #log: ValueLog;
   readonly #host: ValueHost;
   readonly #options: LevelStoreOptions;
-  /** The samples that the current pass has yet to check. Null between passes. */
-  #pass: Iterator<[ValueFile, Sample]> | null = null;
-  /** The store's write sequence number when the last pass began. */
-  #passSequence = -1;
-  #probes = PROBES_MIN;
-  /** When the last step began, the bytes appended until then, and whether it deleted files. */
-  #last = { at: Number.NEGATIVE_INFINITY, writtenBytes: 0, hasDeleted: false };
-  /** The time for which the store pauses its writes per byte that it appends. It is 0 unless collection is behind. */
-  pauseMsPerByte = 0;
+  /**
+   * The samples that were taken when the store was opened, and that are not yet checked. Their keys may have been
+   * written before that. Null until the first step.
+   */
+  #unchecked: [ValueFile, Sample][] | null = null;
+  /** True while a step collects files, and after it until a step finds nothing to collect. */
+  #isCollecting = false;
+  /** The pause that writes have incurred and that is still too short for a timer. */
+  #pauseOwedMs = 0;
+  /** Resolves when the current step has ended. */
+  idle: Promise<unknown> = Promise.resolve();
 
   constructor(log: ValueLog, host: ValueHost, options: LevelStoreOptions) {
     this.#log = log;
@@ -61,63 +78,53 @@ export class Collector {
 
   /** Returns the time until `step` should be called again. */
   pauseMs(): number {
-    if (this.#last.hasDeleted) return 0;
+    if (this.#isCollecting) return 0;
     const isIdle = performance.now() - this.#log.writtenAt > this.#options.collectPauseMs;
-    return this.#options.collectPauseMs / (isIdle ? 1 : CHECKS_PER_PAUSE);
+    return this.#options.collectPauseMs / (isIdle && this.#unchecked?.length === 0 ? 1 : STEPS_PER_PAUSE);
   }
 
-  /** Returns whether the last step has left work, or is a pause or a file's worth of values ago. */
-  #isDue(): boolean {
-    const { at, writtenBytes, hasDeleted } = this.#last;
-    const hasFilledFile = this.#log.writtenBytes - writtenBytes >= this.#log.nextFileBytes();
-    return hasDeleted || hasFilledFile || performance.now() - at >= this.#options.collectPauseMs;
+  /** Returns the time in ms for which writes must pause after they have appended these bytes. It is usually 0. */
+  writePauseMs(appendedBytes: number): number {
+    // Pausing writes helps only a collection that makes progress.
+    if (!this.#isCollecting || appendedBytes === 0) return 0;
+    const usage = usageOf(this.#log.set.byNumber.values());
+    if (!this.#exceeds(usage, SPACE.behind)) return 0;
+    const pauseMs =
+      this.#pauseOwedMs + appendedBytes * pauseMsPerByte(usage.bytes / usage.liveBytes - SPACE.behind);
+    this.#pauseOwedMs = pauseMs < 1 ? pauseMs : 0;
+    return pauseMs - this.#pauseOwedMs;
   }
 
-  /**
-   * Updates the estimates, and collects files if that is due. `sequence` changes with every write. Resolves with true if it
-   * has deleted files.
-   */
-  async step(sequence: number): Promise<boolean> {
-    if (!this.#isDue()) return false;
-    const last = { at: performance.now(), writtenBytes: this.#log.writtenBytes, hasDeleted: false };
-    this.#last = last;
-    if (this.#pass === null && sequence !== this.#passSequence) {
-      this.#pass = this.#samples();
-      this.#passSequence = sequence;
-    }
+  /** Collects files if that is due. Resolves with true if it has deleted some. */
+  step(): Promise<boolean> {
+    const step = this.#log.set.refs.retainDuring(this.#step());
+    this.idle = step.catch(() => undefined);
+    return step;
+  }
+
+  async #step(): Promise<boolean> {
+    let hasDeleted = false;
     try {
       await this.#probe();
       const collected = await (this.#options.inlinesValues ? this.#collectOldest() : this.#collectEmptiest());
       if (collected.length > 0) await this.#delete(collected);
-      last.hasDeleted = collected.length > 0;
-      return last.hasDeleted;
+      hasDeleted = collected.length > 0;
+      return hasDeleted;
     } finally {
-      // Pausing writes helps only a collection that makes progress.
-      if (!last.hasDeleted) this.pauseMsPerByte = 0;
+      this.#isCollecting = hasDeleted;
     }
-  }
-
-  *#samples(): Generator<[ValueFile, Sample]> {
-    for (const file of this.#log.set.files) for (const sample of [...file.samples]) yield [file, sample];
   }
 
   async #probe(): Promise<void> {
-    let garbage = 0;
-    for (let count = 0; this.#pass !== null && count < this.#probes; count++) {
-      const next = this.#pass.next();
-      if (next.done) this.#pass = null;
-      else if (await this.#isGarbage(...next.value)) garbage++;
-    }
-    this.#probes =
-      garbage * 64 >= this.#probes
-        ? Math.min(PROBES_MAX, 2 * this.#probes)
-        : Math.max(PROBES_MIN, this.#probes / 2);
+    this.#unchecked ??= this.#log.set.files.flatMap((file) =>
+      Array.from(file.samples.live, (sample): [ValueFile, Sample] => [file, sample]),
+    );
+    for (const [file, sample] of this.#unchecked.splice(-PROBES_PER_STEP))
+      if (!(await this.#isLive(file, fromLatin1(sample.key), sample.offset))) this.#log.samples.drop(sample);
   }
 
-  async #isGarbage(file: ValueFile, sample: Sample): Promise<boolean> {
-    if (await this.#isLive(file, fromLatin1(sample.key), sample.offset)) return false;
-    file.dropSample(sample);
-    return true;
+  #exceeds({ bytes, liveBytes }: Usage, factor: number): boolean {
+    return bytes > Math.max(factor * liveBytes, liveBytes + 2 * this.#options.valueFileBytesMin);
   }
 
   async #isLive({ number }: ValueFile, key: Uint8Array, offset: number): Promise<boolean> {
@@ -129,7 +136,7 @@ export class Collector {
   /** Moves the values of one file back into LevelDB. */
   async #collectOldest(): Promise<ValueFile[]> {
     const oldest = this.#log.set.files.filter((file) => !this.#log.isNewest(file)).slice(0, 1);
-    if (oldest[0] === undefined || !this.#hasRoomFor(oldest[0].liveBytes)) return [];
+    if (oldest[0] === undefined || !this.#hasRoomFor(oldest[0].samples.liveBytes)) return [];
     await this.#rewrite(oldest[0]);
     return oldest;
   }
@@ -146,31 +153,24 @@ export class Collector {
 
   /** Rewrites the live values of the emptiest files, and resolves with those files. */
   async #collectEmptiest(): Promise<ValueFile[]> {
-    const { valueFileBytesMin } = this.#options;
+    const all = usageOf(this.#log.set.byNumber.values());
+    if (!this.#exceeds(all, SPACE_ON_FULL_DISK.start)) return [];
     const { freeBytes, reserveBytes } = this.#diskSpace();
     const space = freeBytes < 2 * reserveBytes ? SPACE_ON_FULL_DISK : SPACE;
     const collected: ValueFile[] = [];
-    let collectedBytes = 0;
-    for (let ratio = space.start; ; ratio = space.end) {
+    let rewrittenBytes = 0;
+    for (let ratio = space.start; usageOf(collected).bytes < all.bytes * DELETE_FRACTION; ratio = space.end) {
       const files = this.#log.set.files.filter((file) => !collected.includes(file));
-      const [bytes, liveBytes] = files.reduce(
-        ([all, live], file) => [all + file.bytes, live + file.liveBytes],
-        [0, 0],
-      );
-      const exceeds = (factor: number): boolean =>
-        bytes > Math.max(factor * liveBytes, liveBytes + 2 * valueFileBytesMin);
+      if (!this.#exceeds(usageOf(files), ratio)) break;
       const [emptiest] = files
         .filter((file) => !this.#log.isNewest(file))
-        .sort((a, b) => a.liveBytes / a.bytes - b.liveBytes / b.bytes);
-      const fits = emptiest !== undefined && this.#hasRoomFor(collectedBytes + emptiest.liveBytes);
-      if (!fits || !exceeds(ratio) || emptiest.liveBytes * space.end > emptiest.bytes) break;
-      // Collected files take space until they are deleted, so only the first round sets the pause.
-      if (collected.length === 0)
-        this.pauseMsPerByte = exceeds(space.behind) ? pauseMsPerByte(bytes / liveBytes - space.behind) : 0;
+        .sort((a, b) => a.samples.liveBytes / a.bytes - b.samples.liveBytes / b.bytes);
+      if (emptiest === undefined || emptiest.samples.liveBytes * space.end > emptiest.bytes) break;
+      rewrittenBytes += emptiest.samples.liveBytes;
+      if (!this.#hasRoomFor(rewrittenBytes)) break;
+      this.#isCollecting = true;
       await this.#rewrite(emptiest);
       collected.push(emptiest);
-      collectedBytes += emptiest.liveBytes;
-      if (collected.reduce((sum, file) => sum + file.bytes, 0) >= bytes * DELETE_FRACTION) break;
     }
     return collected;
   }

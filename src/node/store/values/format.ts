@@ -1,7 +1,7 @@
 /** Encodes the records of the value log, the pointers to them, and the rows that list its files (docs/internals/value-log.md). */
 import { asBuffer } from '../../../common/bytes.ts';
-import { crc32c } from '../../../common/crc32c.ts';
-import type { RowRange, StoreWrite } from '../contract.ts';
+import { crc32cBetween } from '../../../common/crc32c.ts';
+import type { RowRange, StoreRow, StoreWrite } from '../contract.ts';
 
 /** The size of a record without its key and value. */
 export const RECORD_HEADER_BYTES = 12;
@@ -46,31 +46,32 @@ export function decodePointer(stored: Uint8Array): Pointer | null {
   };
 }
 
-/** Returns the checksum of a record. */
-export function checksumOf(key: Uint8Array, value: Uint8Array): number {
-  return crc32c(value, crc32c(key));
+/** Returns the size of a value's record. */
+export function recordBytes(key: Uint8Array, valueBytes: number): number {
+  return RECORD_HEADER_BYTES + key.length + valueBytes;
 }
 
-/** Returns the part of a record that precedes its value, and the pointer to the record at this position. */
-export function encodeRecord(
-  key: Uint8Array,
-  value: Uint8Array,
-  file: number,
-  offset: number,
-): { head: Buffer; pointer: Buffer } {
-  const checksum = checksumOf(key, value);
-  const head = Buffer.allocUnsafe(RECORD_HEADER_BYTES + key.length);
-  head.writeUInt32LE(key.length, 0);
-  head.writeUInt32LE(value.length, 4);
-  head.writeUInt32LE(checksum, 8);
-  head.set(key, RECORD_HEADER_BYTES);
+/** Writes a record into `target` at `at`, and returns the pointer to it, given its position in the value log. */
+export function putRecord(
+  target: Buffer,
+  at: number,
+  { key, value }: StoreRow,
+  { file, offset }: Pick<Pointer, 'file' | 'offset'>,
+): Buffer {
+  const keyAt = at + RECORD_HEADER_BYTES;
+  target.set(key, keyAt);
+  target.set(value, keyAt + key.length);
+  const checksum = crc32cBetween(target, keyAt, keyAt + key.length + value.length);
+  target.writeUInt32LE(key.length, at);
+  target.writeUInt32LE(value.length, at + 4);
+  target.writeUInt32LE(checksum, at + 8);
   const pointer = Buffer.allocUnsafe(POINTER_BYTES);
   pointer.set(POINTER_MAGIC);
   pointer.writeUInt32LE(file, 12);
   pointer.writeUInt32LE(offset, 16);
   pointer.writeUInt32LE(value.length, 20);
   pointer.writeUInt32LE(checksum, 24);
-  return { head, pointer };
+  return pointer;
 }
 
 /** Returns the name of a file of the value log. */

@@ -13,7 +13,7 @@ import {
   FILE_ROWS,
   fileRow,
   parseValueFileName,
-  RECORD_HEADER_BYTES,
+  recordBytes,
 } from './format.ts';
 import type { ValueHost } from './host.ts';
 import type { ValueFile } from './value-file.ts';
@@ -81,7 +81,7 @@ class Repair {
       const file = this.#log.open(number, bytes);
       opened.push(file);
       for await (const records of file.records(bytes))
-        for (const { key, value } of records) file.addRecord(key, value.length);
+        for (const record of records) this.#log.addRecord(file, record);
       if (bytes > 0) this.#intact.set(number, file);
     };
     const lengths = new Map(this.#log.listDirectory().map((number) => [number, 0]));
@@ -109,7 +109,7 @@ class Repair {
   async #examine({ key, value }: StoreRow): Promise<Buffer | StoreDamage | undefined> {
     const pointer = decodePointer(value);
     if (pointer === null) return undefined;
-    const end = pointer.offset + RECORD_HEADER_BYTES + key.length + pointer.valueBytes;
+    const end = pointer.offset + recordBytes(key, pointer.valueBytes);
     if (end <= (this.#intact.get(pointer.file)?.bytes ?? 0)) return undefined;
     return catchDamage((async () => this.#log.set.read(key, pointer, false))());
   }

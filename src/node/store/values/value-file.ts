@@ -1,25 +1,17 @@
 /**
- * Reads one file of the value log, and keeps a sample of its records from which its live bytes are estimated.
+ * Reads the files of the value log.
  * INVARIANT: a value is returned only if its record has the key and the checksum that the pointer expects.
  * INVARIANT: a file stays open, even after it is deleted, until the last set that contains it is released.
  */
-import { compareAt, toLatin1 } from '../../../common/bytes.ts';
+import { compareAt } from '../../../common/bytes.ts';
 import { crc32c, crc32cBetween } from '../../../common/crc32c.ts';
 import { type OpenFile, StoreDamage } from '../../../common/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
+import { RefCount } from '../ref-count.ts';
 import { type Pointer, RECORD_HEADER_BYTES, valueFileName } from './format.ts';
+import { FileSamples } from './samples.ts';
 
-/** The number of samples of a full file. Their estimate of its live share is typically off by 5 percentage points. */
-const SAMPLES_PER_FILE = 64;
 const READ_BYTES = 1024 * 1024;
-
-/** A record that stands for `bytes` of its file. */
-export interface Sample {
-  /** As latin1. */
-  readonly key: string;
-  readonly offset: number;
-  readonly bytes: number;
-}
 
 /** A record that was read in sequence. Its buffers are shared with its neighbours. */
 export interface ValueRecord {
@@ -34,39 +26,13 @@ export class ValueFile {
   readonly handle: OpenFile;
   /** The length of the complete records. */
   bytes = 0;
-  /** The samples that are not known to be garbage. */
-  readonly samples = new Set<Sample>();
-  /** The bytes that `samples` stand for. */
-  liveBytes = 0;
-  /** One byte is sampled at random from each stretch of this length. */
-  readonly #strideBytes: number;
-  #strides = 0;
-  #nextSampleAt: number;
+  readonly samples: FileSamples;
   #refCount = 0;
 
   constructor(number: number, handle: OpenFile, expectedBytes: number) {
     this.number = number;
     this.handle = handle;
-    this.#strideBytes = Math.max(1, expectedBytes / SAMPLES_PER_FILE);
-    this.#nextSampleAt = this.#strideBytes * Math.random();
-  }
-
-  /** Notes the next record of the file. */
-  addRecord(key: Uint8Array, valueBytes: number): void {
-    const offset = this.bytes;
-    this.bytes += RECORD_HEADER_BYTES + key.length + valueBytes;
-    let bytes = 0;
-    for (; this.#nextSampleAt < this.bytes; bytes += this.#strideBytes)
-      this.#nextSampleAt = this.#strideBytes * (++this.#strides + Math.random());
-    if (bytes === 0) return;
-    this.samples.add({ key: toLatin1(key), offset, bytes });
-    this.liveBytes += bytes;
-  }
-
-  /** Notes that a sampled record is garbage. */
-  dropSample(sample: Sample): void {
-    if (this.samples.delete(sample))
-      this.liveBytes = this.samples.size === 0 ? 0 : this.liveBytes - sample.bytes;
+    this.samples = new FileSamples(expectedBytes);
   }
 
   /** Reads and verifies the records of the first `length` bytes, in batches. Throws StoreDamage. */
@@ -134,7 +100,9 @@ export class ValueFile {
 export class ValueFileSet {
   readonly byNumber: ReadonlyMap<number, ValueFile>;
   readonly #loader: BlockLoader;
-  #refCount = 1;
+  readonly refs = new RefCount(() => {
+    for (const file of this.byNumber.values()) file.release();
+  });
 
   constructor(files: readonly ValueFile[], loader: BlockLoader) {
     this.byNumber = new Map(files.map((file) => [file.number, file]));
@@ -156,22 +124,6 @@ export class ValueFileSet {
     const file = this.byNumber.get(pointer.file);
     if (file === undefined) throw new StoreDamage(valueFileName(pointer.file), 'it is missing');
     const value = file.read(key, pointer, this.#loader, blocking);
-    return value instanceof Promise ? this.retainDuring(value) : value;
-  }
-
-  /** Keeps the files open until the matching `release`. */
-  retain(): this {
-    this.#refCount++;
-    return this;
-  }
-
-  /** Keeps the files open until a read has ended. */
-  retainDuring<T>(read: Promise<T>): Promise<T> {
-    this.retain();
-    return read.finally(() => this.release());
-  }
-
-  release(): void {
-    if (--this.#refCount === 0) for (const file of this.byNumber.values()) file.release();
+    return value instanceof Promise ? this.refs.retainDuring(value) : value;
   }
 }

@@ -7,13 +7,25 @@ import { toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { StoreDamage, type StoreFiles } from '../../../common/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
-import type { RowRange, StoreWrite } from '../contract.ts';
+import type { RowRange, StoreRow, StoreWrite } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
-import { encodeRecord, fileRow, parseValueFileName, pointedBytes, valueFileName } from './format.ts';
+import {
+  fileRow,
+  parseValueFileName,
+  pointedBytes,
+  putRecord,
+  recordBytes,
+  valueFileName,
+} from './format.ts';
+import { SampleIndex } from './samples.ts';
 import { ValueFile, ValueFileSet } from './value-file.ts';
 
 /** A file holds about this fraction of the value log, because the newest one cannot be collected. */
 const FILE_FRACTION = 1 / 64;
+/** Records are encoded into a reused buffer of this size, which holds a merged batch of the store. */
+const BUFFER_BYTES = 2 * 1024 * 1024;
+
+type Batches = readonly (readonly StoreWrite[])[];
 
 /** The files of an open store's value log. Its methods reject with DiskError. */
 export class ValueLog {
@@ -23,6 +35,8 @@ export class ValueLog {
   writtenBytes = 0;
   /** The time of the last append, on the monotonic clock. */
   writtenAt = Number.NEGATIVE_INFINITY;
+  readonly samples = new SampleIndex();
+  #buffer: Buffer | null = null;
   readonly #directory: StoreFiles;
   readonly #loader: BlockLoader;
   readonly #options: LevelStoreOptions;
@@ -57,6 +71,8 @@ export class ValueLog {
   /** Deletes files whose rows have been removed durably. Open views can still read them. */
   async delete(numbers: readonly number[]): Promise<void> {
     const deleted = new Set(numbers);
+    for (const number of numbers)
+      for (const sample of this.set.byNumber.get(number)?.samples.live ?? []) this.samples.drop(sample);
     this.#replaceSet(this.set.files.filter(({ number }) => !deleted.has(number)));
     await this.#directory.remove(numbers.map(valueFileName));
   }
@@ -64,7 +80,7 @@ export class ValueLog {
   #replaceSet(files: readonly ValueFile[]): void {
     const old = this.set;
     this.set = new ValueFileSet(files, this.#loader);
-    old.release();
+    old.refs.release();
   }
 
   /** Returns whether new records may still be appended to a file. */
@@ -72,53 +88,71 @@ export class ValueLog {
     return this.#newest?.file === file;
   }
 
+  /** Notes the next record of a file. */
+  addRecord(file: ValueFile, { key, value }: StoreRow): void {
+    const offset = file.bytes;
+    file.bytes += recordBytes(key, value.length);
+    this.samples.addRecord(file.samples, key, offset, file.bytes);
+  }
+
   /** Returns whether a write's value goes to the value log. */
-  takes({ key, value }: StoreWrite): boolean {
+  #takes(write: StoreWrite): write is StoreRow {
+    const { key, value } = write;
     if (value === null) return false;
     if (pointedBytes(value) >= 0) return true;
     return value.length >= this.#options.valueLogBytesMin && this.#options.maySeparate?.(key) === true;
   }
 
   /**
-   * Appends the values that it `takes`, and passes the writes with their pointers to `store`. Only one call may run at a
-   * time, and none after one has failed.
+   * Passes batches to `store`, which writes them atomically. Their large values are appended first, and replaced by
+   * pointers. Every write of the store must pass here. Only one call may run at a time, and none after one has failed.
    */
-  async separate(
-    writes: readonly StoreWrite[],
-    store: (writes: readonly StoreWrite[]) => Promise<void>,
-  ): Promise<void> {
+  async write(batches: Batches, store: (batches: Batches) => Promise<void>): Promise<void> {
+    if (batches.some((batch) => batch.some((write) => this.#takes(write))))
+      return this.#separate(batches.flat(), store);
+    await store(batches);
+    for (const batch of batches) for (const write of batch) this.samples.onWritten(write);
+  }
+
+  async #separate(writes: readonly StoreWrite[], store: (batches: Batches) => Promise<void>): Promise<void> {
     if (this.#newest === null || this.#newest.file.bytes >= this.#newest.bytesMax) await this.#beginFile();
     const { file } = this.#newest!;
-    const pieces: Uint8Array[] = [];
-    const taken: StoreWrite[] = [];
-    let end = file.bytes;
-    const separated = writes.map((write) => {
-      if (!this.takes(write)) return write;
-      const { head, pointer } = encodeRecord(write.key, write.value!, file.number, end);
-      pieces.push(head, write.value!);
-      taken.push(write);
-      end += head.length + write.value!.length;
-      return { key: write.key, value: pointer };
-    });
+    const taken = writes.map((write) => (this.#takes(write) ? write : null));
+    const bytes = taken.reduce(
+      (sum, row) => sum + (row === null ? 0 : recordBytes(row.key, row.value.length)),
+      0,
+    );
+    const end = file.bytes + bytes;
     assert(end < 2 ** 32, 'the offsets of a value file fit into 32 bits');
-    await file.handle.write(pieces, file.bytes);
+    this.#buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
+    const records = bytes <= BUFFER_BYTES ? this.#buffer.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
+    let at = 0;
+    const separated = taken.map((row, index) => {
+      if (row === null) return writes[index]!;
+      const pointer = putRecord(records, at, row, { file: file.number, offset: file.bytes + at });
+      at += recordBytes(row.key, row.value.length);
+      return { key: row.key, value: pointer };
+    });
+    await file.handle.write([records], file.bytes);
     await file.handle.sync();
-    this.writtenBytes += end - file.bytes;
+    this.writtenBytes += bytes;
     this.writtenAt = performance.now();
     if (end > 0) separated.push(fileRow(file.number, end));
-    await store(separated);
-    // A record that was sampled before its pointer is stored could be taken for garbage.
-    for (const { key, value } of taken) file.addRecord(key, value!.length);
+    await store([separated]);
+    for (const [index, row] of taken.entries()) {
+      this.samples.onWritten(writes[index]!);
+      if (row !== null) this.addRecord(file, row);
+    }
   }
 
   /** Returns the size at which a file would end that began now. */
-  nextFileBytes(): number {
+  #nextFileBytes(): number {
     const { valueFileBytesMin, valueFileBytesMax } = this.#options;
     return Math.min(valueFileBytesMax, Math.max(valueFileBytesMin, this.set.bytes * FILE_FRACTION));
   }
 
   async #beginFile(): Promise<void> {
-    const bytesMax = this.nextFileBytes();
+    const bytesMax = this.#nextFileBytes();
     const number = ++this.#lastNumber;
     const handle = await this.#directory.create(valueFileName(number));
     const file = new ValueFile(number, handle, bytesMax);
@@ -131,7 +165,7 @@ export class ValueLog {
     const [from, to] = [toLatin1(range.from), toLatin1(range.to)];
     let sum = 0;
     for (const { samples } of this.set.byNumber.values())
-      for (const { key, bytes } of samples) if (key >= from && key < to) sum += bytes;
+      for (const { key, bytes } of samples.live) if (key >= from && key < to) sum += bytes;
     return Math.round(sum);
   }
 

@@ -1,0 +1,76 @@
+/**
+ * Estimates the live bytes of the value log's files. It keeps a random sample of each file's records, and drops a
+ * sample when its key is written again. That costs a write one hash lookup, where an exact count would cost it a read.
+ * The estimates only steer garbage collection, which checks every pointer itself.
+ */
+import { hashOfKey, toLatin1 } from '../../../common/bytes.ts';
+import type { StoreWrite } from '../contract.ts';
+
+/** The number of samples of a full file. Their estimate of its live share is typically off by 5 percentage points. */
+const SAMPLES_PER_FILE = 64;
+
+/** A record that stands for `bytes` of its file. */
+export interface Sample {
+  /** As latin1. */
+  readonly key: string;
+  readonly hash: number;
+  readonly offset: number;
+  readonly bytes: number;
+  readonly of: FileSamples;
+}
+
+/** The samples of one file that are not known to be garbage. */
+export class FileSamples {
+  readonly live = new Set<Sample>();
+  /** The bytes that they stand for. */
+  liveBytes = 0;
+  /** One byte is sampled at random from each stretch of this length. */
+  readonly #strideBytes: number;
+  #strides = 0;
+  #nextSampleAt: number;
+
+  constructor(expectedBytes: number) {
+    this.#strideBytes = Math.ceil((expectedBytes + 1) / SAMPLES_PER_FILE);
+    this.#nextSampleAt = this.#strideBytes * Math.random();
+  }
+
+  /** Returns the bytes for which the next record stands, given where it ends. That is 0 unless it is sampled. */
+  weighNext(end: number): number {
+    let bytes = 0;
+    for (; this.#nextSampleAt < end; bytes += this.#strideBytes)
+      this.#nextSampleAt = this.#strideBytes * (++this.#strides + Math.random());
+    return bytes;
+  }
+}
+
+/** The samples of all files of a value log, by their keys. */
+export class SampleIndex {
+  readonly #byHash = new Map<number, Sample[]>();
+
+  /** Notes the next record of a file, which lies from `offset` to `end`. */
+  addRecord(of: FileSamples, key: Uint8Array, offset: number, end: number): void {
+    const bytes = of.weighNext(end);
+    if (bytes === 0) return;
+    const sample = { key: toLatin1(key), hash: hashOfKey(key), offset, bytes, of };
+    of.live.add(sample);
+    of.liveBytes += bytes;
+    this.#byHash.set(sample.hash, [...(this.#byHash.get(sample.hash) ?? []), sample]);
+  }
+
+  /** Notes that a write has replaced or deleted the value of a key. */
+  onWritten({ key }: StoreWrite): void {
+    const candidates = this.#byHash.size === 0 ? undefined : this.#byHash.get(hashOfKey(key));
+    if (candidates === undefined) return;
+    const name = toLatin1(key);
+    for (const sample of candidates) if (sample.key === name) this.drop(sample);
+  }
+
+  /** Notes that a sampled record is garbage, unless that is known. */
+  drop(sample: Sample): void {
+    if (!sample.of.live.delete(sample)) return;
+    sample.of.liveBytes -= sample.bytes;
+    const others = this.#byHash.get(sample.hash)!.filter((other) => other !== sample);
+    if (others.length === 0) this.#byHash.delete(sample.hash);
+    else this.#byHash.set(sample.hash, others);
+  }
+}
