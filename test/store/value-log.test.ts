@@ -63,7 +63,8 @@ describe('the space of the value log', () => {
     await fixture.open();
     await eventually(() => expect(remove).toHaveBeenCalledTimes(2));
     const startedAt = performance.now();
-    await fixture.put([1], () => randomBytes(2 * 1024 * 1024));
+    // Three quarters of these 2 MiB are garbage at once.
+    await fixture.put([1, 1, 1, 1], () => randomBytes(512 * 1024));
     await fixture.delete([0]).finally(resume);
     expect(performance.now() - startedAt).toBeGreaterThan(190);
     expect(await fixture.expectIntact()).toEqual([]);
@@ -96,6 +97,17 @@ describe('the space of the value log', () => {
     expect([await records(0, 128), await records(10, 30), await records(200, 300)]).toEqual([128, 20, 0]);
     await fixture.delete(span(0, 20));
     await expect.poll(() => records(10, 30), { timeout: 60_000 }).toBe(10);
+  });
+
+  it('is known to be garbage as soon as a write replaces it, also with a small value', async () => {
+    const fixture = await open({ collectPauseMs: NEVER_MS });
+    const liveRecords = async (): Promise<number> =>
+      Math.round((await fixture.store.sizeOf(keyOf(0), keyOf(64))) / RECORD_BYTES);
+    await fixture.put([...span(0, 64), 0, 0, 0]);
+    expect(await liveRecords()).toBe(64);
+    await fixture.put(span(0, 16), () => Buffer.of(1));
+    await fixture.delete(span(16, 32));
+    expect(await liveRecords()).toBe(32);
   });
 
   it('is collected sooner on a nearly full disk, but not while the live values would not fit', async () => {

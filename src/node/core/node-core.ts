@@ -4,7 +4,6 @@
  * shell (src/node/shell) or the simulator executes.
  * INVARIANT: every output of the node is decided by the core; the shell makes no decisions.
  */
-import { toLatin1 } from '../../common/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { IDLE_HEARTBEAT_MS, OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
@@ -43,7 +42,7 @@ import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { ArchiveRetention, Checkpoints, relayTargetOfReply } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
-import { type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
+import { readClientId, type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { ClusterSnapshots, TransactionInspector, TransactionUsage } from './transactions/index.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
@@ -324,7 +323,7 @@ export class NodeCore implements Host {
     if (request.scan?.view) return scanView(this.views, this, handle, request);
     if (request.snapshot && request.snapshot.step !== 'SNAPSHOT_HOLD' && this.partitionCount > 0)
       return this.#snapshots.request(handle, request.snapshot);
-    this.#route(handle, request, toLatin1(client));
+    this.#route(handle, request, readClientId(client));
   }
 
   #route(handle: RequestHandle, request: Request, client: string): void {

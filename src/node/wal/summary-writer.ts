@@ -14,10 +14,10 @@ import { expectDiskError, type SegmentFiles } from './segment-files.ts';
 import { Summarizer, summaryName } from './summary.ts';
 
 /**
- * The bytes read at a time, and the pause in ms after each read. Requests wait while the event loop checks a read's
- * records, so reads are small unless another segment is waiting. The larger size allows about 100 MiB per second.
+ * The bytes read at a time, and the pause in ms after each read. One read occupies the event loop for about a
+ * millisecond, and the resulting rate is about 100 MiB per second.
  */
-const WINDOW_BYTES = { usual: 16 * 1024, behind: 256 * 1024 };
+const WINDOW_BYTES = 256 * 1024;
 const PAUSE_MS = 2;
 /**
  * When the WAL closes, missing summary files are written only for this many of the newest segments, because a
@@ -129,8 +129,7 @@ export class SummaryWriter {
     const canWait =
       this.#unverifiedSummaries.has(number) || number < this.#host.files.current.number - CLOSING_SEGMENTS;
     if (this.#onClosed !== null && canWait) return this.#next();
-    const isBehind = this.#onClosed !== null || this.#host.files.finishedAfter(number) !== null;
-    const length = Math.max(isBehind ? WINDOW_BYTES.behind : WINDOW_BYTES.usual, bytesMin);
+    const length = Math.max(WINDOW_BYTES, bytesMin);
     this.#host.files.read(number, summarizer.offset, length, (error, bytes) => {
       if (this.#isStopped) return;
       if (error !== null || bytes === undefined) return done(error);

@@ -2,7 +2,7 @@ import { Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { MESSAGE_BYTES_MAX, SLOW_TICK_MS } from '../../common/limits.ts';
-import { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES } from './frames.ts';
+import { encodeFrame, FrameReader, Keepalive, PREFACE_BYTES, PREFACES, writeFrame } from './frames.ts';
 
 const PING_FRAME = Buffer.from('ffffffff', 'hex');
 
@@ -32,6 +32,24 @@ describe('frames', () => {
       }),
     );
   });
+
+  it.each([0, 4_000, 4_001, 300_000])(
+    'are written whole, and reported once, for a message of %i bytes',
+    (length) => {
+      const message = Buffer.alloc(length, 'message');
+      const written: Buffer[] = [];
+      const write = (bytes: Buffer, done: () => void): void => {
+        written.push(bytes);
+        done();
+      };
+      const socket = new Socket();
+      const onWritten = vi.fn(() => Buffer.concat(written).equals(encodeFrame(message)));
+      writeFrame(socket, { write }, message, onWritten);
+      expect(onWritten.mock.results.map(({ value }) => value)).toEqual([true]);
+      expect(written.includes(message)).toBe(length > 4_000);
+      expect(socket.writableCorked).toBe(0);
+    },
+  );
 
   it('are refused by their header when they are too long', () => {
     const header = Buffer.alloc(4);

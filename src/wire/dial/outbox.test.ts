@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Outbox } from './outbox.ts';
+import { Outbox, type OutboxOptions } from './outbox.ts';
 
 interface Sent {
   items: number[];
@@ -7,9 +7,7 @@ interface Sent {
 }
 
 /** An outbox of numbers that count as their own size. */
-function harness(
-  options: { bytesMax?: number; messageBytes?: number; messageItems?: number; held?: boolean } = {},
-) {
+function harness(options: Partial<OutboxOptions<number>> = {}) {
   const sent: Sent[] = [];
   let takenCalls = 0;
   const outbox = new Outbox<number>({
@@ -34,6 +32,20 @@ describe('Outbox', () => {
     await turn();
     expect(sent.map((message) => message.items)).toEqual([[1, 2, 3]]);
   });
+
+  it.each([
+    [false, [[1], [2]]],
+    [true, [[1, 2]]],
+  ])(
+    'with waitsForTurn %s, sends the items of two callbacks of one turn as %j',
+    async (waitsForTurn, messages) => {
+      const { outbox, sent } = harness({ waitsForTurn });
+      for (const item of [1, 2]) setImmediate(() => outbox.push(item));
+      await turn();
+      await turn();
+      expect(sent.map((message) => message.items)).toEqual(messages);
+    },
+  );
 
   it('closes a message at its byte and item targets, but sends a long item alone', async () => {
     const { outbox, sent } = harness({ messageBytes: 10, messageItems: 3 });

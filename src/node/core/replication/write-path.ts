@@ -37,6 +37,7 @@ import { buildCommand, resolveAck } from './commands.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 import { SessionArchiver } from './session-archiver.ts';
+import { UndecidedRequests } from './undecided-requests.ts';
 import type { DecidedWrite, Proposal, ProposalHooks } from './write-gate.ts';
 
 interface Waiter {
@@ -72,10 +73,6 @@ export const REFUSAL_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
 
 const NO_WAITERS: readonly Waiter[] = [];
 
-function idKey(id: RequestId): string {
-  return `${id.client}${id.sequence}`;
-}
-
 /** Converts the result of a batch's item to the form in which it is sent. */
 export function toReceiptItem({ failed, version, counter }: ItemResult): ReceiptItem {
   return { conditionFailed: failed, version, counter: counter === null ? 0 : narrowBigInt(counter) };
@@ -89,8 +86,7 @@ export class WritePath {
   readonly #archiver: SessionArchiver;
   /** The requests that wait for an entry to be decided, keyed by the entry's index. */
   readonly #waiters = new Map<number, Waiter[]>();
-  /** Maps the request id of each undecided entry to its log index. */
-  readonly #undecidedIndexByRequest = new Map<string, number>();
+  readonly #undecided = new UndecidedRequests();
   /**
    * The indexes of the writes with the acknowledgement level `leader` that wait for the local fsync, in
    * ascending order.
@@ -135,7 +131,7 @@ export class WritePath {
         this.#refuse(handle, 'UNAVAILABLE', "the leader could not read the client's deduplication session"),
     });
     for (const { requestId, index } of replica.log.entriesAbove(replica.machine.decidedIndex))
-      if (requestId !== null) this.#undecidedIndexByRequest.set(idKey(requestId), index);
+      if (requestId !== null) this.#undecided.set(requestId, index);
   }
 
   /**
@@ -194,7 +190,7 @@ export class WritePath {
       );
     }
     const timestamp = this.#leader.clock;
-    const pendingIndex = this.#undecidedIndexByRequest.get(idKey(id));
+    const pendingIndex = this.#undecided.get(id);
     if (pendingIndex !== undefined) {
       return this.#wait(pendingIndex, { handle, ack, id, resultlessIncrementKey, hooks, acksEarly: false });
     }
@@ -239,7 +235,7 @@ export class WritePath {
     const index = this.#leader.append(admitted, id, ack);
     if (isSampled(handle.traceParent))
       this.#leader.traces.add(index, handle.traceParent, this.#leader.minVoterMatch());
-    this.#undecidedIndexByRequest.set(idKey(id), index);
+    this.#undecided.set(id, index);
     this.#archiver.onWriteAppended(id.client, index);
     this.#wait(index, { handle, ack, id, resultlessIncrementKey, hooks, acksEarly });
     if (acksEarly) this.#earlyAckIndexes.push(index);
@@ -252,8 +248,7 @@ export class WritePath {
   /** Returns true if the leader can append entries for this write now. Otherwise rejects the write. */
   #checkCapacity({ handle, id }: Proposal): boolean {
     if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-    else if (this.#archiver.isNearlyFull(id.client, this.#undecidedIndexByRequest.size))
-      this.#refuseTableFull(handle);
+    else if (this.#archiver.isNearlyFull(id.client, this.#undecided.size)) this.#refuseTableFull(handle);
     else if (this.#host.diskFull) this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
     else if (this.#host.overloaded) {
       const text = 'too many writes are waiting to be applied; retry later';
@@ -348,7 +343,7 @@ export class WritePath {
     }
     this.#archiver.onDecided(entry);
     if (entry.requestId === null) return;
-    this.#undecidedIndexByRequest.delete(idKey(entry.requestId));
+    this.#undecided.delete(entry.requestId);
     const waiters = this.#waiters.get(entry.index);
     if (waiters === undefined || result === null) return;
     this.#waiters.delete(entry.index);

@@ -44,7 +44,6 @@
  */
 
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
-import { assert } from '../../../common/errors.ts';
 import {
   CLIENT_ID_BYTES,
   EXPIRY_PROTOCOL,
@@ -52,6 +51,7 @@ import {
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
 } from '../../../common/limits.ts';
+import { readClientId, writeClientId } from './client-ids.ts';
 import type { DueKey } from './layout.ts';
 import { type CounterSet, decodeSet, encodedSetBytes, encodeSet, type SaltSet } from './salt-sets.ts';
 import { decodeStep, encodeStep, type TransactionStep } from './transaction-steps.ts';
@@ -329,8 +329,7 @@ export function encodeEntry(entry: Entry): Buffer {
   writeU64(buffer, 20, entry.timestamp);
   let offset = HEADER_BYTES;
   if (requestId !== null) {
-    assert(requestId.client.length === 16, 'client ids are 16 bytes');
-    buffer.write(requestId.client, offset, 16, 'latin1');
+    writeClientId(buffer, offset, requestId.client);
     writeU64(buffer, offset + 16, requestId.sequence);
     writeU64(buffer, offset + 24, requestId.lowWater);
     writeU64(buffer, offset + 32, requestId.sessionTime);
@@ -596,7 +595,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     let requestId: RequestId | null = null;
     if ((flags & 1) !== 0) {
       requestId = {
-        client: buffer.toString('latin1', offset, offset + 16),
+        client: readClientId(buffer, offset),
         sequence: readU64(buffer, offset + 16),
         lowWater: readU64(buffer, offset + 24),
         sessionTime: readU64(buffer, offset + 32),

@@ -8,6 +8,7 @@ export { commandDependencies, encodeCounter, isBlind, readCounter, touchedKeys }
 export { changeableKeys, checkedKeys, involvesExpiry, isExpired } from './apply-expiry.ts';
 export { canBeSalted } from './apply-salts.ts';
 export { endsLock, footprintOfPrepare } from './apply-transactions.ts';
+export { readClientId } from './client-ids.ts';
 export { type DedupLimits, DedupTable, dedupLimits, requestCount } from './dedup-table.ts';
 export {
   type Ack,

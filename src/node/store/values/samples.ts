@@ -30,7 +30,7 @@ export class FileSamples {
   #nextSampleAt: number;
 
   constructor(expectedBytes: number) {
-    this.#strideBytes = Math.ceil((expectedBytes + 1) / SAMPLES_PER_FILE);
+    this.#strideBytes = Math.max(1, expectedBytes / SAMPLES_PER_FILE);
     this.#nextSampleAt = this.#strideBytes * Math.random();
   }
 
@@ -68,7 +68,8 @@ export class SampleIndex {
   /** Notes that a sampled record is garbage, unless that is known. */
   drop(sample: Sample): void {
     if (!sample.of.live.delete(sample)) return;
-    sample.of.liveBytes -= sample.bytes;
+    // Rounding errors must not leave a file without samples with live bytes, or with fewer than none.
+    sample.of.liveBytes = sample.of.live.size === 0 ? 0 : sample.of.liveBytes - sample.bytes;
     const others = this.#byHash.get(sample.hash)!.filter((other) => other !== sample);
     if (others.length === 0) this.#byHash.delete(sample.hash);
     else this.#byHash.set(sample.hash, others);
