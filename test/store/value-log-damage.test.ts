@@ -178,7 +178,7 @@ describe('a damaged table in a store with a value log', () => {
     expect(losses.filter((count) => count > 0 && count < 320).length).toBeGreaterThan(0);
   });
 
-  it('keeps the values of files whose rows are lost', async () => {
+  it('lists files again whose rows are lost, without copying their values', async () => {
     const fixture = await new ValueLogFixture().open(QUIET);
     await fixture.put(span(0, 48));
     // Values that stay in LevelDB put the rows of the files into another block than the pointers.
@@ -189,6 +189,11 @@ describe('a damaged table in a store with a value log', () => {
     const before = fixture.paths();
     await fixture.open(QUIET);
     expect((await fixture.expectIntact()).filter((index) => index < 48)).toEqual([]);
-    expect(before.filter((path) => fs.existsSync(path))).toEqual([]);
+    expect(fixture.paths()).toEqual(before);
+    await fixture.store.forgetLost();
+    await fixture.delete(span(48, 56));
+    await fixture.open({ ...QUIET, repairsDamage: false });
+    expect(await fixture.expectIntact()).toEqual([]);
+    expect(fixture.paths()).toEqual(before);
   });
 });

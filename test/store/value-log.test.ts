@@ -130,6 +130,32 @@ describe('the space of the value log', () => {
   });
 });
 
+describe('the value log on a nearly full disk', () => {
+  it('is not rewritten while a snapshot would keep the old files', async () => {
+    const diskSpace = vi.fn(() => ({ freeBytes: 1.5e9, reserveBytes: 1e9 }));
+    const fixture = await open({ diskSpace });
+    await fixture.put(span(0, 256));
+    const view = await call<StoreView>((done) =>
+      fixture.store.openView(done, { range: ALL, purpose: 'snapshot' }),
+    );
+    await fixture.delete(span(0, 256).filter((index) => index % 4 === 0));
+    diskSpace.mockClear();
+    await eventually(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(50));
+    expect(fixture.store.stats().valueLogBytesWritten).toBe(256 * RECORD_BYTES);
+    view.close();
+    await eventually(() =>
+      expect(fixture.diskBytes()).toBeLessThanOrEqual(192 * RECORD_BYTES + 2 * FILE_BYTES),
+    );
+  });
+
+  it('loses its files without live values even if there is no room to rewrite others', async () => {
+    const fixture = await open({ diskSpace: () => ({ freeBytes: 30e6, reserveBytes: 200e6 }) });
+    await fixture.put(span(0, 128));
+    await fixture.delete(span(0, 128));
+    await eventually(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(SLACK_BYTES));
+  });
+});
+
 describe('a view of the value log', () => {
   it('reads files that have been collected, and closes them when it is closed', async () => {
     const opened = vi.spyOn(StoreFiles.prototype, 'create');

@@ -226,5 +226,20 @@ test('keeps a raised format across starts until it is lowered', () => {
   }
 });
 
+test('keeps across starts whether a directory with a value log has had a transaction', () => {
+  const data = disk();
+  const start = () => openFormat(data, { nodeId: 'n1', newId });
+  for (const [version, given, expected] of [
+    [4, false, false],
+    [4, true, true],
+    [3, false, true],
+    [2, true, false],
+  ] as const) {
+    start().setVersion(version, given);
+    start().markAdmitted();
+    expect(start().usesTransactions).toBe(expected);
+  }
+});
+
 const NEWER = `{"format":${FORMAT_VERSION + 1},"shape":"unknown"}`;
 const NEWER_SUM = crc32c(Buffer.from(NEWER)).toString(16).padStart(8, '0');

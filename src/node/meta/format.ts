@@ -59,6 +59,8 @@ interface FormatFields {
    * start was admitted or has not yet opened its WAL.
    */
   readonly logEnd?: number;
+  /** True if the directory has format 4 for its value log alone, and has held no transaction. Otherwise absent. */
+  readonly noTransactions?: boolean | undefined;
 }
 
 /**
@@ -98,8 +100,13 @@ export interface Format {
   setClusterId(clusterId: string): void;
   /** The number of the directory's data format. */
   readonly version: number;
-  /** Durably sets the directory's data format, to at most `FORMAT_VERSION`. */
-  setVersion(version: number): void;
+  /** False if the directory's logs and replicas cannot contain a transaction. */
+  readonly usesTransactions: boolean;
+  /**
+   * Durably sets the directory's data format, to at most `FORMAT_VERSION`. `usesTransactions` matters only for the format
+   * of the value log, because the lower numbers imply it.
+   */
+  setVersion(version: number, usesTransactions?: boolean): void;
   /**
    * Durably records that the controller has admitted this process start, that is, accepted that the directory
    * is not an outdated copy.
@@ -155,7 +162,7 @@ function decode(bytes: Uint8Array): FormatFields {
   } catch (cause) {
     throw damagedError('cannot be parsed', cause);
   }
-  const { format, cluster, node, incarnation, boot, admitted, runs, logEnd } = fields;
+  const { format, cluster, node, incarnation, boot, admitted, runs, logEnd, noTransactions } = fields;
   if (!isCount(format)) throw damagedError('has no format version');
   if (format > FORMAT_VERSION) {
     throw new RingkeepError(
@@ -178,6 +185,7 @@ function decode(bytes: Uint8Array): FormatFields {
     admitted,
     runs,
     ...(logEnd === undefined ? {} : { logEnd }),
+    noTransactions,
   };
 }
 
@@ -284,6 +292,7 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
     admitted: found?.admitted ?? { boot: 0, run: '' },
     runs: [...(found?.runs ?? []), newId()].slice(-START_IDS_MAX),
     ...(found?.logEnd === undefined ? {} : { logEnd: found.logEnd }),
+    noTransactions: found?.noTransactions,
   };
   const save = (changed: FormatFields): void => {
     disk.replaceSync(FORMAT_NAME, encode(changed));
@@ -312,7 +321,13 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
     get version() {
       return fields.format;
     },
-    setVersion: (format) => save({ ...fields, format }),
+    get usesTransactions() {
+      return fields.format >= TRANSACTION_FORMAT && fields.noTransactions !== true;
+    },
+    setVersion(format: number, usesTransactions = true): void {
+      const noTransactions = format > TRANSACTION_FORMAT && !usesTransactions ? true : undefined;
+      save({ ...fields, format, noTransactions });
+    },
     markAdmitted(): void {
       if (fields.runs.length === 0) return;
       const { logEnd: _, ...rest } = fields;

@@ -29,14 +29,7 @@ import {
   OUTCOME_MESSAGES,
   resolveDamage,
 } from '../damage/index.ts';
-import {
-  type Format,
-  openFormat,
-  readTopology,
-  repairFormat,
-  TOPOLOGY_NAME,
-  TRANSACTION_FORMAT,
-} from '../meta/index.ts';
+import { type Format, openFormat, readTopology, repairFormat, TOPOLOGY_NAME } from '../meta/index.ts';
 import { type FileRepair, type LevelStoreOptions, type NodeStore, openLevelStore } from '../store/index.ts';
 import { type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
@@ -184,7 +177,7 @@ export class NodeDirectory {
     const found = this.#openWal(isIntact ? { ...callbacks, checkpointOf } : callbacks);
     const opened = this.format.isLogEndLost ? markLogEndsLost(found) : found;
     for (const problem of opened.problems) this.#log.warn('wal_problem', { problem });
-    const usesTransactions = this.format.version >= TRANSACTION_FORMAT;
+    const { usesTransactions } = this.format;
     const decisions = await resolveDamage({ options, store, lost, opened, topology, usesTransactions });
     const records = decisions.flatMap((decision) => decision.records);
     this.openedWal = opened;

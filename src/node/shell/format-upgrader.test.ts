@@ -37,9 +37,11 @@ function open({ version = 1, protocolMax = PROTOCOL_MAX }) {
   const format = {
     version,
     isFull: false,
-    setVersion(wanted: number): void {
+    usesTransactions: version >= 3,
+    setVersion(wanted: number, usesTransactions = true): void {
       if (this.isFull) throw new DiskError('ENOSPC', 'the disk is full');
       this.version = wanted;
+      this.usesTransactions = wanted === 3 || (wanted > 3 && usesTransactions);
     },
   };
   const log = createLog({ process: 'test', level: 'silent' });
@@ -88,6 +90,23 @@ describe('FormatUpgrader', () => {
     expect([upgrader.permitValueLog(), check(1), upgrader.permitValueLog()]).toEqual([false, 2, false]);
     format.isFull = false;
     expect([check(1), upgrader.permitValueLog(), check(11)]).toEqual([4, true, 4]);
+  });
+
+  it('records the first transaction of a directory with a value log, after a full disk too', () => {
+    const { format, upgrader, check } = open({ version: 2 });
+    upgrader.permitValueLog();
+    expect(format).toMatchObject({ version: 4, usesTransactions: false });
+    format.isFull = true;
+    upgrader.beforeAppend(forgetEntry(11));
+    format.isFull = false;
+    check(1);
+    expect(format).toMatchObject({ version: 4, usesTransactions: true });
+  });
+
+  it('remembers earlier transactions when it permits the value log', () => {
+    const { format, upgrader } = open({ version: 3 });
+    upgrader.permitValueLog();
+    expect(format).toMatchObject({ version: 4, usesTransactions: true });
   });
 
   it('permits no value log on a held node, and keeps format 4 while one is left', () => {

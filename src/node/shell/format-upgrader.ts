@@ -11,8 +11,10 @@ import { DiskError } from '../../common/disk/disk.ts';
 import { EXPIRY_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { protocolOfEntry } from '../core/index.ts';
-import { type Format, formatOfProtocol, VALUE_LOG_FORMAT } from '../meta/index.ts';
+import { type Format, formatOfProtocol, TRANSACTION_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
+
+type VersionedFormat = Pick<Format, 'version' | 'usesTransactions' | 'setVersion'>;
 
 /** The LSNs of the WAL's last appended record and last fsynced record. */
 interface LogPosition {
@@ -25,7 +27,7 @@ interface LogPosition {
  * read, and lowers it again to allow a downgrade. Its methods throw DiskError, except when the disk is full.
  */
 export class FormatUpgrader {
-  readonly #format: Pick<Format, 'version' | 'setVersion'>;
+  readonly #format: VersionedFormat;
   readonly #log: Pick<Log, 'info' | 'warn'>;
   readonly #targetFormat: number;
   /** For each partition, the highest log index that may hold a newer entry. */
@@ -38,9 +40,11 @@ export class FormatUpgrader {
   readonly #partitionsWithNewerState = new Set<number>();
   /** The format that could not be written because the disk was full. Null if there is none. */
   #postponed: number | null = null;
+  /** Like `Format.usesTransactions`, but also true while the write that says so is postponed. */
+  #usesTransactions: boolean;
 
   constructor(
-    format: Pick<Format, 'version' | 'setVersion'>,
+    format: VersionedFormat,
     recovered: readonly Pick<RecoveredReplica, 'partition' | 'lastIndex'>[],
     protocolMax: number,
     log: Pick<Log, 'info' | 'warn'>,
@@ -48,6 +52,7 @@ export class FormatUpgrader {
     this.#format = format;
     this.#targetFormat = protocolMax >= VALUE_LOG_PROTOCOL ? VALUE_LOG_FORMAT : formatOfProtocol(protocolMax);
     this.#log = log;
+    this.#usesTransactions = format.usesTransactions;
     // Startup does not read the whole log, so assume that any recovered entry may be a newer one.
     if (format.version > this.#targetFormat)
       for (const { partition, lastIndex } of recovered) this.#lastNewer.set(partition, lastIndex);
@@ -85,7 +90,10 @@ export class FormatUpgrader {
   #note(partition: number, protocol: number, index: number): void {
     const format = formatOfProtocol(protocol);
     if (format > this.#targetFormat) this.#noteNewer(partition, index);
-    this.#raise(format);
+    if (format < TRANSACTION_FORMAT || this.#usesTransactions) return this.#raise(format);
+    // The format of the value log is higher, so the first transaction must be recorded even if the number stays.
+    this.#usesTransactions = true;
+    this.#write(Math.max(format, this.#format.version, this.#postponed ?? 0));
   }
 
   #noteNewer(partition: number, index: number): void {
@@ -131,7 +139,7 @@ export class FormatUpgrader {
   #write(format: number): void {
     const event = format < this.#format.version ? 'format_lowered' : 'format_raised';
     try {
-      this.#format.setVersion(format);
+      this.#format.setVersion(format, this.#usesTransactions);
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'ENOSPC') throw error;
       if (this.#postponed === null) this.#log.warn('format_not_changed', { error });
@@ -139,6 +147,7 @@ export class FormatUpgrader {
       return;
     }
     this.#postponed = null;
+    this.#usesTransactions = this.#format.usesTransactions;
     this.#log.info(event, { format });
   }
 }

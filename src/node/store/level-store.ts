@@ -275,6 +275,7 @@ export class LevelStore implements Store {
       // The queue `step` keeps rewrites from a range that a deletion is compacting.
       rewrite: (prepare) => this.#runQueued('step', () => this.#runExclusively(() => this.#rewrite(prepare))),
       sync: () => new Promise((resolve, reject) => this.sync((error) => (error ? reject(error) : resolve()))),
+      hasSnapshot: () => reader.views.hasSnapshot,
       recordLost: (ranges) => reader.tables.recordLost(ranges),
     };
     this.#collector = new Collector(reader.values, this.#valueHost, options);

@@ -158,6 +158,11 @@ export class OpenViews {
     this.#current = current;
   }
 
+  /** True while the view of an outgoing snapshot is open. */
+  get hasSnapshot(): boolean {
+    return [...this.#views].some(({ scope }) => scope?.purpose === 'snapshot');
+  }
+
   /** Opens a view of the current state. */
   open(scope: ViewScope | undefined): View {
     const { tables, values, slabs, sequence } = this.#current();

@@ -4,12 +4,11 @@
  * INVARIANT: a value is rewritten only if its key still points to it while no other write runs.
  * INVARIANT: a file is deleted only after the removal of its row, and so every rewrite before that, is durable.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fromLatin1 } from '../../../common/bytes.ts';
-import type { StoreWrite } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
 import { decodePointer, fileRow } from './format.ts';
 import type { ValueHost } from './host.ts';
-import type { Sample } from './samples.ts';
 import type { ValueFile, ValueRecord } from './value-file.ts';
 import type { ValueLog } from './value-log.ts';
 
@@ -25,8 +24,10 @@ const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05 };
  * `behind` by up to `span`, so that writes settle at the rate that collection achieves.
  */
 const PAUSE_MS_PER_MIB = { min: 10, max: 100, span: 0.06 };
-/** The number of samples from before the start of the process that a step checks. */
-const PROBES_PER_STEP = 2_048;
+/** The number of files from before the start of the process whose samples a step checks. */
+const PROBED_FILES_PER_STEP = 32;
+/** Lookups of keys are mostly synchronous, and this many hold up the event loop for a millisecond or two. */
+const LOOKUPS_PER_TURN = 256;
 /** Collected files are deleted together, to save syncs, once they hold this fraction of the value log. */
 const DELETE_FRACTION = 1 / 48;
 /** While values are appended, the collector takes this many steps per `collectPauseMs`. */
@@ -59,10 +60,11 @@ export class Collector {
   readonly #host: ValueHost;
   readonly #options: LevelStoreOptions;
   /**
-   * The samples that were taken when the store was opened, and that are not yet checked. Their keys may have been
-   * written before that. Null until the first step.
+   * The files from before the store was opened whose samples are not yet checked. Their keys may have been written
+   * before that. Null until the first step.
    */
-  #unchecked: [ValueFile, Sample][] | null = null;
+  #unchecked: ValueFile[] | null = null;
+  #lookups = 0;
   /** True while a step collects files, and after it until a step finds nothing to collect. */
   #isCollecting = false;
   /** The pause that writes have incurred and that is still too short for a timer. */
@@ -116,21 +118,36 @@ export class Collector {
   }
 
   async #probe(): Promise<void> {
-    this.#unchecked ??= this.#log.set.files.flatMap((file) =>
-      Array.from(file.samples.live, (sample): [ValueFile, Sample] => [file, sample]),
-    );
-    for (const [file, sample] of this.#unchecked.splice(-PROBES_PER_STEP))
-      if (!(await this.#isLive(file, fromLatin1(sample.key), sample.offset))) this.#log.samples.drop(sample);
+    this.#unchecked ??= this.#log.set.files;
+    for (const file of this.#unchecked.splice(0, PROBED_FILES_PER_STEP)) {
+      const samples = Array.from(file.samples.live, (sample) => ({
+        sample,
+        key: fromLatin1(sample.key),
+        offset: sample.offset,
+      }));
+      const live = new Set(await this.#liveAmong(file, samples));
+      for (const each of samples) if (!live.has(each)) this.#log.samples.drop(each.sample);
+    }
   }
 
   #exceeds({ bytes, liveBytes }: Usage, factor: number): boolean {
     return bytes > Math.max(factor * liveBytes, liveBytes + 2 * this.#options.valueFileBytesMin);
   }
 
-  async #isLive({ number }: ValueFile, key: Uint8Array, offset: number): Promise<boolean> {
-    const stored = await this.#host.getStored(key);
-    const pointer = stored === undefined ? null : decodePointer(stored);
-    return pointer?.file === number && pointer.offset === offset;
+  /** Resolves with the records of a file to which their keys still point. */
+  async #liveAmong<T extends Pick<ValueRecord, 'key' | 'offset'>>(
+    file: ValueFile,
+    records: readonly T[],
+  ): Promise<T[]> {
+    const live: T[] = [];
+    for (const record of records) {
+      if (++this.#lookups % LOOKUPS_PER_TURN === 0) await nextTurn();
+      const found = this.#host.getStored(record.key);
+      const stored = found instanceof Promise ? await found : found;
+      const pointer = stored === undefined ? null : decodePointer(stored);
+      if (pointer?.file === file.number && pointer.offset === record.offset) live.push(record);
+    }
+    return live;
   }
 
   /** Moves the values of one file back into LevelDB. */
@@ -148,7 +165,12 @@ export class Collector {
   /** Returns whether this many bytes can be rewritten safely. A write that finds the disk full would stop the node. */
   #hasRoomFor(bytes: number): boolean {
     const { freeBytes, reserveBytes } = this.#diskSpace();
-    return freeBytes - bytes > Math.min(reserveBytes / 2, 2 * this.#options.valueFileBytesMax);
+    const { valueFileBytesMax, writeBufferBytes } = this.#options;
+    // Using the reserve would abort the snapshot, which may be what frees the disk.
+    if (this.#host.hasSnapshot()) return freeBytes - bytes > reserveBytes;
+    // Deleting a file without live values needs little more than a flush of the memtable.
+    const marginBytes = bytes === 0 ? 1.25 * writeBufferBytes : 2 * valueFileBytesMax;
+    return freeBytes - bytes > Math.min(reserveBytes / 2, marginBytes);
   }
 
   /** Rewrites the live values of the emptiest files, and resolves with those files. */
@@ -156,7 +178,7 @@ export class Collector {
     const all = usageOf(this.#log.set.byNumber.values());
     if (!this.#exceeds(all, SPACE_ON_FULL_DISK.start)) return [];
     const { freeBytes, reserveBytes } = this.#diskSpace();
-    const space = freeBytes < 2 * reserveBytes ? SPACE_ON_FULL_DISK : SPACE;
+    const space = freeBytes < 2 * reserveBytes && !this.#host.hasSnapshot() ? SPACE_ON_FULL_DISK : SPACE;
     const collected: ValueFile[] = [];
     let rewrittenBytes = 0;
     for (let ratio = space.start; usageOf(collected).bytes < all.bytes * DELETE_FRACTION; ratio = space.end) {
@@ -180,8 +202,7 @@ export class Collector {
     let live: ValueRecord[] = [];
     let liveBytes = 0;
     for await (const records of file.records(file.bytes)) {
-      for (const record of records) {
-        if (!(await this.#isLive(file, record.key, record.offset))) continue;
+      for (const record of await this.#liveAmong(file, records)) {
         live.push(record);
         liveBytes += record.value.length;
       }
@@ -193,12 +214,7 @@ export class Collector {
   }
 
   #rewriteRecords(file: ValueFile, records: readonly ValueRecord[]): Promise<void> {
-    return this.#host.rewrite(async () => {
-      const writes: StoreWrite[] = [];
-      for (const record of records)
-        if (await this.#isLive(file, record.key, record.offset)) writes.push(record);
-      return writes;
-    });
+    return this.#host.rewrite(() => this.#liveAmong(file, records));
   }
 
   async #delete(files: readonly ValueFile[]): Promise<void> {

@@ -9,6 +9,8 @@ export interface ValueHost {
   pageStored(range: PageRange): Promise<Page>;
   /** Calls `prepare` while no other write runs, and writes its result before any other write. */
   rewrite(prepare: () => Promise<readonly StoreWrite[]>): Promise<void>;
+  /** Returns whether an outgoing snapshot keeps files open, so that deleting them frees no space yet. */
+  hasSnapshot(): boolean;
   /** Makes all finished writes durable. */
   sync(): Promise<void>;
   /** Durably adds key ranges to those that are lost to damage. */

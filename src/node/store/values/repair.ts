@@ -74,15 +74,25 @@ class Repair {
     this.#host = host;
   }
 
-  /** Opens and verifies the files, and resolves with the damage, which includes `known`. */
-  async open(known: StoreDamage | null): Promise<StoreDamage[]> {
+  /** Verifies and notes the records of a file that follow the known ones, up to offset `end`. Rejects with StoreDamage. */
+  async #readOn(file: ValueFile, end: number): Promise<void> {
+    for await (const records of file.records(end, file.bytes))
+      for (const record of records) this.#log.addRecord(file, record);
+  }
+
+  /** Opens and verifies the files, and resolves with the damage, which includes the known one. */
+  async open({ knownDamage: known, hasLostRows }: OpenOptions): Promise<StoreDamage[]> {
     const opened: ValueFile[] = [];
     const read = async (number: number, bytes: number): Promise<void> => {
-      const file = this.#log.open(number, bytes);
+      const file = this.#log.open(number);
       opened.push(file);
-      for await (const records of file.records(bytes))
-        for (const record of records) this.#log.addRecord(file, record);
-      if (bytes > 0) this.#intact.set(number, file);
+      await this.#readOn(file, bytes);
+      if (hasLostRows) {
+        // One block can hold the rows of all files. Listing them again saves copying all their values.
+        await file.handle.sync();
+        await catchDamage(this.#readOn(file, file.handle.stat().size));
+      }
+      if (file.bytes > 0) this.#intact.set(number, file);
     };
     const lengths = new Map(this.#log.listDirectory().map((number) => [number, 0]));
     for await (const rows of storedPages(this.#host, FILE_ROWS))
@@ -156,7 +166,10 @@ class Repair {
       lostSince.push(...unrecorded);
       if (writes.length > 0) await this.#host.rewrite(async () => writes);
     }
-    await this.#host.rewrite(async () => [...this.#suspect.keys()].map((number) => fileRow(number, null)));
+    await this.#host.rewrite(async () => [
+      ...Array.from(this.#intact, ([number, { bytes }]) => fileRow(number, bytes)),
+      ...Array.from(this.#suspect.keys(), (number) => fileRow(number, null)),
+    ]);
     await this.#host.sync();
     return lostSince;
   }
@@ -179,10 +192,11 @@ interface OpenOptions {
 export async function openValueLog(
   log: ValueLog,
   host: ValueHost,
-  { hasLostRows, knownDamage, repairsDamage }: OpenOptions,
+  options: OpenOptions,
 ): Promise<FileRepair[]> {
+  const { hasLostRows, repairsDamage } = options;
   const repair = new Repair(log, host);
-  const found = await repair.open(knownDamage);
+  const found = await repair.open(options);
   if (found.length > 0 && !repairsDamage) throw found[0];
   const repairs: FileRepair[] = [];
   if (found.length > 0 || hasLostRows) {

@@ -35,9 +35,9 @@ export class ValueFile {
     this.samples = new FileSamples(expectedBytes);
   }
 
-  /** Reads and verifies the records of the first `length` bytes, in batches. Throws StoreDamage. */
-  async *records(length: number): AsyncGenerator<ValueRecord[]> {
-    for (let start = 0, wanted = READ_BYTES; start < length; ) {
+  /** Reads and verifies the records from offset `from` to offset `length`, in batches. Throws StoreDamage. */
+  async *records(length: number, from = 0): AsyncGenerator<ValueRecord[]> {
+    for (let start = from, wanted = READ_BYTES; start < length; ) {
       const chunk = await this.handle.read(Buffer.allocUnsafe(Math.min(wanted, length - start)), start);
       const records: ValueRecord[] = [];
       let at = 0;

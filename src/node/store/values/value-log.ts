@@ -58,9 +58,10 @@ export class ValueLog {
   }
 
   /** Opens a file of the directory. Its records are unknown until they are added to it. Throws StoreDamage. */
-  open(number: number, expectedBytes: number): ValueFile {
+  open(number: number): ValueFile {
     this.#lastNumber = Math.max(this.#lastNumber, number);
-    return new ValueFile(number, this.#directory.open(valueFileName(number)), expectedBytes);
+    const handle = this.#directory.open(valueFileName(number));
+    return new ValueFile(number, handle, handle.stat().size);
   }
 
   /** Adds files to the set. */
