@@ -993,6 +993,6 @@ export const BACKUP_KEY_CHARACTERS_MIN = 16;
 // ---------------------------------------------------------------- the value log
 
 /** Stored values of at least this size are kept in the value log. For smaller ones, the extra work outweighs the gain. */
-export const VALUE_LOG_BYTES_MIN = 4_096;
+export const VALUE_LOG_BYTES_MIN = 1_024;
 /** The protocol gate at which nodes begin to use the value log. From then on, going back needs preparation anyway. */
 export const VALUE_LOG_PROTOCOL = 7;
