@@ -195,6 +195,18 @@ describe('a value in the value log', () => {
     expect([rows.length, more]).toEqual([3, true]);
   });
 
+  it.each([false, true])('shares a read with its neighbours in a page (reverse: %s)', async (reverse) => {
+    const fixture = await open();
+    await fixture.put(span(0, 16));
+    await fixture.put([5]);
+    const reads = vi.spyOn(OpenFile.prototype, 'readSync');
+    const asyncReads = vi.spyOn(OpenFile.prototype, 'read');
+    const { rows } = await fixture.store.page({ ...ALL, reverse });
+    expectRows({ rows: reverse ? rows.toReversed() : rows }, fixture.model);
+    // Five records before the moved one and ten after it, at most four in a read.
+    expect(reads.mock.calls.length + asyncReads.mock.calls.length).toBe(2 + 1 + 3);
+  });
+
   it.each([1, 1_024])('may look like a pointer (threshold of %i bytes)', async (valueLogBytesMin) => {
     const fixture = await open();
     await fixture.put([0]);

@@ -11,7 +11,7 @@ import { hashOfKey } from '../../common/bytes.ts';
 import { DiskError } from '../../common/disk/disk.ts';
 import { StoreDamage, type StoreFiles } from '../../common/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
-import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
+import type { Page, PageRange, RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
@@ -19,13 +19,11 @@ import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { readPage } from './sorted-runs.ts';
 import type { TableSet } from './table-set.ts';
-import { decodePointer, type ValueFileSet, ValueLog, withoutFileRows } from './values/index.ts';
+import { decodePointer, resolveRows, type ValueFileSet, ValueLog, withoutFileRows } from './values/index.ts';
 import { OpenViews, type StoreState } from './views.ts';
 
 const ROW_CACHE_ADMIT_EVERY = 16;
 const IDLE_REFRESH_FACTOR = 10;
-/** The number of values that one page reads at a time on worker threads, which the WAL needs too. */
-const PAGE_READS_MAX = 4;
 
 /**
  * Reads a store's rows from recent writes and verified tables, and runs the background verification. Failures
@@ -130,25 +128,11 @@ export class StoreReader {
   page(range: PageRange, state: StoreState): Promise<Page> {
     const { values } = state;
     if (values.byNumber.size === 0) return this.pageStored(range, state);
-    return this.#withValues(
-      async () => this.#resolvePage(await this.pageStored(withoutFileRows(range), state), values),
-      values,
-    );
-  }
-
-  async #resolvePage(page: Page, values: ValueFileSet): Promise<Page> {
-    const rows: StoreRow[] = page.rows;
-    const waiting = rows.entries();
-    const work = async (): Promise<void> => {
-      for (const [at, { key, value: stored }] of waiting) {
-        const value = this.#resolve(key, stored, values, false);
-        if (value !== stored) rows[at] = { key, value: value instanceof Promise ? await value : value };
-      }
-    };
-    // The files must stay open until every worker has stopped, even if one has failed.
-    const results = await Promise.allSettled(Array.from({ length: PAGE_READS_MAX }, work));
-    for (const result of results) if (result.status === 'rejected') throw result.reason;
-    return page;
+    return this.#withValues(async () => {
+      const page = await this.pageStored(withoutFileRows(range), state);
+      await resolveRows(page.rows, values).catch((error: unknown) => this.fail(error));
+      return page;
+    }, values);
   }
 
   /** Works like `page`, but returns the pointers of values that are in the value log, and the rows that list its files. */

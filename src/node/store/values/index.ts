@@ -2,6 +2,7 @@
 export { Collector } from './collector.ts';
 export { decodePointer, parseValueFileName, pointedBytes, withoutFileRows } from './format.ts';
 export type { ValueHost } from './host.ts';
+export { resolveRows } from './page-values.ts';
 export { openValueLog } from './repair.ts';
 export type { ValueFile, ValueFileSet } from './value-file.ts';
 export { ValueLog } from './value-log.ts';

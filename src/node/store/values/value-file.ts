@@ -4,11 +4,11 @@
  * INVARIANT: a file stays open, even after it is deleted, until the last set that contains it is released.
  */
 import { compareAt } from '../../../common/bytes.ts';
-import { crc32c, crc32cBetween } from '../../../common/crc32c.ts';
+import { crc32cBetween } from '../../../common/crc32c.ts';
 import { type OpenFile, StoreDamage } from '../../../common/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import { RefCount } from '../ref-count.ts';
-import { type Pointer, RECORD_HEADER_BYTES, valueFileName } from './format.ts';
+import { type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';
 import { FileSamples } from './samples.ts';
 
 const READ_BYTES = 1024 * 1024;
@@ -71,19 +71,19 @@ export class ValueFile {
     return new StoreDamage(this.handle.name, `the record at ${offset} fails its checksum`);
   }
 
+  /** Returns the value of a key from its record, which begins at `at` in `bytes`. Throws StoreDamage. */
+  verify(key: Uint8Array, { offset, valueBytes, checksum }: Pointer, bytes: Buffer, at: number): Buffer {
+    const keyAt = at + RECORD_HEADER_BYTES;
+    const end = keyAt + key.length + valueBytes;
+    if (crc32cBetween(bytes, keyAt, end) !== checksum || compareAt(bytes, keyAt, key.length, key) !== 0)
+      throw this.#damageAt(offset);
+    return bytes.subarray(keyAt + key.length, end);
+  }
+
   /** Reads the value of a key, synchronously if `blocking` is set or the disk has been fast. Throws StoreDamage. */
-  read(
-    key: Uint8Array,
-    { offset, valueBytes, checksum }: Pointer,
-    loader: BlockLoader,
-    blocking: boolean,
-  ): Buffer | Promise<Buffer> {
-    const verify = (bytes: Buffer): Buffer => {
-      if (crc32c(bytes) !== checksum || compareAt(bytes, 0, key.length, key) !== 0)
-        throw this.#damageAt(offset);
-      return bytes.subarray(key.length);
-    };
-    const bytes = loader.read(this.handle, offset + RECORD_HEADER_BYTES, key.length + valueBytes, blocking);
+  read(key: Uint8Array, pointer: Pointer, loader: BlockLoader, blocking: boolean): Buffer | Promise<Buffer> {
+    const verify = (bytes: Buffer): Buffer => this.verify(key, pointer, bytes, 0);
+    const bytes = loader.read(this.handle, pointer.offset, recordBytes(key, pointer.valueBytes), blocking);
     return bytes instanceof Promise ? bytes.then(verify) : verify(bytes);
   }
 
@@ -99,14 +99,14 @@ export class ValueFile {
 /** An immutable, reference-counted set of files. The creator holds the first reference and must release it. */
 export class ValueFileSet {
   readonly byNumber: ReadonlyMap<number, ValueFile>;
-  readonly #loader: BlockLoader;
+  readonly loader: BlockLoader;
   readonly refs = new RefCount(() => {
     for (const file of this.byNumber.values()) file.release();
   });
 
   constructor(files: readonly ValueFile[], loader: BlockLoader) {
     this.byNumber = new Map(files.map((file) => [file.number, file]));
-    this.#loader = loader;
+    this.loader = loader;
     for (const file of files) file.retain();
   }
 
@@ -119,11 +119,16 @@ export class ValueFileSet {
     return this.files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
+  /** Returns the file to which a pointer leads. Throws StoreDamage. */
+  fileOf(number: number): ValueFile {
+    const file = this.byNumber.get(number);
+    if (file === undefined) throw new StoreDamage(valueFileName(number), 'it is missing');
+    return file;
+  }
+
   /** Reads the value to which a key's pointer leads, like `ValueFile.read`. The files stay open until it has finished. */
   read(key: Uint8Array, pointer: Pointer, blocking: boolean): Buffer | Promise<Buffer> {
-    const file = this.byNumber.get(pointer.file);
-    if (file === undefined) throw new StoreDamage(valueFileName(pointer.file), 'it is missing');
-    const value = file.read(key, pointer, this.#loader, blocking);
+    const value = this.fileOf(pointer.file).read(key, pointer, this.loader, blocking);
     return value instanceof Promise ? this.refs.retainDuring(value) : value;
   }
 }
