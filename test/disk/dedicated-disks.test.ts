@@ -2,6 +2,9 @@
  * Nodes whose data directories are file systems of their own: one that fills up, and ones whose power is cut, of one node and of all at
  * once. Under load; nothing that was acknowledged at quorum is lost.
  */
+import { randomBytes } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, expect } from 'vitest';
 import { fullDiskFault, powerCutFaults } from '../../lab/chaos/faults/dedicated-disks.ts';
 import { missingPowerCutDisk, missingTmpfsDisk, PowerCutDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
@@ -53,6 +56,51 @@ faultTest(
       { acks: ['quorum', 'all'], paceMs: 5 },
     );
     await expectEqualReplicas(cluster, PARTITIONS);
+  },
+);
+
+faultTest(
+  missingPowerCutDisk(),
+  'keeps every large value when the power is cut while the value log collects garbage',
+  async () => {
+    const { cluster, disks } = await startOn((path) => PowerCutDisk.mount(path, 1024 * MIB));
+    const [, all] = powerCutFaults(disks);
+    const client = connect(cluster.url, { requestTimeoutMs: 120_000 });
+    const db = client.keyspace<Uint8Array>('large', { codec: 'bytes' });
+    const model = new Map<string, Buffer>();
+    let [writtenBytes, isOver] = [0, false];
+    const write = async (_: unknown, writer: number): Promise<void> => {
+      while (!isOver) {
+        const [key, value] = [`${writer}:${Math.floor(Math.random() * 40)}`, randomBytes(64 * 1024)];
+        await db.put(key, value);
+        model.set(key, value);
+        writtenBytes += value.length;
+      }
+    };
+    try {
+      const writing = Promise.all(Array.from({ length: 4 }, write));
+      const cutting = async (): Promise<void> => {
+        for (let cuts = 0; cuts < 3; cuts++) {
+          const wanted = writtenBytes + 40 * MIB;
+          await eventually(
+            'more writes',
+            async (say) => writtenBytes >= wanted || say(`${writtenBytes} bytes`),
+          );
+          await injectAndRecover(cluster, all!, { holdMs: 200 });
+        }
+      };
+      await Promise.all([writing, cutting().finally(() => (isOver = true))]);
+      for (const [key, value] of model) expect(value.equals((await db.get(key))!), key).toBe(true);
+      await expectEqualReplicas(cluster, PARTITIONS);
+      for (const node of cluster.nodes) {
+        expect(await node.logged('replica_damaged'), node.name).toEqual([]);
+        const files = readdirSync(join(node.data, 'store')).filter((name) => name.endsWith('.values'));
+        // The first file has been collected.
+        expect(files.sort()[0]! > '000001.values', `${files}`).toBe(true);
+      }
+    } finally {
+      client.destroy();
+    }
   },
 );
 
