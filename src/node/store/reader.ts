@@ -130,7 +130,7 @@ export class StoreReader {
     if (values.byNumber.size === 0) return this.pageStored(range, state);
     return this.#withValues(async () => {
       const page = await this.pageStored(withoutFileRows(range), state);
-      await resolveRows(page.rows, values).catch((error: unknown) => this.fail(error));
+      await resolveRows(page.rows, values);
       return page;
     }, values);
   }
