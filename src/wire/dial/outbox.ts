@@ -1,7 +1,8 @@
 /**
  * The outbox is the coalescing send queue of a stream. Items, such as requests or replies, that are pushed
  * during one event-loop callback, including its promise jobs, are sent as one message. With
- * `waitsForTurn`, so are those of a whole turn of the loop. The outbox owns the queue, its limits and the byte count, and the caller composes
+ * `waitsForTurn`, so are those of a whole turn of the loop.
+ * The outbox owns the queue, its limits and the byte count, and the caller composes
  * and writes the messages. Sending a message costs as much as many operations, so this batching is the source
  * of a stream's throughput. Items are sent in the order in which they were pushed.
  * INVARIANT: at most IN_TRANSPORT_MAX messages are pending in the transport (the socket or gRPC call). All

@@ -15,7 +15,7 @@ import type { ValueLog } from './value-log.ts';
 /**
  * The ratios of all bytes to live bytes at which collection starts and ends, and above which writes are slowed down. The
  * higher they are, the less is rewritten. The margin to 2 is for the error of the estimates, and for files that
- * await their deletion. Under random overwrites, these cost about a third of a byte per byte.
+ * await their deletion. Under random overwrites, about a third of a byte is rewritten per byte written.
  */
 const SPACE = { start: 1.8, end: 1.76, behind: 1.86 };
 const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05 };
@@ -24,7 +24,7 @@ const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05 };
  * `behind` by up to `span`, so that writes settle at the rate that collection achieves.
  */
 const PAUSE_MS_PER_MIB = { min: 10, max: 100, span: 0.06 };
-/** The number of files from before the start of the process whose samples a step checks. */
+/** The number of files whose samples one step checks after startup. */
 const PROBED_FILES_PER_STEP = 32;
 /** Lookups of keys are mostly synchronous, and this many hold up the event loop for a millisecond or two. */
 const LOOKUPS_PER_TURN = 256;
@@ -60,8 +60,8 @@ export class Collector {
   readonly #host: ValueHost;
   readonly #options: LevelStoreOptions;
   /**
-   * The files from before the store was opened whose samples are not yet checked. Their keys may have been written
-   * before that. Null until the first step.
+   * The files whose samples have not been checked since the store was opened. Samples taken at startup may already be
+   * garbage. Null until the first step.
    */
   #unchecked: ValueFile[] | null = null;
   #lookups = 0;

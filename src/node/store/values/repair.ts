@@ -75,7 +75,7 @@ class Repair {
   }
 
   /** Verifies and notes the records of a file that follow the known ones, up to offset `end`. Rejects with StoreDamage. */
-  async #readOn(file: ValueFile, end: number): Promise<void> {
+  async #verifyUpTo(file: ValueFile, end: number): Promise<void> {
     for await (const records of file.records(end, file.bytes))
       for (const record of records) this.#log.addRecord(file, record);
   }
@@ -86,11 +86,11 @@ class Repair {
     const read = async (number: number, bytes: number): Promise<void> => {
       const file = this.#log.open(number);
       opened.push(file);
-      await this.#readOn(file, bytes);
+      await this.#verifyUpTo(file, bytes);
       if (hasLostRows) {
         // One block can hold the rows of all files. Listing them again saves copying all their values.
         await file.handle.sync();
-        await catchDamage(this.#readOn(file, file.handle.stat().size));
+        await catchDamage(this.#verifyUpTo(file, file.handle.stat().size));
       }
       if (file.bytes > 0) this.#intact.set(number, file);
     };

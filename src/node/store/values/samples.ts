@@ -16,7 +16,7 @@ export interface Sample {
   readonly hash: number;
   readonly offset: number;
   readonly bytes: number;
-  readonly of: FileSamples;
+  readonly owner: FileSamples;
 }
 
 /** The samples of one file that are not known to be garbage. */
@@ -48,12 +48,12 @@ export class SampleIndex {
   readonly #byHash = new Map<number, Sample[]>();
 
   /** Notes the next record of a file, which lies from `offset` to `end`. */
-  addRecord(of: FileSamples, key: Uint8Array, offset: number, end: number): void {
-    const bytes = of.weighNext(end);
+  addRecord(owner: FileSamples, key: Uint8Array, offset: number, end: number): void {
+    const bytes = owner.weighNext(end);
     if (bytes === 0) return;
-    const sample = { key: toLatin1(key), hash: hashOfKey(key), offset, bytes, of };
-    of.live.add(sample);
-    of.liveBytes += bytes;
+    const sample = { key: toLatin1(key), hash: hashOfKey(key), offset, bytes, owner };
+    owner.live.add(sample);
+    owner.liveBytes += bytes;
     this.#byHash.set(sample.hash, [...(this.#byHash.get(sample.hash) ?? []), sample]);
   }
 
@@ -67,9 +67,9 @@ export class SampleIndex {
 
   /** Notes that a sampled record is garbage, unless that is known. */
   drop(sample: Sample): void {
-    if (!sample.of.live.delete(sample)) return;
-    // Rounding errors must not leave a file without samples with live bytes, or with fewer than none.
-    sample.of.liveBytes = sample.of.live.size === 0 ? 0 : sample.of.liveBytes - sample.bytes;
+    if (!sample.owner.live.delete(sample)) return;
+    // The weights are fractions, so subtracting all of them may not give exactly 0.
+    sample.owner.liveBytes = sample.owner.live.size === 0 ? 0 : sample.owner.liveBytes - sample.bytes;
     const others = this.#byHash.get(sample.hash)!.filter((other) => other !== sample);
     if (others.length === 0) this.#byHash.delete(sample.hash);
     else this.#byHash.set(sample.hash, others);
