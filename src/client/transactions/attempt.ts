@@ -50,6 +50,10 @@ export class Attempt {
   readonly #prefetched = new Map<string, Promise<StoredEntry>>();
   #size: TransactionSize = { reads: 0, items: 0, dependentItems: 0, itemBytes: 0, keyBytes: 0 };
   #hasEnded = false;
+  /** The deferred steps that have not started. */
+  readonly #deferred: (() => Promise<void>)[] = [];
+  /** Settles when the deferred steps that have started are finished. Null if none has started. */
+  #deferredRun: Promise<void> | null = null;
 
   /** Creates an attempt. The client must know the cluster's number of partitions. */
   constructor(context: KeyspaceContext, deadline: CallDeadline) {
@@ -65,6 +69,22 @@ export class Attempt {
   #checkOpen(): void {
     if (this.#hasEnded)
       throw invalid('the transaction has ended; await its reads inside its function, and do not keep `tx`');
+  }
+
+  /**
+   * Adds a step that runs before the commit, after the steps that were deferred earlier. A synchronous write that
+   * has to read first uses this. An error of the step fails the transaction like an error of its function.
+   */
+  defer(step: () => Promise<void>): void {
+    this.#checkOpen();
+    this.#deferred.push(step);
+  }
+
+  /** Runs the deferred steps, one at a time. Returns null if there never were any. A step must not call this. */
+  runDeferred(): Promise<void> | null {
+    for (const step of this.#deferred.splice(0))
+      this.#deferredRun = (this.#deferredRun ?? Promise.resolve()).then(step);
+    return this.#deferredRun;
   }
 
   /** Counts growth of the transaction, unless that would exceed a limit. */

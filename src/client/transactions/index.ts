@@ -2,7 +2,8 @@
  * Implements transactions and cluster snapshots in the SDK (docs/internals/transactions.md). Start reading at
  * run.ts for a transaction, and at snapshot.ts for a snapshot.
  */
-export type { TransactionOptions } from './run.ts';
+export type { Attempt } from './attempt.ts';
+export { runAttempts, type TransactionOptions } from './run.ts';
 export { Snapshot, SnapshotKeyspace } from './snapshot.ts';
 export { type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';
 export {

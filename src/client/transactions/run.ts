@@ -177,6 +177,8 @@ class Run<R> {
       if (marker?.found)
         return { value: this.#decodeMarker(marker), isRepeat: true, receipt: null, isFenced: false };
       value = await this.#body(attempt);
+      const deferred = attempt.runDeferred();
+      if (deferred !== null) await deferred;
       if (this.#marker !== null) attempt.write(this.#encodeMarker(value));
     } catch (error) {
       return this.#onBodyError(attempt, error);

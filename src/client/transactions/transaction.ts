@@ -58,6 +58,11 @@ export class Transaction<T = unknown> {
     this.#attempt = attempt;
   }
 
+  /** @internal The attempt that this object belongs to, for the features that are built on transactions. */
+  get attempt(): Attempt {
+    return this.#attempt;
+  }
+
   /**
    * Reads a value. Resolves with `undefined` for an absent key. The transaction commits only if nothing else has
    * written the key since. Rejects with COUNTER_SALTED for a salted counter, with BATCH_TOO_LARGE beyond 4,096
