@@ -23,6 +23,7 @@ export default {
     'docs/CONSISTENCY.md',
     'docs/LIMITS.md',
     'docs/HOT-KEYS.md',
+    'docs/CIRCUIT-BREAKER.md',
     'docs/TRACING.md',
     'docs/DIAGNOSTICS-CHANNELS.md',
   ],

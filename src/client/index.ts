@@ -149,6 +149,10 @@ export {
 } from './calls/index.ts';
 export type {
   AttemptTrace,
+  CircuitBreakerOptions,
+  CircuitChange,
+  CircuitEvent,
+  CircuitState,
   ClientEvents,
   ClientLogger,
   OperationTrace,

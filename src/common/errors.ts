@@ -52,6 +52,8 @@ export const ERROR_CODES = {
   CANCELLED: 'The caller cancelled the request.',
   CLOSED: 'The client is closed.',
   UNAVAILABLE: 'The other side cannot be reached.',
+  CIRCUIT_OPEN:
+    'The circuit breaker of the client found the partition unavailable; retry after `retryAfterMs`.',
   SHUTTING_DOWN: 'The process is stopping; another one takes over.',
   DAMAGED:
     'Stored bytes failed their checksum; the replica is being repaired from the others, if there are any.',

@@ -22,8 +22,15 @@ import {
   checkOptionNames,
   invalid,
   isCodecName,
+  isIntegerIn,
 } from '../calls/index.ts';
-import { type ClientLogger, RETRY_DEFAULTS, type RetryOptions } from '../engine/index.ts';
+import {
+  CIRCUIT_BREAKER_DEFAULTS,
+  type CircuitBreakerOptions,
+  type ClientLogger,
+  RETRY_DEFAULTS,
+  type RetryOptions,
+} from '../engine/index.ts';
 import { type AccessOptions, credentialsOf } from './credentials.ts';
 
 /** Options of `connect`. */
@@ -65,6 +72,11 @@ export interface ConnectOptions extends AccessOptions {
   /** Backoff, retry budget and attempt timeout settings. */
   readonly retry?: Partial<RetryOptions>;
   /**
+   * Makes the calls for an unavailable partition fail at once with CIRCUIT_OPEN, instead of waiting for their
+   * timeout (docs/CIRCUIT-BREAKER.md). `true` uses the default thresholds. Defaults to false.
+   */
+  readonly circuitBreaker?: boolean | CircuitBreakerOptions;
+  /**
    * The maximum size of the calls that are queued in the client during a burst, in bytes. Each call counts as
    * its keys and values plus 1 KiB. Defaults to 256 MiB. Calls beyond the limit are rejected with OVERLOADED.
    * Cannot be combined with `operationsMax` or `operationBytesMax`.
@@ -88,12 +100,16 @@ export interface ConnectOptions extends AccessOptions {
 
 /** Connection options with every default filled in. */
 export interface ResolvedOptions
-  extends Required<Omit<ConnectOptions, 'ack' | 'logger' | 'recorder' | keyof AccessOptions>> {
+  extends Required<
+    Omit<ConnectOptions, 'ack' | 'circuitBreaker' | 'logger' | 'recorder' | keyof AccessOptions>
+  > {
   /** The TLS context and login. Null for plain-text connections. */
   readonly credentials: Credentials | null;
   /** The default acknowledgement level of writes. Null means that the cluster's default applies. */
   readonly ack: Ack | null;
   readonly retry: RetryOptions;
+  /** The thresholds of the circuit breaker. Null if it is off. */
+  readonly circuitBreaker: Required<CircuitBreakerOptions> | null;
   /** The maximum size of queued calls, in bytes. 0 disables queueing. */
   readonly waitingBytesMax: number;
   readonly logger: ClientLogger | undefined;
@@ -110,6 +126,7 @@ const CONNECT_NAMES: ReadonlySet<string> = new Set([
   'codec',
   'ack',
   'retry',
+  'circuitBreaker',
   'waitingBytesMax',
   'operationsMax',
   'operationBytesMax',
@@ -122,6 +139,7 @@ const CONNECT_NAMES: ReadonlySet<string> = new Set([
 ]);
 
 const RETRY_NAMES: ReadonlySet<string> = new Set(Object.keys(RETRY_DEFAULTS));
+const CIRCUIT_BREAKER_NAMES: ReadonlySet<string> = new Set(Object.keys(CIRCUIT_BREAKER_DEFAULTS));
 
 /** Returns the codec, or the fallback if none is given. */
 export function checkCodec(codec: CodecName | undefined, fallback: CodecName): CodecName {
@@ -145,6 +163,30 @@ function resolveRetry(retry: Partial<RetryOptions> | undefined): RetryOptions {
     budgetPerSecond: checkField('budgetPerSecond', 1, 1e6),
     budgetRatio: checkField('budgetRatio', 0, 1),
     attemptMsMin: checkField('attemptMsMin', 1, REQUEST_TIMEOUT_MS_MAX),
+  };
+}
+
+function resolveCircuitBreaker(
+  option: ConnectOptions['circuitBreaker'] = false,
+): ResolvedOptions['circuitBreaker'] {
+  if (typeof option === 'boolean') return option ? CIRCUIT_BREAKER_DEFAULTS : null;
+  checkOptionNames('circuitBreaker', option, CIRCUIT_BREAKER_NAMES);
+  const checkMs = (name: keyof CircuitBreakerOptions): number =>
+    checkNumber(
+      `circuitBreaker.${name}`,
+      option[name],
+      CIRCUIT_BREAKER_DEFAULTS[name],
+      1,
+      REQUEST_TIMEOUT_MS_MAX,
+    );
+  const { probeFailures = CIRCUIT_BREAKER_DEFAULTS.probeFailures } = option;
+  if (!isIntegerIn(probeFailures, 1))
+    throw invalid('circuitBreaker.probeFailures must be a whole number of at least 1');
+  return {
+    probeAfterMs: checkMs('probeAfterMs'),
+    probeTimeoutMs: checkMs('probeTimeoutMs'),
+    probeFailures,
+    probeIntervalMs: checkMs('probeIntervalMs'),
   };
 }
 
@@ -210,6 +252,7 @@ export function resolveOptions(
     codec: checkCodec(merged.codec, 'msgpack'),
     ack: checkAck(merged.ack, null),
     retry: resolveRetry(merged.retry),
+    circuitBreaker: resolveCircuitBreaker(merged.circuitBreaker),
     waitingBytesMax: resolveWaitingBytesMax(merged),
     operationsMax: checkLimit('operationsMax', CLIENT_OPERATIONS_MAX, 1e7),
     operationBytesMax: checkLimit('operationBytesMax', CLIENT_OPERATION_BYTES_MAX, 2 ** 40),

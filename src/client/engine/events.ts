@@ -1,6 +1,6 @@
 /**
- * Reports a client's connection and topology events through a typed event emitter and a logger. Connection
- * events are also published on diagnostics channels shared by all clients (docs/DIAGNOSTICS-CHANNELS.md).
+ * Reports a client's connection, circuit and topology events through a typed event emitter and a logger. The
+ * first two are also published on diagnostics channels shared by all clients (docs/DIAGNOSTICS-CHANNELS.md).
  * An `error` event without a listener never throws, because a problem with one connection should not
  * terminate the process.
  */
@@ -8,6 +8,13 @@ import { AsyncResource } from 'node:async_hooks';
 import { type Channel, channel } from 'node:diagnostics_channel';
 import { EventEmitter } from 'node:events';
 import type { RingkeepError } from '../../common/errors.ts';
+import type { CircuitChange } from './circuits.ts';
+
+/** A change of state in the circuit breaker (docs/CIRCUIT-BREAKER.md). */
+export interface CircuitEvent extends CircuitChange {
+  /** The error of the partition's latest failed probe. Null if the circuit has closed. */
+  readonly error: RingkeepError | null;
+}
 
 /** Events of a client and their arguments. */
 export interface ClientEvents {
@@ -20,6 +27,8 @@ export interface ClientEvents {
   disconnect: [{ readonly address: string; readonly error: RingkeepError }];
   /** The client received a topology with this `revision` (direct mode only). Revisions only increase. */
   topology: [{ readonly revision: number }];
+  /** The circuit of a partition has changed its state. Emitted only with the option `circuitBreaker`. */
+  circuit: [CircuitEvent];
   /**
    * A connection could not be opened, or the cluster is not the one expected. Operations report their own
    * errors.
@@ -32,16 +41,17 @@ export interface ClientEvents {
  * `message` is constant for each kind of event.
  */
 export interface ClientLogger {
-  /** Logs topology updates; see {@link ClientLogger} for `fields` and `message`. */
+  /** Logs topology updates and the probes of open circuits; see {@link ClientLogger} for `fields` and `message`. */
   debug(fields: object, message: string): void;
-  /** Logs established and lost connections; see {@link ClientLogger} for `fields` and `message`. */
+  /** Logs established and lost connections, and closed circuits; see {@link ClientLogger} for `fields` and `message`. */
   info(fields: object, message: string): void;
-  /** Logs failed connection attempts; see {@link ClientLogger} for `fields` and `message`. */
+  /** Logs failed connection attempts and opened circuits; see {@link ClientLogger} for `fields` and `message`. */
   warn(fields: object, message: string): void;
 }
 
 const connects = channel('ringkeep:connect');
 const disconnects = channel('ringkeep:disconnect');
+const circuits = channel('ringkeep:circuit');
 const errors = channel('ringkeep:error');
 
 /** Emits events and writes them to the logger. */
@@ -75,6 +85,16 @@ export class ClientReporter {
   topologyUpdated(revision: number): void {
     this.#logger?.debug({ revision }, 'topology updated');
     this.emitter.emit('topology', { revision });
+  }
+
+  circuitChanged(event: CircuitEvent): void {
+    const { partition, state, previous, error } = event;
+    const fields = { partition, code: error?.code, reason: error?.message };
+    if (previous === 'closed') this.#logger?.warn(fields, 'circuit opened');
+    else if (state === 'closed') this.#logger?.info({ partition }, 'circuit closed');
+    else this.#logger?.debug(fields, state === 'open' ? 'circuit still open' : 'circuit half-open');
+    this.#publish(circuits, event);
+    this.#asyncResource.runInAsyncScope(() => this.emitter.emit('circuit', event));
   }
 
   connectionFailed(address: string, error: RingkeepError): void {

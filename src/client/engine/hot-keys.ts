@@ -34,6 +34,8 @@ import type { RequestPipeline } from './request-pipeline.ts';
 export interface HotKeysHost {
   /** Returns the pipeline for the next attempt, or null if there is none yet. */
   route(operation: Operation, now: number): RequestPipeline | null;
+  /** Returns whether the circuit breaker refuses the calls for a partition. */
+  isRefused(partition: number): boolean;
   releaseSequence(operation: Operation): void;
   dispatch(operation: Operation, now: number): void;
 }
@@ -123,7 +125,7 @@ export class HotKeys {
     if (hint.delta !== 0n && hint.delta !== BigInt(operation.spec.delta)) return;
     const choice = Math.floor(this.#clock.random() * (hint.partitions.length + 1));
     const partition = hint.partitions[choice];
-    if (partition === undefined) return;
+    if (partition === undefined || this.#host.isRefused(partition)) return;
     const subCounter = { set: hint.set, home: operation.partition, homeIndex: hint.index };
     operation.salting = { saltIn: partition + 1, subCounter };
     operation.partition = partition;

@@ -3,9 +3,15 @@
  * deduplication, retries and deadlines. Start reading at runner.ts.
  */
 export { CallTimer } from './call-timer.ts';
+export {
+  CIRCUIT_BREAKER_DEFAULTS,
+  type CircuitBreakerOptions,
+  type CircuitChange,
+  type CircuitState,
+} from './circuits.ts';
 export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
-export { type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
+export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
 export { Operation } from './operation.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';

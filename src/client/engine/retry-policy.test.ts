@@ -41,6 +41,7 @@ describe('retryClass', () => {
       'NOT_READY',
       'DAMAGED',
       'ACK_NOT_REACHED',
+      'CIRCUIT_OPEN',
     ];
     expect(later.map(retryClass)).toEqual(later.map(() => 'backoff'));
     expect(retryClass('NOT_LEADER')).toBe('redirect');

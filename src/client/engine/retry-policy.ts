@@ -77,6 +77,9 @@ const RETRIED: ReadonlyMap<ErrorCode, RetryClass> = new Map<ErrorCode, RetryClas
   // attempts.ts normally resends at once after SESSION_TIME, without consulting this table. The backoff
   // applies only if a server repeats the error.
   ['SESSION_TIME', 'backoff'],
+  // The circuit breaker ends a call without an attempt, so the engine never retries this code. Loops that
+  // outlive single calls, such as that of a watch, do.
+  ['CIRCUIT_OPEN', 'backoff'],
 ]);
 
 /** Returns whether an attempt that failed with `code` may be repeated under the same request id. */

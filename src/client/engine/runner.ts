@@ -5,7 +5,7 @@
  * and dispatches the operation again.
  * While many calls are pending, coalescer.ts groups simple calls into coalesced requests that follow the same
  * path, and coalesced-requests.ts completes or splits these. hot-keys.ts decides where operations on salted
- * keys go.
+ * keys go. circuit-breaker.ts, if enabled, refuses the calls for unavailable partitions.
  * One periodic check of all operations (`#sweep`, every SWEEP_MS) enforces all timeouts. It runs only while
  * something is pending, so an idle client does not keep the process alive.
  * INVARIANT: every submitted operation ends exactly once, at the latest in the first periodic check after its
@@ -28,6 +28,8 @@ import { AbortListeners } from './abort-listeners.ts';
 import * as attempts from './attempts.ts';
 import { Backlog, weightOf } from './backlog.ts';
 import type { CallTimer } from './call-timer.ts';
+import { CircuitBreaker } from './circuit-breaker.ts';
+import type { CircuitBreakerOptions } from './circuits.ts';
 import { ClusterInfo } from './cluster-view.ts';
 import { CoalescedRequests } from './coalesced-requests.ts';
 import { Coalescer } from './coalescer.ts';
@@ -89,6 +91,8 @@ export interface RunnerOptions extends DialOptions, RoutesOptions {
   readonly waitingBytesMax?: number;
   /** The number of calls in progress at which coalescing starts. Defaults to COALESCE_FROM. */
   readonly coalesceFrom?: number;
+  /** The thresholds of the circuit breaker, which always uses the system clock. Off if null or absent. */
+  readonly circuitBreaker?: Required<CircuitBreakerOptions> | null;
   /** The source of time, timers and randomness. Defaults to the system clock. */
   readonly clock?: Clock;
 }
@@ -109,6 +113,7 @@ export class OperationRunner {
   readonly #windows: SequenceWindows<Operation>;
   readonly #hedging = new Hedging();
   readonly #hotKeys: HotKeys;
+  readonly #breaker: CircuitBreaker | null;
   readonly #ready = new ReadyWaiters();
   readonly #aborts = new AbortListeners((operation) => this.#cancel(operation));
   /** Queues the operations that cannot start yet during a burst. */
@@ -158,6 +163,7 @@ export class OperationRunner {
     });
     this.#hotKeys = new HotKeys(clock, this.#hedging, {
       route: (operation, now) => this.#routes.route(operation, now),
+      isRefused: (partition) => this.#breaker?.refuses(partition) ?? false,
       releaseSequence: (operation) => this.#releaseSequence(operation),
       dispatch: (operation, now) => this.#dispatch(operation, now),
     });
@@ -179,6 +185,25 @@ export class OperationRunner {
     };
     this.#routes =
       mode === 'routed' ? new RoutedRoutes(host, options) : new DirectRoutes(host, options, this.#hotKeys);
+    this.#breaker = options.circuitBreaker ? this.#createBreaker(options.circuitBreaker) : null;
+  }
+
+  #createBreaker(thresholds: Required<CircuitBreakerOptions>): CircuitBreaker {
+    return new CircuitBreaker(thresholds, {
+      cluster: this.cluster,
+      reporter: this.#options.reporter,
+      inFlight: this.#inFlight,
+      pending: () => this.pendingOperations,
+      hasKeyCopies: (get) => this.#hotKeys.copiesFor(get, this.#clock.now()).length > 0,
+      sendProbe: (probe) => {
+        this.#startSweep();
+        this.#resume(probe, null);
+      },
+      refuse: (operation, error) => {
+        operation.withdraw();
+        this.#fail(operation, error);
+      },
+    });
   }
 
   /** All operations that have not ended. A coalesced request is listed in place of its calls. */
@@ -267,6 +292,8 @@ export class OperationRunner {
   #admissionError(operation: Operation, mustWait: boolean): RingkeepError | null {
     if (this.#closing) return new RingkeepError('CLOSED', 'the client is closed');
     if (operation.spec.signal?.aborted) return attempts.cancelledError(operation);
+    const refusal = this.#breaker?.admit(operation);
+    if (refusal) return refusal;
     const { operationsMax, operationBytesMax, waitingBytesMax = 0 } = this.#options;
     if (mustWait) {
       if (this.#backlog.bytes + weightOf(operation) <= waitingBytesMax) return null;
@@ -310,6 +337,7 @@ export class OperationRunner {
    */
   close(): Promise<void> {
     this.#closing = true;
+    this.#breaker?.stop();
     if (this.#isIdle) this.destroy();
     return this.#dialer.whenClosed();
   }
@@ -322,6 +350,7 @@ export class OperationRunner {
     if (this.#destroyed) return;
     this.#closing = true;
     this.#destroyed = true;
+    this.#breaker?.stop();
     for (const operation of this.pendingOperations) {
       operation.withdraw();
       this.#failWith(operation, 'CLOSED', 'the client was closed', operation.lastError);
@@ -657,7 +686,8 @@ export class OperationRunner {
       this.#routes.ready(now);
       this.#ready.expire(now, this.#routes.lastError());
     }
-    if (this.#isIdle && this.#ready.size === 0) this.#stopSweep();
+    // A probe of the circuit breaker is in flight without counting as a call.
+    if (this.#isIdle && this.#inFlight.size === 0 && this.#ready.size === 0) this.#stopSweep();
   }
 
   #expire(operation: Operation): void {

@@ -116,6 +116,22 @@ async function tryTake(claim: Claim, staleVersion: number, deadline: CallDeadlin
   }
 }
 
+/** Reads the holder's row. A caller that is waiting for the holder also waits for an open circuit to close. */
+async function readHolder(
+  claim: Claim,
+  deadline: CallDeadline,
+  shouldWait: boolean,
+): Promise<Entry | undefined> {
+  for (;;) {
+    try {
+      return await claim.read(deadline.nextOptions);
+    } catch (error) {
+      const isRefused = error instanceof RingkeepError && error.code === 'CIRCUIT_OPEN';
+      if (!isRefused || !shouldWait || !(await deadline.pause(PAUSE_MS_MAX))) throw error;
+    }
+  }
+}
+
 /**
  * Polls the row of a lease or lock, and yields whenever an attempt to acquire it may succeed. The yielded
  * number is the version that the attempt may overwrite, or 0 if the row must be absent. Ends if somebody else
@@ -128,7 +144,7 @@ async function* acquireAttempts(
 ): AsyncGenerator<number> {
   yield 0;
   for (let polls = 0; ; ) {
-    const entry = await claim.read(deadline.nextOptions);
+    const entry = await readHolder(claim, deadline, shouldWait);
     if (entry === undefined || claim.isOrphaned(entry)) {
       polls = 0;
       yield entry?.version ?? 0;
