@@ -139,6 +139,11 @@ describe.each(['routed', 'direct'] as const)('a %s client with a circuit breaker
     await db.put(`${bad}hot`, 'copied');
     await db.admin.salt(`${bad}hot`, { copies: 2 });
     const add = async () => (await db.add(good, 1, { timeoutMs: 1_000 })).partition;
+    // The client learns of copies and sub-counters from replies, once they are installed.
+    await vi.waitFor(async () => {
+      const { copies } = (await db.admin.hot()).salts.find(({ partition }) => partition === DOWN)!;
+      expect(copies.map(({ held }) => held)).toEqual([true, true]);
+    }, 10_000);
     await vi.waitFor(async () => expect(await add()).toBe(DOWN), { interval: 1, timeout: 10_000 });
     await db.get(`${bad}hot`);
     await node.kill();
