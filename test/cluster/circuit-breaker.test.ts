@@ -30,10 +30,12 @@ function nextState(db: RingkeepClient, state: CircuitEvent['state']): Promise<Ci
   return new Promise((resolve) => db.on('circuit', (event) => event.state === state && resolve(event)));
 }
 
-/** Starts a cluster in which each node has the only replica of one partition. */
+/** Starts a cluster without replication. `node` holds the partition DOWN, and no other. */
 async function unreplicated() {
   const cluster = await openCluster({ nodes: PARTITIONS, partitions: PARTITIONS, replicationFactor: 1 });
-  return { cluster, node: cluster.leaderOf(bad) };
+  const node = cluster.leaderOf(bad);
+  expect([0, 1, 2].filter((partition) => cluster.leaderOf(keyIn(partition)) === node)).toEqual([DOWN]);
+  return { cluster, node };
 }
 
 describe.each(['routed', 'direct'] as const)('a %s client with a circuit breaker', (mode) => {
@@ -135,14 +137,14 @@ describe.each(['routed', 'direct'] as const)('a %s client with a circuit breaker
   it('serves salted keys from the partitions whose circuits are closed', async () => {
     const { cluster, node } = await unreplicated();
     const db = cluster.connect({ mode, circuitBreaker: QUICK });
-    await db.admin.saltCounter(good, { copies: 2 });
+    await db.admin.saltCounter(good, { copies: 1 });
     await db.put(`${bad}hot`, 'copied');
-    await db.admin.salt(`${bad}hot`, { copies: 2 });
+    await db.admin.salt(`${bad}hot`, { copies: 1 });
     const add = async () => (await db.add(good, 1, { timeoutMs: 1_000 })).partition;
     // The client learns of copies and sub-counters from replies, once they are installed.
     await vi.waitFor(async () => {
       const { copies } = (await db.admin.hot()).salts.find(({ partition }) => partition === DOWN)!;
-      expect(copies.map(({ held }) => held)).toEqual([true, true]);
+      expect(copies.map(({ held }) => held)).toEqual([true]);
     }, 10_000);
     await vi.waitFor(async () => expect(await add()).toBe(DOWN), { interval: 1, timeout: 10_000 });
     await db.get(`${bad}hot`);
