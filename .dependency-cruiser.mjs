@@ -85,8 +85,11 @@ const DIRECTIONS = {
     calls: [],
     engine: ['calls'],
     features: ['engine', 'calls'],
-    transactions: ['features', 'calls'],
-    api: ['transactions', 'features', 'engine', 'calls'],
+    messages: ['features', 'calls'],
+    transactions: ['messages', 'features', 'calls'],
+    queues: ['transactions', 'messages', 'features', 'engine', 'calls'],
+    groups: ['queues', 'transactions', 'messages', 'features', 'calls'],
+    api: ['groups', 'queues', 'messages', 'transactions', 'features', 'engine', 'calls'],
   },
 
   'src/router': {

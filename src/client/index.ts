@@ -179,6 +179,29 @@ export {
   type WatchOptions,
 } from './features/index.ts';
 export {
+  type ConsumeOptions,
+  Consumer,
+  ConsumerGroup,
+  type Gap,
+  type GroupChange,
+  type GroupPartition,
+  type GroupStats,
+} from './groups/index.ts';
+export { type QueueOptions, type SendOptions, type SendReceipt, TransactionQueue } from './messages/index.ts';
+export {
+  type Completable,
+  type CompleteOptions,
+  type DeadLetter,
+  type DeadLetterListOptions,
+  DeadLetters,
+  type FailureOptions,
+  type Message,
+  Queue,
+  type QueueStats,
+  Worker,
+  type WorkerOptions,
+} from './queues/index.ts';
+export {
   Snapshot,
   SnapshotKeyspace,
   type SnapshotOptions,

@@ -43,7 +43,7 @@ export const ERROR_CODES = {
   BATCH_TOO_LARGE: 'The batch or transaction has more operations or bytes than the limit.',
   IDEMPOTENCY_CONFLICT: 'Another write of this key, or hash tag, has used the same idempotency key.',
   CONFLICT: 'Other writes kept changing the keys of the transaction; nothing was written.',
-  FENCED: 'The lock that guards the transaction is no longer held; nothing was written.',
+  FENCED: 'The lock or claim that guards the transaction is no longer held; nothing was written.',
   TOO_OLD:
     'The start position of the watch is no longer in the log; read the current state and watch from there.',
   VIEW_GONE:

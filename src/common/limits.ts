@@ -971,6 +971,35 @@ export const GATEWAY_PAGE_ENTRIES_MAX = 1_000;
 /** A page of a scan ends with the entry that makes its JSON reach this size. */
 export const GATEWAY_PAGE_BYTES_MAX = 4 * 1024 * 1024;
 
+// ---------------------------------------------------------------- queues and consumer groups
+
+/** The longest name of a queue or a consumer group. With its prefix, it must fit into the name of a keyspace. */
+export const QUEUE_NAME_BYTES_MAX = 56;
+/**
+ * The number of shards of every queue. It is part of the stored format. A cluster with the default number of
+ * partitions has one shard in each, so a transaction can always send to a partition that it writes anyway.
+ */
+export const QUEUE_SHARDS = 12;
+/** The longest name of a message group. It is stored in several rows of each message. */
+export const MESSAGE_GROUP_BYTES_MAX = 256;
+/** The time after which the message of a silent worker is delivered again. */
+export const CLAIM_MS = 30_000;
+/** A shorter claim could not be extended across a failover. */
+export const CLAIM_MS_MIN = 1_000;
+export const CLAIM_MS_MAX = 12 * 3_600_000;
+/** The time after which the partitions of a consumer group's silent process pass to the others. */
+export const GROUP_LEASE_MS = 10_000;
+/** The most handlers that one consumer runs at a time. */
+export const CONSUMER_CONCURRENCY_MAX = 4_096;
+/** The most messages that one HTTP request receives. Their values are in memory together. */
+export const RECEIVE_MESSAGES_MAX = 32;
+/** The longest wait of an HTTP request for messages. Common proxies end a silent request after 30 s. */
+export const RECEIVE_WAIT_MS_MAX = 20_000;
+/** A dead letter keeps this many characters of its error. */
+export const DEAD_LETTER_ERROR_LENGTH_MAX = 2_000;
+/** A consumer group's lag is counted up to this number in each partition, because counting reads the log. */
+export const GROUP_LAG_COUNTED_MAX = 10_000;
+
 // ---------------------------------------------------------------- backups
 
 /** The uncompressed size at which a backup ends a file of rows or changes. It bounds the memory of every command. */

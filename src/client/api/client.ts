@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { CLIENT_ID_BYTES } from '../../common/limits.ts';
+import { CLIENT_ID_BYTES, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
 import { createConnector, grpcConnector } from '../../wire/dial/index.ts';
 import {
   allowManyListeners,
@@ -34,6 +34,9 @@ import {
   scanPages,
   WatchSlots,
 } from '../features/index.ts';
+import { ConsumerGroup } from '../groups/index.ts';
+import { KEYSPACE_PREFIXES, type QueueOptions } from '../messages/index.ts';
+import { Queue } from '../queues/index.ts';
 import { Snapshot, type SnapshotOptions } from '../transactions/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
@@ -149,6 +152,55 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   async keyspaces(options: KeyspacesOptions = {}): Promise<string[]> {
     return (await listKeyspaces(this.context, options)).filter((name) => name !== '');
+  }
+
+  /**
+   * Returns a queue (docs/QUEUES.md). Its `name` must be 1 to 56 bytes of UTF-8. The call is cheap, and queues do
+   * not need to be created in advance.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT for a bad name or option
+   * @example
+   * await db.queue('invoices').send({ order: 7 });
+   */
+  queue<T = unknown>(name: string, options: QueueOptions = {}): Queue<T> {
+    return new Queue<T>(this.context, name, options);
+  }
+
+  /**
+   * Resolves with the sorted names of the queues that have been used. Otherwise it is like `keyspaces`.
+   *
+   * @example
+   * for (const name of await db.queues()) console.log(name, await db.queue(name).stats());
+   */
+  queues(options: KeyspacesOptions = {}): Promise<string[]> {
+    return this.#namesAfter(KEYSPACE_PREFIXES.queue, options);
+  }
+
+  /**
+   * Returns the consumer group with this `name`, for inspection and repair. `consume` runs a group.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT for a bad name
+   * @example
+   * await db.group('mailer').deadLetters.retryAll();
+   */
+  group(name: string): ConsumerGroup {
+    return new ConsumerGroup(this.context, name);
+  }
+
+  /**
+   * Resolves with the sorted names of the consumer groups. Otherwise it is like `keyspaces`.
+   *
+   * @example
+   * for (const name of await db.groups()) console.log(name, (await db.group(name).stats())?.lag);
+   */
+  groups(options: KeyspacesOptions = {}): Promise<string[]> {
+    return this.#namesAfter(KEYSPACE_PREFIXES.group, options);
+  }
+
+  async #namesAfter(prefix: string, options: KeyspacesOptions): Promise<string[]> {
+    const keyspaces = (await listKeyspaces(this.context, options)).filter((name) => name.startsWith(prefix));
+    const names = keyspaces.map((name) => name.slice(prefix.length));
+    return names.filter((name) => name !== '' && Buffer.byteLength(name) <= QUEUE_NAME_BYTES_MAX);
   }
 
   /**

@@ -31,6 +31,7 @@ import type {
   Watch,
   WatchOptions,
 } from '../features/index.ts';
+import type { ConsumeOptions, Consumer, GroupChange } from '../groups/index.ts';
 import type {
   Transaction,
   TransactionOptions,
@@ -165,6 +166,15 @@ export class DefaultKeyspace {
   /** Watches the default keyspace; see {@link Keyspace.watch}. */
   watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T> {
     return (this.#default as Keyspace<T>).watch(prefix, options);
+  }
+
+  /** Joins a consumer group of keys in the default keyspace; see {@link Keyspace.consume}. */
+  consume<T = unknown>(
+    prefix: Key,
+    options: ConsumeOptions<T>,
+    handler: (change: GroupChange<T>) => unknown,
+  ): Consumer {
+    return (this.#default as Keyspace<T>).consume(prefix, options, handler);
   }
 
   /**

@@ -76,6 +76,7 @@ import {
   Watch,
   type WatchOptions,
 } from '../features/index.ts';
+import { type ConsumeOptions, Consumer, type GroupChange } from '../groups/index.ts';
 import {
   runTransact,
   runTransaction,
@@ -520,6 +521,25 @@ export class Keyspace<T = unknown> {
    */
   watch(prefix: Key = '', options: WatchOptions = {}): Watch<T> {
     return new Watch<T>(this.#context, prefix, options);
+  }
+
+  /**
+   * Joins the consumer group `options.group`, which calls `handler` for each committed `change` of the keys that
+   * begin with `prefix` (docs/CONSUMER-GROUPS.md). The group's processes share the changes, and each key's changes
+   * arrive in order. The group remembers its progress, so it misses nothing while no process runs.
+   *
+   * A handler that returns acknowledges its change. One that throws is called again, until the change becomes a dead
+   * letter. For effects in the store that happen exactly once, use `change.complete`.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT for a bad option, or CLOSED
+   * @example
+   * const consumer = db.consume('order:', { group: 'totals' }, (change) =>
+   *   change.complete((tx) => tx.increment('orders-changed')),
+   * );
+   * await consumer.close();
+   */
+  consume(prefix: Key, options: ConsumeOptions<T>, handler: (change: GroupChange<T>) => unknown): Consumer {
+    return Consumer.start(this.#context, prefix, options, handler);
   }
 
   /**

@@ -23,6 +23,7 @@ export {
   encodeKey,
   encodeValue,
   isCodecName,
+  isWellFormed,
   JsonText,
   type Key,
 } from './codec.ts';
@@ -73,6 +74,7 @@ export {
   checkKeyspaceName,
   checkNumber,
   checkOptionNames,
+  checkSize,
   checkTtl,
   createSpec,
   decodeEntry,

@@ -43,6 +43,8 @@ export {
 } from './scan.ts';
 export * from './stored-values.ts';
 export { runUpdate, type UpdateResult } from './update.ts';
-export { type Change, Watch, type WatchOptions } from './watch.ts';
+export { type Change, toChange, Watch, type WatchOptions } from './watch.ts';
+export { type FeedItem, WatchFeed } from './watch-feed.ts';
+export type { Position } from './watch-position.ts';
 export { WatchSlots } from './watch-slots.ts';
 export { WriteWindow } from './write-window.ts';

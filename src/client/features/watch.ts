@@ -225,7 +225,8 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   }
 }
 
-function toChange<T>(
+/** Converts a change to the object that callers receive. Without `decode`, the object has no value. */
+export function toChange<T>(
   change: FeedItem['change'],
   partition: number,
   initial: boolean,

@@ -25,6 +25,7 @@ import {
   scanQuery,
   toScannedEntry,
 } from '../features/index.ts';
+import { type QueueOptions, queueContext, TransactionQueue } from '../messages/index.ts';
 import type { Attempt } from './attempt.ts';
 import { runAttempts, type TransactionOptions } from './run.ts';
 
@@ -168,6 +169,16 @@ export class Transaction<T = unknown> {
     const { codec = this.#context.codec } = options;
     if (!isCodecName(codec)) throw invalid('codec must be msgpack, json, string or bytes');
     return new Transaction<V>({ ...this.#context, name, codec }, this.#attempt);
+  }
+
+  /**
+   * Returns a queue whose messages are sent in the commit of this transaction (docs/QUEUES.md).
+   *
+   * @example
+   * await db.transaction((tx) => tx.queue('invoices').send({ order: 7 }));
+   */
+  queue<V = unknown>(name: string, options: QueueOptions = {}): TransactionQueue<V> {
+    return new TransactionQueue<V>(queueContext(this.#context, name, options), this.#attempt);
   }
 }
 

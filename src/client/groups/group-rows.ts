@@ -1,0 +1,165 @@
+/**
+ * Defines the rows in the keyspace of a consumer group, and creates them for a new group. The keyspace also holds a
+ * queue with one shard, for the dead letters and their retries.
+ * INVARIANT: the definition is written once. A restore gives it another version, which no offset names, so restored
+ * offsets are never mistaken for positions in the current logs.
+ * INVARIANT: once the row `created` exists, every partition has had an offset, so a missing one is a gap.
+ */
+
+import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
+import { keyText } from '../../common/text.ts';
+import type { Receipt } from '../../wire/protocol/index.ts';
+import { decodeOrBytes, invalid } from '../calls/index.ts';
+import {
+  getStored,
+  type KeyspaceContext,
+  mapBounded,
+  type Position,
+  partitionsOf,
+  type Range,
+  rangeOf,
+  WatchFeed,
+} from '../features/index.ts';
+import { checkFormat, partitionTags, RowEditor, withFormat } from '../messages/index.ts';
+import { runAttempts } from '../transactions/index.ts';
+import type { ConsumerSettings } from './options.ts';
+
+const DEFINITION_KEY = '{group}:definition';
+const CREATED_KEY = '{group}:created';
+/** The keys of the leases of the group's processes begin with this prefix. */
+export const MEMBER_PREFIX = '{group}:member:';
+/** The number of shards of the queue of dead letters. */
+export const DEAD_LETTER_SHARDS = 1;
+
+/** The position from which a watch delivers the existing entries first. */
+export const SNAPSHOT_POSITION: Position = { index: 0, skip: 0, cursor: NO_BYTES };
+
+/** What a group consumes. */
+export interface Definition {
+  /** The context of the consumed keyspace. */
+  readonly source: KeyspaceContext;
+  readonly range: Range;
+  readonly partitions: readonly number[];
+  /** Identifies the cluster and the write that stored the definition. */
+  readonly origin: string;
+}
+
+/** The attempts to handle the change that follows an offset. */
+export interface Attempts {
+  /** The version of that change. */
+  readonly version: number;
+  readonly count: number;
+  readonly error: string;
+  /** The time of the next attempt, by the clock of the partition's leader. */
+  readonly retryAt: number;
+}
+
+/** The progress of a group in one partition. */
+export interface Offset {
+  /** The `origin` of the definition under which the offset was written. */
+  readonly origin: string;
+  readonly position: Position;
+  readonly attempts: Attempts | null;
+  /** The number of gaps after which the partition has started again. */
+  readonly gaps: number;
+}
+
+/** Returns the keys of a partition's rows. They lie in that partition, so that no other one can stop it. */
+export function partitionKeys(
+  context: KeyspaceContext,
+  partition: number,
+): { owner: string; offset: string } {
+  const suffix = `${partition}:${partitionTags(context.cluster.partitions)[partition]}`;
+  return { owner: `owner:${suffix}`, offset: `offset:${suffix}` };
+}
+
+/** Resolves with the decoded value of a row and its version, which is 0 if it is absent. */
+export async function readRow(
+  context: KeyspaceContext,
+  key: string,
+): Promise<{ value: unknown; version: number }> {
+  const { found, codec, value, version } = await getStored(context, key, {});
+  return found ? { value: decodeOrBytes(codec, value), version } : { value: undefined, version: 0 };
+}
+
+/** Commits the writes of `edit`. The receipt has `conditionFailed` if a requirement did not hold. */
+export async function writeRows(context: KeyspaceContext, edit: (rows: RowEditor) => void): Promise<Receipt> {
+  const { receipt } = await runAttempts(context, (attempt) => edit(new RowEditor(attempt, context.name)), {});
+  return receipt!;
+}
+
+/** Returns the stored form of an offset. */
+export function packOffset({ origin, position, attempts, gaps }: Offset): unknown[] {
+  return withFormat(origin, position, attempts, gaps);
+}
+
+/** Resolves with the offset of a partition, or with null if it has none. */
+export async function readOffset(context: KeyspaceContext, partition: number): Promise<Offset | null> {
+  const key = partitionKeys(context, partition).offset;
+  const { value } = await readRow(context, key);
+  if (value === undefined) return null;
+  const [origin, position, attempts, gaps] = checkFormat(key, value);
+  return { origin, position, attempts, gaps } as Offset;
+}
+
+/** Resolves with the definition of a group, or with null if the group does not exist. */
+export async function readDefinition(context: KeyspaceContext): Promise<Definition | null> {
+  const { value, version } = await readRow(context, DEFINITION_KEY);
+  if (value === undefined) return null;
+  const [keyspace, prefix] = checkFormat(DEFINITION_KEY, value) as [string, Uint8Array];
+  const range = rangeOf(prefix, {});
+  const { clusterId, partitions } = context.cluster;
+  return {
+    source: { ...context, name: keyspace },
+    range,
+    partitions: partitionsOf(range, partitions),
+    origin: `${clusterId}/${version}`,
+  };
+}
+
+/** Resolves with the position of a partition's next change, or with that of its existing entries. */
+export async function startPosition(
+  { source: context, range }: Definition,
+  partition: number,
+  snapshot: boolean,
+): Promise<Position> {
+  if (snapshot) return SNAPSHOT_POSITION;
+  const options = { context, range, keysOnly: true, waitMs: 0, signal: context.closeSignal };
+  return WatchFeed.currentPosition(partition, options);
+}
+
+/**
+ * Resolves with the definition of a consumer's group.
+ * @throws RingkeepError INVALID_ARGUMENT if the group has been deleted, or consumes other keys
+ */
+export async function requireDefinition({
+  context,
+  group,
+  source,
+  range,
+}: ConsumerSettings): Promise<Definition> {
+  const definition = await readDefinition(context);
+  const name = JSON.stringify(group);
+  if (definition === null) throw invalid(`the group ${name} was deleted while this consumer was running`);
+  if (definition.source.name === source.name && bytesEqual(definition.range.prefix, range.prefix))
+    return definition;
+  const keyspace = JSON.stringify(definition.source.name);
+  const keys = `the prefix ${keyText(definition.range.prefix)} of the keyspace ${keyspace}`;
+  throw invalid(`the group ${name} consumes ${keys}; use another name for other keys`);
+}
+
+/** Creates a consumer's group unless it exists. Several processes may do that at once, or after a crash. */
+export async function createGroup(settings: ConsumerSettings): Promise<Definition> {
+  const { context, source, range, snapshot } = settings;
+  if ((await readRow(context, DEFINITION_KEY)).version === 0)
+    await writeRows(context, (rows) => rows.put(DEFINITION_KEY, withFormat(source.name, range.prefix), 0));
+  const definition = await requireDefinition(settings);
+  if ((await readRow(context, CREATED_KEY)).version !== 0) return definition;
+  await mapBounded(definition.partitions, async (partition) => {
+    const position = await startPosition(definition, partition, snapshot);
+    const offset = packOffset({ origin: definition.origin, position, attempts: null, gaps: 0 });
+    await writeRows(context, (rows) => rows.put(partitionKeys(context, partition).offset, offset, 0));
+  });
+  await writeRows(context, (rows) => rows.put(CREATED_KEY, true));
+  return definition;
+}

@@ -1,0 +1,196 @@
+/** Inspects and administers a consumer group from outside its members. */
+
+import { asBuffer } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
+import { checkOptionNames, invalid, type Key, type WriteOptions, writeSpec } from '../calls/index.ts';
+import {
+  clearPrefix,
+  type KeyspaceContext,
+  mapBounded,
+  type Position,
+  WatchFeed,
+} from '../features/index.ts';
+import { DeadLetters, readStats } from '../queues/index.ts';
+import {
+  DEAD_LETTER_SHARDS,
+  type Definition,
+  packOffset,
+  partitionKeys,
+  readDefinition,
+  readOffset,
+  readRow,
+  startPosition,
+  writeRows,
+} from './group-rows.ts';
+import { listMembers } from './membership.ts';
+import { groupContext } from './options.ts';
+
+/** The progress of a consumer group in one partition. */
+export interface GroupPartition {
+  /** The partition, numbered from 0. */
+  readonly partition: number;
+  /** The member that reads the partition, or null if none does. */
+  readonly owner: string | null;
+  /**
+   * `following` the log, delivering the `snapshot` of existing entries, `retrying` a change that has failed, or
+   * stopped at a `gap`.
+   */
+  readonly state: 'following' | 'snapshot' | 'retrying' | 'gap';
+  /** The number of changes after the stored offset, counted up to 10,000. Null at a gap. */
+  readonly lag: number | null;
+  /** While retrying, the error of the last attempt. Otherwise null. */
+  readonly error: string | null;
+  /** The number of gaps after which the partition has started again from its current entries. */
+  readonly gaps: number;
+}
+
+/** The state of a consumer group. */
+export interface GroupStats {
+  /** The keyspace that the group consumes. It is empty for the default keyspace. */
+  readonly keyspace: string;
+  /** The prefix that the group consumes. */
+  readonly prefix: string;
+  /** The ids of the running consumers. Each ends with its host and process id. */
+  readonly members: readonly string[];
+  /** The sum of the partitions' lags. */
+  readonly lag: number;
+  /** False if the lag of a partition is unknown or was too large to count, so that `lag` is a lower bound. */
+  readonly isLagExact: boolean;
+  /** The number of dead letters. */
+  readonly dead: number;
+  /** The number of dead letters that have been retried and are not handled yet. */
+  readonly retried: number;
+  /** The partitions that have keys with the prefix. */
+  readonly partitions: readonly GroupPartition[];
+}
+
+const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot']);
+/** Counting a lag reads the node's log, which other watches need too. */
+const PARTITIONS_AT_A_TIME = 16;
+
+/** Counts the changes after a position, up to the limit. Resolves with null if it is no longer in the log. */
+async function countLag(
+  { source, range }: Definition,
+  partition: number,
+  from: Position,
+): Promise<number | null> {
+  const controller = new AbortController();
+  const options = { context: source, range, keysOnly: true, waitMs: 0, signal: controller.signal };
+  const { index: end } = await WatchFeed.currentPosition(partition, options);
+  const feed = new WatchFeed(partition, options, from);
+  // A feed retries for ever, so it needs a deadline of its own.
+  const timer = setTimeout(() => controller.abort(), source.requestTimeoutMs);
+  let count = 0;
+  try {
+    while (count < GROUP_LAG_COUNTED_MAX && (feed.position.cursor !== null || feed.position.index < end))
+      count += (await feed.next()).length;
+    return Math.min(count, GROUP_LAG_COUNTED_MAX);
+  } catch (error) {
+    if (error instanceof RingkeepError && error.code === 'TOO_OLD') return null;
+    if (!controller.signal.aborted) throw error;
+    throw new RingkeepError('DEADLINE_EXCEEDED', `the lag of partition ${partition} was not counted in time`);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/**
+ * A consumer group, for inspection and repair. `db.consume` creates and runs a group.
+ *
+ * @example
+ * const stats = await db.group('mailer').stats();
+ * console.log(stats?.lag, stats?.dead);
+ */
+export class ConsumerGroup {
+  /** The name of the group. */
+  readonly name: string;
+  /** The changes whose attempts have all failed. */
+  readonly deadLetters: DeadLetters;
+  readonly #context: KeyspaceContext;
+
+  /** @internal Use `db.group(name)`. */
+  constructor(context: KeyspaceContext, name: string) {
+    this.name = name;
+    this.#context = groupContext(context, name);
+    this.deadLetters = new DeadLetters(this.#context);
+  }
+
+  /**
+   * Resolves with the group's members and lag, or with null if it does not exist. Counting the lag needs the right to
+   * watch the group's keys.
+   */
+  async stats(): Promise<GroupStats | null> {
+    const context = this.#context;
+    const definition = await readDefinition(context);
+    if (definition === null) return null;
+    const members = await listMembers(context);
+    const describe = (partition: number) => this.#describe(definition, partition, members);
+    const [partitions, { ready, delayed, active, dead }] = await Promise.all([
+      mapBounded(definition.partitions, describe, PARTITIONS_AT_A_TIME),
+      readStats(context, DEAD_LETTER_SHARDS),
+    ]);
+    return {
+      keyspace: definition.source.name,
+      prefix: asBuffer(definition.range.prefix).toString(),
+      members,
+      lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
+      isLagExact: partitions.every(({ lag }) => lag !== null && lag < GROUP_LAG_COUNTED_MAX),
+      dead,
+      retried: ready + delayed + active,
+      partitions,
+    };
+  }
+
+  async #describe(definition: Definition, partition: number, members: string[]): Promise<GroupPartition> {
+    const context = this.#context;
+    const [offset, { value }] = await Promise.all([
+      readOffset(context, partition),
+      readRow(context, partitionKeys(context, partition).owner),
+    ]);
+    const owner = members.find((member) => member === value) ?? null;
+    const gaps = offset?.gaps ?? 0;
+    const lag =
+      offset?.origin === definition.origin ? await countLag(definition, partition, offset.position) : null;
+    if (offset === null || lag === null) return { partition, owner, state: 'gap', lag, error: null, gaps };
+    // An attempt that is stored before it begins has no time for a retry until it fails.
+    const error = offset.attempts?.retryAt ? offset.attempts.error : null;
+    const state = error !== null ? 'retrying' : offset.position.cursor === null ? 'following' : 'snapshot';
+    return { partition, owner, state, lag, error, gaps };
+  }
+
+  /**
+   * Moves all offsets to the end of the logs, so that the group skips the changes that it has not handled. With
+   * `snapshot` in the `options`, it delivers the existing entries first. Running members follow within seconds.
+   * Resolves with false if the group does not exist.
+   */
+  async reset(options: { readonly snapshot?: boolean } = {}): Promise<boolean> {
+    checkOptionNames('reset', options, RESET_NAMES);
+    const context = this.#context;
+    const definition = await readDefinition(context);
+    if (definition === null) return false;
+    await mapBounded(definition.partitions, async (partition) => {
+      const keys = partitionKeys(context, partition);
+      const position = await startPosition(definition, partition, options.snapshot === true);
+      await writeRows(context, (rows) => {
+        rows.delete(keys.owner);
+        rows.put(keys.offset, packOffset({ origin: definition.origin, position, attempts: null, gaps: 0 }));
+      });
+    });
+    return true;
+  }
+
+  /**
+   * Deletes the group with its offsets and dead letters. Resolves with false if it does not exist. Rejects with
+   * INVALID_ARGUMENT while it has members.
+   */
+  async delete(): Promise<boolean> {
+    const context = this.#context;
+    const { length } = await listMembers(context);
+    if (length > 0)
+      throw invalid(`the group ${JSON.stringify(this.name)} is in use; close its ${length} consumers first`);
+    const remove = (key: Key, options: WriteOptions) =>
+      context.runner.submit(writeSpec(context, 'delete', key, options));
+    return (await clearPrefix(context, '', {}, remove)) > 0;
+  }
+}

@@ -1,0 +1,7 @@
+/**
+ * Implements consumer groups (docs/internals/queues.md). Start reading at consumer.ts, and at partition-reader.ts for
+ * the way of a change to its handler.
+ */
+export { Consumer } from './consumer.ts';
+export { ConsumerGroup, type GroupPartition, type GroupStats } from './group.ts';
+export type { ConsumeOptions, Gap, GroupChange } from './options.ts';

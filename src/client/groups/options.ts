@@ -1,0 +1,122 @@
+/** Defines what the user of a consumer group passes in and receives, and validates the options. */
+
+import {
+  CONSUMER_CONCURRENCY_MAX,
+  GROUP_LEASE_MS,
+  LEASE_TTL_MS_MAX,
+  LEASE_TTL_MS_MIN,
+} from '../../common/limits.ts';
+import { checkNumber, checkOptionNames, encodeKey, invalid, type Key } from '../calls/index.ts';
+import { type Change, type KeyspaceContext, type Range, rangeOf } from '../features/index.ts';
+import { keyspaceOf } from '../messages/index.ts';
+import {
+  type Completable,
+  checkConcurrency,
+  checkRetryPolicy,
+  type FailureOptions,
+  RETRY_NAMES,
+  type RetryPolicy,
+} from '../queues/index.ts';
+
+/** A change, as the handler of a consumer group receives it. */
+export interface GroupChange<T = unknown> extends Change<T>, Completable {
+  /** True if the change was a dead letter and has been retried. Later changes of its key may have been handled. */
+  readonly late: boolean;
+}
+
+/** Changes of one partition that a consumer group cannot deliver. */
+export interface Gap {
+  /** The partition. */
+  readonly partition: number;
+  /**
+   * `too_old`: the log no longer reaches back to the group's offset. `restored`: the offset comes from a backup, or
+   * is missing.
+   */
+  readonly reason: 'too_old' | 'restored';
+}
+
+/** Options of `consume`. */
+export interface ConsumeOptions<T = unknown> extends FailureOptions<GroupChange<T>> {
+  /** The name of the group, of 1 to 56 bytes. The processes that use the same name share the changes. */
+  readonly group: string;
+  /**
+   * Makes a new group begin with the existing entries, marked `initial: true`. By default, it begins with the changes
+   * after its creation. An existing group always continues at its offsets.
+   */
+  readonly snapshot?: boolean | undefined;
+  /** The most handlers that run at a time. By default, one runs for each partition that this process has. */
+  readonly concurrency?: number | undefined;
+  /**
+   * The time after which the partitions of a process that has died pass to the others, in ms, from 1,000 to 300,000.
+   * Defaults to 10,000.
+   */
+  readonly leaseMs?: number | undefined;
+  /**
+   * Makes the group continue after a `gap`. It calls this function, and then delivers the partition's current entries,
+   * marked `initial: true`. Keys that were deleted during the gap are not reported. Without this option, or if the
+   * function throws, the consumer stops instead.
+   */
+  readonly onGap?: ((gap: Gap) => unknown) | undefined;
+}
+
+/** The validated arguments of `consume`. */
+export interface ConsumerSettings extends RetryPolicy {
+  readonly group: string;
+  /** The context of the keyspace whose changes are consumed. */
+  readonly source: KeyspaceContext;
+  /** The context of the group's own keyspace. */
+  readonly context: KeyspaceContext;
+  readonly range: Range;
+  readonly snapshot: boolean;
+  readonly concurrency: number;
+  readonly leaseMs: number;
+  readonly onGap: ((gap: Gap) => unknown) | null;
+  handler(change: GroupChange): unknown;
+  onError(error: unknown, change?: GroupChange): void;
+}
+
+const CONSUME_NAMES: ReadonlySet<string> = new Set([
+  ...RETRY_NAMES,
+  ...['group', 'snapshot', 'concurrency', 'leaseMs', 'onGap'],
+]);
+
+/**
+ * Returns the context of a group's own keyspace.
+ * @throws RingkeepError INVALID_ARGUMENT for a bad name
+ */
+export function groupContext(context: KeyspaceContext, group: string): KeyspaceContext {
+  return { ...context, name: keyspaceOf('group', group), codec: 'msgpack', ack: 'quorum' };
+}
+
+/**
+ * Validates the arguments of `consume`, and fills in the defaults.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function checkConsumer<T>(
+  source: KeyspaceContext,
+  prefix: Key,
+  options: ConsumeOptions<T>,
+  handler: (change: GroupChange<T>) => unknown,
+): ConsumerSettings {
+  if (typeof handler !== 'function') throw invalid('consume takes a prefix, { group } and a function');
+  checkOptionNames('consume', options, CONSUME_NAMES);
+  const { group, snapshot = false, onGap = null, onError = () => {} } = options;
+  if (typeof snapshot !== 'boolean') throw invalid('snapshot must be true or false');
+  if (onGap !== null && typeof onGap !== 'function') throw invalid('onGap must be a function');
+  const context = groupContext(source, group);
+  if (context.name === source.name) throw invalid('a group cannot consume its own keyspace');
+  const leaseMs = checkNumber('leaseMs', options.leaseMs, GROUP_LEASE_MS, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX);
+  return {
+    ...checkRetryPolicy(options),
+    group,
+    source,
+    context,
+    range: rangeOf(prefix === '' ? prefix : encodeKey(prefix), {}),
+    snapshot,
+    concurrency: checkConcurrency(options.concurrency ?? CONSUMER_CONCURRENCY_MAX),
+    leaseMs: Math.ceil(leaseMs),
+    onGap,
+    handler,
+    onError,
+  };
+}

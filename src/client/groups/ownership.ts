@@ -1,0 +1,196 @@
+/**
+ * Owns one partition of a consumer group, and stores its offset. Every write requires the version of the owner row
+ * that the acquisition wrote, so the writes of all earlier owners are refused.
+ * INVARIANT: one write is in progress at a time, and none follows a write whose outcome is unknown. The reader then
+ * acquires the partition again, which fences that write, and reads the offset to learn its fate.
+ */
+
+import { RingkeepError } from '../../common/errors.ts';
+import type { KeyspaceContext, Position } from '../features/index.ts';
+import { LogClock, RowEditor } from '../messages/index.ts';
+import { type CompleteOptions, commitWith, pause } from '../queues/index.ts';
+import type { Attempt, Transaction } from '../transactions/index.ts';
+import {
+  MEMBER_PREFIX,
+  type Offset,
+  packOffset,
+  partitionKeys,
+  readOffset,
+  readRow,
+  SNAPSHOT_POSITION,
+  writeRows,
+} from './group-rows.ts';
+
+/** The most changes that are handled before their offset is stored. After a crash, they are delivered again. */
+export const UNSTORED_CHANGES_MAX = 64;
+/** An offset without changes follows its log this often, so that it stays within the retained part. */
+export const IDLE_OFFSET_MS = 5_000;
+/** The bounds of the pause between looks at a partition that another living process still owns. */
+const HANDOVER_PAUSE_MS_MIN = 10;
+const HANDOVER_PAUSE_MS_MAX = 500;
+
+const LOST = 'this process no longer owns the partition of the change';
+
+/** One acquisition of a partition. */
+export class Ownership {
+  /** The time of the partition's leader. */
+  readonly clock: LogClock;
+  /** True if the previous owner did not release the partition, so that one of its handlers may have crashed it. */
+  readonly followsCrash: boolean;
+  /** The offset after the changes that have been handled. It may not be stored yet. */
+  offset: Offset;
+  readonly #context: KeyspaceContext;
+  readonly #keys: ReturnType<typeof partitionKeys>;
+  readonly #version: number;
+  #stored: Offset;
+  #storedAt = performance.now();
+  #unstoredChanges = 0;
+  /** The background writes of the offset. It never rejects. */
+  #writing: Promise<void> | null = null;
+  /** The error after which this acquisition writes nothing more. */
+  #loss: { readonly error: unknown } | null = null;
+
+  private constructor(
+    context: KeyspaceContext,
+    partition: number,
+    acquired: { version: number; clock: LogClock; followsCrash: boolean; offset: Offset },
+  ) {
+    this.#context = context;
+    this.#keys = partitionKeys(context, partition);
+    this.#version = acquired.version;
+    this.clock = acquired.clock;
+    this.followsCrash = acquired.followsCrash;
+    this.offset = acquired.offset;
+    this.#stored = acquired.offset;
+  }
+
+  /** Waits until no other living member owns a partition, and acquires it. Resolves with null if `signal` aborts. */
+  static async acquire(
+    context: KeyspaceContext,
+    partition: number,
+    member: string,
+    signal: AbortSignal,
+  ): Promise<Ownership | null> {
+    const key = partitionKeys(context, partition).owner;
+    for (let pauseMs = HANDOVER_PAUSE_MS_MIN; !signal.aborted; pauseMs *= 2) {
+      const { value: owner, version } = await readRow(context, key);
+      const isOther = version !== 0 && owner !== member;
+      if (!isOther || (await readRow(context, `${MEMBER_PREFIX}${owner}`)).version === 0) {
+        const sentAt = context.clock().now();
+        const receipt = await writeRows(context, (rows) => rows.put(key, member, version));
+        if (receipt.conditionFailed) continue;
+        const clock = new LogClock(context.clock());
+        clock.observe(receipt.logTime, sentAt);
+        const missing = { origin: '', position: SNAPSHOT_POSITION, attempts: null, gaps: 0 };
+        const offset = (await readOffset(context, partition)) ?? missing;
+        const acquired = { version: receipt.version, clock, followsCrash: version !== 0, offset };
+        return new Ownership(context, partition, acquired);
+      }
+      await pause(Math.min(pauseMs, HANDOVER_PAUSE_MS_MAX), signal);
+    }
+    return null;
+  }
+
+  /** Throws the error after which this acquisition has ended, if there is one. */
+  throwIfLost(): void {
+    if (this.#loss !== null) throw this.#loss.error;
+  }
+
+  /** Moves the offset past a handled change, and stores it in the background. Waits if that falls behind. */
+  async advance(position: Position): Promise<void> {
+    this.offset = { ...this.offset, position, attempts: null };
+    this.#unstoredChanges++;
+    this.#writing ??= this.#writeInBackground();
+    if (this.#unstoredChanges >= UNSTORED_CHANGES_MAX) await this.#writing;
+    this.throwIfLost();
+  }
+
+  /** Moves the offset past log entries that have no change for the group. */
+  follow(position: Position): void {
+    const { index, cursor } = this.offset.position;
+    if (position.index !== index || position.cursor !== cursor) this.offset = { ...this.offset, position };
+    if (this.offset !== this.#stored && performance.now() - this.#storedAt >= IDLE_OFFSET_MS)
+      this.#writing ??= this.#writeInBackground();
+    this.throwIfLost();
+  }
+
+  async #writeInBackground(): Promise<void> {
+    do {
+      const changes = this.#unstoredChanges;
+      await this.#write(this.offset).catch(() => undefined);
+      this.#unstoredChanges -= changes;
+    } while (this.#unstoredChanges > 0 && this.#loss === null);
+    this.#writing = null;
+  }
+
+  /** Stores an offset, together with the writes of `edit`. */
+  async store(offset: Offset, edit?: (rows: RowEditor) => void): Promise<void> {
+    await this.#writing;
+    await this.#write(offset, edit);
+    this.offset = offset;
+  }
+
+  async #write(offset: Offset, edit?: (rows: RowEditor) => void): Promise<void> {
+    this.throwIfLost();
+    try {
+      const { conditionFailed } = await writeRows(this.#context, (rows) => {
+        this.#putOffset(rows, offset);
+        edit?.(rows);
+      });
+      if (conditionFailed) throw new RingkeepError('FENCED', LOST);
+      this.#markStored(offset);
+    } catch (error) {
+      this.#loss = { error };
+      throw error;
+    }
+  }
+
+  #putOffset(rows: RowEditor, offset: Offset): void {
+    rows.check(this.#keys.owner, this.#version);
+    rows.put(this.#keys.offset, packOffset(offset));
+  }
+
+  #markStored(offset: Offset): void {
+    this.#stored = offset;
+    this.#storedAt = performance.now();
+  }
+
+  /** Runs `body` as a transaction in the keyspace of `source` that also moves the offset to `position`. */
+  async complete(
+    source: KeyspaceContext,
+    position: Position,
+    body: (tx: Transaction) => unknown,
+    options: CompleteOptions,
+  ): Promise<unknown> {
+    await this.#writing;
+    if (this.#loss !== null)
+      throw new RingkeepError('FENCED', LOST, 'not_applied', { cause: this.#loss.error });
+    const offset = { ...this.offset, position, attempts: null };
+    let mayBeSent = false;
+    const finish = async (attempt: Attempt): Promise<void> => {
+      mayBeSent = true;
+      this.#putOffset(new RowEditor(attempt, this.#context.name), offset);
+    };
+    try {
+      const value = await commitWith(source, body, options, finish, LOST);
+      this.offset = offset;
+      this.#markStored(offset);
+      return value;
+    } catch (error) {
+      // After any other error the transaction has not committed, and the next write checks the ownership.
+      if (mayBeSent && error instanceof RingkeepError && error.outcome !== 'not_applied')
+        this.#loss = { error: new RingkeepError('FENCED', LOST, 'not_applied', { cause: error }) };
+      throw error;
+    }
+  }
+
+  /** Stores the offset, and lets another process acquire the partition. */
+  async release(): Promise<void> {
+    await this.#writing;
+    const { owner, offset } = this.#keys;
+    await writeRows(this.#context, (rows) => {
+      rows.delete(owner, this.#version);
+      if (this.#loss === null) rows.put(offset, packOffset(this.offset));
+    });
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Delivers the changes of one partition to a group's handler, one at a time, with retries and dead letters.
+ * INVARIANT: the offset passes a change only if its handler has returned or completed it, or in the transaction that
+ * stores its dead letter. It passes missing changes only after `onGap` has returned.
+ */
+
+import { RingkeepError } from '../../common/errors.ts';
+import { decodeOrBytes } from '../calls/index.ts';
+import { type FeedItem, toChange, WatchFeed } from '../features/index.ts';
+import { keysOf, newId, packRow } from '../messages/index.ts';
+import { backoffMsAfter, Completion, errorText, retryTransient } from '../queues/index.ts';
+import { type Attempts, requireDefinition, SNAPSHOT_POSITION } from './group-rows.ts';
+import type { HandlerSlots } from './handler-slots.ts';
+import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
+import { IDLE_OFFSET_MS, Ownership, UNSTORED_CHANGES_MAX } from './ownership.ts';
+
+const UNFINISHED = 'the last attempt did not finish; its process may have crashed';
+/** The longest delay of a timer in Node.js is 24 days. */
+const TIMER_MS_MAX = 2 ** 30;
+
+/** What the readers of one membership share. */
+export interface ReaderScope {
+  readonly settings: ConsumerSettings;
+  readonly slots: HandlerSlots;
+  /** The id of this process in the group. */
+  readonly member: string;
+  /** Aborted when the membership's lease is lost, or the client closes. */
+  readonly lostSignal: AbortSignal;
+  report(error: unknown, change?: GroupChange): void;
+}
+
+/** An error that must stop the consumer, whatever its code. */
+class GapError extends Error {}
+
+/** The reader of one partition. */
+export class PartitionReader {
+  readonly #scope: ReaderScope;
+  readonly #settings: ConsumerSettings;
+  readonly #partition: number;
+  readonly #signal: AbortSignal;
+  /** The number of further changes whose attempts are stored before they begin. */
+  #suspects = 0;
+
+  /** Creates a reader that ends when `signal` is aborted, as soon as its handler has. */
+  constructor(scope: ReaderScope, partition: number, signal: AbortSignal) {
+    this.#scope = scope;
+    this.#settings = scope.settings;
+    this.#partition = partition;
+    this.#signal = signal;
+  }
+
+  /** Reads until the signal is aborted, and then releases the partition. Rejects with a fatal error. */
+  async run(): Promise<void> {
+    try {
+      await retryTransient(() => this.#own(), this.#signal, this.#scope.report);
+    } catch (error) {
+      if (error instanceof GapError) throw error.cause;
+      if (!this.#signal.aborted) throw error;
+    }
+  }
+
+  async #own(): Promise<void> {
+    const { context } = this.#settings;
+    const { origin } = await requireDefinition(this.#settings);
+    const ownership = await Ownership.acquire(context, this.#partition, this.#scope.member, this.#signal);
+    if (ownership === null) return;
+    // A change that crashes its process leaves no error behind. It is among those whose offset was not stored.
+    if (ownership.followsCrash) this.#suspects = UNSTORED_CHANGES_MAX + 1;
+    try {
+      if (ownership.offset.origin !== origin) await this.#restart(ownership, origin, 'restored');
+      while (!(await this.#read(ownership))) await this.#restart(ownership, origin, 'too_old');
+    } catch (error) {
+      if (!(this.#signal.aborted || error instanceof GapError)) throw error;
+      await ownership.release().catch(() => undefined);
+      throw error;
+    }
+    await ownership.release();
+  }
+
+  /** Reports a gap and moves the offset to the current entries, or stops the consumer. */
+  async #restart(ownership: Ownership, origin: string, reason: Gap['reason']): Promise<void> {
+    const { group, onGap } = this.#settings;
+    const partition = this.#partition;
+    try {
+      if (onGap === null) throw gapError(group, { partition, reason });
+      await onGap({ partition, reason });
+    } catch (cause) {
+      throw new GapError('the consumer stops at a gap', { cause });
+    }
+    const gaps = ownership.offset.gaps + 1;
+    await ownership.store({ origin, position: SNAPSHOT_POSITION, attempts: null, gaps });
+  }
+
+  /** Resolves with true when the signal is aborted, and with false if the offset is no longer in the log. */
+  async #read(ownership: Ownership): Promise<boolean> {
+    const { source: context, range } = this.#settings;
+    const signal = this.#signal;
+    const options = { context, range, keysOnly: false, waitMs: IDLE_OFFSET_MS, signal };
+    const feed = new WatchFeed(this.#partition, options, ownership.offset.position);
+    while (!signal.aborted) {
+      let items: FeedItem[];
+      try {
+        items = await feed.next();
+      } catch (error) {
+        if (error instanceof RingkeepError && error.code === 'TOO_OLD') return false;
+        throw error;
+      }
+      for (const item of items) if (!(await this.#deliver(ownership, item))) return true;
+      ownership.follow(feed.position);
+    }
+    return true;
+  }
+
+  /** Moves the offset past a change. Resolves with false if the signal is aborted first. */
+  async #deliver(ownership: Ownership, item: FeedItem): Promise<boolean> {
+    const { version } = item.change;
+    for (;;) {
+      const stored = ownership.offset.attempts;
+      const before = stored?.version === version ? stored : { version, count: 0, error: '', retryAt: 0 };
+      if (before.count >= this.#settings.attemptsMax) {
+        await this.#storeDeadLetter(ownership, item, before);
+        return true;
+      }
+      if (before.count > 0) await this.#waitUntil(ownership, before.retryAt);
+      const isHandled = await this.#scope.slots.run(
+        async () => !this.#signal.aborted && this.#attempt(ownership, item, before),
+      );
+      if (isHandled || this.#signal.aborted) return isHandled;
+    }
+  }
+
+  /** Calls the handler once. Resolves with false if it has failed. */
+  async #attempt(ownership: Ownership, item: FeedItem, before: Attempts): Promise<boolean> {
+    const settings = this.#settings;
+    const count = before.count + 1;
+    if (this.#suspects-- > 0 || before.count > 0)
+      await ownership.store({ ...ownership.offset, attempts: { ...before, count, error: UNFINISHED } });
+    ownership.throwIfLost();
+    const completion = new Completion((body, options) =>
+      ownership.complete(settings.source, item.position, body, options),
+    );
+    const change: GroupChange = {
+      ...toChange(item.change, this.#partition, item.initial, decodeOrBytes),
+      late: false,
+      attempt: count,
+      signal: this.#scope.lostSignal,
+      complete: completion.complete,
+    };
+    const failure = await completion.run(() => settings.handler(change));
+    if (failure !== null) this.#scope.report(failure.error, change);
+    if (completion.isCompleted) return true;
+    if (failure === null) {
+      await ownership.advance(item.position);
+      return true;
+    }
+    const retryAt = ownership.clock.latest() + backoffMsAfter(settings, count);
+    const attempts = { ...before, count, error: errorText(failure.error), retryAt };
+    await ownership.store({ ...ownership.offset, attempts });
+    return false;
+  }
+
+  async #waitUntil({ clock }: Ownership, time: number): Promise<void> {
+    const signal = this.#signal;
+    while (!signal.aborted && clock.earliest() < time) {
+      await new Promise<void>((resolve) => {
+        const end = (): void => {
+          cancel();
+          signal.removeEventListener('abort', end);
+          resolve();
+        };
+        const cancel = this.#settings.context
+          .clock()
+          .after(Math.min(time - clock.earliest(), TIMER_MS_MAX), end);
+        signal.addEventListener('abort', end);
+      });
+    }
+  }
+
+  async #storeDeadLetter(ownership: Ownership, item: FeedItem, { count, error }: Attempts): Promise<void> {
+    const { change, initial, position } = item;
+    const partition = this.#partition;
+    const { type } = toChange(change, partition, initial, null);
+    const { key, version, expiresAt, transaction = '' } = change;
+    const id = newId();
+    const row = {
+      ...{ id, attempts: count, time: ownership.clock.earliest(), group: '', sequence: 0, error },
+      change: { type, key, version, partition, expiresAt, initial, transaction },
+    };
+    await ownership.store({ ...ownership.offset, position, attempts: null }, (rows) => {
+      rows.put(keysOf(0).dead(id), packRow(row));
+      rows.putBody(keysOf(0).body(id), change);
+    });
+  }
+}
+
+function gapError(group: string, { partition, reason }: Gap): RingkeepError {
+  const cause =
+    reason === 'too_old'
+      ? 'the log no longer reaches back to its offset'
+      : 'its offset was restored from a backup, or is missing';
+  const text =
+    `the group ${JSON.stringify(group)} cannot continue in partition ${partition}, because ${cause}; ` +
+    'pass the option onGap to start again from the current entries, or run `ringkeep group reset`';
+  return new RingkeepError('TOO_OLD', text, 'not_applied', { partition });
+}

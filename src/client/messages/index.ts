@@ -1,0 +1,11 @@
+/**
+ * Defines how queues store messages, and the steps that move a message from one state to the next
+ * (docs/internals/queues.md). A transaction can run these steps, so this module lies below transactions/. The
+ * queues that users see are in queues/. Start reading at layout.ts.
+ */
+export * from './layout.ts';
+export { asNotApplied, LogClock, type ShardClocks, shardClocksOf } from './log-clock.ts';
+export { newId, type Outgoing, prepareMessage, type SendOptions, timeOfId } from './outgoing.ts';
+export { type Body, RowEditor } from './row-editor.ts';
+export * from './steps.ts';
+export { type QueueOptions, queueContext, TransactionQueue } from './transaction-queue.ts';

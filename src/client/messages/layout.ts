@@ -1,0 +1,208 @@
+/**
+ * Defines the keys and values in the keyspace of a queue. docs/internals/queues.md describes each row.
+ * INVARIANT: no key depends on the queue's name, on the number of partitions or on a version, so a backup of a
+ * queue works in any cluster.
+ * INVARIANT: a message has exactly one of these rows at any time: due, claim, next or dead.
+ */
+
+import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { QUEUE_NAME_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
+import { invalid, isWellFormed } from '../calls/index.ts';
+
+/** The names of the keyspaces of queues and consumer groups begin with these prefixes. */
+export const KEYSPACE_PREFIXES = { queue: '@queue:', group: '@group:' } as const;
+
+/** The keys that a sender reads begin with this prefix. None of them holds the value of a message. */
+export const SENDER_PREFIX = 'meta:';
+/** The keys of dead letters begin with this prefix. */
+export const DEAD_PREFIX = 'dead:';
+/** The keys of the messages that wait for an earlier message of their group begin with this prefix. */
+export const NEXT_PREFIX = 'next:';
+
+const ROW_FORMAT = 1;
+/** The number of base-36 digits of a time in a key. They last until the year 5188. */
+export const TIME_DIGITS = 9;
+
+/** The change that a consumer group has failed to handle. Its value is the body of the message. */
+export interface FailedChange {
+  readonly type: 'put' | 'delete' | 'touch';
+  readonly key: Uint8Array;
+  readonly version: number;
+  readonly partition: number;
+  readonly expiresAt: number;
+  readonly initial: boolean;
+  readonly transaction: string;
+}
+
+/** The state of a message, which is the value of its due, claim, next or dead row. */
+export interface MessageRow {
+  readonly id: string;
+  /** The number of times that the message has been claimed. */
+  readonly attempts: number;
+  /**
+   * By the clock of the shard's leader: when the message is due (0 for at once), when its claim expires, or when it
+   * became a dead letter.
+   */
+  readonly time: number;
+  /** The message's group, or the empty string. */
+  readonly group: string;
+  /** The position of the message among the unfinished messages of its group. */
+  readonly sequence: number;
+  /** The error of a dead letter, and otherwise the empty string. */
+  readonly error: string;
+  readonly change: FailedChange | null;
+}
+
+/**
+ * Returns the keyspace of a queue or a consumer group.
+ * @throws RingkeepError INVALID_ARGUMENT for a bad name
+ */
+export function keyspaceOf(kind: keyof typeof KEYSPACE_PREFIXES, name: string): string {
+  checkText(`the name of a ${kind}`, name, QUEUE_NAME_BYTES_MAX);
+  return KEYSPACE_PREFIXES[kind] + name;
+}
+
+/** Throws INVALID_ARGUMENT unless `text` is a string of 1 to `bytesMax` bytes of UTF-8. */
+export function checkText(name: string, text: unknown, bytesMax: number): asserts text is string {
+  if (typeof text !== 'string' || !isWellFormed(text)) throw invalid(`${name} must be well-formed text`);
+  const bytes = Buffer.byteLength(text);
+  if (bytes < 1 || bytes > bytesMax) throw invalid(`${name} must have 1 to ${bytesMax} bytes, not ${bytes}`);
+}
+
+const tagsByCount = new Map<number, readonly string[]>();
+
+/** Returns a hash tag, with its braces, for each of so many partitions: the smallest number that hashes to it. */
+export function partitionTags(partitions: number): readonly string[] {
+  const known = tagsByCount.get(partitions);
+  if (known !== undefined) return known;
+  const tags = new Array<string>(partitions);
+  for (let number = 0, found = 0; found < partitions; number++) {
+    const partition = partitionOf(Buffer.from(String(number)), partitions);
+    if (tags[partition] === undefined) found++;
+    tags[partition] ??= `{${number}}`;
+  }
+  tagsByCount.set(partitions, tags);
+  return tags;
+}
+
+function tagOf(shard: number): string {
+  return partitionTags(QUEUE_SHARDS)[shard]!;
+}
+
+/** Returns the shard that a group's name or an idempotency key hashes to. */
+export function shardOf(name: Uint8Array): number {
+  return partitionOf(name, QUEUE_SHARDS);
+}
+
+/** Returns the partition that holds a shard. */
+export function partitionOfShard(shard: number, partitions: number): number {
+  return partitionOf(Buffer.from(tagOf(shard)), partitions);
+}
+
+/** Spells a time, in ms, so that times sort as text. */
+export function timeText(time: number): string {
+  return Math.floor(time).toString(36).padStart(TIME_DIGITS, '0');
+}
+
+/** The keys of one shard. Text of users comes after the hash tag, so its braces have no effect. */
+export class ShardKeys {
+  /** The prefix of the claim and due rows, which one watch follows together. */
+  readonly schedule: string;
+  readonly claims: string;
+  readonly dues: string;
+  /** The key of the time before which the shard probably has no due row. */
+  readonly head: string;
+  /** A key that is never written. A check of it returns the time of the shard's leader. */
+  readonly clock: string;
+  readonly #tag: string;
+
+  constructor(shard: number) {
+    this.#tag = tagOf(shard);
+    this.schedule = `schedule:${this.#tag}:`;
+    this.claims = `${this.schedule}claim:`;
+    this.dues = `${this.schedule}due:`;
+    this.head = `head:${this.#tag}`;
+    this.clock = `${SENDER_PREFIX}clock:${this.#tag}`;
+  }
+
+  body(id: string): string {
+    return `body:${this.#tag}:${id}`;
+  }
+
+  /** Without an id, returns the bound between the earlier due rows and those of `time`. */
+  due(time: number, id = ''): string {
+    return `${this.dues}${timeText(time)}:${id}`;
+  }
+
+  timeOfDue(key: string): number {
+    return Number.parseInt(key.slice(this.dues.length, this.dues.length + TIME_DIGITS), 36);
+  }
+
+  /** `claim` is the message's id, a dot, and a random token. */
+  claim(claim: string): string {
+    return this.claims + claim;
+  }
+
+  next(group: string, sequence: number): string {
+    return `${NEXT_PREFIX}${this.#tag}:${sequence}:${group}`;
+  }
+
+  dead(id: string): string {
+    return `${DEAD_PREFIX}${id}:${this.#tag}`;
+  }
+
+  group(group: string): string {
+    return `${SENDER_PREFIX}group:${this.#tag}:${group}`;
+  }
+
+  idempotency(key: Uint8Array): string {
+    return `${SENDER_PREFIX}key:${this.#tag}:${Buffer.from(key).toString('base64url')}`;
+  }
+}
+
+const shardKeys: ShardKeys[] = [];
+
+/** Returns the keys of a shard. */
+export function keysOf(shard: number): ShardKeys {
+  shardKeys[shard] ??= new ShardKeys(shard);
+  return shardKeys[shard];
+}
+
+/** Returns the stored form of a row: a list that begins with the format's number, and ends early if it can. */
+export function packRow({ id, attempts, time, group, sequence, error, change }: MessageRow): unknown[] {
+  const isPlain = group === '' && error === '' && change === null;
+  return isPlain
+    ? withFormat(id, attempts, time)
+    : withFormat(id, attempts, time, group, sequence, error, change);
+}
+
+/**
+ * Reverses `packRow`.
+ * @throws RingkeepError FORMAT_TOO_NEW, or INVALID_ARGUMENT for a value that no queue has written
+ */
+export function unpackRow(key: string, value: unknown): MessageRow {
+  const [id, attempts, time, group = '', sequence = 0, error = '', change = null] = checkFormat(key, value);
+  const isValid =
+    [id, group, error].every((text) => typeof text === 'string') &&
+    [attempts, time, sequence].every(Number.isSafeInteger);
+  if (!isValid) throw foreignRowError(key);
+  return { id, attempts, time, group, sequence, error, change } as MessageRow;
+}
+
+/** Returns the fields of a stored list after its format's number. Throws like `unpackRow`. */
+export function checkFormat(key: string, value: unknown): unknown[] {
+  if (!Array.isArray(value) || !Number.isInteger(value[0])) throw foreignRowError(key);
+  if (value[0] === ROW_FORMAT) return value.slice(1);
+  const text = `the row ${JSON.stringify(key)} has format ${value[0]}; upgrade this program's ringkeep package`;
+  throw new RingkeepError('FORMAT_TOO_NEW', text);
+}
+
+/** Returns a list of fields with the format's number in front. */
+export function withFormat(...fields: unknown[]): unknown[] {
+  return [ROW_FORMAT, ...fields];
+}
+
+function foreignRowError(key: string): RingkeepError {
+  return invalid(`the row ${JSON.stringify(key)} was not written by a queue or a consumer group; delete it`);
+}

@@ -1,0 +1,116 @@
+/**
+ * Estimates the time of a partition's leader from the timestamps in its receipts. Delays and claims are measured
+ * by that time, so the clocks of senders and workers do not matter.
+ * INVARIANT: `earliest() <= the leader's time <= latest()`, unless one of the two clocks has jumped or drifted
+ * since the last receipt.
+ */
+
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { batchSpec, throwUnexpectedReply } from '../calls/index.ts';
+import type { KeyspaceContext, LeaseClock } from '../features/index.ts';
+import { keysOf } from './layout.ts';
+
+/** An estimate is renewed before its use when it is this old, because clocks drift. */
+const SAMPLE_MS_MAX = 5 * 60_000;
+/** Shards whose clocks differ by less than this keep the order of one client's messages. */
+const ORDERING_SKEW_MS = 100;
+
+/** The estimate for one partition. Until the first receipt, it is this machine's time. */
+export class LogClock {
+  readonly #local: LeaseClock;
+  /** The bounds of the leader's time minus the local monotonic time. */
+  #offsetMin: number;
+  #offsetMax: number;
+  #sampledAt = Number.NEGATIVE_INFINITY;
+
+  constructor(local: LeaseClock) {
+    this.#local = local;
+    this.#offsetMin = Date.now() - local.now();
+    this.#offsetMax = this.#offsetMin;
+  }
+
+  get isFresh(): boolean {
+    return this.#local.now() - this.#sampledAt < SAMPLE_MS_MAX;
+  }
+
+  /** Returns a time that the leader has reached, in ms since 1970. */
+  earliest(): number {
+    return Math.floor(this.#local.now() + this.#offsetMin);
+  }
+
+  /** Returns a time that the leader has not passed, in ms since 1970. */
+  latest(): number {
+    return Math.ceil(this.#local.now() + this.#offsetMax);
+  }
+
+  /** Records the timestamp in the receipt of a write that was sent at the local time `sentAt`. */
+  observe(logTime: number, sentAt: number): void {
+    const now = this.#local.now();
+    const min = logTime - now;
+    const max = logTime + 1 - sentAt;
+    const agrees = this.isFresh && min <= this.#offsetMax && max >= this.#offsetMin;
+    this.#offsetMin = agrees ? Math.max(min, this.#offsetMin) : min;
+    this.#offsetMax = agrees ? Math.min(max, this.#offsetMax) : max;
+    this.#sampledAt = now;
+  }
+}
+
+/** The clocks of the shards. All queues of a client share them, because their shards lie in the same partitions. */
+export class ShardClocks {
+  readonly #local: LeaseClock;
+  readonly #clocks: LogClock[] = [];
+  #lastOrderingTime = 0;
+
+  constructor(local: LeaseClock) {
+    this.#local = local;
+  }
+
+  of(shard: number): LogClock {
+    this.#clocks[shard] ??= new LogClock(this.#local);
+    return this.#clocks[shard];
+  }
+
+  /** Returns the time by which a message without a delay is sorted. It does not precede that of the last one. */
+  orderingTime(shard: number): number {
+    const time = this.of(shard).earliest();
+    const aheadMs = this.#lastOrderingTime - time;
+    if (aheadMs < 0 || aheadMs > ORDERING_SKEW_MS) this.#lastOrderingTime = time;
+    return this.#lastOrderingTime;
+  }
+
+  /** Samples a shard's time, unless its estimate is fresh. */
+  async refresh(context: KeyspaceContext, shard: number): Promise<void> {
+    if (!this.of(shard).isFresh) await this.sample(context, shard);
+  }
+
+  /** Samples a shard's time with a write that changes nothing. Its errors are therefore `not_applied`. */
+  async sample(context: KeyspaceContext, shard: number): Promise<void> {
+    const check = { type: 'check', key: keysOf(shard).clock, ifAbsent: true } as const;
+    const spec = batchSpec(context, [check], { ack: 'quorum' });
+    const sentAt = this.#local.now();
+    try {
+      const { logTime } = await context.runner.submit({
+        ...spec,
+        resultOf: (reply, operation) => reply.receipt ?? throwUnexpectedReply(reply, operation),
+      });
+      this.of(shard).observe(logTime, sentAt);
+    } catch (error) {
+      throw asNotApplied(error);
+    }
+  }
+}
+
+/** Returns the error of one write as the error of another, which has not been sent because of it. */
+export function asNotApplied(error: unknown): unknown {
+  if (!(error instanceof RingkeepError) || error.outcome === 'not_applied') return error;
+  const code = error.code === 'ACK_NOT_REACHED' ? 'UNAVAILABLE' : error.code;
+  return new RingkeepError(code, messageWithoutCode(error), 'not_applied', { cause: error });
+}
+
+const clocksByClient = new WeakMap<object, ShardClocks>();
+
+/** Returns the shard clocks of a context's client. */
+export function shardClocksOf({ cluster, clock }: KeyspaceContext): ShardClocks {
+  if (!clocksByClient.has(cluster)) clocksByClient.set(cluster, new ShardClocks(clock()));
+  return clocksByClient.get(cluster)!;
+}

@@ -1,0 +1,67 @@
+/** Reads and writes the rows of a queue or a consumer group within one attempt of a transaction. */
+
+import type { Condition, TransactionItem } from '../../wire/protocol/index.ts';
+import { CODEC_TAGS, decodeOrBytes, encodeValue, type StoredEntry } from '../calls/index.ts';
+
+/** The value of a message as it is stored. */
+export type Body = Pick<StoredEntry, 'codec' | 'value'>;
+
+/** The part of a transaction's attempt that this module uses. transactions/attempt.ts implements it. */
+export interface RowTransaction {
+  readonly writes: ReadonlyMap<string, TransactionItem>;
+  get(keyspace: string, key: Uint8Array): Promise<StoredEntry>;
+  write(item: TransactionItem): void;
+  defer(step: () => Promise<void>): void;
+}
+
+/** What a write requires of its key: a version, 0 for absence, or any value. */
+export type Requirement = number | 'exists';
+
+function conditionOf(required: Requirement | undefined): Condition | null {
+  if (required === undefined) return null;
+  if (required === 'exists') return { kind: 'CONDITION_EXISTS', version: 0 };
+  return { kind: required === 0 ? 'CONDITION_ABSENT' : 'CONDITION_VERSION', version: required };
+}
+
+/** The rows of one keyspace in a transaction. If a requirement does not hold, the commit writes nothing. */
+export class RowEditor {
+  readonly #transaction: RowTransaction;
+  readonly #keyspace: string;
+
+  constructor(transaction: RowTransaction, keyspace: string) {
+    this.#transaction = transaction;
+    this.#keyspace = keyspace;
+  }
+
+  /** Resolves with the decoded value of a key, or with undefined. */
+  async get(key: string): Promise<unknown> {
+    const { found, codec, value } = await this.#transaction.get(this.#keyspace, Buffer.from(key));
+    return found ? decodeOrBytes(codec, value) : undefined;
+  }
+
+  put(key: string, value: unknown, required?: Requirement, ttlMs = 0): void {
+    const put = { value: encodeValue('msgpack', value), codec: CODEC_TAGS.msgpack, ttlMs };
+    this.#write({ key: Buffer.from(key), condition: conditionOf(required), operation: 'put', put });
+  }
+
+  putBody(key: string, { codec, value }: Body): void {
+    this.#write({
+      key: Buffer.from(key),
+      condition: null,
+      operation: 'put',
+      put: { value, codec, ttlMs: 0 },
+    });
+  }
+
+  delete(key: string, required?: Requirement): void {
+    this.#write({ key: Buffer.from(key), condition: conditionOf(required), operation: 'delete', delete: {} });
+  }
+
+  check(key: string, required: Requirement): void {
+    this.#write({ key: Buffer.from(key), condition: conditionOf(required), operation: 'check', check: {} });
+  }
+
+  #write(item: Omit<TransactionItem, 'keyspace'>): void {
+    this.#transaction.write(Object.assign(item, { keyspace: this.#keyspace }));
+  }
+}

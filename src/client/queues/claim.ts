@@ -1,0 +1,84 @@
+/** Represents a claimed message, and ends or extends its claim. Every method is safe to call on a lost claim. */
+
+import { QUEUE_SHARDS } from '../../common/limits.ts';
+import { decodeOrBytes, invalid } from '../calls/index.ts';
+import { getStored } from '../features/index.ts';
+import {
+  acknowledgeStep,
+  type Body,
+  deadLetterStep,
+  extendStep,
+  keysOf,
+  type Located,
+  type MessageRow,
+  retryStep,
+  type Step,
+  unpackRow,
+} from '../messages/index.ts';
+import type { QueueWriter } from './queue-writer.ts';
+import { backoffMsAfter, type RetryPolicy } from './retry-policy.ts';
+import { REFUSED } from './step-batcher.ts';
+
+const RECEIPT = /^(\d{1,2})\.([0-9a-z]{1,40}\.[0-9a-z]{1,40})$/;
+
+/** One claim of a message. */
+export class Claim implements Located {
+  readonly shard: number;
+  readonly key: string;
+  readonly row: MessageRow;
+  readonly #writer: QueueWriter;
+
+  constructor(writer: QueueWriter, { shard, key, row }: Located) {
+    this.#writer = writer;
+    this.shard = shard;
+    this.key = key;
+    this.row = row;
+  }
+
+  /**
+   * Resolves with the claim that a `receipt` names, or with null if it has ended.
+   * @throws RingkeepError INVALID_ARGUMENT for a text that is no receipt
+   */
+  static async find(writer: QueueWriter, receipt: string): Promise<Claim | null> {
+    const [, number, name] = RECEIPT.exec(receipt) ?? [];
+    const shard = Number(number);
+    if (name === undefined || shard >= QUEUE_SHARDS)
+      throw invalid('the receipt is not valid; pass it as it was received with the message');
+    const key = keysOf(shard).claim(name);
+    const { found, codec, value } = await getStored(writer.context, key, {});
+    return found ? new Claim(writer, { shard, key, row: unpackRow(key, decodeOrBytes(codec, value)) }) : null;
+  }
+
+  /** A text of digits, small letters and dots with which any process can end or extend this claim. */
+  get receipt(): string {
+    return `${this.shard}.${this.key.slice(keysOf(this.shard).claims.length)}`;
+  }
+
+  /** Removes the message. Resolves with false if the claim had ended. */
+  acknowledge(): Promise<boolean> {
+    return this.#commit(acknowledgeStep(this));
+  }
+
+  /** Makes the claim expire `claimMs` from now. Resolves with false if it had ended. */
+  extend(claimMs: number): Promise<boolean> {
+    return this.#commit(extendStep(this, claimMs));
+  }
+
+  /** Schedules the next attempt, or makes the message a dead letter. Resolves with null if the claim had ended. */
+  async fail(error: string, policy: RetryPolicy): Promise<'retried' | 'dead' | null> {
+    const { attempts } = this.row;
+    if (attempts >= policy.attemptsMax)
+      return (await this.#commit(deadLetterStep(this, error))) ? 'dead' : null;
+    return (await this.#commit(retryStep(this, backoffMsAfter(policy, attempts)))) ? 'retried' : null;
+  }
+
+  async #commit(step: Step): Promise<boolean> {
+    return (await this.#writer.commit('settle', this.shard, step)) !== REFUSED;
+  }
+}
+
+/** A claim with the value of its message. */
+export interface Delivery {
+  readonly claim: Claim;
+  readonly body: Body;
+}

@@ -1,0 +1,160 @@
+/** Lists, retries and deletes the dead letters of a queue or a consumer group. */
+
+import { asBuffer } from '../../common/bytes.ts';
+import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
+import { getStored, type KeyspaceContext, type ScanOptions, scanStored } from '../features/index.ts';
+import {
+  type Body,
+  DEAD_PREFIX,
+  discardStep,
+  keysOf,
+  type Located,
+  resendStep,
+  type Step,
+  shardOf,
+  unpackRow,
+} from '../messages/index.ts';
+import { writerOf } from './registry.ts';
+import { REFUSED } from './step-batcher.ts';
+
+/** A message or change whose attempts have all failed. */
+export interface DeadLetter<T = unknown> {
+  /** The id of the message. A change gets an id when it becomes a dead letter. */
+  readonly id: string;
+  /** The value of the message or change. Undefined for a change that has none. */
+  readonly value: T | undefined;
+  /** The group of the message, or null. */
+  readonly group: string | null;
+  /** For a consumer group, the change that failed. Null for a queue. */
+  readonly change: {
+    /** The kind of change. */
+    readonly type: 'put' | 'delete' | 'touch';
+    /** The key as a string. */
+    readonly key: string;
+    /** The exact bytes of the key. */
+    readonly keyBytes: Uint8Array;
+    /** The version of the write. */
+    readonly version: number;
+  } | null;
+  /** The number of attempts. */
+  readonly attempts: number;
+  /** The name and message of the last error, shortened to 2,000 characters. */
+  readonly error: string;
+  /** When it became a dead letter, in ms since 1970 by the cluster's clock. */
+  readonly failedAt: number;
+}
+
+/** Options of `deadLetters.list`. */
+export interface DeadLetterListOptions {
+  /** Lists only the dead letters that follow the one with this id. */
+  readonly after?: string | undefined;
+  /** The most dead letters to list. */
+  readonly limit?: number | undefined;
+}
+
+const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit']);
+const LETTERS_AT_A_TIME = 512;
+const ID = /^[0-9a-z]{1,40}$/;
+
+function checkId(id: string): string {
+  if (typeof id === 'string' && ID.test(id)) return id;
+  throw invalid('the id of a dead letter consists of digits and small letters; take it from the list');
+}
+
+/**
+ * The dead letters of a queue or a consumer group. They stay until they are retried or deleted.
+ *
+ * @example
+ * const { deadLetters } = db.queue('invoices');
+ * for await (const { id, error } of deadLetters.list()) {
+ *   if (error.includes('timeout')) await deadLetters.retry(id);
+ * }
+ */
+export class DeadLetters<T = unknown> {
+  readonly #context: KeyspaceContext;
+
+  /** @internal Use `queue.deadLetters` or `group.deadLetters`. */
+  constructor(context: KeyspaceContext) {
+    this.#context = context;
+  }
+
+  /** Yields the dead letters in the order of their ids, which is the order in which messages were sent. */
+  async *list(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<T>, void, undefined> {
+    for await (const letter of this.listStored(options))
+      yield {
+        ...letter,
+        value: letter.value && (decodeOrBytes(letter.value.codec, letter.value.value) as T),
+      };
+  }
+
+  /** @internal Yields the dead letters with their values as they are stored, for the command line and the gateway. */
+  async *listStored(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<Body>, void, undefined> {
+    checkOptionNames('list', options, LIST_NAMES);
+    const { after, limit } = options;
+    // In a key, the id is followed by a colon, which sorts before the semicolon.
+    const bounds = {
+      ...(after !== undefined && { gt: `${DEAD_PREFIX}${checkId(after)};` }),
+      ...(limit !== undefined && { limit }),
+    };
+    for await (const { shard, row } of this.#scan(DEAD_PREFIX, bounds)) {
+      const { id, group, change, attempts, error, time: failedAt } = row;
+      const { found, codec, value } = await getStored(this.#context, keysOf(shard).body(id), {});
+      yield {
+        id,
+        value: found && (change?.type ?? 'put') === 'put' ? { codec, value } : undefined,
+        group: group || null,
+        change: change && {
+          type: change.type,
+          key: asBuffer(change.key).toString(),
+          keyBytes: change.key,
+          version: change.version,
+        },
+        attempts,
+        error,
+        failedAt,
+      };
+    }
+  }
+
+  /**
+   * Delivers a dead letter again, with all its attempts. A message goes to the end of its group, and a change
+   * arrives after the later changes of its key. Resolves with false if there is no dead letter with this `id`.
+   */
+  async retry(id: string): Promise<boolean> {
+    return (await this.#apply(`${DEAD_PREFIX}${checkId(id)}:`, resendStep)) > 0;
+  }
+
+  /** Deletes a dead letter. Resolves with false if there is none with this `id`. */
+  async delete(id: string): Promise<boolean> {
+    return (await this.#apply(`${DEAD_PREFIX}${checkId(id)}:`, discardStep)) > 0;
+  }
+
+  /** Retries all dead letters, each once and in the order of the list, and resolves with their number. */
+  retryAll(): Promise<number> {
+    return this.#apply(DEAD_PREFIX, resendStep);
+  }
+
+  /** Deletes all dead letters, and resolves with their number. */
+  deleteAll(): Promise<number> {
+    return this.#apply(DEAD_PREFIX, discardStep);
+  }
+
+  async *#scan(prefix: string, options: ScanOptions): AsyncGenerator<Located, void, undefined> {
+    for await (const { key, keyBytes, value } of scanStored(this.#context, prefix, options))
+      yield { shard: shardOf(keyBytes), key, row: unpackRow(key, decodeOrBytes(value.codec, value.value)) };
+  }
+
+  async #apply(prefix: string, stepFor: (letter: Located) => Step): Promise<number> {
+    const letters: Located[] = [];
+    let count = 0;
+    const flush = async (): Promise<void> => {
+      const writer = writerOf(this.#context);
+      const steps = letters.splice(0).map((letter) => writer.commit('send', letter.shard, stepFor(letter)));
+      count += (await Promise.all(steps)).filter((result) => result !== REFUSED).length;
+    };
+    for await (const letter of this.#scan(prefix, {}))
+      if (letters.push(letter) === LETTERS_AT_A_TIME) await flush();
+    await flush();
+    return count;
+  }
+}

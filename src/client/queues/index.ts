@@ -1,0 +1,21 @@
+/**
+ * Implements queues (docs/internals/queues.md), and the parts that consumer groups share with them: handlers,
+ * retries and dead letters. Start reading at queue.ts, and at receiver.ts for the way of a message to its handler.
+ */
+export { isFatal, pause, RETRY_PAUSE_MS, retryTransient } from './background.ts';
+export type { Claim, Delivery } from './claim.ts';
+export { type Completable, type CompleteOptions, Completion, commitWith } from './completion.ts';
+export { type DeadLetter, type DeadLetterListOptions, DeadLetters } from './dead-letters.ts';
+export { type Message, Queue, type WorkerOptions } from './queue.ts';
+export type { ReceiveOptions } from './receive.ts';
+export {
+  backoffMsAfter,
+  checkConcurrency,
+  checkRetryPolicy,
+  errorText,
+  type FailureOptions,
+  RETRY_NAMES,
+  type RetryPolicy,
+} from './retry-policy.ts';
+export { type QueueStats, readStats } from './stats.ts';
+export { Worker, type WorkerSettings } from './worker.ts';

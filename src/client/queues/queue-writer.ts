@@ -1,0 +1,72 @@
+/**
+ * Commits one client's steps in one queue. Each shard has separate batchers for sends, claims and the ends of
+ * claims, so that a contended claim delays neither a send nor an acknowledgement.
+ */
+
+import { RingkeepError } from '../../common/errors.ts';
+import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import { type Outgoing, type SendReceipt, type Step, sendStep } from '../messages/index.ts';
+import { type REFUSED, StepBatcher } from './step-batcher.ts';
+
+/** A sender changes its shard after this many messages. Neighbouring messages can then be claimed together. */
+const SENDS_PER_SHARD = 64;
+
+type Lane = 'send' | 'claim' | 'settle';
+
+/** The batchers of one queue. */
+export class QueueWriter {
+  /** The context of the queue's keyspace. */
+  readonly context: KeyspaceContext;
+  readonly #batchers: Record<Lane, StepBatcher[]> = { send: [], claim: [], settle: [] };
+  #shard = Math.floor(Math.random() * QUEUE_SHARDS);
+  #sendsToShard = 0;
+  #unsentBytes = 0;
+
+  constructor(context: KeyspaceContext) {
+    this.context = context;
+  }
+
+  /** True while a send is pending. */
+  get isSending(): boolean {
+    return this.#unsentBytes > 0;
+  }
+
+  /** Commits a step, like `StepBatcher.add`. */
+  commit<R>(lane: Lane, shard: number, step: Step<R>): Promise<R | typeof REFUSED> {
+    // Only a send follows the client's level. With `all`, one missing replica would stop every worker.
+    this.#batchers[lane][shard] ??= new StepBatcher(
+      this.context,
+      shard,
+      lane === 'send' ? {} : { ack: 'quorum' },
+    );
+    return this.#batchers[lane][shard].add(step);
+  }
+
+  /** Implements `Queue.send`. */
+  async send(message: Outgoing): Promise<SendReceipt> {
+    const bytes = CLIENT_CALL_BYTES + message.body.value.length;
+    if (this.#unsentBytes + bytes > CLIENT_WAITING_BYTES_MAX)
+      throw new RingkeepError('OVERLOADED', 'too many messages are waiting to be sent; await some of them');
+    const shard = message.shard ?? this.#nextShard();
+    this.#unsentBytes += bytes;
+    try {
+      return (await this.commit('send', shard, sendStep(shard, message))) as SendReceipt;
+    } finally {
+      this.#unsentBytes -= bytes;
+    }
+  }
+
+  /** Prefers a shard without a commit in progress, which also avoids a shard whose partition is unavailable. */
+  #nextShard(): number {
+    const isBusy = (): boolean => this.#batchers.send[this.#shard]?.isCommitting === true;
+    if (this.#sendsToShard >= SENDS_PER_SHARD || isBusy()) {
+      this.#sendsToShard = 0;
+      // If all shards are busy, this ends one shard further than it began.
+      for (let tries = 0; tries === 0 || (tries <= QUEUE_SHARDS && isBusy()); tries++)
+        this.#shard = (this.#shard + 1) % QUEUE_SHARDS;
+    }
+    this.#sendsToShard++;
+    return this.#shard;
+  }
+}

@@ -1,0 +1,138 @@
+/** Defines the methods of a queue and documents their guarantees. */
+
+import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
+import { checkNumber, checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import {
+  prepareMessage,
+  type QueueOptions,
+  queueContext,
+  type SendOptions,
+  type SendReceipt,
+  timeOfId,
+} from '../messages/index.ts';
+import { Claim, type Delivery } from './claim.ts';
+import type { Completable } from './completion.ts';
+import { DeadLetters } from './dead-letters.ts';
+import { type ReceiveOptions, receive } from './receive.ts';
+import { writerOf } from './registry.ts';
+import { checkConcurrency, checkRetryPolicy, type FailureOptions, RETRY_NAMES } from './retry-policy.ts';
+import { type QueueStats, readStats } from './stats.ts';
+import { Worker, type WorkerSettings } from './worker.ts';
+
+/** A message, as its handler receives it. */
+export interface Message<T = unknown> extends Completable {
+  /** The id of the message, which is the same in all its attempts. */
+  readonly id: string;
+  /** The value that was sent. If it cannot be decoded, it is delivered as bytes. */
+  readonly value: T;
+  /** The message's group, or null. */
+  readonly group: string | null;
+  /** When `send` was called, in ms since 1970 by the sender's clock. */
+  readonly sentAt: number;
+}
+
+/** Options of `queue.consume`. */
+export interface WorkerOptions<T = unknown> extends FailureOptions<Message<T>> {
+  /** The most handlers that run at a time. Defaults to 1. */
+  readonly concurrency?: number | undefined;
+  /**
+   * The time after which a message is delivered again if its worker has died, in ms, from 1,000 to 12 hours. A
+   * living worker extends its claims, so a handler may take longer. Defaults to 30,000.
+   */
+  readonly claimMs?: number | undefined;
+}
+
+const WORKER_NAMES: ReadonlySet<string> = new Set([...RETRY_NAMES, 'concurrency', 'claimMs']);
+
+/**
+ * A durable queue of messages (docs/QUEUES.md). It need not be created in advance.
+ *
+ * @example
+ * const invoices = db.queue<{ order: number }>('invoices');
+ * await invoices.send({ order: 7 });
+ * const worker = invoices.consume((message) => message.complete((tx) => tx.increment('invoiced')));
+ * await worker.close();
+ */
+export class Queue<T = unknown> {
+  /** The name of the queue. */
+  readonly name: string;
+  /** The messages whose attempts have all failed. */
+  readonly deadLetters: DeadLetters<T>;
+  readonly #clientContext: KeyspaceContext;
+  readonly #context: KeyspaceContext;
+
+  /** @internal Use `db.queue(name)`. */
+  constructor(clientContext: KeyspaceContext, name: string, options: QueueOptions) {
+    this.name = name;
+    this.#clientContext = clientContext;
+    this.#context = queueContext(clientContext, name, options);
+    this.deadLetters = new DeadLetters<T>(this.#context);
+  }
+
+  /**
+   * Sends a message, and resolves once a quorum has stored it. Concurrent calls are committed together. Those of one
+   * client and one group take effect in the order of the calls.
+   *
+   * Rejects with the same errors as a transaction. After an `unknown` outcome, a repeat is safe if the message has
+   * an `idempotencyKey`.
+   *
+   * @example
+   * await db.queue('reminders').send({ user: 1 }, { delayMs: 60_000, idempotencyKey: 'welcome:1' });
+   */
+  async send(value: T, options: SendOptions = {}): Promise<SendReceipt> {
+    return writerOf(this.#context).send(prepareMessage(this.#context, value, options));
+  }
+
+  /**
+   * Starts a worker that calls `handler` for each `message`, at least once. A handler that returns acknowledges its
+   * message. One that throws is called again later, until the message becomes a dead letter. For effects in the
+   * store that happen exactly once, use `message.complete`.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT for a bad option, or CLOSED
+   * @example
+   * const worker = db.queue('invoices').consume(({ value }) => console.log(value), { concurrency: 8 });
+   * await worker.close();
+   */
+  consume(handler: (message: Message<T>) => unknown, options: WorkerOptions<T> = {}): Worker {
+    if (typeof handler !== 'function') throw invalid('consume takes a function, and then the options');
+    checkOptionNames('consume', options, WORKER_NAMES);
+    const settings: WorkerSettings<Message<T>> = {
+      ...checkRetryPolicy(options),
+      context: this.#context,
+      transactionContext: this.#clientContext,
+      shards: QUEUE_SHARDS,
+      concurrency: checkConcurrency(options.concurrency ?? 1),
+      claimMs: Math.ceil(checkNumber('claimMs', options.claimMs, CLAIM_MS, CLAIM_MS_MIN, CLAIM_MS_MAX)),
+      describe: ({ claim: { row }, body }) => ({
+        id: row.id,
+        value: decodeOrBytes(body.codec, body.value) as T,
+        group: row.group || null,
+        sentAt: timeOfId(row.id),
+      }),
+      handler,
+      onError: options.onError ?? (() => {}),
+    };
+    return new Worker(settings);
+  }
+
+  /**
+   * Counts the messages by their state. The nodes read one key for each message, so do not call this for every send.
+   *
+   * @example
+   * const { ready, delayed, active, dead } = await db.queue('invoices').stats();
+   */
+  stats(): Promise<QueueStats> {
+    return readStats(this.#context, QUEUE_SHARDS);
+  }
+
+  /** @internal Claims messages without a worker, for the gateway. Their claims are not extended. */
+  receive(options: ReceiveOptions): Promise<Delivery[]> {
+    return receive(this.#context, options);
+  }
+
+  /** @internal Resolves with the claim that has this `receipt`, or with null if it has ended. For the gateway. */
+  findClaim(receipt: string): Promise<Claim | null> {
+    return Claim.find(writerOf(this.#context), receipt);
+  }
+}

@@ -1,0 +1,287 @@
+/**
+ * Chooses the messages that one client takes from one queue, and claims them. All workers of the client and the
+ * queue share one receiver. It takes the oldest messages first, unless other processes compete for them.
+ * INVARIANT: a message is claimed only for a consumer that is free to handle it, so a crash costs no other
+ * message an attempt.
+ */
+
+import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
+import { allowManyListeners } from '../calls/index.ts';
+import { getStored, type KeyspaceContext } from '../features/index.ts';
+import {
+  claimStep,
+  deadLetterStep,
+  headStep,
+  keysOf,
+  newId,
+  type ShardClocks,
+  shardClocksOf,
+} from '../messages/index.ts';
+import { isFatal, retryTransient } from './background.ts';
+import { Claim, type Delivery } from './claim.ts';
+import type { QueueWriter } from './queue-writer.ts';
+import { ShardFeed } from './shard-feed.ts';
+import type { Candidate } from './shard-window.ts';
+import { REFUSED } from './step-batcher.ts';
+
+/** A new receiver waits this long for its slowest shards, so that it begins with the oldest message. */
+const START_WAIT_MS = 250;
+/** For this long after it has lost a message to another process, a receiver chooses at random. */
+const CONTENDED_MS = 1_000;
+/** One in so many claims moves the shard's head. Chance makes this work for short-lived consumers too. */
+const CLAIMS_PER_HEAD = 256;
+/** The head stays this far in the past, so that sends in progress rarely land before it. */
+const HEAD_MARGIN_MS = 1_000;
+/** The longest timer. When it ends, the estimate of the cluster's time is renewed. */
+const TIMER_MS_MAX = 5 * 60_000;
+
+/** A consumer of a receiver. */
+export interface Subscriber {
+  /** A message may have become available. */
+  onChange(): void;
+  /** The receiver has survived an error. */
+  onError(error: unknown): void;
+  /** The receiver has stopped because of an error. */
+  onFatal(error: unknown): void;
+}
+
+/** The settings of a claim. */
+export interface ClaimPolicy {
+  readonly claimMs: number;
+  readonly attemptsMax: number;
+}
+
+/** The receiver of one queue. It runs from its creation until its last subscriber leaves. */
+export class Receiver {
+  readonly #feeds: readonly ShardFeed[];
+  readonly #writer: QueueWriter;
+  readonly #context: KeyspaceContext;
+  readonly #clocks: ShardClocks;
+  readonly #stopController = new AbortController();
+  readonly #subscribers = new Set<Subscriber>();
+  /** The keys of the claims whose handlers run in this process, which it must not take over itself. */
+  readonly #held = new Set<string>();
+  /** The shards in which a write has failed, until one succeeds. A claim there would block a handler's slot. */
+  readonly #suspended = new Set<number>();
+  #startedAt: number | null = null;
+  #contendedUntil = 0;
+  #timer: { readonly at: number; cancel(): void } | null = null;
+
+  constructor(writer: QueueWriter, shards: number) {
+    const { signal } = this.#stopController;
+    allowManyListeners(signal);
+    this.#writer = writer;
+    this.#context = writer.context;
+    this.#clocks = shardClocksOf(writer.context);
+    const listener = { onChange: () => this.#notify(), onError: (error: unknown) => this.#report(error) };
+    this.#feeds = Array.from(
+      { length: shards },
+      (_, shard) => new ShardFeed(writer.context, shard, signal, listener),
+    );
+    for (const feed of this.#feeds) feed.run().catch((error: unknown) => this.#fail(error));
+  }
+
+  get isStopped(): boolean {
+    return this.#stopController.signal.aborted;
+  }
+
+  /** True once every shard has been read completely, or has failed. */
+  get isLoaded(): boolean {
+    return this.#feeds.every(({ isSwept, failure }) => isSwept || failure !== null);
+  }
+
+  /** Throws the error of a shard, if no shard can be read. */
+  throwIfUnavailable(): void {
+    if (this.#feeds.every(({ failure }) => failure !== null)) throw this.#feeds[0]!.failure!.error;
+  }
+
+  /** Adds a subscriber, and returns the function that removes it. */
+  subscribe(subscriber: Subscriber): () => void {
+    this.#subscribers.add(subscriber);
+    return () => {
+      this.#subscribers.delete(subscriber);
+      if (this.#subscribers.size === 0) this.#stop();
+    };
+  }
+
+  /**
+   * Begins to claim up to `count` messages, and returns one promise for each. It resolves with null if the claim
+   * has failed, and never rejects. With `hold`, the caller must pass each claim to `release` in the end.
+   */
+  take(count: number, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null>[] {
+    const deliveries: Promise<Delivery | null>[] = [];
+    if (this.isStopped || this.#isStarting()) return deliveries;
+    while (deliveries.length < count) {
+      const chosen = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length));
+      if (chosen.length === 0) {
+        this.#wakeForNextRow();
+        break;
+      }
+      for (const candidate of chosen) candidate.isTaken = true;
+      for (const candidate of chosen) deliveries.push(this.#deliver(candidate, policy, hold));
+      this.#moveHead(this.#feeds[chosen[0]!.shard]!, chosen.length);
+    }
+    return deliveries;
+  }
+
+  /** Lets this process take a claim over like any other, if it still exists when it expires. */
+  release({ shard, key }: Pick<Claim, 'shard' | 'key'>): void {
+    this.#held.delete(key);
+    this.#feeds[shard]!.window?.release(key);
+  }
+
+  #isStarting(): boolean {
+    const loaded = this.#feeds.filter(({ window }) => window !== null).length;
+    if (loaded === this.#feeds.length || loaded === 0) return false;
+    const now = this.#context.clock().now();
+    this.#startedAt ??= now;
+    const leftMs = this.#startedAt + START_WAIT_MS - now;
+    if (leftMs > 0) this.#wakeAfter(leftMs);
+    return leftMs > 0;
+  }
+
+  #available({ shard, window }: ShardFeed, count: number): Candidate[] {
+    if (window === null || this.#suspended.has(shard)) return [];
+    return window.available(count, this.#clocks.of(shard).earliest(), this.#held);
+  }
+
+  get #isContended(): boolean {
+    return performance.now() < this.#contendedUntil;
+  }
+
+  /** Returns up to `count` rows of one shard, which one transaction can claim together. */
+  #choose(count: number): Candidate[] {
+    const firsts = this.#feeds.flatMap((feed) => this.#available(feed, 1));
+    if (firsts.length === 0) return firsts;
+    if (!this.#isContended) {
+      const oldest = firsts.reduce((one, other) => (rankOf(other) < rankOf(one) ? other : one));
+      return this.#available(this.#feeds[oldest.shard]!, count);
+    }
+    const { shard } = firsts[Math.floor(Math.random() * firsts.length)]!;
+    const rows = this.#available(this.#feeds[shard]!, 4 * count);
+    const start = count * Math.floor(Math.random() * Math.ceil(rows.length / count));
+    return rows.slice(start, start + count);
+  }
+
+  async #deliver(candidate: Candidate, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null> {
+    const { shard, row } = candidate;
+    const key = keysOf(shard).claim(`${row.id}.${newId()}`);
+    if (hold) this.#held.add(key);
+    try {
+      const delivery = await this.#claim(candidate, key, policy);
+      if (delivery !== null) return delivery;
+    } catch (error) {
+      this.release(candidate);
+      this.#onClaimError(shard, error);
+    }
+    this.release({ shard, key });
+    return null;
+  }
+
+  async #claim(candidate: Candidate, key: string, policy: ClaimPolicy): Promise<Delivery | null> {
+    const { shard, row, version } = candidate;
+    const readBody = () => getStored(this.#context, keysOf(shard).body(row.id), {});
+    // A body never changes, so it can be read during the claim, unless that claim is likely to fail.
+    const [claimed, earlyBody] = await Promise.all([
+      this.#writer.commit('claim', shard, claimStep(candidate, version, key, policy.claimMs)),
+      this.#isContended ? undefined : readBody().catch(() => undefined),
+    ]);
+    if (claimed === REFUSED) {
+      this.#contendedUntil = performance.now() + CONTENDED_MS;
+      return null;
+    }
+    const body = earlyBody ?? (await readBody());
+    const isExhausted = isClaim(candidate) && row.attempts >= policy.attemptsMax;
+    if (body.found && !isExhausted) return { claim: new Claim(this.#writer, claimed), body };
+    const error = isExhausted
+      ? 'the claim of the last attempt expired; its worker may have crashed'
+      : 'the value of the message is missing; it was deleted, or only a part of the queue was restored';
+    await this.#writer.commit('settle', shard, deadLetterStep({ ...claimed, row }, error));
+    return null;
+  }
+
+  /** Sometimes adds the shard's new head to the transaction that claims so many of its messages. */
+  #moveHead(feed: ShardFeed, claims: number): void {
+    if (feed.hasHead && Math.random() * CLAIMS_PER_HEAD >= claims) return;
+    const { shard } = feed;
+    const { start } = feed.window!;
+    const recent = this.#clocks.of(shard).earliest() - HEAD_MARGIN_MS;
+    const time = start === null ? recent : Math.min(recent, keysOf(shard).timeOfDue(start));
+    feed.hasHead = true;
+    // The claims in the same transaction report any error.
+    this.#writer.commit('claim', shard, headStep(time)).catch(() => undefined);
+  }
+
+  #onClaimError(shard: number, error: unknown): void {
+    if (isFatal(error)) return this.#fail(error);
+    if (this.#suspended.has(shard) || this.isStopped) return;
+    this.#report(error);
+    this.#resample(shard);
+  }
+
+  #wakeForNextRow(): void {
+    let waitMs = Number.POSITIVE_INFINITY;
+    for (const { shard, window } of this.#feeds) {
+      if (window === null || this.#suspended.has(shard)) continue;
+      const clock = this.#clocks.of(shard);
+      const shardMs = window.nextTime() - clock.earliest();
+      if (shardMs === Number.POSITIVE_INFINITY) continue;
+      waitMs = Math.min(waitMs, shardMs);
+      if (!clock.isFresh) this.#resample(shard);
+    }
+    if (waitMs < Number.POSITIVE_INFINITY) this.#wakeAfter(Math.min(waitMs, TIMER_MS_MAX));
+  }
+
+  /** Suspends a shard until a write has returned its time. */
+  #resample(shard: number): void {
+    this.#suspended.add(shard);
+    const sample = (): Promise<void> => this.#clocks.sample(this.#context, shard);
+    retryTransient(sample, this.#stopController.signal, (error) => this.#report(error)).then(
+      () => {
+        this.#suspended.delete(shard);
+        this.#notify();
+      },
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  #wakeAfter(ms: number): void {
+    const clock = this.#context.clock();
+    const at = clock.now() + ms;
+    if (this.#timer !== null && this.#timer.at <= at) return;
+    this.#timer?.cancel();
+    const cancel = clock.after(Math.ceil(ms), () => {
+      this.#timer = null;
+      this.#notify();
+    });
+    this.#timer = { at, cancel };
+  }
+
+  #notify(): void {
+    for (const subscriber of this.#subscribers) subscriber.onChange();
+  }
+
+  #report(error: unknown): void {
+    for (const subscriber of this.#subscribers) subscriber.onError(error);
+  }
+
+  #fail(error: unknown): void {
+    if (this.isStopped) return;
+    this.#stop();
+    for (const subscriber of this.#subscribers) subscriber.onFatal(error);
+  }
+
+  #stop(): void {
+    this.#stopController.abort();
+    this.#timer?.cancel();
+  }
+}
+
+function isClaim({ shard, key }: Candidate): boolean {
+  return key.startsWith(keysOf(shard).claims);
+}
+
+/** Returns a text by which the rows of all shards sort in the order of their delivery. */
+function rankOf(candidate: Candidate): string {
+  return isClaim(candidate) ? '' : candidate.key.slice(keysOf(candidate.shard).dues.length);
+}

@@ -1,0 +1,45 @@
+/**
+ * Keeps one writer and one receiver for each queue that a client uses, so that `db.queue(name)` is cheap and its
+ * objects share batches and long polls. A client that uses no queue has no entry here.
+ */
+
+import { QUEUE_SHARDS } from '../../common/limits.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import { QueueWriter } from './queue-writer.ts';
+import { Receiver } from './receiver.ts';
+
+/** Beyond this number of queues, a client forgets those that it is not using. */
+const QUEUES_KEPT = 1_024;
+
+interface Shared {
+  readonly writer: QueueWriter;
+  receiver: Receiver | null;
+}
+
+const queuesByClient = new WeakMap<object, Map<string, Shared>>();
+
+function sharedOf(context: KeyspaceContext): Shared {
+  if (!queuesByClient.has(context.cluster)) queuesByClient.set(context.cluster, new Map());
+  const queues = queuesByClient.get(context.cluster)!;
+  const known = queues.get(context.name);
+  if (known !== undefined) return known;
+  if (queues.size >= QUEUES_KEPT) {
+    for (const [name, { writer, receiver }] of queues)
+      if (!writer.isSending && receiver?.isStopped !== false) queues.delete(name);
+  }
+  const shared = { writer: new QueueWriter(context), receiver: null };
+  queues.set(context.name, shared);
+  return shared;
+}
+
+/** Returns the writer of the queue in the keyspace of `context`. */
+export function writerOf(context: KeyspaceContext): QueueWriter {
+  return sharedOf(context).writer;
+}
+
+/** Returns the running receiver of that queue's first `shards`. The caller must subscribe to it at once. */
+export function receiverOf(context: KeyspaceContext, shards = QUEUE_SHARDS): Receiver {
+  const shared = sharedOf(context);
+  if (shared.receiver?.isStopped !== false) shared.receiver = new Receiver(shared.writer, shards);
+  return shared.receiver;
+}

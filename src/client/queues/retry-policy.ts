@@ -1,0 +1,73 @@
+/** Defines what happens after a handler has failed, for queues and consumer groups alike. */
+
+import { inspect } from 'node:util';
+import { CONSUMER_CONCURRENCY_MAX, DEAD_LETTER_ERROR_LENGTH_MAX, TTL_MS_MAX } from '../../common/limits.ts';
+import { checkNumber, invalid, isIntegerIn } from '../calls/index.ts';
+
+/** The options for failures of the handler, which receives an `Item`: a message or a change. */
+export interface FailureOptions<Item> {
+  /** The number of attempts after which a message or change becomes a dead letter. Defaults to 5. */
+  readonly attemptsMax?: number | undefined;
+  /**
+   * The pause after the first failure, in ms. It doubles with each further one, and is shortened at random by up
+   * to half. Defaults to 1,000.
+   */
+  readonly backoffMs?: number | undefined;
+  /** The longest pause between attempts, in ms. Defaults to 300,000, or to `backoffMs` if that is more. */
+  readonly backoffMsMax?: number | undefined;
+  /**
+   * Receives each `error` that the consumer survives: that of a handler, with its `item`, and those of the cluster.
+   * If this function throws, the consumer stops with that error.
+   */
+  readonly onError?: ((error: unknown, item?: Item) => void) | undefined;
+}
+
+/** The validated options of retries. */
+export interface RetryPolicy {
+  readonly attemptsMax: number;
+  readonly backoffMs: number;
+  readonly backoffMsMax: number;
+}
+
+/** The names of the options in `FailureOptions`. */
+export const RETRY_NAMES = ['attemptsMax', 'backoffMs', 'backoffMsMax', 'onError'] as const;
+
+const ATTEMPTS_MAX = 5;
+const BACKOFF_MS = 1_000;
+const BACKOFF_MS_MAX = 300_000;
+
+/**
+ * Validates the options of retries, and fills in the defaults.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function checkRetryPolicy(options: FailureOptions<never>): RetryPolicy {
+  const { attemptsMax = ATTEMPTS_MAX, onError } = options;
+  if (attemptsMax !== Number.POSITIVE_INFINITY && !isIntegerIn(attemptsMax, 1))
+    throw invalid('attemptsMax must be a whole number of at least 1');
+  if (onError !== undefined && typeof onError !== 'function') throw invalid('onError must be a function');
+  const backoffMs = checkNumber('backoffMs', options.backoffMs, BACKOFF_MS, 0, TTL_MS_MAX);
+  const fallback = Math.max(backoffMs, BACKOFF_MS_MAX);
+  const backoffMsMax = checkNumber('backoffMsMax', options.backoffMsMax, fallback, 0, TTL_MS_MAX);
+  return { attemptsMax, backoffMs, backoffMsMax };
+}
+
+/** Returns the option `concurrency`, or throws INVALID_ARGUMENT. */
+export function checkConcurrency(concurrency: number): number {
+  if (isIntegerIn(concurrency, 1, CONSUMER_CONCURRENCY_MAX)) return concurrency;
+  throw invalid(`concurrency must be a whole number from 1 to ${CONSUMER_CONCURRENCY_MAX}`);
+}
+
+/** Returns the pause after so many failed attempts, in whole ms. */
+export function backoffMsAfter({ backoffMs, backoffMsMax }: RetryPolicy, attempts: number): number {
+  const longestMs = Math.min(backoffMsMax, backoffMs * 2 ** Math.min(attempts - 1, 64));
+  return Math.ceil(longestMs * (1 - Math.random() / 2));
+}
+
+/** Returns the text that a dead letter keeps of whatever a handler has thrown. */
+export function errorText(error: unknown): string {
+  const { name, message } = Object(error) as Partial<Error>;
+  const isError = typeof name === 'string' && typeof message === 'string';
+  const text = isError ? `${name}: ${message}` : typeof error === 'string' ? error : inspect(error);
+  // The round trip through UTF-8 replaces lone surrogates, which cannot be stored.
+  return Buffer.from(text.slice(0, DEAD_LETTER_ERROR_LENGTH_MAX)).toString();
+}

@@ -1,0 +1,121 @@
+/**
+ * Holds a consumer's copy of the front of one shard: all its claims, and its first due rows. The copy only chooses
+ * what to claim. If it is out of date, the claim's requirement fails, so no guarantee depends on it.
+ * INVARIANT: `#dues` is sorted by key, has no key at or after `end`, and has at most `DUE_ROWS_MAX` rows.
+ */
+
+import { keysOf, type Located, type MessageRow, type ShardKeys } from '../messages/index.ts';
+
+/** The number of due rows that are read at a time. The next are read when the window has fewer. */
+export const PAGE_ROWS = 256;
+/** At this size, the window drops the later half of its due rows. */
+const DUE_ROWS_MAX = 4 * PAGE_ROWS;
+
+/** A due row or a claim, which a consumer may claim once its time has come. */
+export interface Candidate extends Located {
+  readonly version: number;
+  /** True once this process has tried to claim it. The row stays until the watch reports its end. */
+  isTaken: boolean;
+}
+
+/** The window of one shard. */
+export class ShardWindow {
+  /** The key from which the due rows are unknown. Null if the window has all of them. */
+  end: string | null;
+  readonly #shard: number;
+  readonly #keys: ShardKeys;
+  readonly #dues: Candidate[] = [];
+  readonly #claims = new Map<string, Candidate>();
+  /** No claim that can be taken over expires before this time. */
+  #firstExpiry = Number.POSITIVE_INFINITY;
+
+  /** Creates a window that knows no due row from `end` on. */
+  constructor(shard: number, end: string) {
+    this.#shard = shard;
+    this.#keys = keysOf(shard);
+    this.end = end;
+  }
+
+  get needsPage(): boolean {
+    return this.end !== null && this.#dues.length < PAGE_ROWS;
+  }
+
+  /** The key before which the shard has no due row that the window knows of. Null if it has none at all. */
+  get start(): string | null {
+    return this.#dues[0]?.key ?? this.end;
+  }
+
+  /** Adds a row, unless the window has the same or a later version of it. */
+  put(key: string, version: number, row: MessageRow): void {
+    const candidate = { shard: this.#shard, key, row, version, isTaken: false };
+    if (key.startsWith(this.#keys.claims)) {
+      if (version <= (this.#claims.get(key)?.version ?? 0)) return;
+      this.#claims.set(key, candidate);
+      this.#firstExpiry = Math.min(this.#firstExpiry, row.time);
+      return;
+    }
+    if (this.end !== null && key >= this.end) return;
+    const at = this.#indexOf(key);
+    const known = this.#dues[at];
+    if (known?.key !== key) this.#dues.splice(at, 0, candidate);
+    else if (version > known.version) this.#dues[at] = candidate;
+    if (this.#dues.length >= DUE_ROWS_MAX) this.cut(this.#dues[DUE_ROWS_MAX / 2]!.key);
+  }
+
+  delete(key: string): void {
+    if (this.#claims.delete(key)) return;
+    const at = this.#indexOf(key);
+    if (this.#dues[at]?.key === key) this.#dues.splice(at, 1);
+  }
+
+  /** Forgets the due rows from `end` on. */
+  cut(end: string): void {
+    if (this.end !== null && this.end <= end) return;
+    this.#dues.length = this.#indexOf(end);
+    this.end = end;
+  }
+
+  /** Returns the position of the first due row whose key is not less than `key`. */
+  #indexOf(key: string): number {
+    let low = 0;
+    for (let high = this.#dues.length; low < high; ) {
+      const middle = (low + high) >> 1;
+      if (this.#dues[middle]!.key < key) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Returns up to `count` rows that can be claimed at the time `now`: first the expired claims, except `held`. */
+  available(count: number, now: number, held: ReadonlySet<string>): Candidate[] {
+    const found = now < this.#firstExpiry ? [] : this.#expiredClaims(now, held).slice(0, count);
+    for (const candidate of this.#dues) {
+      if (found.length === count) break;
+      if (!candidate.isTaken && candidate.row.time <= now) found.push(candidate);
+    }
+    return found;
+  }
+
+  #expiredClaims(now: number, held: ReadonlySet<string>): Candidate[] {
+    const open = [...this.#claims.values()].filter(({ key, isTaken }) => !isTaken && !held.has(key));
+    this.#firstExpiry = open.reduce((first, { row }) => Math.min(first, row.time), Number.POSITIVE_INFINITY);
+    return open.filter(({ row }) => row.time <= now);
+  }
+
+  /** Makes a row available again: after a claim that has failed, or when this process has given up its own. */
+  release(key: string): void {
+    const claim = this.#claims.get(key);
+    const candidate = claim ?? this.#dues[this.#indexOf(key)];
+    if (candidate?.key !== key) return;
+    candidate.isTaken = false;
+    if (claim !== undefined) this.#firstExpiry = Math.min(this.#firstExpiry, claim.row.time);
+  }
+
+  /** Returns a time before which `available` returns no row. */
+  nextTime(): number {
+    return this.#dues.reduce(
+      (first, { isTaken, row }) => (isTaken ? first : Math.min(first, row.time)),
+      this.#firstExpiry,
+    );
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * Commits the steps of one shard, many in each transaction and one transaction at a time.
+ * INVARIANT: steps take effect in the order in which they were added. After an error, the steps that wait fail
+ * too, so that no message overtakes an earlier one of its group.
+ * INVARIANT: a transaction has at most one step for each guard, because it can require a key's state only once.
+ */
+
+import { assert } from '../../common/errors.ts';
+import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
+import type { Receipt } from '../../wire/protocol/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import { asNotApplied, RowEditor, type Step, shardClocksOf } from '../messages/index.ts';
+import { type Attempt, runAttempts, type TransactionOptions } from '../transactions/index.ts';
+
+/** A transaction takes no further value beyond this size. A larger value is sent alone, and so fails alone. */
+const BATCH_BYTES_TARGET = 256 * 1024;
+
+/** The result of a step whose requirement did not hold. */
+export const REFUSED: unique symbol = Symbol('refused');
+
+interface Pending {
+  readonly step: Step;
+  resolve(result: unknown): void;
+  reject(error: unknown): void;
+}
+
+/** A queue of steps for one shard. */
+export class StepBatcher {
+  readonly #context: KeyspaceContext;
+  readonly #shard: number;
+  readonly #options: TransactionOptions;
+  readonly #waiting: Pending[] = [];
+  #state: 'idle' | 'collecting' | 'committing' = 'idle';
+
+  constructor(context: KeyspaceContext, shard: number, options: TransactionOptions) {
+    this.#context = context;
+    this.#shard = shard;
+    this.#options = options;
+  }
+
+  /** True if a new step would have to wait for a transaction that is in progress. */
+  get isCommitting(): boolean {
+    return this.#state === 'committing';
+  }
+
+  /** Resolves with the step's result once it is committed, or with `REFUSED`. Rejects like a transaction. */
+  add<R>(step: Step<R>): Promise<R | typeof REFUSED> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ step, resolve: resolve as Pending['resolve'], reject });
+      if (this.#state !== 'idle') return;
+      this.#state = 'collecting';
+      // This callback runs after all promise callbacks of the current turn, which may add further steps.
+      queueMicrotask(() => process.nextTick(() => void this.#drain()));
+    });
+  }
+
+  async #drain(): Promise<void> {
+    this.#state = 'committing';
+    while (this.#waiting.length > 0) {
+      const batch = this.#takeBatch();
+      try {
+        await this.#commit(batch);
+      } catch (error) {
+        for (const { reject } of batch) reject(error);
+        const unsent = asNotApplied(error);
+        for (const { reject } of this.#waiting.splice(0)) reject(unsent);
+      }
+    }
+    this.#state = 'idle';
+  }
+
+  #takeBatch(): Pending[] {
+    const guards = new Set<string>();
+    let count = 0;
+    let bytes = 0;
+    for (const { step } of this.#waiting) {
+      bytes += step.bytes;
+      if (count === BATCH_DEPENDENT_MAX || (count > 0 && bytes > BATCH_BYTES_TARGET)) break;
+      if (step.guard !== null && guards.size === guards.add(step.guard).size) break;
+      count++;
+    }
+    return this.#waiting.splice(0, count);
+  }
+
+  /** Commits a batch. If some of its steps are refused, the others return to the front of the queue. */
+  async #commit(batch: readonly Pending[]): Promise<void> {
+    const context = this.#context;
+    const shard = this.#shard;
+    const clocks = shardClocksOf(context);
+    await clocks.refresh(context, shard);
+    const sentAt = context.clock().now();
+    const run = async (attempt: Attempt): Promise<{ attempt: Attempt; results: unknown[] }> => {
+      const scope = { rows: new RowEditor(attempt, context.name), shard, clocks };
+      await Promise.all(batch.flatMap(({ step }) => step.reads.map((key) => scope.rows.get(key))));
+      const results: unknown[] = [];
+      for (const { step } of batch) results.push(await step.apply(scope));
+      return { attempt, results };
+    };
+    const { value, receipt } = await runAttempts(context, run, this.#options);
+    if (receipt?.conditionFailed) return this.#refuse(batch, value.attempt, receipt);
+    if (receipt !== null) clocks.of(shard).observe(receipt.logTime, sentAt);
+    for (const [index, { resolve }] of batch.entries()) resolve(value.results[index]);
+  }
+
+  #refuse(batch: readonly Pending[], attempt: Attempt, { items }: Receipt): void {
+    const failed = [...attempt.writes.values()].filter((_, index) => items[index]!.conditionFailed);
+    const guards = new Set<string | null>(failed.map(({ key }) => Buffer.from(key).toString()));
+    const others = batch.filter(({ step }) => !guards.has(step.guard));
+    assert(others.length < batch.length, 'a failed requirement belongs to a step');
+    for (const { step, resolve } of batch) if (guards.has(step.guard)) resolve(REFUSED);
+    this.#waiting.unshift(...others);
+  }
+}
