@@ -89,7 +89,8 @@ const DIRECTIONS = {
     transactions: ['messages', 'features', 'calls'],
     queues: ['transactions', 'messages', 'features', 'engine', 'calls'],
     groups: ['queues', 'transactions', 'messages', 'features', 'calls'],
-    api: ['groups', 'queues', 'messages', 'transactions', 'features', 'engine', 'calls'],
+    collections: ['transactions', 'features', 'calls'],
+    api: ['collections', 'groups', 'queues', 'messages', 'transactions', 'features', 'engine', 'calls'],
   },
 
   'src/router': {

@@ -147,6 +147,20 @@ export {
   type TouchOptions,
   type WriteOptions,
 } from './calls/index.ts';
+export {
+  Collection,
+  type CollectionCallOptions,
+  type CollectionOptions,
+  CollectionTransaction,
+  type IndexDefinition,
+  type IndexProblem,
+  type IndexQuery,
+  type IndexRange,
+  type IndexStatus,
+  type IndexValue,
+  type VerifyOptions,
+  type VerifyReport,
+} from './collections/index.ts';
 export type {
   AttemptTrace,
   CircuitBreakerOptions,

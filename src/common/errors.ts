@@ -44,6 +44,9 @@ export const ERROR_CODES = {
   IDEMPOTENCY_CONFLICT: 'Another write of this key, or hash tag, has used the same idempotency key.',
   CONFLICT: 'Other writes kept changing the keys of the transaction; nothing was written.',
   FENCED: 'The lock or claim that guards the transaction is no longer held; nothing was written.',
+  UNIQUE_VIOLATION: 'Another document of the collection has the same value in a unique index.',
+  INDEX_MISMATCH: 'This process lacks an index of the collection, or defines it differently.',
+  INDEX_NOT_READY: 'The index of the collection has not been built completely, or was dropped.',
   TOO_OLD:
     'The start position of the watch is no longer in the log; read the current state and watch from there.',
   VIEW_GONE:
@@ -102,10 +105,15 @@ export interface ErrorDetails {
    * voters.
    */
   readonly voters?: number | undefined;
-  /** For CONFLICT, the keyspace of `key`. */
+  /** For CONFLICT and UNIQUE_VIOLATION, the keyspace of `key`. */
   readonly keyspace?: string | undefined;
-  /** For CONFLICT, the bytes of the key on which the transaction last conflicted. */
+  /**
+   * For CONFLICT, the bytes of the key on which the transaction last conflicted. For UNIQUE_VIOLATION, those of
+   * the key of the document that already has the value.
+   */
   readonly key?: Uint8Array | undefined;
+  /** For UNIQUE_VIOLATION, INDEX_MISMATCH and INDEX_NOT_READY, the name of the collection's index. */
+  readonly index?: string | undefined;
   /** For RATE_LIMITED, the limit of the user or keyspace that was exceeded, if the server reports it. */
   readonly rate?:
     | {
@@ -139,6 +147,7 @@ export class RingkeepError extends Error implements ErrorDetails {
   readonly rate: ErrorDetails['rate'];
   declare readonly keyspace: string | undefined;
   declare readonly key: Uint8Array | undefined;
+  declare readonly index: string | undefined;
 
   /**
    * Creates an error whose message is prefixed with `code`. Normally the SDK creates these errors;
@@ -165,6 +174,7 @@ export class RingkeepError extends Error implements ErrorDetails {
     this.rate = details.rate;
     // Other errors lack these fields, so that they look as they did in earlier releases when they are logged.
     if (details.key !== undefined) Object.assign(this, { keyspace: details.keyspace, key: details.key });
+    if (details.index !== undefined) Object.assign(this, { index: details.index });
   }
 }
 

@@ -741,6 +741,26 @@ export const LOCKED_KEYS_LISTED_MAX = 3;
 /** The longest that a participant's leader waits for the decision of the entry that settles a transaction. */
 export const SETTLE_MS_MAX = 2_000;
 
+// ------------------------------------------------------------ collections
+
+/** Maximum number of indexes of a collection. Each can add a partition to the commit of every write. */
+export const COLLECTION_INDEXES_MAX = 16;
+/** Maximum number of fields of a compound index. All of them must fit into one key. */
+export const INDEX_FIELDS_MAX = 8;
+/**
+ * Maximum number of index entries of one document, and maximum bytes of their keys. A put may have to read and
+ * write all old and all new entries, which must fit into one transaction.
+ */
+export const DOCUMENT_ENTRIES_MAX = 500;
+export const DOCUMENT_ENTRY_BYTES_MAX = 64 * 1024;
+/**
+ * The number of documents or entries that a lookup, a build or a verification reads at a time. It bounds their
+ * memory, and the number of documents whose writers one transaction of a build can delay.
+ */
+export const INDEX_BATCH_KEYS = 64;
+/** The number of problems that a verification lists. It only counts the others, so that its memory is bounded. */
+export const INDEX_PROBLEMS_LISTED_MAX = 100;
+
 // ------------------------------------------------------------ latency and health
 
 /** A request that takes at least this long enters the slow-request log, unless `--slow-request-ms` is set. */

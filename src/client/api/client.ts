@@ -16,6 +16,7 @@ import {
   Session,
   timeoutOf,
 } from '../calls/index.ts';
+import { Collection, type CollectionOptions } from '../collections/index.ts';
 import {
   CallTimer,
   type ClientEvents,
@@ -139,6 +140,19 @@ export class RingkeepClient extends DefaultKeyspace {
     const cache = this.#caches.get(key) ?? new NearCache(context, settings);
     this.#caches.set(key, cache);
     return new Keyspace<T>({ ...context, cache });
+  }
+
+  /**
+   * Returns a collection: documents with secondary indexes (docs/COLLECTIONS.md). The `name` must be 1 to 52 bytes
+   * of UTF-8. The call is cheap and sends nothing.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT for a bad name, option or index definition
+   * @example
+   * const users = db.collection('users', { indexes: { email: { on: 'email', unique: true } } });
+   * await users.put('ada', { email: 'ada@example.com' });
+   */
+  collection<T = unknown>(name: string, options: CollectionOptions = {}): Collection<T> {
+    return new Collection<T>(this.context, name, options);
   }
 
   /**

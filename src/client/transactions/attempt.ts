@@ -66,7 +66,8 @@ export class Attempt {
     this.#hasEnded = true;
   }
 
-  #checkOpen(): void {
+  /** Throws INVALID_ARGUMENT if the attempt has ended. */
+  checkOpen(): void {
     if (this.#hasEnded)
       throw invalid('the transaction has ended; await its reads inside its function, and do not keep `tx`');
   }
@@ -76,7 +77,7 @@ export class Attempt {
    * has to read first uses this. An error of the step fails the transaction like an error of its function.
    */
   defer(step: () => Promise<void>): void {
-    this.#checkOpen();
+    this.checkOpen();
     this.#deferred.push(step);
   }
 
@@ -136,7 +137,7 @@ export class Attempt {
 
   /** Reads a key as the transaction sees it at the time of the call, including its own writes. */
   async get(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
-    this.#checkOpen();
+    this.checkOpen();
     const name = nameOf(keyspace, key);
     const write = this.writes.get(name);
     if (write === undefined) return this.#readStored(name, keyspace, key);
@@ -160,7 +161,7 @@ export class Attempt {
 
   /** Returns a context whose scans record the ranges that they read, and show the writes made so far. */
   scanContext(context: KeyspaceContext): KeyspaceContext {
-    this.#checkOpen();
+    this.checkOpen();
     const patches = new Map<number, [string, Patch][]>();
     for (const [name, write] of this.writes) {
       const partition = partitionOf(write.key, context.cluster.partitions);
@@ -168,14 +169,14 @@ export class Attempt {
       patches.get(partition)!.push([name, patchOf(write)]);
     }
     return withPageReader(context, async (spec) => {
-      this.#checkOpen();
+      this.checkOpen();
       const { keyspace, scan } = spec;
       const { signal = null, timeoutMs = 0 } = this.#deadline.nextOptions;
       const page: ScanPage = await this.#submit({ ...spec, signal, deadline: performance.now() + timeoutMs });
       const span = spanOfPage(keyspace, scan!, page);
       const { from, to } = boundsOf(keyspace, span);
       const read = { keyspace, key: from, to, isRange: true, partition: scan!.partition, index: page.index };
-      this.#checkOpen();
+      this.checkOpen();
       this.#grow({ reads: 1, keyBytes: transactionKeyBytes(read) });
       this.reads.push(read);
       return patchPage(page, span, scan!.reverse === true, patches.get(scan!.partition) ?? []);
@@ -187,7 +188,7 @@ export class Attempt {
    * @throws RingkeepError BATCH_TOO_LARGE, NOT_A_COUNTER, COUNTER_OVERFLOW, or INVALID_ARGUMENT after the end
    */
   write(item: TransactionItem): void {
-    this.#checkOpen();
+    this.checkOpen();
     const name = nameOf(item.keyspace, item.key);
     const before = this.writes.get(name);
     const after = combineWrites(before, item);

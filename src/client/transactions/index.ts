@@ -12,4 +12,9 @@ export {
   type TransactReceipt,
   type TransactResult,
 } from './transact.ts';
-export { runTransaction, Transaction, type TransactionKeyspaceOptions } from './transaction.ts';
+export {
+  runTransaction,
+  TRANSACTION_SCAN_NAMES,
+  Transaction,
+  type TransactionKeyspaceOptions,
+} from './transaction.ts';

@@ -37,7 +37,16 @@ export interface TransactionKeyspaceOptions {
 
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
 const WRITE_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
-const SCAN_NAMES: ReadonlySet<string> = new Set(['gt', 'gte', 'lt', 'lte', 'reverse', 'limit', 'pageBytes']);
+/** The names of the options of a scan in a transaction. */
+export const TRANSACTION_SCAN_NAMES: ReadonlySet<string> = new Set([
+  'gt',
+  'gte',
+  'lt',
+  'lte',
+  'reverse',
+  'limit',
+  'pageBytes',
+]);
 
 /**
  * The reads and writes of one run of a transaction's function, in one keyspace. Writes are buffered until the
@@ -110,7 +119,7 @@ export class Transaction<T = unknown> {
     prefix: Key = '',
     options: Omit<ScanOptions, 'timeoutMs' | 'signal'> = {},
   ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
-    checkOptionNames('scan in a transaction', options, SCAN_NAMES);
+    checkOptionNames('scan in a transaction', options, TRANSACTION_SCAN_NAMES);
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
     return scanMapped(this.#attempt.scanContext(this.#context), query, toScannedEntry<V>);
   }

@@ -1,0 +1,215 @@
+/** Defines the methods of a collection and documents their guarantees. Every write is a transaction. */
+
+import {
+  asValue,
+  type CodecName,
+  checkOptionNames,
+  getSpec,
+  invalid,
+  isCodecName,
+  type Key,
+  type ReadOptions,
+} from '../calls/index.ts';
+import { getMany, type KeyspaceContext, type ScannedEntry, type ScanOptions } from '../features/index.ts';
+import { runTransaction, Transaction, type TransactionOptions } from '../transactions/index.ts';
+import { buildIndexes } from './build.ts';
+import { type IndexStatus, readCatalog } from './catalog.ts';
+import { CollectionTransaction } from './collection-transaction.ts';
+import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition } from './definitions.ts';
+import { dropIndex } from './drop.ts';
+import type { IndexValue } from './field-encoding.ts';
+import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
+import { findDocument, findDocuments } from './lookup.ts';
+import { exactLookupOf, type IndexQuery, lookupOf } from './query.ts';
+import { CALL_NAMES, type CollectionCallOptions, DirectStore, TransactionStore } from './store.ts';
+import { type VerifyOptions, type VerifyReport, verifyIndexes } from './verify.ts';
+import { type DocumentWrite, deferWrite, encodePut, refuseTtl } from './writes.ts';
+
+/** Options of a collection. */
+export interface CollectionOptions {
+  /** The indexes by name, at most 16. To write, a process must define all indexes that the collection has. */
+  readonly indexes?: Readonly<Record<string, IndexDefinition>>;
+  /** The codec that encodes written documents. Defaults to the client's codec. */
+  readonly codec?: CodecName;
+}
+
+const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec']);
+const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
+
+/**
+ * Documents with secondary indexes (docs/COLLECTIONS.md). Each write updates the document and its index entries in
+ * one transaction, so they cannot drift apart.
+ *
+ * @example
+ * const users = db.collection('users', { indexes: { email: { on: 'email', unique: true } } });
+ * await users.put('ada', { email: 'ada@example.com' });
+ * console.log((await users.findOne('email', 'ada@example.com'))?.key);
+ */
+export class Collection<T = unknown> {
+  /** The name of the collection. Its keyspace is `@collection:` followed by this name. */
+  readonly name: string;
+  readonly #context: KeyspaceContext;
+  readonly #definitions: readonly Definition[];
+
+  /** @internal Use `db.collection(name)`. */
+  constructor(context: KeyspaceContext, name: string, options: CollectionOptions) {
+    refuseTtl(options);
+    checkOptionNames('collection', options, OPTION_NAMES);
+    const { indexes = {}, codec = context.codec } = options;
+    if (!isCodecName(codec)) throw invalid('codec must be msgpack, json, string or bytes');
+    this.name = name;
+    this.#context = { ...context, name: keyspaceOf(name), codec };
+    this.#definitions = checkDefinitions(indexes);
+  }
+
+  /** Reads a document, with the options and errors of `db.get`. Resolves with `undefined` if there is none. */
+  async get(key: Key, options: ReadOptions = {}): Promise<T | undefined> {
+    return this.#context.runner.submit(
+      getSpec(this.#context, asValue<T>, documentKey(encodeId(key)), options),
+    );
+  }
+
+  /** Reads many documents like `db.getMany`, and resolves with them in the order of the keys. */
+  getMany(keys: Iterable<Key>, options: ReadOptions = {}): Promise<(T | undefined)[]> {
+    return getMany(this.#context, keys, options, this.get.bind(this));
+  }
+
+  /**
+   * Creates or replaces a document, and updates its index entries.
+   *
+   * Rejects with RingkeepError: UNIQUE_VIOLATION, whose `index` and `key` name the index and the other document;
+   * INDEX_MISMATCH if this process lacks a stored index or defines it differently; INVALID_ARGUMENT if an indexed
+   * field cannot be indexed (all `not_applied`); or the same errors as `db.transaction`.
+   */
+  async put(key: Key, value: T, options: TransactionOptions = {}): Promise<void> {
+    await this.#write(encodePut(this.#context, encodeId(key), value), options);
+  }
+
+  /** Deletes a document, if there is one, and its index entries. Errors are those of `put`. */
+  async delete(key: Key, options: TransactionOptions = {}): Promise<void> {
+    await this.#write({ id: encodeId(key), content: null }, options);
+  }
+
+  #write(write: DocumentWrite, options: TransactionOptions): Promise<void> {
+    refuseTtl(options);
+    return runTransaction(
+      this.#context,
+      (tx) => deferWrite(this.#storeIn(tx), this.#definitions, write),
+      options,
+    );
+  }
+
+  /**
+   * Performs an atomic read-modify-write. Calls `compute` with the `current` document (`undefined` if there is
+   * none) and writes the result, unless that is `undefined`. Resolves with the new document, or else with the
+   * current one. After a conflict, `compute` is called again, so it must be free of side effects. Errors are those
+   * of `put`.
+   *
+   * @example
+   * await db.collection<{ visits: number }>('pages').update('home', (page) => ({ visits: (page?.visits ?? 0) + 1 }));
+   */
+  async update(
+    key: Key,
+    compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
+    options: TransactionOptions = {},
+  ): Promise<T | undefined> {
+    refuseTtl(options);
+    const id = encodeId(key);
+    return runTransaction(this.#context, (tx) => this.within(tx).update(id, compute), options);
+  }
+
+  /** Yields the documents whose keys begin with `prefix`, with the options and guarantees of `db.scan`. */
+  async *scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    const rows = new DirectStore(this.#context, {}).scan(documentRange(prefix, options), options);
+    for await (const row of rows) yield toDocument<T>(row);
+  }
+
+  /**
+   * Resolves with the `key` and `value` of the first document that has `value` in an index, or with `undefined`.
+   * A compound index takes a list with a value for each field. Guarantees and errors are those of `find`.
+   */
+  async findOne(
+    index: string,
+    value: IndexValue | readonly IndexValue[],
+    options: CollectionCallOptions = {},
+  ): Promise<ScannedEntry<T> | undefined> {
+    return findDocument<T>(this.#store('findOne', options), exactLookupOf(this.#definitions, index, value));
+  }
+
+  /**
+   * Yields the documents that match `query`, ordered by their indexed values and then by their keys. Every yielded
+   * document matches. A document whose indexed fields change during the lookup may be missed or yielded twice; use
+   * `within` to exclude that.
+   *
+   * Throws RingkeepError: INDEX_NOT_READY until `buildIndexes` has built the index, INDEX_MISMATCH if it is stored
+   * with another definition, or the same errors as a scan.
+   *
+   * @example
+   * const people = db.collection('people', { indexes: { age: { on: 'age' } } });
+   * for await (const { key, value } of people.find('age', { gte: 18, limit: 10 })) console.log(key, value);
+   */
+  async *find(
+    index: string,
+    query: IndexQuery,
+    options: CollectionCallOptions = {},
+  ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    yield* findDocuments<T>(this.#store('find', options), lookupOf(this.#definitions, index, query));
+  }
+
+  /** Returns the collection's reads and writes as a part of the transaction `tx`. */
+  within<V>(tx: Transaction<V>): CollectionTransaction<T> {
+    if (!(tx instanceof Transaction)) throw invalid('within takes the `tx` of a transaction');
+    return new CollectionTransaction<T>(this.#storeIn(tx), this.#definitions);
+  }
+
+  /**
+   * Adds the indexes that this process defines and the collection lacks, and resolves when all are ready. Writers
+   * can continue, but from now on only those that define the new indexes. An interrupted build resumes with the
+   * next call, and several processes may call this at the same time.
+   *
+   * Rejects with UNIQUE_VIOLATION or INVALID_ARGUMENT, which list the documents, if an index cannot hold the
+   * existing data. That index then stays `building` until the documents are fixed and this is called again, or
+   * until it is dropped. Other errors are those of `put`.
+   */
+  async buildIndexes(options: CollectionCallOptions = {}): Promise<void> {
+    await buildIndexes(this.#store('buildIndexes', options), this.#definitions);
+  }
+
+  /**
+   * Removes an index and its entries. Resolves with false if the collection has no such index. Processes that
+   * still define the index can continue to write. After an error, call this again to remove the remaining entries.
+   */
+  async dropIndex(name: string, options: CollectionCallOptions = {}): Promise<boolean> {
+    checkIndexName(name);
+    return dropIndex(this.#store('dropIndex', options), name);
+  }
+
+  /** Resolves with the indexes that the collection has, whatever this process defines. */
+  async indexes(options: CollectionCallOptions = {}): Promise<IndexStatus[]> {
+    const { indexes } = await readCatalog(this.#store('indexes', options));
+    return indexes.map(({ name, on, unique, each, state }) => ({ name, on, unique, each, state }));
+  }
+
+  /**
+   * Compares the stored indexes with the documents, and with `repair` corrects them. It reads the whole collection,
+   * can run beside writers, and needs no definitions in this process.
+   *
+   * @example
+   * const { ok, problems } = await db.collection('users').verify();
+   */
+  async verify(options: VerifyOptions = {}): Promise<VerifyReport> {
+    checkOptionNames('verify', options, VERIFY_NAMES);
+    const { repair = false, ...callOptions } = options;
+    if (typeof repair !== 'boolean') throw invalid('repair must be true or false');
+    return verifyIndexes(this.#store('verify', callOptions), repair);
+  }
+
+  #store(callName: string, options: CollectionCallOptions): DirectStore {
+    checkOptionNames(callName, options, CALL_NAMES);
+    return new DirectStore(this.#context, options);
+  }
+
+  #storeIn<V>({ attempt }: Transaction<V>): TransactionStore {
+    return new TransactionStore(new DirectStore(this.#context, {}), attempt);
+  }
+}

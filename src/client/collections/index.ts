@@ -1,0 +1,13 @@
+/**
+ * Implements collections: documents with secondary indexes that are maintained in the transaction of each write
+ * (docs/internals/collections.md). Start reading at collection.ts, and at writes.ts for a write.
+ */
+export type { IndexStatus } from './catalog.ts';
+export { Collection, type CollectionOptions } from './collection.ts';
+export { CollectionTransaction } from './collection-transaction.ts';
+export type { IndexDefinition } from './definitions.ts';
+export type { IndexValue } from './field-encoding.ts';
+export type { IndexProblem } from './inspect.ts';
+export type { IndexQuery, IndexRange } from './query.ts';
+export type { CollectionCallOptions } from './store.ts';
+export type { VerifyOptions, VerifyReport } from './verify.ts';

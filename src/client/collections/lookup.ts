@@ -1,0 +1,78 @@
+/**
+ * Finds documents through an index: scans its entries, and reads their documents in batches.
+ * INVARIANT: a document is returned only if the version that is returned has the entry that led to it.
+ */
+
+import type { ScanRow } from '../calls/index.ts';
+import { isWithin, keyAfter, type Range, type ScannedEntry } from '../features/index.ts';
+import { batchesOf } from './batches.ts';
+import { notReadyError, readCatalog, readOrProposeCatalog, readyIndex, type StoredIndex } from './catalog.ts';
+import { entriesOf } from './entries.ts';
+import { documentKey, isDocumentId, toDocument } from './layout.ts';
+import { entryRange, type Lookup } from './query.ts';
+import type { Reader } from './store.ts';
+
+/** Reads the document of an entry. Returns null unless this is the document's first entry in the lookup's range. */
+async function follow(
+  reader: Reader,
+  index: StoredIndex,
+  range: Range,
+  reverse: boolean,
+  { key: entryKey, value: id }: ScanRow,
+): Promise<ScanRow | null> {
+  if (!isDocumentId(id)) return null;
+  const key = documentKey(id);
+  const stored = await reader.get(key);
+  const matches = [...entriesOf([index], id, stored).entries.values()]
+    .map((entry) => entry.key)
+    .filter((each) => isWithin(range, each))
+    .sort(Buffer.compare);
+  const first = matches.at(reverse ? -1 : 0);
+  if (first === undefined || Buffer.compare(first, entryKey) !== 0) return null;
+  return { ...stored, keyspace: reader.context.name, key };
+}
+
+/** Yields the documents that match a lookup, in the order of the index. */
+export async function* findDocuments<T>(
+  reader: Reader,
+  lookup: Lookup,
+): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+  const { definition, reverse } = lookup;
+  const { catalog, isStored } = await readOrProposeCatalog(reader, [definition]);
+  const index = readyIndex(catalog, definition);
+  if (!isStored) return;
+  const range = entryRange(lookup, index.generation);
+  let unread = range;
+  let remaining = lookup.limit;
+  // Each round requests only as many entries as documents are still wanted. Another follows if some were skipped.
+  for (let isExhausted = false; remaining > 0 && !isExhausted; ) {
+    const limit = remaining;
+    let count = 0;
+    for await (const entries of batchesOf(reader.scan(unread, { reverse, limit }))) {
+      count += entries.length;
+      const last = entries.at(-1)!.key;
+      unread = reverse ? { ...range, to: last } : { ...range, from: keyAfter(last) };
+      for (const row of await Promise.all(
+        entries.map((entry) => follow(reader, index, range, reverse, entry)),
+      )) {
+        if (row === null) continue;
+        remaining--;
+        yield toDocument<T>(row);
+      }
+    }
+    isExhausted = count < limit;
+  }
+  // The entries of a dropped index disappear, which must not look like the end of the results.
+  if (
+    remaining > 0 &&
+    !(await readCatalog(reader)).indexes.some((each) => each.generation === index.generation)
+  )
+    throw notReadyError(index.name, 'was dropped during the lookup');
+}
+
+/** Resolves with the document of a lookup whose limit is 1. */
+export async function findDocument<T>(reader: Reader, lookup: Lookup): Promise<ScannedEntry<T> | undefined> {
+  let found: ScannedEntry<T> | undefined;
+  for await (const document of findDocuments<T>(reader, lookup)) found = document;
+  return found;
+}

@@ -1,0 +1,128 @@
+/** Validates the query of a lookup, and converts it to a range of index entries. */
+
+import { checkOptionNames, invalid, isIntegerIn } from '../calls/index.ts';
+import { type Range, rangeOf } from '../features/index.ts';
+import { checkIndexName, type Definition } from './definitions.ts';
+import { encodeField, INDEXABLE, type IndexValue } from './field-encoding.ts';
+import { entryPrefix } from './layout.ts';
+
+/**
+ * A range of an index. The bounds apply to the first field that `prefix` leaves open, and match only values of
+ * their own type. `{}` is the whole index.
+ */
+export interface IndexRange {
+  /** The exact values of the leading fields. With at least one, the lookup reads a single partition's entries. */
+  readonly prefix?: readonly IndexValue[];
+  /** Includes only values greater than this one. */
+  readonly gt?: IndexValue;
+  /** Includes only values greater than or equal to this one. */
+  readonly gte?: IndexValue;
+  /** Includes only values less than this one. */
+  readonly lt?: IndexValue;
+  /** Includes only values less than or equal to this one. */
+  readonly lte?: IndexValue;
+  /** Yields the documents in descending order. */
+  readonly reverse?: boolean;
+  /** The maximum number of documents. */
+  readonly limit?: number;
+}
+
+/** What `find` looks for: a value, the values of the leading fields of a compound index, or a range. */
+export type IndexQuery = IndexValue | readonly IndexValue[] | IndexRange;
+
+interface Bound {
+  readonly field: Buffer;
+  readonly isInclusive: boolean;
+}
+
+/** A validated query, with encoded values. */
+export interface Lookup {
+  readonly definition: Definition;
+  readonly prefix: readonly Buffer[];
+  readonly lower: Bound | null;
+  readonly upper: Bound | null;
+  readonly reverse: boolean;
+  readonly limit: number;
+}
+
+const RANGE_NAMES: ReadonlySet<string> = new Set(['prefix', 'gt', 'gte', 'lt', 'lte', 'reverse', 'limit']);
+
+function definitionOf(definitions: readonly Definition[], name: string): Definition {
+  checkIndexName(name);
+  const definition = definitions.find((each) => each.name === name);
+  if (definition === undefined) throw invalid(`the options of this collection define no index "${name}"`);
+  return definition;
+}
+
+function checkValue(value: unknown): Buffer {
+  const field = encodeField(value);
+  if (field === null) throw invalid(`a value in a lookup must be ${INDEXABLE}`);
+  return field;
+}
+
+function boundOf(exclusive: IndexValue | undefined, inclusive: IndexValue | undefined): Bound | null {
+  if (exclusive === undefined)
+    return inclusive === undefined ? null : { field: checkValue(inclusive), isInclusive: true };
+  if (inclusive !== undefined) throw invalid('gt and gte are mutually exclusive, as are lt and lte');
+  return { field: checkValue(exclusive), isInclusive: false };
+}
+
+function toRange(query: IndexQuery): IndexRange {
+  if (Object.prototype.toString.call(query) === '[object Object]') return query as IndexRange;
+  const prefix = [query].flat() as IndexValue[];
+  if (prefix.length === 0) throw invalid('a list in a lookup must have at least one value');
+  return { prefix };
+}
+
+/**
+ * Validates the arguments of `find`.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function lookupOf(definitions: readonly Definition[], name: string, query: IndexQuery): Lookup {
+  const definition = definitionOf(definitions, name);
+  const range = toRange(query);
+  checkOptionNames('find', range, RANGE_NAMES);
+  const { prefix = [], reverse = false, limit = Number.POSITIVE_INFINITY } = range;
+  if (!Array.isArray(prefix)) throw invalid('prefix must be a list of the values of the leading fields');
+  if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
+  if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
+    throw invalid('limit must be a whole number of at least 0');
+  const lower = boundOf(range.gt, range.gte);
+  const upper = boundOf(range.lt, range.lte);
+  if (lower !== null && upper !== null && lower.field[0] !== upper.field[0])
+    throw invalid('both bounds of a lookup must have the same type');
+  const fields = prefix.length + ((lower ?? upper) === null ? 0 : 1);
+  if (fields > definition.on.length)
+    throw invalid(`the lookup uses ${fields} fields, but the index "${name}" has ${definition.on.length}`);
+  return { definition, prefix: Array.from(prefix, checkValue), lower, upper, reverse, limit };
+}
+
+/**
+ * Validates the arguments of `findOne`. It accepts no range, so that an object from a request body cannot match
+ * an arbitrary document.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function exactLookupOf(
+  definitions: readonly Definition[],
+  name: string,
+  value: IndexValue | readonly IndexValue[],
+): Lookup {
+  const lookup = lookupOf(definitions, name, { prefix: [value].flat(), limit: 1 });
+  const { length } = lookup.definition.on;
+  if (lookup.prefix.length < length)
+    throw invalid(`findOne needs a value for every field of the index "${name}", which has ${length}`);
+  return lookup;
+}
+
+/** Returns the range of the entries that a lookup matches in the index with this generation. */
+export function entryRange({ prefix, lower, upper }: Lookup, generation: number): Range {
+  const head = entryPrefix(generation, prefix);
+  const startingWith = (bytes: Uint8Array): Range => rangeOf(Buffer.concat([head, bytes]), {});
+  const type = (lower ?? upper)?.field.subarray(0, 1);
+  const all = type === undefined ? rangeOf(head, {}) : startingWith(type);
+  return {
+    prefix: head,
+    from: lower === null ? all.from : startingWith(lower.field)[lower.isInclusive ? 'from' : 'to'],
+    to: upper === null ? all.to : startingWith(upper.field)[upper.isInclusive ? 'to' : 'from'],
+  };
+}
