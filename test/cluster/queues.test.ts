@@ -1,0 +1,501 @@
+/** Queues, through the SDK. test/chaos/consumers.test.ts runs them with processes that are killed and paused. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import type { ConnectOptions, Message, RingkeepClient } from '../../src/client/index.ts';
+import { keysOf, packRow, partitionOfShard } from '../../src/client/messages/index.ts';
+import { QUEUE_SHARDS } from '../../src/common/limits.ts';
+import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { collect, gate, numbers, soon, statsReach } from '../support/consumers.ts';
+
+let cluster: OperatedCluster;
+const clients: RingkeepClient[] = [];
+beforeAll(async () => {
+  cluster = await sharedCluster();
+});
+afterEach(async () => {
+  for (const client of clients.splice(0)) client.destroy();
+  await cluster.clear();
+});
+afterAll(() => cluster.close());
+
+function connect(options: Partial<ConnectOptions> = {}): RingkeepClient {
+  return clients[clients.push(cluster.connect(options)) - 1]!;
+}
+
+/** Claims messages as a worker does that then never makes another call. */
+function claimAndVanish(name: string, count = 1, attemptsMax = 5) {
+  const { signal } = new AbortController();
+  return connect().queue(name).receive({ count, waitMs: 20_000, claimMs: 60_000, attemptsMax, signal });
+}
+
+describe('a message', () => {
+  it('reaches the handler with its fields, and leaves only the head behind', async () => {
+    const db = connect();
+    const queue = db.queue('mail');
+    const seen: Message[] = [];
+    const worker = queue.consume((message) => seen.push(message));
+    const { id, repeated } = await queue.send({ to: 'ada', at: new Date(5) });
+    await soon(() => seen.length).toBe(1);
+    await worker.close();
+    expect(repeated).toBe(false);
+    expect(seen[0]).toMatchObject({ id, value: { to: 'ada', at: new Date(5) }, group: null, attempt: 1 });
+    expect(Math.abs(seen[0]!.sentAt - Date.now())).toBeLessThan(60_000);
+    const keys = await collect(db.keyspace('@queue:mail').keys());
+    expect(keys.map(({ key }) => key.split(':')[0])).toEqual(['head']);
+    expect(await db.queues()).toEqual(['mail']);
+  });
+
+  it('is sent exactly if its transaction commits, and once if that is run again', async () => {
+    const db = connect();
+    const failing = db.transaction((tx) => {
+      tx.queue('mail').send('never');
+      throw new Error('no');
+    });
+    await expect(failing).rejects.toThrow('no');
+    let runs = 0;
+    await db.transaction(async (tx) => {
+      await tx.get('stock');
+      if (++runs === 1) await db.put('stock', 1);
+      tx.queue('mail').send(runs);
+      tx.put('order', 7);
+    });
+    const deliveries = await claimAndVanish('mail', 10);
+    expect(deliveries.map(({ body }) => [...body.value])).toEqual([[2]]);
+  });
+
+  it('is stored in the partition of the first write of its transaction', async () => {
+    const db = connect();
+    for (const key of ['a', 'b', 'c', 'd']) {
+      const watch = db.keyspace('@queue:mail').watch('body:');
+      await watch.ready();
+      await db.transaction((tx) => {
+        tx.queue('mail').send(key);
+        tx.put(key, 1);
+      });
+      const { value: change } = await watch[Symbol.asyncIterator]().next();
+      watch.close();
+      expect(change!.partition).toBe((await db.getEntry(key))!.partition);
+    }
+  });
+
+  it('may have the size of any value, and one that is too large fails alone', async () => {
+    const queue = connect().queue<Uint8Array>('files', { codec: 'bytes' });
+    const sizes = [1, 2 ** 20, 2 ** 20 + 1];
+    const results = await Promise.allSettled(sizes.map((size) => queue.send(Buffer.alloc(size, 7))));
+    expect(results.map((result) => (result.status === 'rejected' ? result.reason.code : 'sent'))).toEqual([
+      'sent',
+      'sent',
+      'VALUE_TOO_LARGE',
+    ]);
+    const seen: number[] = [];
+    queue.consume(({ value }) => seen.push(value.length));
+    await soon(() => seen).toEqual(sizes.slice(0, 2));
+  });
+
+  it('is dropped if its idempotency key was used within a day, in any group', async () => {
+    const db = connect();
+    const queue = db.queue('mail');
+    const idempotencyKey = 'welcome:{1}';
+    const [first, second] = await Promise.all([1, 2].map((value) => queue.send(value, { idempotencyKey })));
+    expect(second).toEqual({ id: first!.id, repeated: true });
+    for (const group of 'abcd') expect(await queue.send(3, { idempotencyKey, group })).toEqual(second);
+    await db.transaction((tx) => tx.queue('mail').send(4, { idempotencyKey }));
+    await statsReach(queue, { ready: 1 });
+    await cluster.advance(24 * 3_600_000);
+    expect((await queue.send(5, { idempotencyKey })).repeated).toBe(false);
+  });
+
+  it('can be sent again after a lost reply', async () => {
+    const queue = connect().queue('mail');
+    await queue.stats();
+    await cluster.loseNextReply();
+    await expect(queue.send(1, { idempotencyKey: 'k' })).rejects.toMatchObject({ outcome: 'unknown' });
+    expect((await queue.send(1, { idempotencyKey: 'k' })).repeated).toBe(true);
+    await statsReach(queue, { ready: 1 });
+  });
+
+  it('waits for its delay by the clock of the cluster', async () => {
+    // The clock of this machine is now a year behind.
+    await cluster.advance(365 * 86_400_000);
+    const queue = connect().queue<string>('mail');
+    const seen: string[] = [];
+    await queue.send('late', { delayMs: 3_600_000 });
+    connect()
+      .queue<string>('mail')
+      .consume(({ value }) => seen.push(value));
+    await cluster.advance(3_500_000);
+    await queue.send('now');
+    await statsReach(queue, { delayed: 1 });
+    expect(seen).toEqual(['now']);
+    await cluster.advance(100_000);
+    await soon(() => seen).toEqual(['now', 'late']);
+  });
+
+  it('is not delivered before a short delay has passed', async () => {
+    const queue = connect().queue<number>('mail');
+    const waitedMs: number[] = [];
+    queue.consume(({ value }) => waitedMs.push(performance.now() - value), { concurrency: 20 });
+    for (const _ of numbers(20)) await queue.send(performance.now(), { delayMs: 100 });
+    await soon(() => waitedMs.length).toBe(20);
+    expect(Math.min(...waitedMs)).toBeGreaterThanOrEqual(99);
+  });
+
+  it.each([
+    [(db: RingkeepClient) => db.queue(''), /name of a queue must have 1 to 56 bytes/],
+    [(db: RingkeepClient) => db.queue('é'.repeat(29)), /not 58/],
+    [(db: RingkeepClient) => db.queue('q').send(undefined), /undefined cannot be stored/],
+    [(db: RingkeepClient) => db.queue('q').send(1, { delay: 5 } as never), /no option "delay"/],
+    [(db: RingkeepClient) => db.queue('q').send(1, { delayMs: -1 }), /delayMs must be/],
+    [(db: RingkeepClient) => db.queue('q').send(1, { group: 7 as never }), /group must be/],
+    [(db: RingkeepClient) => db.queue('q').consume({} as never), /takes a function/],
+    [(db: RingkeepClient) => db.queue('q').consume(() => {}, { concurrency: 0 }), /concurrency must be/],
+    [(db: RingkeepClient) => db.queue('q').consume(() => {}, { claimMs: 5 }), /claimMs must be/],
+    [(db: RingkeepClient) => db.queue('q').deadLetters.retry('a:b'), /take it from the list/],
+  ])('is refused with a clear reason for a mistake: %$', async (call, reason) => {
+    await expect((async () => call(connect()))()).rejects.toThrow(reason);
+  });
+});
+
+describe('a worker', () => {
+  it('takes a backlog that is larger than its windows, the oldest first', async () => {
+    const db = connect();
+    const queue = db.queue<number>('jobs');
+    for (const value of numbers(150)) await queue.send(value);
+    const seen: number[] = [];
+    const first = queue.consume(({ value }) => seen.push(value));
+    await statsReach(queue);
+    await first.close();
+    expect(seen).toEqual(numbers(150));
+
+    await Promise.all(numbers(6_000).map((value) => queue.send(value)));
+    const partitions = new Set<number>();
+    for (const shard of numbers(QUEUE_SHARDS))
+      if (await db.keyspace('@queue:jobs').count(keysOf(shard).dues))
+        partitions.add(partitionOfShard(shard, 3));
+    expect(partitions.size).toBe(3);
+    seen.length = 0;
+    queue.consume(({ value }) => seen.push(value), { concurrency: 200 });
+    await soon(() => seen.length).toBe(6_000);
+    await statsReach(queue);
+    expect(seen.toSorted((a, b) => a - b)).toEqual(numbers(6_000));
+  });
+
+  it('runs no more handlers than its concurrency, and claims no more', async () => {
+    const queue = connect().queue('jobs');
+    const { opened, open } = gate();
+    let started = 0;
+    await Promise.all(numbers(10).map((value) => queue.send(value)));
+    const worker = queue.consume(() => ++started && opened, { concurrency: 3 });
+    await statsReach(queue, { ready: 7, active: 3 });
+    await soon(() => started).toBe(3);
+    const closing = worker.close();
+    open();
+    await closing;
+    expect(await queue.stats()).toEqual({ ready: 7, delayed: 0, active: 0, dead: 0 });
+  });
+
+  it('retries with growing pauses, and then keeps a dead letter that can be retried or deleted', async () => {
+    const queue = connect().queue<string>('jobs');
+    const attempts: number[] = [];
+    const errors: unknown[] = [];
+    let isBroken = true;
+    const handler = ({ attempt }: Message): void => {
+      attempts.push(attempt);
+      if (isBroken) throw new TypeError(`failure ${attempt} \ud800`);
+    };
+    queue.consume(handler, { attemptsMax: 3, backoffMs: 100_000, onError: (error) => errors.push(error) });
+    const { id } = await queue.send('poison');
+    for (const [attempt, pauseMs] of [100_000, 200_000].entries()) {
+      await soon(() => attempts.length).toBe(attempt + 1);
+      await statsReach(queue, { delayed: 1 });
+      await cluster.advance(pauseMs * 0.4);
+      expect(await queue.stats()).toMatchObject({ delayed: 1 });
+      await cluster.advance(pauseMs * 0.6);
+    }
+    await statsReach(queue, { dead: 1 });
+    expect([attempts, errors.length]).toEqual([[1, 2, 3], 3]);
+    const error = 'TypeError: failure 3 \ufffd';
+    expect(await collect(queue.deadLetters.list())).toEqual([
+      { id, value: 'poison', group: null, change: null, attempts: 3, error, failedAt: expect.any(Number) },
+    ]);
+    isBroken = false;
+    expect(await Promise.all([id, id].map((each) => queue.deadLetters.retry(each)))).toContain(false);
+    await statsReach(queue);
+    expect(attempts).toEqual([1, 2, 3, 1]);
+  });
+
+  it('lists dead letters in pages, and deletes them with their values', async () => {
+    const db = connect();
+    const queue = db.queue<number>('jobs');
+    const worker = queue.consume(() => Promise.reject(Object.create(null)), {
+      attemptsMax: 1,
+      concurrency: 9,
+    });
+    const sent = await Promise.all(numbers(9).map((value) => queue.send(value, { group: `g${value}` })));
+    await statsReach(queue, { dead: 9 });
+    await worker.close();
+    const page = await collect(queue.deadLetters.list({ after: sent[2]!.id, limit: 3 }));
+    expect(page.map(({ value, group }) => [value, group])).toEqual(
+      [3, 4, 5].map((value) => [value, `g${value}`]),
+    );
+    expect(await queue.deadLetters.delete(sent[0]!.id)).toBe(true);
+    expect(await queue.deadLetters.delete(sent[0]!.id)).toBe(false);
+    expect(await queue.deadLetters.deleteAll()).toBe(8);
+    expect(await db.keyspace('@queue:jobs').count()).toBe(await db.keyspace('@queue:jobs').count('head:'));
+  });
+
+  it("gets a dead worker's message when the claim expires, and makes a dead letter of one that kills every worker", async () => {
+    const queue = connect().queue('jobs');
+    await queue.send('fatal');
+    await claimAndVanish('jobs');
+    await cluster.advance(50_000);
+    await statsReach(queue, { active: 1 });
+    await cluster.advance(10_001);
+    await statsReach(queue, { ready: 1 });
+    const [second] = await claimAndVanish('jobs');
+    expect(second!.claim.row.attempts).toBe(2);
+    let calls = 0;
+    queue.consume(() => calls++, { attemptsMax: 2 });
+    await cluster.advance(60_001);
+    await statsReach(queue, { dead: 1 });
+    const [letter] = await collect(queue.deadLetters.list());
+    expect([calls, letter!.attempts, letter!.error]).toEqual([
+      0,
+      2,
+      expect.stringContaining('may have crashed'),
+    ]);
+    expect(await second!.claim.acknowledge()).toBe(false);
+  });
+
+  it('keeps its claim for as long as the handler runs', async () => {
+    const queue = connect().queue('jobs');
+    const { opened, open } = gate();
+    const attempts: number[] = [];
+    for (const db of [connect(), connect()])
+      db.queue('jobs').consume(({ attempt }) => attempts.push(attempt) && opened, { claimMs: 60_000 });
+    await queue.send(1);
+    await soon(() => attempts).toEqual([1]);
+    for (const _ of numbers(6)) await cluster.advance(30_000);
+    await statsReach(queue, { active: 1 });
+    open();
+    await statsReach(queue);
+    expect(attempts).toEqual([1]);
+  });
+
+  it('cannot complete after it has lost its claim', async () => {
+    const db = connect();
+    const { opened, open } = gate();
+    const errors: unknown[] = [];
+    let signal: AbortSignal | undefined;
+    const handler = async (message: Message): Promise<void> => {
+      signal = message.signal;
+      await opened;
+      await message.complete((tx) => tx.increment('done', 100));
+    };
+    const worker = db
+      .queue('jobs')
+      .consume(handler, { claimMs: 60_000, onError: (error) => errors.push(error) });
+    await db.queue('jobs').send(1);
+    await soon(() => signal).toBeDefined();
+    // The claim expires without an extension, as it does while a worker is paused.
+    const rows = db.keyspace<unknown[]>('@queue:jobs');
+    const [claim] = await collect(rows.scan('schedule:'));
+    await rows.put(claim!.key, claim!.value.with(3, 1));
+    connect()
+      .queue('jobs')
+      .consume((message) => message.complete((tx) => tx.increment('done')));
+    await soon(() => db.get('done')).toBe(1);
+    await cluster.advance(20_000);
+    expect(signal!.reason).toMatchObject({ code: 'FENCED' });
+    open();
+    await worker.close();
+    expect(errors).toMatchObject([{ code: 'FENCED', outcome: 'not_applied' }]);
+    expect(await db.get('done')).toBe(1);
+  });
+
+  it('applies a completion once although its reply is lost', async () => {
+    const db = connect();
+    const errors: unknown[] = [];
+    const handler = async (message: Message): Promise<void> => {
+      await cluster.loseNextReply({ key: 'done' });
+      await message.complete((tx) => tx.increment('done'));
+    };
+    const worker = db
+      .queue('jobs')
+      .consume(handler, { backoffMs: 0, onError: (error) => errors.push(error) });
+    await db.queue('jobs').send(1);
+    await soon(() => errors).toMatchObject([{ outcome: 'unknown' }]);
+    await worker.close();
+    await statsReach(db.queue('jobs'));
+    expect(await db.get('done')).toBe(1);
+  });
+
+  it('retries a message whose completion fails although the handler did not await it', async () => {
+    const db = connect();
+    const late: Message[] = [];
+    const handler = (message: Message): void => {
+      late.push(message);
+      const completing = message.complete(async (tx) => {
+        tx.put('seen', [await tx.get('seen'), message.attempt]);
+        if (message.attempt === 1) throw new Error('not yet');
+      });
+      completing.catch(() => {});
+    };
+    db.queue('jobs').consume(handler, { backoffMs: 0 });
+    await db.queue('jobs').send(1);
+    await soon(() => db.get('seen')).toEqual([undefined, 2]);
+    await expect(late[0]!.complete()).rejects.toThrow('the handler has ended');
+  });
+
+  it('makes no requests while it is idle', async () => {
+    const queue = connect().queue('jobs');
+    queue.consume(() => {});
+    await queue.send(1, { delayMs: 3_600_000 });
+    await queue.receive({
+      count: 1,
+      waitMs: 0,
+      claimMs: 1_000,
+      attemptsMax: 1,
+      signal: new AbortController().signal,
+    });
+    let requests = 0;
+    const count = (): void => void requests++;
+    subscribe('tracing:ringkeep:operation:start', count);
+    await delay(1_500);
+    const idleRequests = requests;
+    await queue.send(2);
+    unsubscribe('tracing:ringkeep:operation:start', count);
+    // A long poll is renewed once if another key of its partition was written after it began.
+    expect(idleRequests).toBeLessThanOrEqual(QUEUE_SHARDS);
+    expect(requests).toBeGreaterThan(idleRequests);
+  });
+
+  it('finds messages before the head, where a restore or a slow send has put them', async () => {
+    const db = connect();
+    const rows = db.keyspace('@queue:jobs');
+    const keys = keysOf(3);
+    await rows.put(keys.head, cluster.now());
+    const row = { attempts: 0, time: 0, group: '', sequence: 0, error: '', change: null };
+    const ids = numbers(700).map((number) => `m${number}`);
+    await rows.putMany(ids.slice(1).map((id) => [keys.body(id), id]));
+    await rows.putMany(ids.map((id) => [keys.due(1_000, id), packRow({ ...row, id })]));
+    const seen: unknown[] = [];
+    db.queue('jobs').consume(({ value }) => seen.push(value), { concurrency: 50 });
+    await statsReach(db.queue('jobs'), { dead: 1 });
+    expect(seen.toSorted()).toEqual(ids.slice(1).toSorted());
+    expect(await collect(db.queue('jobs').deadLetters.list())).toMatchObject([
+      { id: 'm0', value: undefined, error: expect.stringContaining('is missing') },
+    ]);
+  });
+
+  it('stops with an error at a row of a later format, and quietly when its client closes', async () => {
+    const db = connect();
+    await db.keyspace('@queue:new').put(keysOf(0).due(5, 'x'), [2, 'x']);
+    await expect(db.queue('new').consume(() => {}).done).rejects.toMatchObject({ code: 'FORMAT_TOO_NEW' });
+    let signal: AbortSignal | undefined;
+    const worker = db.queue('jobs').consume((message) => {
+      signal = message.signal;
+      return new Promise((resolve) => signal!.addEventListener('abort', resolve));
+    });
+    await db.queue('jobs').send(1);
+    await soon(() => signal).toBeDefined();
+    await db.close();
+    await expect(worker.done).resolves.toBeUndefined();
+    await statsReach(connect().queue('jobs'), { active: 1 });
+  });
+});
+
+describe('the messages of a group', () => {
+  it('wait for the delay and the retries of the first, and continue after a dead letter', async () => {
+    const queue = connect().queue<string>('jobs');
+    const group = 'a {b}:1';
+    const seen: string[] = [];
+    await Promise.all([
+      queue.send('poison', { group, delayMs: 100_000 }),
+      queue.send('second', { group }),
+      queue.send('other', { group: 'a {b}' }),
+    ]);
+    const handler = ({ value }: Message<string>): void => {
+      seen.push(value);
+      if (value === 'poison') throw new Error('no');
+    };
+    queue.consume(handler, { concurrency: 4, attemptsMax: 2, backoffMs: 100_000 });
+    await statsReach(queue, { ready: 1, delayed: 1 });
+    await cluster.advance(100_000);
+    await soon(() => seen).toEqual(['other', 'poison']);
+    await statsReach(queue, { ready: 1, delayed: 1 });
+    await cluster.advance(100_000);
+    await statsReach(queue, { dead: 1 });
+    expect(seen).toEqual(['other', 'poison', 'poison', 'second']);
+  });
+
+  it('are acknowledged once if a receipt is used twice at the same time', async () => {
+    const queue = connect().queue<number>('jobs');
+    await Promise.all([1, 2].map((value) => queue.send(value, { group: 'g' })));
+    const [first] = await claimAndVanish('jobs', 10);
+    const claim = (await queue.findClaim(first!.claim.receipt))!;
+    expect(await Promise.all([claim.acknowledge(), claim.extend(1_000), claim.acknowledge()])).toEqual([
+      true,
+      false,
+      false,
+    ]);
+    await queue.send(3, { group: 'g' });
+    expect((await claimAndVanish('jobs', 10)).map(({ body }) => body.value[0])).toEqual([2]);
+    await statsReach(queue, { ready: 1, active: 1 });
+  });
+
+  it('take effect once and in order with competing senders and workers, across a failover', async () => {
+    const own = await openCluster();
+    const [db, ...others] = numbers(3).map(() => own.connect());
+    type Job = { sender: number; number: number };
+    const handler = (message: Message<Job>): Promise<void> =>
+      message.complete(async (tx) => {
+        const key = `log:${message.group}:${message.value.sender}`;
+        tx.put(key, [...((await tx.get<number[]>(key)) ?? []), message.value.number]);
+      });
+    for (const client of [db!, ...others])
+      client.queue<Job>('jobs').consume(handler, { concurrency: 4, backoffMs: 10 });
+    const groups = numbers(8).map((number) => `g${number}`);
+    const sendAll = groups.flatMap((group) => [
+      Promise.all(numbers(20).map((number) => db!.queue('jobs').send({ sender: 0, number }, { group }))),
+      (async () => {
+        for (const number of numbers(20))
+          await others[0]!.transaction((tx) => tx.queue('jobs').send({ sender: 1, number }, { group }));
+      })(),
+    ]);
+    await soon(() => db!.count('log:')).toBeGreaterThan(2);
+    await (await own.busiest()).kill();
+    await Promise.all(sendAll);
+    await statsReach(db!.queue('jobs'));
+    expect((await collect(db!.scan('log:'))).map(({ value }) => value)).toEqual(
+      numbers(16).map(() => numbers(20)),
+    );
+    expect(await db!.keyspace('@queue:jobs').count('meta:')).toBe(0);
+  });
+});
+
+it('a worker serves the other partitions while one is unavailable, and that one when it returns', async () => {
+  const own = await openCluster({ replicationFactor: 1 });
+  const db = own.connect({ requestTimeoutMs: 500 });
+  const queue = db.queue<number>('jobs');
+  const node = own.leaderOf(keysOf(0).head);
+  await Promise.all(numbers(60).map((value) => queue.send(value, { group: `g${value}` })));
+  const { opened, open } = gate();
+  const seen = new Set<number>();
+  const errors: unknown[] = [];
+  queue.consume(({ value }) => seen.add(value) && opened, {
+    claimMs: 1_000,
+    onError: (error) => errors.push(error),
+  });
+  await soon(() => seen.size).toBe(1);
+  const reachable = numbers(QUEUE_SHARDS).filter((shard) => own.leaderOf(keysOf(shard).head) !== node);
+  await node.kill();
+  open();
+  for (const shard of reachable)
+    await soon(() => db.keyspace('@queue:jobs').count(keysOf(shard).schedule)).toBe(0);
+  expect(seen.size).toBeLessThan(60);
+  await soon(() => errors.length).toBeGreaterThan(0);
+  await node.restart();
+  await soon(() => seen.size).toBe(60);
+});

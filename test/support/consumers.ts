@@ -1,0 +1,40 @@
+/** Waits for what queues and consumer groups do in the background. */
+import { expect, onTestFinished } from 'vitest';
+import type { Queue, QueueStats } from '../../src/client/index.ts';
+
+const POLLING = { timeout: 60_000, interval: 10 };
+
+/** Returns matchers that are retried until they hold. */
+export function soon<T>(probe: () => T | Promise<T>): ReturnType<typeof expect.poll<T>> {
+  return expect.poll(probe as () => T, POLLING);
+}
+
+/** Waits until a queue has these numbers of messages, and none in the other states. */
+export async function statsReach(
+  queue: Queue<never> | Queue,
+  counts: Partial<QueueStats> = {},
+): Promise<void> {
+  await soon(() => queue.stats()).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, ...counts });
+}
+
+/** Returns a promise, and the function that resolves it. It is resolved at the end of the test at the latest. */
+export function gate(): { opened: Promise<void>; open(): void } {
+  let open = (): void => {};
+  const opened = new Promise<void>((resolve) => {
+    open = resolve;
+  });
+  onTestFinished(open);
+  return { opened, open };
+}
+
+/** Resolves with all items of an iterable. */
+export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
+/** Returns the numbers from 0 to `count - 1`. */
+export function numbers(count: number): number[] {
+  return Array.from({ length: count }, (_, number) => number);
+}
