@@ -89,7 +89,7 @@ describe('a consumer group', () => {
     const handledBy = new Set<number>();
     const start = (member: number) => {
       const client = own.connect();
-      const consumer = client.consume<number>('n:', { group, backoffMs: 10, leaseMs: 2_000 }, (change) => {
+      const consumer = client.consume<number>('n:', { group, backoffMs: 10, leaseMs: 1_500 }, (change) => {
         handledBy.add(member);
         return change.complete(async (tx) => {
           const key = `log:${change.key}`;

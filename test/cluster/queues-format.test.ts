@@ -1,0 +1,45 @@
+/** The stored format of queues and consumer groups: the golden sample works in a cluster with other partitions. */
+import { fileURLToPath } from 'node:url';
+import { expect, it } from 'vitest';
+import { openCluster } from '../support/cluster.ts';
+import { collect, soon, statsReach } from '../support/consumers.ts';
+
+const SAMPLE = fileURLToPath(new URL('../golden/queue-format-1.jsonl', import.meta.url));
+
+it('delivers the messages and dead letters of format 1', async () => {
+  const cluster = await openCluster({ nodes: 1, partitions: 5 });
+  const db = cluster.connect();
+  expect(await cluster.run(['import', SAMPLE])).toMatchObject({ status: 0 });
+  // The sample's delay and claim have then ended, whatever today's date is.
+  await cluster.advance(10 * 365 * 86_400_000);
+
+  const queue = db.queue('sample');
+  await statsReach(queue, { ready: 4, dead: 1 });
+  expect(await collect(queue.deadLetters.list())).toMatchObject([
+    { value: 'dead', group: 'first', attempts: 1, error: 'Error: failed' },
+  ]);
+  await queue.send('new', { group: 'second' });
+  const seen: [string | null, unknown, number][] = [];
+  queue.consume(({ group, value, attempt }) => seen.push([group, value, attempt]));
+  await statsReach(queue, { dead: 1 });
+  expect(seen.toSorted(([one], [other]) => String(one).localeCompare(String(other)))).toEqual([
+    [null, 'ready', 1],
+    [null, 'delayed', 1],
+    ['second', 'claimed', 2],
+    ['second', 'behind the claim', 1],
+    ['second', 'new', 1],
+  ]);
+
+  const group = db.group('sample');
+  expect(await group.stats()).toMatchObject({ keyspace: '', prefix: 'order:', dead: 1, isLagExact: false });
+  await group.deadLetters.retryAll();
+  const changes: string[] = [];
+  let gaps = 0;
+  db.consume('order:', { group: 'sample', onGap: () => gaps++ }, ({ key, value, late, initial }) =>
+    changes.push(JSON.stringify([key, value, late, initial])),
+  );
+  await soon(() => [gaps, changes.toSorted()]).toEqual([
+    5,
+    ['["order:1",{"amount":2},false,true]', '["order:1",{"amount":2},true,false]'],
+  ]);
+});

@@ -1,0 +1,31 @@
+/** Runs the examples of the pages on queues and consumer groups in order, as they are written. */
+import { readFileSync } from 'node:fs';
+import { format } from 'node:util';
+import { compileFunction } from 'node:vm';
+import { expect, it } from 'vitest';
+import { openCluster } from '../support/cluster.ts';
+import { soon } from '../support/consumers.ts';
+
+/** Runs a page's examples as one program. After the first, it waits until `key` has `value`. */
+async function runPage(page: string, key: string, value: number): Promise<string[]> {
+  const db = (await openCluster()).connect();
+  const text = readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
+  const [first, ...others] = [...text.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
+  const printed: string[] = [];
+  const log = (...values: unknown[]): void => void printed.push(format(...values));
+  const program = `return (async () => {${first}\nawait handled();\n${others.join('\n')}})()`;
+  const handled = (): Promise<void> => soon(() => db.get(key)).toBe(value);
+  await compileFunction(program, ['db', 'console', 'mail', 'handled'])(db, { log }, log, handled);
+  return printed;
+}
+
+it('the examples of queues do what the manual says', async () => {
+  expect(await runPage('QUEUES.md', 'invoiced', 1)).toEqual([
+    '{ id: 7 }',
+    '{ ready: 0, delayed: 1, active: 0, dead: 0 }',
+  ]);
+});
+
+it('the examples of consumer groups do what the manual says', async () => {
+  expect(await runPage('CONSUMER-GROUPS.md', 'sold', 2)).toEqual([]);
+});
