@@ -9,7 +9,7 @@ import { soon } from '../support/consumers.ts';
 /** Runs a page's examples as one program. After the first, it waits until `key` has `value`. */
 async function runPage(page: string, key: string, value: number): Promise<string[]> {
   const db = (await openCluster()).connect();
-  const text = readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
+  const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
   const [first, ...others] = [...text.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
   const printed: string[] = [];
   const log = (...values: unknown[]): void => void printed.push(format(...values));
@@ -20,12 +20,12 @@ async function runPage(page: string, key: string, value: number): Promise<string
 }
 
 it('the examples of queues do what the manual says', async () => {
-  expect(await runPage('QUEUES.md', 'invoiced', 1)).toEqual([
+  expect(await runPage('docs/QUEUES.md', 'invoiced', 1)).toEqual([
     '{ id: 7 }',
     '{ ready: 0, delayed: 1, active: 0, dead: 0 }',
   ]);
 });
 
 it('the examples of consumer groups do what the manual says', async () => {
-  expect(await runPage('CONSUMER-GROUPS.md', 'sold', 2)).toEqual([]);
+  expect(await runPage('docs/CONSUMER-GROUPS.md', 'sold', 2)).toEqual([]);
 });
