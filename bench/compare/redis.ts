@@ -98,20 +98,33 @@ async function load(context: SystemContext, ports: readonly number[]): Promise<v
   }
 }
 
+/**
+ * Starts a Redis server on a loopback port, with its files in the new folder `name`. The server syncs its
+ * append-only file before it replies. It may not be listening yet when this function returns.
+ */
+export function startRedisServer(
+  context: Pick<SystemContext, 'directory' | 'processes'>,
+  name: string,
+  port: number,
+  furtherArgs: readonly string[] = [],
+): void {
+  const directory = join(context.directory, name);
+  mkdirSync(directory);
+  const args = [
+    ...['--port', `${port}`, '--bind', '127.0.0.1', '--dir', directory, '--save', ''],
+    ...['--appendonly', 'yes', '--appendfsync', 'always', ...furtherArgs],
+  ];
+  context.processes.startServer(name, 'redis-server', args, directory);
+}
+
 async function start(context: SystemContext): Promise<RunningSystem> {
   const ports = await freePorts(1 + REPLICAS);
   for (const [at, port] of ports.entries()) {
-    const name = at === 0 ? 'redis-primary' : `redis-replica-${at}`;
-    const directory = join(context.directory, name);
-    mkdirSync(directory);
-    const args = [
-      ...['--port', `${port}`, '--bind', '127.0.0.1', '--dir', directory, '--save', ''],
-      ...['--appendonly', 'yes', '--appendfsync', 'always'],
+    startRedisServer(context, at === 0 ? 'redis-primary' : `redis-replica-${at}`, port, [
       // Start the initial sync immediately instead of waiting for more replicas to connect.
       ...['--repl-diskless-sync-delay', '0'],
       ...(at === 0 ? [] : ['--replicaof', '127.0.0.1', `${ports[0]}`]),
-    ];
-    context.processes.startServer(name, 'redis-server', args, directory);
+    ]);
   }
   await load(context, ports);
   return new Redis(context, ports[0]!);

@@ -16,4 +16,5 @@ export {
 } from './report.ts';
 export { type Context, type Output, runStudy } from './runner.ts';
 export { runSectionStudy, type SectionContext } from './sections.ts';
+export { formatTargets, type Judged, type Target } from './targets.ts';
 export { type LoadStats, type Size, type StudyContext, type StudyOptions, Testbed } from './testbed.ts';

@@ -16,7 +16,13 @@ import { Processes } from '../compare/processes.ts';
 import { missingPrograms } from '../compare/system.ts';
 import { decimal, subsetParser } from '../options.ts';
 import { spawnCluster } from '../servers/cluster.ts';
-import { rotateForRound, runSectionStudy, type SectionContext } from '../study/index.ts';
+import {
+  formatTargets,
+  type Judged,
+  rotateForRound,
+  runSectionStudy,
+  type SectionContext,
+} from '../study/index.ts';
 import { describeTotal, OPENING_BALANCE } from '../workload/accounts.ts';
 import { keyName } from '../workload/records.ts';
 import { EtcdBank, RingkeepBank } from './bank.ts';
@@ -28,7 +34,6 @@ import {
   type PartName,
   type System,
 } from './parts.ts';
-import { formatTargets, type Judged } from './targets.ts';
 
 interface Flags {
   readonly only: readonly PartName[];

@@ -3,10 +3,11 @@ import { expect, it } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { createRandom } from '#src/common/random.ts';
+import { formatTargets, type Target } from '../study/index.ts';
 import type { Bank } from './bank.ts';
 import { measureSnapshots, measureTransfers, summarizeDelays } from './measure.ts';
 import { pairChooser } from './parts.ts';
-import { formatTargets, TARGETS, type Target } from './targets.ts';
+import { TARGETS } from './targets.ts';
 
 const WINDOW = { inFlight: 2, warmUpMs: 0, durationMs: 200, stopped: new AbortController().signal };
 

@@ -4,10 +4,10 @@
  */
 import { partitionOf } from '#src/common/hash.ts';
 import type { Random } from '#src/common/random.ts';
-import type { Measurement, Table } from '../study/index.ts';
+import type { Measurement, Table, Target } from '../study/index.ts';
 import type { Bank } from './bank.ts';
 import { measurePuts, measureSnapshots, measureTransfers, type Window } from './measure.ts';
-import { TARGETS, type Target } from './targets.ts';
+import { TARGETS } from './targets.ts';
 
 /** The names of the parts, in the order in which they run. */
 export const PART_NAMES = ['commit', 'rate', 'contention', 'snapshot'] as const;

@@ -1,13 +1,14 @@
 /** A smoke run of `npm run bench:compare`: every system is measured, and nothing is left behind. Speed is not asserted. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { CompareDocument } from '../../bench/compare/document.ts';
 import { runProgram } from '../support/command.ts';
+import { processesIn } from '../support/leftovers.ts';
 import { eventually } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
 
@@ -16,20 +17,6 @@ const TIMEOUT_MS = 150_000;
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
-
-/** Returns the processes that work in a folder, or in what was one. */
-function processesIn(folder: string): string[] {
-  if (process.platform !== 'linux') return [];
-  return readdirSync('/proc').filter((pid) => {
-    if (!/^\d+$/.test(pid)) return false;
-    try {
-      const named = readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(folder);
-      return Number(pid) !== process.pid && (named || readlinkSync(`/proc/${pid}/cwd`).startsWith(folder));
-    } catch {
-      return false;
-    }
-  });
-}
 
 describe('the comparison', () => {
   it('measures every system, and leaves nothing behind', async () => {

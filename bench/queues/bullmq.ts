@@ -1,0 +1,53 @@
+/** Connects the queues study to BullMQ, on one Redis server that syncs every write before it replies. */
+import { Queue, Worker } from 'bullmq';
+import { RingkeepError } from '#src/common/errors.ts';
+import { freePorts } from '../compare/processes.ts';
+import { startRedisServer } from '../compare/redis.ts';
+import { RedisConnection } from '../compare/redis-client.ts';
+import { missingPrograms, type SystemContext, waitFor } from '../compare/system.ts';
+import { monotonicMs } from '../load/monotonic.ts';
+import type { Broker, Channel } from './broker.ts';
+
+function openChannel(port: number, name: string): Channel {
+  // Given options instead of a client, each Queue and each Worker opens connections of its own.
+  // Automatic pipelining combines concurrent commands into one socket write, as Ringkeep's SDK does.
+  const connection = { host: '127.0.0.1', port, enableAutoPipelining: true };
+  const queue = new Queue<string>(name, { connection, defaultJobOptions: { removeOnComplete: true } });
+  // Without a listener, BullMQ prints connection errors. A send that they affect rejects.
+  queue.on('error', () => {});
+  return {
+    send: (payload) => queue.add('message', payload),
+    consume(handle, { concurrency, onError }) {
+      let completedAt = monotonicMs();
+      const worker = new Worker<string>(name, async (job) => handle(job.data), { connection, concurrency });
+      worker.on('error', onError);
+      worker.on('failed', (_job, error) => onError(error));
+      // The time that BullMQ takes to close its connections does not count against it.
+      worker.on('completed', () => {
+        completedAt = monotonicMs();
+      });
+      return { close: () => worker.close().then(() => completedAt) };
+    },
+    countMessages: async () =>
+      Object.values(await queue.getJobCounts()).reduce((sum, count) => sum + count, 0),
+    close: () => queue.close(),
+  };
+}
+
+/**
+ * Starts Redis, and resolves when it accepts connections. The caller stops it through `context.processes`.
+ * Rejects with INVALID_ARGUMENT if Redis is not installed.
+ */
+export async function startBullmq(
+  context: Pick<SystemContext, 'directory' | 'processes' | 'stopped'>,
+): Promise<Broker> {
+  if (missingPrograms(['redis-server']).length > 0)
+    throw new RingkeepError(
+      'INVALID_ARGUMENT',
+      'redis-server is not installed; install it, or use --systems routed',
+    );
+  const port = (await freePorts(1))[0]!;
+  startRedisServer(context, 'redis', port);
+  (await waitFor('Redis to accept a connection', context, () => RedisConnection.open(port))).close();
+  return { name: 'bullmq', open: (queue) => openChannel(port, queue) };
+}
