@@ -71,6 +71,8 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('batch', async () => (await import('./keys/batch.ts')).addBatchCommand),
     quick('scan watch', async () => (await import('./keys/ranges.ts')).addRangeCommands),
     quick('keyspaces', async () => (await import('./keys/keyspaces.ts')).addKeyspacesCommand),
+    quick('queue', async () => (await import('./queues/queue.ts')).addQueueCommand),
+    quick('group', async () => (await import('./queues/group.ts')).addGroupCommand),
     unbundled('import', async () => (await import('./import-export/import.ts')).addImportCommand),
     unbundled('export', async () => (await import('./import-export/export.ts')).addExportCommand),
   ]),

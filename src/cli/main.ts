@@ -63,7 +63,12 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
   }
   // Make commander accept the program's own options only before the command name. Otherwise
   // `put flag --version` would print the version, write nothing, and exit with 0.
-  if (invoked !== undefined && !/^(-V|--version)$/.test(args.join(' '))) program.enablePositionalOptions();
+  const subcommands = program.commands.find((command) => command.name() === name)?.commands ?? [];
+  const takesText = subcommands.some(
+    (each) => each.name() === args[0] && each.registeredArguments.length > 0,
+  );
+  if (takesText || (invoked !== undefined && !/^(-V|--version)$/.test(args.join(' '))))
+    program.enablePositionalOptions();
   return program;
 }
 

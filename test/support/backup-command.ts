@@ -2,11 +2,11 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { onTestFinished, vi } from 'vitest';
-import { buildProgram } from '../../src/cli/main.ts';
+import { onTestFinished } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { CommandResult } from './command.ts';
 import type { GoldenEntry } from './golden.ts';
+import { runInProcess } from './in-process-command.ts';
 
 const GOLDEN = join(import.meta.dirname, '../golden/backups/format-1');
 
@@ -34,24 +34,8 @@ export function copyGoldenBackup(name: 'plain' | 'encrypted'): string {
 }
 
 /** Runs `ringkeep backup ARGS`, one call at a time. Rejects with the error that the command would print. */
-export async function backup(...args: string[]): Promise<CommandResult> {
-  const result = { status: 0, stdout: '', stderr: '' };
-  const spies = (['stdout', 'stderr'] as const).map((name) =>
-    vi.spyOn(process[name], 'write').mockImplementation((text) => {
-      result[name] += String(text);
-      return true;
-    }),
-  );
-  try {
-    const argv = ['node', 'ringkeep', 'backup', ...args];
-    const program = await buildProgram(argv, (status) => {
-      result.status = status;
-    });
-    await program.parseAsync(argv);
-    return result;
-  } finally {
-    for (const spy of spies) spy.mockRestore();
-  }
+export function backup(...args: string[]): Promise<CommandResult> {
+  return runInProcess('backup', ...args);
 }
 
 /** Runs `ringkeep backup ARGS --json`, and resolves with its result and its exit `status`. */

@@ -8,11 +8,12 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
 import {
   type Grant,
+  managedRights,
   OPERATION_RIGHTS,
   type OperationName,
   RIGHTS,
-  type Right,
 } from '../../common/access/index.ts';
+import { MANAGED_KINDS, type ManagedKind } from '../../common/managed-keyspaces.ts';
 import {
   EXIT,
   escapeText,
@@ -22,6 +23,7 @@ import {
   reserveExitOne,
   type SetStatus,
 } from '../shared/index.ts';
+import { allowManaged, disallowManaged } from './managed-grants.ts';
 import {
   changePolicy,
   defineAccessCommand,
@@ -31,17 +33,21 @@ import {
   sendPolicyRequest,
 } from './requests.ts';
 
-interface GrantFlags extends RequestFlags {
+interface GrantFlags extends RequestFlags, Readonly<Partial<Record<ManagedKind, string>>> {
   readonly keyspace?: string;
   readonly allKeyspaces?: boolean;
   readonly prefix?: string;
 }
 
-function parseRights(text: string): Right[] {
+/** Returns the rights that a list names, in the order of `known`. Ends the command if it names any other. */
+function parseRights<Name extends string>(command: Command, text: string, known: readonly Name[]): Name[] {
   const words = text.split(',').map((word) => word.trim());
-  const rights = RIGHTS.filter((right) => words.includes(right));
+  const rights = known.filter((right) => words.includes(right));
   if (rights.length === new Set(words).size) return rights;
-  throw new InvalidArgumentError(`Use one or more of ${RIGHTS.join(',')}, separated by commas.`);
+  return command.error(
+    `error: command-argument value '${escapeText(text)}' is invalid for argument 'rights'. ` +
+      `Use one or more of ${known.join(',')}, separated by commas.`,
+  );
 }
 
 function parseNonEmpty(text: string): string {
@@ -54,14 +60,30 @@ function keysText({ keyspace, prefix }: Grant): string {
   return `${keys} in ${keyspaceText(keyspace)}`;
 }
 
+function managedOption(flags: string, kind: ManagedKind): Option {
+  return new Option(flags, `for this ${kind}, whose rights are ${managedRights(kind).join(',')}`)
+    .argParser(parseNonEmpty)
+    .conflicts(['keyspace', 'allKeyspaces', 'prefix', ...MANAGED_KINDS.filter((other) => other !== kind)]);
+}
+
 function addGrantCommand(command: Command, action: 'allow' | 'disallow'): void {
   command
     .argument('<role>', 'the role')
-    .argument('<rights>', `one or more of ${RIGHTS.join(',')}`, parseRights)
+    .argument('<rights>', `one or more of ${RIGHTS.join(',')}, or of those that an option below names`)
     .option('--keyspace <name>', 'in this keyspace instead of the default one', parseNonEmpty)
     .addOption(new Option('--all-keyspaces', 'in all keyspaces, future ones too').conflicts('keyspace'))
     .option('--prefix <prefix>', 'only for keys with this prefix', parseNonEmpty)
-    .action(async (role: string, rights: Right[], flags: GrantFlags) => {
+    .addOption(managedOption('--queue <name>', 'queue'))
+    .addOption(managedOption('--group <name>', 'group'))
+    .addOption(managedOption('--collection <name>', 'collection'))
+    .action(async (role: string, list: string, flags: GrantFlags) => {
+      const kind = MANAGED_KINDS.find((each) => flags[each] !== undefined);
+      if (kind !== undefined) {
+        const names = parseRights(command, list, managedRights(kind));
+        const change = { role, target: { kind, name: flags[kind]! }, names };
+        return action === 'allow' ? allowManaged(flags, change) : disallowManaged(flags, change);
+      }
+      const rights = parseRights(command, list, RIGHTS);
       const { keyspace = '', prefix = '', allKeyspaces } = flags;
       const grant = { rights, keyspace: allKeyspaces ? null : keyspace, prefix };
       const verb = action === 'allow' ? 'may' : 'has lost its grant to';
@@ -108,13 +130,17 @@ export function addRoleCommand(program: Command): void {
     'role allow shop read,write --prefix cart:',
     'role allow shop read,watch --keyspace catalogue',
     'role allow backup read --all-keyspaces',
+    'role allow shop send --queue invoices',
   ];
   const help = 'The right to administer all keys in all keyspaces also covers the cluster and its users.';
   addGrantCommand(
     defineAccessCommand(role.command('allow'), 'give a role rights to keys', allowExamples, help),
     'allow',
   );
-  const disallowExamples = ['role disallow shop write --prefix cart:'];
+  const disallowExamples = [
+    'role disallow shop write --prefix cart:',
+    'role disallow shop send --queue invoices',
+  ];
   const disallowHelp =
     'Name the keyspace and the prefix as they were allowed. Other grants stay as they are.';
   addGrantCommand(

@@ -91,12 +91,14 @@ export interface PlanContext {
   readonly cluster: string;
   /** The lines about users and settings. Null if they are not restored. */
   readonly settings: readonly string[] | null;
+  /** The lines about queues, consumer groups and collections. */
+  readonly warnings: readonly string[];
 }
 
 /** Describes what a restore will do. */
 export function describePlan(
   plan: RestorePlan,
-  { state, selection, existing, cluster, settings }: PlanContext,
+  { state, selection, existing, cluster, settings, warnings }: PlanContext,
 ): string {
   const { backup, segments, time } = state.point;
   const { keyspaces, expired, occupied, versions } = plan;
@@ -129,6 +131,7 @@ export function describePlan(
     ...VERSIONS_TEXT[versions],
     ...(settings ?? ['Users and settings are not restored.']),
     ...state.losses.map(describeLoss),
+    ...warnings,
   );
   return lines.join('\n');
 }

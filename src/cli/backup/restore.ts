@@ -47,6 +47,7 @@ import {
   type TargetFlags,
   withTarget,
 } from './options.ts';
+import { managedKeyspaceWarnings } from './restore-warnings.ts';
 
 interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
   readonly until?: number;
@@ -163,7 +164,16 @@ async function restoreState(
       ? await planSettings(client, state.settings, { overwrite })
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
-  const text = describePlan(plan, { state, selection, existing, cluster, settings: settings?.lines ?? null });
+  const hasLosses = state.losses.length > 0;
+  const warnings = managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses });
+  const text = describePlan(plan, {
+    state,
+    selection,
+    existing,
+    cluster,
+    settings: settings?.lines ?? null,
+    warnings,
+  });
   if (!json) await print(text);
   else if (!yes && !dryRun) printNote(text);
   if (!dryRun && !yes) {
@@ -189,6 +199,7 @@ async function restoreState(
     versions,
     settings: settings?.lines ?? [],
     lost,
+    warnings,
   };
   if (json) await print(escapeJsonControls(JSON.stringify(result)));
   else if (!dryRun)

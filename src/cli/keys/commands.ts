@@ -9,9 +9,8 @@ import type { CodecName } from '../../client/calls/index.ts';
 import { formatValue } from '../../client/calls/index.ts';
 import { getStored } from '../../client/features/index.ts';
 import type { ReadLevel } from '../../client/index.ts';
-import { TTL_MS_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { TTL_MS_MAX } from '../../common/limits.ts';
 import { isInt64, toJson } from '../../common/text.ts';
-import { encodingFromBom } from '../../common/text-encoding.ts';
 import {
   EXIT,
   inKeyspace,
@@ -27,7 +26,7 @@ import {
   withKeyspace,
   write,
 } from '../shared/index.ts';
-import { encodeInput, parseCodec } from './input-value.ts';
+import { codecOption, encodeArgument } from './input-value.ts';
 import {
   DURABILITY_TEXT,
   ifVersionOption,
@@ -47,18 +46,6 @@ interface GetFlags extends KeyspaceFlags {
 type PutFlags = WriteFlags & { readonly codec?: CodecName };
 type CounterFlags = WriteFlags & { readonly by: bigint };
 
-async function readInput(): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of process.stdin) {
-    chunks.push(chunk);
-    length += chunk.length;
-    // Stop reading once the input is certain to be rejected as too large.
-    if (length > 2 * VALUE_BYTES_CEILING) break;
-  }
-  return Buffer.concat(chunks);
-}
-
 function parseTtl(text: string): number {
   const ms = parseDurationMs(text);
   if (ms >= 1 && ms <= TTL_MS_MAX) return ms;
@@ -73,12 +60,7 @@ function parseDelta(text: string): bigint {
 }
 
 async function put(key: string, text: string, flags: PutFlags): Promise<number> {
-  const input = text === '-' ? await readInput() : Buffer.from(text, 'utf8');
-  const { bytes, codec } = encodeInput(input, flags.codec ?? 'auto');
-  if (!flags.json && !flags.codec && bytes === input && encodingFromBom(input)?.startsWith('utf-16'))
-    printNote(
-      'the value looks like UTF-16 and is not JSON: it is stored as bytes; --codec string stores it as text',
-    );
+  const { bytes, codec } = await encodeArgument(text, flags);
   return writeKey('wrote', key, flags, (keys, options) => keys.putEncoded(key, bytes, codec, options));
 }
 
@@ -137,14 +119,10 @@ function withExpiry(command: Command): Command {
 
 /** Adds the commands `put`, `get`, `incr`, `add`, `expire` and `persist`. */
 export function addKeyCommands(program: Command, setStatus: SetStatus): void {
-  const codec = new Option(
-    '--codec <codec>',
-    'how to encode the value (default: json if the value is JSON, else string, else bytes)',
-  );
   withWrite(withConditions(withKeyspace(program.command('put').description('write a value'))))
     .argument('<key>')
     .argument('<value>', 'the value; - reads it from stdin')
-    .addOption(codec.choices(['msgpack', 'json', 'string', 'bytes']).argParser(parseCodec))
+    .addOption(codecOption())
     .option('--ttl <time>', 'expire the key after this time, as in 30s, 15m or 7d', parseTtl)
     .addHelpText(
       'after',

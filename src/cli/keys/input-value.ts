@@ -1,13 +1,14 @@
 /**
- * Converts the input of `ringkeep put` into a stored value, by choosing its codec and encoding its bytes.
- * `formatValue` does the reverse.
+ * Converts the input of `ringkeep put` and `ringkeep queue send` into a stored value, by choosing its codec
+ * and encoding its bytes. `formatValue` does the reverse.
  */
-import { InvalidArgumentError } from 'commander';
+import { InvalidArgumentError, Option } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/calls/index.ts';
 import { isJson, parseExact } from '../../common/json-source.ts';
+import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { textOf } from '../../common/text.ts';
 import { decodeText, encodingFromBom } from '../../common/text-encoding.ts';
-import { invalidArgument } from '../shared/index.ts';
+import { invalidArgument, printNote } from '../shared/index.ts';
 
 /** A value in its stored form: the encoded bytes and the tag of their codec. */
 export interface EncodedValue {
@@ -44,4 +45,38 @@ export function encodeInput(input: Uint8Array, codec: CodecName | 'auto'): Encod
   if (!isUtf8 && !isText) throw invalidArgument('the value is not UTF-8 text, nor UTF-16; use --codec bytes');
   if (codec === 'string') return { bytes: isUtf8 ? input : Buffer.from(text!), codec: CODEC_TAGS.string };
   throw invalidArgument('the value is not JSON; quote text, or use --codec string');
+}
+
+/** Creates the `--codec` option. */
+export function codecOption(): Option {
+  const text = 'how to encode the value (default: json if the value is JSON, else string, else bytes)';
+  return new Option('--codec <codec>', text)
+    .choices(['msgpack', 'json', 'string', 'bytes'])
+    .argParser(parseCodec);
+}
+
+async function readInput(): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of process.stdin) {
+    chunks.push(chunk);
+    length += chunk.length;
+    // Stop reading once the input is certain to be rejected as too large.
+    if (length > 2 * VALUE_BYTES_CEILING) break;
+  }
+  return Buffer.concat(chunks);
+}
+
+/** Encodes a command's argument, or stdin if the argument is `-`. Rejects with the errors of `encodeInput`. */
+export async function encodeArgument(
+  text: string,
+  flags: { readonly json: boolean; readonly codec?: CodecName },
+): Promise<EncodedValue> {
+  const input = text === '-' ? await readInput() : Buffer.from(text, 'utf8');
+  const { bytes, codec } = encodeInput(input, flags.codec ?? 'auto');
+  if (!flags.json && !flags.codec && bytes === input && encodingFromBom(input)?.startsWith('utf-16'))
+    printNote(
+      'the value looks like UTF-16 and is not JSON: it is stored as bytes; --codec string stores it as text',
+    );
+  return { bytes, codec };
 }

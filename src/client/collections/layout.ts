@@ -12,6 +12,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
+import { MANAGED_PREFIXES } from '../../common/managed-keyspaces.ts';
 import { escapeText, keyText } from '../../common/text.ts';
 import { checkKeyspaceName, encodeKey, invalid, type Key, type ScanRow } from '../calls/index.ts';
 import {
@@ -22,7 +23,7 @@ import {
   toScannedEntry,
 } from '../features/index.ts';
 
-const KEYSPACE_PREFIX = '@collection:';
+const KEYSPACE_PREFIX = MANAGED_PREFIXES.collection;
 const DOCUMENT_PREFIX = Buffer.from('doc:');
 const TAG_END = Buffer.from('}');
 

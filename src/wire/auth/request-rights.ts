@@ -3,8 +3,9 @@
  * INVARIANT: every operation field that is set in a request is checked, not only the one that `operation`
  * names. An unknown operation is refused.
  */
-import type { Right, Rights } from '../../common/access/index.ts';
+import { managedRights, type Right, type Rights } from '../../common/access/index.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { managedIn } from '../../common/managed-keyspaces.ts';
 import {
   type BatchItem,
   type Request,
@@ -119,18 +120,20 @@ export function coversKeys(
   return role !== undefined;
 }
 
-function missingTransactionRight(
+/** Returns the first right that the caller lacks for the keys of a transaction, and the keyspace of that key. */
+function findTransactionRefusal(
   rights: Rights,
-  { transact, validate, reserve, snapshot }: Request,
-): Right | null {
-  if (snapshot && !rights.isAdmin) return 'administer';
+  { transact, validate, reserve }: Request,
+): { right: Right; keyspace: string } | null {
   for (const item of transact?.items ?? []) {
-    const missing = missingWriteRight(rights, item.keyspace, item.key, item);
-    if (missing !== null) return missing;
+    const right = missingWriteRight(rights, item.keyspace, item.key, item);
+    if (right !== null) return { right, keyspace: item.keyspace };
   }
-  if (reserve?.writes.some(({ keyspace, key }) => !rights.roleForKey('write', keyspace, key))) return 'write';
+  const write = reserve?.writes.find(({ keyspace, key }) => !rights.roleForKey('write', keyspace, key));
+  if (write) return { right: 'write', keyspace: write.keyspace };
   const reads = [transact, validate, reserve].flatMap((operation) => operation?.reads ?? []);
-  return reads.every((read) => coversKeys(rights, 'read', read)) ? null : 'read';
+  const read = reads.find((each) => !coversKeys(rights, 'read', each));
+  return read ? { right: 'read', keyspace: read.keyspace } : null;
 }
 
 /**
@@ -161,6 +164,17 @@ function lacksMarkerRight(rights: Rights, request: Request): boolean {
   );
 }
 
+/** Returns the command that grants access to the keyspace of a queue, a group or a collection, or null. */
+function managedKeyspaceHint(keyspace: string): string | null {
+  const managed = managedIn(keyspace);
+  if (managed === null) return null;
+  const { kind, name } = managed;
+  // The hint is printed in terminals and pasted into shells, so it repeats only a harmless name.
+  const word = /^\w[\w.:@/-]{0,63}$/.test(name) ? name : 'NAME';
+  const command = `ringkeep role allow ROLE RIGHTS --${kind} ${word}`;
+  return `; grant it with \`${command}\`, where RIGHTS are one or more of ${managedRights(kind).join(',')}`;
+}
+
 /** Returns advice for a refusal whose cause the caller cannot see from its own call, or the empty string. */
 export function refusalHint(rights: Rights, request: Request): string {
   const { idempotencyKey, key } = request;
@@ -169,6 +183,8 @@ export function refusalHint(rights: Rights, request: Request): string {
   if (request.snapshot) return '; it must be granted for all keyspaces, without a prefix';
   if (lacksMarkerRight(rights, request))
     return `; a transaction's idempotency key needs read and write on its key, which starts with ${TRANSACTION_MARKER_PREFIX}`;
+  const hint = managedKeyspaceHint((findTransactionRefusal(rights, request) ?? request).keyspace);
+  if (hint !== null && !request.salt) return hint;
   const keys = [key, ...((request.batch ?? request.transact)?.items ?? []).map((item) => item.key)];
   return keys.some((each) => /^@(lock|fence):/.test(toLatin1(each.subarray(0, 7))))
     ? '; a lock needs grants for its keys, which start with @lock: and @fence: (see docs/USERS.md)'
@@ -194,9 +210,10 @@ export function missingRight(rights: Rights, request: Request): Right | null {
     // find the coalesced write there, and its client would conclude that the write had no effect.
     if (batch.probe && isReadOnlyBatch(rights, request)) return 'write';
   }
-  if (request.transact ?? request.validate ?? request.reserve ?? request.snapshot) {
-    const missing = missingTransactionRight(rights, request);
-    if (missing !== null) return missing;
+  if (request.snapshot && !rights.isAdmin) return 'administer';
+  if (request.transact ?? request.validate ?? request.reserve) {
+    const refusal = findTransactionRefusal(rights, request);
+    if (refusal !== null) return refusal.right;
   }
   if (request.scan ?? request.watch) {
     const missing = missingRangeRight(rights, request);

@@ -1,0 +1,83 @@
+/**
+ * Warns about what a restore does to queues, consumer groups and collections. Their keys refer to each other, so
+ * only a whole keyspace that replaces all of its keys is certain to work.
+ */
+import type { ExistingKeys, RestorePlan, SelectionOptions } from '../../backup/index.ts';
+import { MANAGED_KINDS, type ManagedKind, managedIn } from '../../common/managed-keyspaces.ts';
+import { escapeText } from '../shared/index.ts';
+
+/** How a restore selects and writes its keys. */
+export interface RestoreScope {
+  readonly selected: SelectionOptions;
+  readonly existing: ExistingKeys | undefined;
+  /** True if a salvage has lost something. */
+  readonly hasLosses: boolean;
+}
+
+/** What a restore does to one keyspace. `alone` is a whole keyspace without the others, and `whole` one with them. */
+type Treatment = 'partial' | 'merged' | 'alone' | 'whole';
+
+/** The most names that a warning lists. */
+const NAMES_MAX = 10;
+
+const BROKEN: Readonly<Record<ManagedKind, string>> = {
+  queue:
+    'Messages may be lost or take effect twice, and ordered groups may lose their order or stop for good. It is safer to ' +
+    'restore each queue whole, with --keyspace @queue:NAME and either --clean or --as-keyspace @queue:NEW.',
+  group:
+    'Changes may be repeated or skipped without a reported gap. Afterwards, run `ringkeep group reset NAME --snapshot`.',
+  collection:
+    'Indexes may not match the documents. Afterwards, call buildIndexes() and verify({ repair: true }) on each collection.',
+};
+const GAP =
+  'Every partition will report a gap. Use the option onGap of the consumers, or run `ringkeep group reset NAME --snapshot`.';
+const REPEATED =
+  'Messages that were handled since then will take effect again, and those sent since then are not restored.';
+
+const CAUSES: Readonly<Record<Treatment, string>> = {
+  partial: 'restores only a part of',
+  merged: 'merges the backup into the existing keys of',
+  alone: 'restores, without the other keyspaces,',
+  whole: 'restores',
+};
+
+const CONSEQUENCES: Readonly<Record<Treatment, Partial<Record<ManagedKind, string>>>> = {
+  partial: BROKEN,
+  merged: BROKEN,
+  alone: { queue: REPEATED, group: GAP },
+  whole: { group: GAP },
+};
+
+function treatmentOf(keyspace: string, { occupied }: RestorePlan, scope: RestoreScope): Treatment {
+  const { keyspace: source = keyspace, prefix, asKeyspace, asPrefix, partitions } = scope.selected;
+  const isOtherKind = managedIn(source)?.kind !== managedIn(keyspace)?.kind;
+  if (prefix || asPrefix || partitions !== undefined || scope.hasLosses || isOtherKind) return 'partial';
+  if (scope.existing !== 'clean' && occupied.some((place) => place.keyspace === keyspace)) return 'merged';
+  return (scope.selected.keyspace ?? asKeyspace) === undefined ? 'whole' : 'alone';
+}
+
+function describeNames(kind: ManagedKind, names: readonly string[]): string {
+  const listed = names.slice(0, NAMES_MAX).map((name) => escapeText(JSON.stringify(name)));
+  const rest = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
+  return `the ${kind}${names.length > 1 ? 's' : ''} ${listed.join(', ')}${rest}`;
+}
+
+/** Returns the warnings for a plan, each of which says what can go wrong and what to do. */
+export function managedKeyspaceWarnings(plan: RestorePlan, scope: RestoreScope): string[] {
+  const restored = plan.keyspaces.flatMap(({ keyspace }) => {
+    const managed = managedIn(keyspace);
+    return managed === null ? [] : [{ ...managed, treatment: treatmentOf(keyspace, plan, scope) }];
+  });
+  return MANAGED_KINDS.flatMap((kind) =>
+    (Object.keys(CAUSES) as Treatment[]).flatMap((treatment) => {
+      const names = restored
+        .filter((one) => one.kind === kind && one.treatment === treatment)
+        .map(({ name }) => name);
+      const consequence = CONSEQUENCES[treatment][kind];
+      if (names.length === 0 || consequence === undefined) return [];
+      const exception =
+        treatment === 'merged' ? ' Merging is harmless if it only finishes an interrupted restore.' : '';
+      return [`Warning: this ${CAUSES[treatment]} ${describeNames(kind, names)}. ${consequence}${exception}`];
+    }),
+  );
+}

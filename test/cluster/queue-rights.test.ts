@@ -1,0 +1,206 @@
+/** The rights to queues, consumer groups and collections: each suffices for its calls, and allows no others. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
+import { runInProcess } from '../support/in-process-command.ts';
+import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+
+/** Starts a cluster, and returns the ways to use it as its administrator and as other users. */
+async function start() {
+  const site = await SecureCluster.start();
+  const { ca, cert, key } = certificateFiles(site.certs, 'user', 'admin');
+  const run = (line: string, credentials = ['--tls-cert', cert, '--tls-key', key]) =>
+    runInProcess(...line.split(' '), '--url', site.url('r1'), '--tls-ca', ca, ...credentials);
+  /** Adds a user with a role of the same name, and runs `role allow` with each of the `grants`. */
+  const addUser = async (name: string, ...grants: string[]) => {
+    const access = await site.user(name);
+    for (const grant of grants) await run(`role allow ${name} ${grant}`);
+    const tokenFile = join(site.directory, `${name}.token`);
+    writeFileSync(tokenFile, access.token);
+    return { db: site.client('r1', access), run: (line: string) => run(line, ['--token-file', tokenFile]) };
+  };
+  return { admin: site.client('r1'), run, addUser };
+}
+
+async function expectDenied(calls: Record<string, () => Promise<unknown>>, hint: string): Promise<void> {
+  for (const [name, call] of Object.entries(calls))
+    expect(await outcomeOf(call()), name).toMatch(new RegExp(`^PERMISSION_DENIED.*${hint}`));
+}
+
+function fail(): never {
+  throw new Error('poison');
+}
+
+it('separates the senders, consumers and inspectors of a queue', async () => {
+  const { admin, addUser } = await start();
+  const sender = await addUser(
+    'sender',
+    'send --queue mail',
+    'write --prefix order:',
+    'inspect --queue open',
+  );
+  const consumer = await addUser('consumer', 'consume --queue mail', 'read,write --prefix count');
+  const inspector = await addUser('inspector', 'inspect --queue mail');
+  const mail = ({ db }: { db: RingkeepClient }) => db.queue('mail');
+  const hint = '`ringkeep role allow ROLE RIGHTS --queue mail`.*send,consume,inspect';
+
+  await mail(sender).send('poison');
+  await mail(sender).send('poison', { group: 'g' });
+  await mail(sender).send('later', { delayMs: 3_600_000 });
+  await mail(sender).send('once', { idempotencyKey: 'k' });
+  expect(await mail(sender).send('twice', { idempotencyKey: 'k' })).toMatchObject({ repeated: true });
+  // These transactions conflict on their group, so they also need the right to reserve its keys.
+  const sendInTransaction = (db: RingkeepClient, number: number) =>
+    db.transaction((tx) => {
+      tx.put(`order:${number}`, number);
+      tx.queue('mail').send(number, { group: 'g', idempotencyKey: `order:${number}` });
+    });
+  await Promise.all(numbers(6).map((number) => sendInTransaction(sender.db, number)));
+  expect(await mail(inspector).stats()).toEqual({ ready: 9, delayed: 1, active: 0, dead: 0 });
+
+  const worker = mail(consumer).consume(
+    ({ value, complete }) => (value === 'poison' ? fail() : complete((tx) => tx.increment('count'))),
+    { attemptsMax: 2, backoffMs: 1 },
+  );
+  await statsReach(mail(consumer), { delayed: 1, dead: 2 });
+  await worker.close();
+  expect(await admin.get('count')).toBe(7);
+  const [first, second] = await collect(mail(inspector).deadLetters.list());
+  expect(first).toMatchObject({ value: 'poison' });
+
+  const changes = (user: typeof sender) => ({
+    retry: () => mail(user).deadLetters.retry(first!.id),
+    delete: () => mail(user).deadLetters.deleteAll(),
+    consume: () => mail(user).consume(() => expect.unreachable()).done,
+  });
+  await expectDenied(
+    {
+      ...changes(sender),
+      stats: () => mail(sender).stats(),
+      list: () => collect(mail(sender).deadLetters.list()),
+      bodies: () => collect(sender.db.keyspace('@queue:mail').scan('body:')),
+    },
+    hint,
+  );
+  await expectDenied({ ...changes(inspector), send: () => mail(inspector).send(1) }, hint);
+  await expectDenied(
+    {
+      send: () => sender.db.queue('mail2').send(1),
+      transaction: () =>
+        sender.db.transaction((tx) => {
+          tx.put('order:9', 9);
+          tx.queue('mail2').send(9);
+        }),
+      consume: () => consumer.db.queue('mail2').consume(() => {}).done,
+    },
+    '--queue mail2`',
+  );
+  expect(await admin.get('order:9')).toBeUndefined();
+  // The hint is about the keyspace that was refused, and repeats no name that a shell would interpret.
+  expect(await outcomeOf(sendInTransaction(consumer.db, 9))).toMatch(/^PERMISSION_DENIED.*needs$/);
+  await expectDenied({ send: () => sender.db.queue('$(x)').send(1) }, '--queue NAME`');
+
+  expect(await mail(consumer).deadLetters.retry(first!.id)).toBe(true);
+  expect(await mail(consumer).deadLetters.delete(second!.id)).toBe(true);
+  await admin.queue('open').send(1);
+  expect(await sender.run('queue')).toEqual({
+    status: 0,
+    stdout: expect.stringMatching(/\nmail +- +- +- +-\nopen +1 +0 +0 +0\n$/),
+    stderr: expect.stringContaining('cannot inspect queue "mail": PERMISSION_DENIED'),
+  });
+  expect(JSON.parse((await sender.run('queue --json')).stdout).queues).toMatchObject([
+    { name: 'mail', error: { code: 'PERMISSION_DENIED' } },
+    { name: 'open', ready: 1 },
+  ]);
+  await expect(inspector.run('queue show open')).rejects.toThrow('PERMISSION_DENIED');
+});
+
+it('revokes one right to a queue and leaves the others, and stops a worker that has lost its right', async () => {
+  const { run, addUser } = await start();
+  const { db } = await addUser('app', 'send,consume,inspect --queue mail');
+  const queue = db.queue('mail');
+  const stopped = outcomeOf(queue.consume(() => {}).done);
+  await queue.send(1);
+  await statsReach(queue);
+  const revoke = (rights: string) => run(`role disallow app ${rights} --queue mail`);
+  expect((await revoke('inspect')).stderr).toContain('other rights of role app still include inspect');
+  await expect(revoke('inspect')).rejects.toThrow('was not given inspect on queue "mail", but other rights');
+  expect(await revoke('consume')).toMatchObject({ status: 0, stderr: '' });
+  expect(await stopped).toMatch(/^PERMISSION_DENIED/);
+  await queue.send(2, { group: 'g' });
+  await expectDenied({ stats: () => queue.stats() }, '--queue mail');
+  await revoke('send');
+  await expectDenied({ send: () => queue.send(3) }, '--queue mail');
+  expect(JSON.parse((await run('role list --json')).stdout).roles).toContainEqual({
+    name: 'app',
+    grants: [],
+  });
+
+  for (const [rest, reason] of [
+    ['send', 'Use one or more of read,write,watch,administer'],
+    ['send --group g', 'Use one or more of consume,inspect'],
+    ['send --queue=', 'must not be empty'],
+    ['send --queue mail --prefix a', 'cannot be used with'],
+    ['consume --queue mail --group g', 'cannot be used with'],
+  ])
+    await expect(run(`role allow app ${rest}`)).rejects.toThrow(reason);
+});
+
+it('separates the consumers and inspectors of a group, and the readers and writers of a collection', async () => {
+  const { admin, run, addUser } = await start();
+  const consumer = await addUser('consumer', 'consume --group totals', 'read,write --prefix count');
+  const inspector = await addUser('inspector', 'inspect --group totals');
+  const consume = ({ db }: typeof consumer) =>
+    db.consume('order:', { group: 'totals', snapshot: true, attemptsMax: 1 }, ({ value, complete }) =>
+      value === 'poison' ? fail() : complete((tx) => tx.increment('count')),
+    );
+  await admin.put('order:1', 1);
+  await expectDenied({ consume: () => consume(consumer).done }, '');
+  await run('role allow consumer read,watch --prefix order:');
+  const member = consume(consumer);
+  await soon(() => admin.get('count')).toBe(1);
+  await admin.put('order:2', 'poison');
+  await soon(() => consumer.db.group('totals').stats()).toMatchObject({ lag: 0, dead: 1 });
+  await member.close();
+
+  const group = inspector.db.group('totals');
+  expect(await collect(group.deadLetters.list())).toMatchObject([{ value: 'poison' }]);
+  expect((await inspector.run('group')).stderr).toContain('cannot inspect group "totals": PERMISSION_DENIED');
+  await run('role allow inspector watch --prefix order:');
+  expect(await group.stats()).toMatchObject({ lag: 0, dead: 1 });
+  await expectDenied(
+    {
+      consume: () => consume(inspector).done,
+      retry: () => group.deadLetters.retryAll(),
+      reset: () => group.reset(),
+      delete: () => group.delete(),
+    },
+    '--group totals`.*consume,inspect',
+  );
+  for (const action of ['retry totals --all', 'reset totals --yes', 'delete totals --yes'])
+    expect(await consumer.run(`group ${action}`)).toMatchObject({ status: 0 });
+
+  const indexes = { email: { on: 'email', unique: true } };
+  const writer = (await addUser('writer', 'write --collection users')).db;
+  const reader = (await addUser('reader', 'read,watch --collection users')).db;
+  const [written, read] = [writer, reader].map((db) => db.collection('users', { indexes }));
+  const watch = (db: RingkeepClient) =>
+    db.keyspace('@collection:users').watch('doc:', { snapshot: true })[Symbol.asyncIterator]().next();
+  await written!.put('ada', { email: 'a', age: 1 });
+  await writer.collection('users', { indexes: { ...indexes, age: { on: 'age' } } }).buildIndexes();
+  expect(await written!.dropIndex('age')).toBe(true);
+  expect(await read!.findOne('email', 'a')).toMatchObject({ key: 'ada' });
+  expect(await read!.verify()).toMatchObject({ ok: true, documents: 1 });
+  expect((await watch(reader)).value).toMatchObject({ key: 'doc:ada' });
+  await expectDenied(
+    {
+      put: () => read!.put('bob', { email: 'b' }),
+      delete: () => read!.delete('ada'),
+      watch: () => watch(writer),
+    },
+    '--collection users`.*read,write,watch',
+  );
+});
