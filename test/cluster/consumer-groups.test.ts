@@ -119,6 +119,30 @@ describe('a consumer group', () => {
     await soon(() => db.getMany(keys.map((key) => `log:${key}`))).toEqual(expected);
   });
 
+  it('hands a partition over although its release has failed', async () => {
+    const db = cluster.connect({ requestTimeoutMs: 300 });
+    clients.push(db);
+    await create(db, 'a:');
+    const { opened, open } = gate();
+    const partitions = new Set<number>();
+    let errors = 0;
+    db.consume(
+      'a:',
+      { group, onError: () => errors++ },
+      ({ partition }) => partitions.add(partition) && opened,
+    );
+    await db.putMany(numbers(30).map((number) => [`a:${number}`, number]));
+    await soon(() => partitions.size).toBe(3);
+    connect().consume('a:', { group }, () => {});
+    await soon(async () => (await db.group(group).stats())!.members.length).toBe(2);
+    for (const node of cluster.nodes) await node.fillDisk();
+    open();
+    await soon(() => errors).toBeGreaterThan(2);
+    for (const node of cluster.nodes) await node.freeDisk();
+    await soon(() => owners(db)).toBe(2);
+    await soon(() => db.group(group).stats()).toMatchObject({ lag: 0, dead: 0 });
+  });
+
   it('runs no more handlers than its concurrency', async () => {
     const db = connect();
     await db.putMany(numbers(300).map((number) => [`a:${number}`, number]));
@@ -194,6 +218,21 @@ describe('a change that fails', () => {
       'poison 1 late',
     ]);
     expect(await db.group(group).stats()).toMatchObject({ dead: 0, retried: 0 });
+  });
+
+  it('is skipped by a reset during its pause', async () => {
+    const db = connect();
+    await create(db, '{a}');
+    await db.put('{a}', 'poison');
+    const seen: unknown[] = [];
+    db.consume('{a}', { group, backoffMs: 3_600_000, leaseMs: 60_000 }, ({ value }) => {
+      if (seen.push(value) === 1) throw new Error('no');
+    });
+    await soon(() => db.group(group).stats()).toMatchObject({ partitions: [{ state: 'retrying' }] });
+    await db.group(group).reset();
+    await db.put('{a}', 'next');
+    await cluster.advance(5_000);
+    await soon(() => seen).toEqual(['poison', 'next']);
   });
 
   it('ends as a dead letter if it kills every process, and the changes around it do not', async () => {

@@ -64,6 +64,15 @@ describe('a message', () => {
     expect(deliveries.map(({ body }) => [...body.value])).toEqual([[2]]);
   });
 
+  it('is sent with the writes of a branch that the transaction has not awaited', async () => {
+    const db = connect();
+    await db.transaction((tx) => {
+      tx.queue('mail').send(1, { group: 'a', idempotencyKey: 'k' });
+      void tx.get('x').then(() => tx.queue('mail').send(2));
+    });
+    await statsReach(db.queue('mail'), { ready: 2 });
+  });
+
   it('is stored in the partition of the first write of its transaction', async () => {
     const db = connect();
     for (const key of ['a', 'b', 'c', 'd']) {
@@ -331,21 +340,45 @@ describe('a worker', () => {
     expect(await db.get('done')).toBe(1);
   });
 
-  it('retries a message whose completion fails although the handler did not await it', async () => {
+  it('retries a message whose completion fails, whether the handler catches that error or ignores it', async () => {
     const db = connect();
-    const late: Message[] = [];
-    const handler = (message: Message): void => {
-      late.push(message);
+    const seen: Message[] = [];
+    const handler = async (message: Message): Promise<void> => {
+      seen.push(message);
       const completing = message.complete(async (tx) => {
         tx.put('seen', [await tx.get('seen'), message.attempt]);
-        if (message.attempt === 1) throw new Error('not yet');
+        if (message.attempt < 3) throw new Error('not yet');
       });
-      completing.catch(() => {});
+      if (message.attempt === 2) await completing.catch(() => {});
     };
     db.queue('jobs').consume(handler, { backoffMs: 0 });
     await db.queue('jobs').send(1);
-    await soon(() => db.get('seen')).toEqual([undefined, 2]);
-    await expect(late[0]!.complete()).rejects.toThrow('the handler has ended');
+    await soon(() => db.get('seen')).toEqual([undefined, 3]);
+    await expect(seen[0]!.complete()).rejects.toThrow('the handler has ended');
+  });
+
+  it.each([
+    ['its claim', 'claim'],
+    ['its completion', 'complete'],
+    ['its acknowledgement', 'return'],
+  ])('makes no dead letter of a message because %s meets a fault of the cluster', async (_, phase) => {
+    const db = connect({ requestTimeoutMs: 300 });
+    const queue = db.queue('jobs');
+    await queue.send(1);
+    await queue.stats();
+    if (phase === 'claim') await cluster.loseNextReply();
+    const attempts: number[] = [];
+    const errors: unknown[] = [];
+    const handler = async ({ attempt, complete }: Message): Promise<void> => {
+      if (attempts.push(attempt) === 1 && phase !== 'claim')
+        for (const node of cluster.nodes) await node.fillDisk();
+      if (phase === 'complete') await complete();
+    };
+    queue.consume(handler, { attemptsMax: 1, backoffMs: 0, onError: (error) => errors.push(error) });
+    await soon(() => errors.length).toBeGreaterThan(0);
+    for (const node of cluster.nodes) await node.freeDisk();
+    await soon(() => db.keyspace('@queue:jobs').count('body:')).toBe(0);
+    expect(attempts).toEqual(phase === 'complete' ? [1, 1] : [1]);
   });
 
   it('makes no requests while it is idle', async () => {
@@ -498,4 +531,39 @@ it('a worker serves the other partitions while one is unavailable, and that one 
   await soon(() => errors.length).toBeGreaterThan(0);
   await node.restart();
   await soon(() => seen.size).toBe(60);
+});
+
+it('a sender turns to another shard after a failure', async () => {
+  const own = await openCluster({ replicationFactor: 1 });
+  const db = own.connect({ requestTimeoutMs: 200 });
+  const queue = db.queue('jobs');
+  await queue.send(0);
+  const [first] = await collect(db.keyspace('@queue:jobs').keys('body:'));
+  await own.leaderOf(first!.key).kill();
+  let failures = 0;
+  while (failures <= QUEUE_SHARDS && !(await queue.send(1).catch(() => null))) failures++;
+  expect(failures).toBeGreaterThan(0);
+  expect(failures).toBeLessThan(QUEUE_SHARDS);
+});
+
+it('a claim that waits for a partition does not block the only slot of a worker', async () => {
+  const own = await openCluster({ replicationFactor: 1 });
+  const db = own.connect({ requestTimeoutMs: 120_000 });
+  const queue = db.queue<string>('jobs');
+  const groupIn = (isSame: boolean): string =>
+    numbers(50)
+      .map(String)
+      .find((group) => (own.leaderOf(group) === own.leaderOf('0')) === isSame)!;
+  const { opened, open } = gate();
+  const seen: string[] = [];
+  queue.consume(({ value }) => seen.push(value) && opened);
+  await queue.send('first', { group: groupIn(false) });
+  await soon(() => seen).toEqual(['first']);
+  await queue.send('stuck', { group: groupIn(true) });
+  await queue.send('free', { group: groupIn(false) });
+  await own.leaderOf('0').pause();
+  open();
+  await soon(() => seen).toEqual(['first', 'free']);
+  await own.leaderOf('0').resume();
+  await soon(() => seen).toEqual(['first', 'free', 'stuck']);
 });

@@ -96,6 +96,7 @@ export class RingkeepClient extends DefaultKeyspace {
       runner,
       cluster: runner.cluster,
       recorder,
+      logger: options.logger,
       clock: () => leaseClockFor(endpoints),
       closeSignal: closeController.signal,
       watchSlots: new WatchSlots(),

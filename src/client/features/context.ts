@@ -3,7 +3,7 @@
  * separate file because every feature imports it.
  */
 import type { CallDefaults } from '../calls/index.ts';
-import type { ClusterInfo, OperationRunner } from '../engine/index.ts';
+import type { ClientLogger, ClusterInfo, OperationRunner } from '../engine/index.ts';
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { WatchSlots } from './watch-slots.ts';
@@ -13,6 +13,7 @@ export interface KeyspaceContext extends CallDefaults {
   readonly runner: Pick<OperationRunner, 'submit' | 'ready'>;
   readonly cluster: ClusterInfo;
   readonly recorder: HistoryRecorder | null;
+  readonly logger?: ClientLogger | undefined;
   readonly clock: () => LeaseClock;
   /** Aborted when the client is closed, which stops background activity such as watches. */
   readonly closeSignal: AbortSignal;

@@ -40,6 +40,8 @@ export class Consumer {
   readonly #stopController = new AbortController();
   readonly #readings = new Map<number, Reading>();
   readonly #created: Promise<Definition>;
+  /** Handles the dead letters that are retried. */
+  #worker: Worker | null = null;
   #failure: { readonly error: unknown } | null = null;
 
   /** @internal Use `db.consume`. */
@@ -89,6 +91,7 @@ export class Consumer {
 
   readonly #stop = (): void => {
     this.#stopController.abort();
+    void this.#worker?.close();
     this.#assign([], null);
   };
 
@@ -111,16 +114,15 @@ export class Consumer {
 
   async #run(): Promise<void> {
     const { signal } = this.#stopController;
-    let worker: Worker | undefined;
     try {
       const { partitions } = await this.#created;
-      worker = this.#startWorker();
-      worker.done.catch(this.#fail);
+      if (!signal.aborted) this.#worker = this.#startWorker();
+      this.#worker?.done.catch(this.#fail);
       while (!signal.aborted) await this.#retry(() => this.#takePart(partitions));
     } catch (error) {
       this.#fail(error);
     }
-    await Promise.all([worker?.close(), this.#readersEnded()]);
+    await Promise.all([this.#worker?.close(), this.#readersEnded()]);
     this.#settings.context.closeSignal.removeEventListener('abort', this.#stop);
     if (this.#failure !== null) throw this.#failure.error;
   }
@@ -135,11 +137,21 @@ export class Consumer {
     const { signal } = this.#stopController;
     const membership = await Membership.join(settings.context, settings.leaseMs);
     const { id: member, lostSignal } = membership;
-    const scope = { settings, slots: this.#slots, member, lostSignal, report: this.#report };
+    const leaving = new AbortController();
+    allowManyListeners(leaving.signal);
+    const scope = {
+      settings,
+      slots: this.#slots,
+      member,
+      lostSignal,
+      leaveSignal: leaving.signal,
+      report: this.#report,
+    };
     try {
       for await (const assigned of membership.assignments(partitions, signal))
         if (!signal.aborted) this.#assign(assigned, scope);
     } finally {
+      leaving.abort();
       this.#assign([], null);
       // While the lease lasts, no other process takes a partition whose handler is still running.
       if (signal.aborted) await this.#readersEnded();

@@ -13,6 +13,7 @@ import {
   type Completable,
   checkConcurrency,
   checkRetryPolicy,
+  errorLogger,
   type FailureOptions,
   RETRY_NAMES,
   type RetryPolicy,
@@ -100,7 +101,7 @@ export function checkConsumer<T>(
 ): ConsumerSettings {
   if (typeof handler !== 'function') throw invalid('consume takes a prefix, { group } and a function');
   checkOptionNames('consume', options, CONSUME_NAMES);
-  const { group, snapshot = false, onGap = null, onError = () => {} } = options;
+  const { group, snapshot = false, onGap = null } = options;
   if (typeof snapshot !== 'boolean') throw invalid('snapshot must be true or false');
   if (onGap !== null && typeof onGap !== 'function') throw invalid('onGap must be a function');
   const context = groupContext(source, group);
@@ -117,6 +118,6 @@ export function checkConsumer<T>(
     leaseMs: Math.ceil(leaseMs),
     onGap,
     handler,
-    onError,
+    onError: options.onError ?? errorLogger(context),
   };
 }

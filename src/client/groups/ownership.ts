@@ -91,6 +91,13 @@ export class Ownership {
     return null;
   }
 
+  /** Removes the owner of a partition if it is `member`, whichever acquisition has written it. */
+  static async disown(context: KeyspaceContext, partition: number, member: string): Promise<void> {
+    const key = partitionKeys(context, partition).owner;
+    const { value: owner, version } = await readRow(context, key);
+    if (owner === member) await writeRows(context, (rows) => rows.delete(key, version));
+  }
+
   /** Throws the error after which this acquisition has ended, if there is one. */
   throwIfLost(): void {
     if (this.#loss !== null) throw this.#loss.error;

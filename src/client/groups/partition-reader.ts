@@ -15,8 +15,6 @@ import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
 import { IDLE_OFFSET_MS, Ownership, UNSTORED_CHANGES_MAX } from './ownership.ts';
 
 const UNFINISHED = 'the last attempt did not finish; its process may have crashed';
-/** The longest delay of a timer in Node.js is 24 days. */
-const TIMER_MS_MAX = 2 ** 30;
 
 /** What the readers of one membership share. */
 export interface ReaderScope {
@@ -26,6 +24,8 @@ export interface ReaderScope {
   readonly member: string;
   /** Aborted when the membership's lease is lost, or the client closes. */
   readonly lostSignal: AbortSignal;
+  /** Aborted when the membership is ending, after which the others take its partitions without their release. */
+  readonly leaveSignal: AbortSignal;
   report(error: unknown, change?: GroupChange): void;
 }
 
@@ -57,6 +57,13 @@ export class PartitionReader {
       if (error instanceof GapError) throw error.cause;
       if (!this.#signal.aborted) throw error;
     }
+    // The next reader waits for as long as a living member owns the partition, so a release must not be lost.
+    const { member, leaveSignal, report } = this.#scope;
+    const disown = (): Promise<void> => Ownership.disown(this.#settings.context, this.#partition, member);
+    if (leaveSignal.aborted) return;
+    await retryTransient(disown, leaveSignal, report).catch((error: unknown) => {
+      if (!leaveSignal.aborted) throw error;
+    });
   }
 
   async #own(): Promise<void> {
@@ -121,7 +128,7 @@ export class PartitionReader {
         await this.#storeDeadLetter(ownership, item, before);
         return true;
       }
-      if (before.count > 0) await this.#waitUntil(ownership, before.retryAt);
+      if (before.retryAt > 0) await this.#waitUntil(ownership, before.retryAt);
       const isHandled = await this.#scope.slots.run(
         async () => !this.#signal.aborted && this.#attempt(ownership, item, before),
       );
@@ -154,12 +161,18 @@ export class PartitionReader {
       return true;
     }
     const retryAt = ownership.clock.latest() + backoffMsAfter(settings, count);
-    const attempts = { ...before, count, error: errorText(failure.error), retryAt };
+    const attempts = {
+      ...before,
+      count: failure.isOutage ? before.count : count,
+      error: errorText(failure.error),
+      retryAt,
+    };
     await ownership.store({ ...ownership.offset, attempts });
     return false;
   }
 
-  async #waitUntil({ clock }: Ownership, time: number): Promise<void> {
+  async #waitUntil(ownership: Ownership, time: number): Promise<void> {
+    const { clock } = ownership;
     const signal = this.#signal;
     while (!signal.aborted && clock.earliest() < time) {
       await new Promise<void>((resolve) => {
@@ -170,9 +183,11 @@ export class PartitionReader {
         };
         const cancel = this.#settings.context
           .clock()
-          .after(Math.min(time - clock.earliest(), TIMER_MS_MAX), end);
+          .after(Math.min(time - clock.earliest(), IDLE_OFFSET_MS), end);
         signal.addEventListener('abort', end);
       });
+      // This write fails if an operator has reset the group in the meantime.
+      if (!signal.aborted && clock.earliest() < time) await ownership.store(ownership.offset);
     }
   }
 

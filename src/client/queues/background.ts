@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { isPermanentDataLoss } from '../engine/index.ts';
+import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 
 /** The pause after an error of the cluster. The failed call has already made retries of its own. */
 export const RETRY_PAUSE_MS = 250;
@@ -23,6 +23,15 @@ const FATAL_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 /** Returns whether an error of a consumer's own calls must stop the consumer. */
 export function isFatal(error: unknown): boolean {
   return !(error instanceof RingkeepError) || FATAL_CODES.has(error.code) || isPermanentDataLoss(error);
+}
+
+/** Returns whether an error shows that the cluster cannot serve a call at present, whatever its arguments are. */
+export function isOutage(error: unknown): boolean {
+  if (!(error instanceof RingkeepError) || isFatal(error)) return false;
+  const { code, outcome } = error;
+  // The caller's own function can cause these two: by taking too long, or by aborting its signal.
+  if (code === 'DEADLINE_EXCEEDED' || code === 'CANCELLED') return outcome === 'unknown';
+  return code === 'DISK_FULL' || retryClass(code) !== 'never';
 }
 
 /** Resolves after `ms` of real time, or as soon as `signal` is aborted. */

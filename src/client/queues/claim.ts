@@ -72,6 +72,12 @@ export class Claim implements Located {
     return (await this.#commit(retryStep(this, backoffMsAfter(policy, attempts)))) ? 'retried' : null;
   }
 
+  /** Makes the message due again after `delayMs`, without counting this attempt. */
+  async giveBack(delayMs: number): Promise<void> {
+    const { shard, key, row } = this;
+    await this.#commit(retryStep({ shard, key, row: { ...row, attempts: row.attempts - 1 } }, delayMs));
+  }
+
   async #commit(step: Step): Promise<boolean> {
     return (await this.#writer.commit('settle', this.shard, step)) !== REFUSED;
   }

@@ -7,6 +7,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { type Ack, type CallOptions, checkOptionNames, invalid, OPTION_NAMES } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { type Attempt, runAttempts, Transaction } from '../transactions/index.ts';
+import { isOutage } from './background.ts';
 
 /** Options of `complete`. `timeoutMs` covers all attempts of its transaction. */
 export interface CompleteOptions extends CallOptions {
@@ -28,8 +29,8 @@ export interface Completable {
    * all deliveries, at most one commits, so the transaction's writes take effect exactly once. As in
    * `db.transaction`, `body` may be called several times. `options` are those of that call.
    *
-   * Rejects with FENCED if another process has taken over, or with the same errors as `db.transaction`. Let the
-   * error end the handler, because a handler that returns acknowledges without the transaction's writes.
+   * Rejects with FENCED if another process has taken over, or with the same errors as `db.transaction`. The attempt
+   * has then failed even if the handler returns, unless it calls `complete` again.
    */
   complete<R = void>(body?: (tx: Transaction) => R | Promise<R>, options?: CompleteOptions): Promise<R>;
 }
@@ -59,12 +60,22 @@ export async function commitWith(
   return value;
 }
 
+/** Why an attempt has failed. */
+export interface Failure {
+  readonly error: unknown;
+  /** True if the cluster could not run `complete`. That says nothing about the message, so the attempt does not count. */
+  readonly isOutage: boolean;
+}
+
 /** One delivery to a handler. */
 export class Completion {
   /** True once a call of `complete` is known to have committed. */
   isCompleted = false;
   readonly #commit: (body: Body, options: CompleteOptions) => Promise<unknown>;
-  #pending: Promise<unknown> | null = null;
+  /** The call of `complete` that is in progress. It never rejects. */
+  #pending: Promise<void> | null = null;
+  /** The failure of the last call of `complete`. */
+  #failure: Failure | null = null;
   #hasEnded = false;
 
   constructor(commit: (body: Body, options: CompleteOptions) => Promise<unknown>) {
@@ -72,37 +83,41 @@ export class Completion {
   }
 
   /** Implements `Completable.complete`. It is a field, so that a handler can destructure its argument. */
-  readonly complete = (async (body: Body = () => {}, options: CompleteOptions = {}) => {
-    if (typeof body !== 'function') throw invalid('complete takes a function');
-    checkOptionNames('complete', options, OPTION_NAMES.write);
-    if (this.#hasEnded) throw invalid('the handler has ended; await complete inside the handler');
-    if (this.isCompleted || this.#pending !== null) throw invalid('complete has already been called');
-    this.#pending = this.#record(this.#commit(body, options));
-    return this.#pending;
+  readonly complete = ((body: Body = () => {}, options: CompleteOptions = {}) => {
+    if (this.#hasEnded)
+      return Promise.reject(invalid('the handler has ended; await complete inside the handler'));
+    if (this.isCompleted || this.#pending !== null)
+      return Promise.reject(invalid('complete has already been called'));
+    const committing = this.#checkAndCommit(body, options);
+    this.#pending = committing.then(
+      () => this.#record(null),
+      (error: unknown) => this.#record({ error, isOutage: isOutage(error) }),
+    );
+    return committing;
   }) as Completable['complete'];
 
-  async #record(commit: Promise<unknown>): Promise<unknown> {
-    try {
-      const value = await commit;
-      this.isCompleted = true;
-      return value;
-    } finally {
-      this.#pending = null;
-    }
+  async #checkAndCommit(body: Body, options: CompleteOptions): Promise<unknown> {
+    if (typeof body !== 'function') throw invalid('complete takes a function');
+    checkOptionNames('complete', options, OPTION_NAMES.write);
+    return this.#commit(body, options);
   }
 
-  /** Runs the handler. Resolves with its error, or with that of a `complete` that it has not awaited, or with null. */
-  async run(handler: () => unknown): Promise<{ readonly error: unknown } | null> {
-    let failure: { readonly error: unknown } | null = null;
+  #record(failure: Failure | null): void {
+    this.#pending = null;
+    this.#failure = failure;
+    this.isCompleted = failure === null;
+  }
+
+  /** Runs the handler. Resolves with its failure, or else with that of its last call of `complete`, or with null. */
+  async run(handler: () => unknown): Promise<Failure | null> {
+    let thrown: { readonly error: unknown } | null = null;
     try {
       await handler();
     } catch (error) {
-      failure = { error };
+      thrown = { error };
     }
     this.#hasEnded = true;
-    await this.#pending?.catch((error: unknown) => {
-      failure ??= { error };
-    });
-    return failure;
+    await this.#pending;
+    return thrown === null ? this.#failure : { ...thrown, isOutage: this.#failure?.isOutage ?? false };
   }
 }

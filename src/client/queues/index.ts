@@ -12,6 +12,7 @@ export {
   backoffMsAfter,
   checkConcurrency,
   checkRetryPolicy,
+  errorLogger,
   errorText,
   type FailureOptions,
   RETRY_NAMES,

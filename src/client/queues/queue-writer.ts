@@ -12,6 +12,9 @@ import { type REFUSED, StepBatcher } from './step-batcher.ts';
 /** A sender changes its shard after this many messages. Neighbouring messages can then be claimed together. */
 const SENDS_PER_SHARD = 64;
 
+/** After a send has failed, messages that can go anywhere avoid its shard for this long. */
+const AVOID_MS = 10_000;
+
 type Lane = 'send' | 'claim' | 'settle';
 
 /** The batchers of one queue. */
@@ -21,6 +24,8 @@ export class QueueWriter {
   readonly #batchers: Record<Lane, StepBatcher[]> = { send: [], claim: [], settle: [] };
   #shard = Math.floor(Math.random() * QUEUE_SHARDS);
   #sendsToShard = 0;
+  /** For each shard in which a send has failed, the time until which it is avoided. */
+  readonly #avoidedUntil: number[] = [];
   #unsentBytes = 0;
 
   constructor(context: KeyspaceContext) {
@@ -30,6 +35,11 @@ export class QueueWriter {
   /** True while a send is pending. */
   get isSending(): boolean {
     return this.#unsentBytes > 0;
+  }
+
+  /** Returns whether a claim has been waiting for a shard for so long that no further one should. */
+  isClaimSlow(shard: number): boolean {
+    return this.#batchers.claim[shard]?.isSlow === true;
   }
 
   /** Commits a step, like `StepBatcher.add`. */
@@ -52,14 +62,19 @@ export class QueueWriter {
     this.#unsentBytes += bytes;
     try {
       return (await this.commit('send', shard, sendStep(shard, message))) as SendReceipt;
+    } catch (error) {
+      this.#avoidedUntil[shard] = performance.now() + AVOID_MS;
+      throw error;
     } finally {
       this.#unsentBytes -= bytes;
     }
   }
 
-  /** Prefers a shard without a commit in progress, which also avoids a shard whose partition is unavailable. */
+  /** Prefers a shard that has no commit in progress, and no recent failure. */
   #nextShard(): number {
-    const isBusy = (): boolean => this.#batchers.send[this.#shard]?.isCommitting === true;
+    const isBusy = (): boolean =>
+      this.#batchers.send[this.#shard]?.isCommitting === true ||
+      performance.now() < (this.#avoidedUntil[this.#shard] ?? 0);
     if (this.#sendsToShard >= SENDS_PER_SHARD || isBusy()) {
       this.#sendsToShard = 0;
       // If all shards are busy, this ends one shard further than it began.

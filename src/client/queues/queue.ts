@@ -16,7 +16,13 @@ import type { Completable } from './completion.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { type ReceiveOptions, receive } from './receive.ts';
 import { writerOf } from './registry.ts';
-import { checkConcurrency, checkRetryPolicy, type FailureOptions, RETRY_NAMES } from './retry-policy.ts';
+import {
+  checkConcurrency,
+  checkRetryPolicy,
+  errorLogger,
+  type FailureOptions,
+  RETRY_NAMES,
+} from './retry-policy.ts';
 import { type QueueStats, readStats } from './stats.ts';
 import { Worker, type WorkerSettings } from './worker.ts';
 
@@ -111,7 +117,7 @@ export class Queue<T = unknown> {
         sentAt: timeOfId(row.id),
       }),
       handler,
-      onError: options.onError ?? (() => {}),
+      onError: options.onError ?? errorLogger(this.#context),
     };
     return new Worker(settings);
   }

@@ -141,7 +141,7 @@ export class Receiver {
   }
 
   #available({ shard, window }: ShardFeed, count: number): Candidate[] {
-    if (window === null || this.#suspended.has(shard)) return [];
+    if (window === null || this.#suspended.has(shard) || this.#writer.isClaimSlow(shard)) return [];
     return window.available(count, this.#clocks.of(shard).earliest(), this.#held);
   }
 
@@ -173,6 +173,13 @@ export class Receiver {
     } catch (error) {
       this.release(candidate);
       this.#onClaimError(shard, error);
+      // The claim may have been committed. No handler has seen it, so it must not cost the message an attempt.
+      const unused = new Claim(this.#writer, { shard, key, row: { ...row, attempts: row.attempts + 1 } });
+      retryTransient(
+        () => unused.giveBack(0),
+        this.#stopController.signal,
+        () => {},
+      ).catch(() => undefined);
     }
     this.release({ shard, key });
     return null;
@@ -222,7 +229,8 @@ export class Receiver {
   #wakeForNextRow(): void {
     let waitMs = Number.POSITIVE_INFINITY;
     for (const { shard, window } of this.#feeds) {
-      if (window === null || this.#suspended.has(shard)) continue;
+      // The end of a slow claim wakes its consumer.
+      if (window === null || this.#suspended.has(shard) || this.#writer.isClaimSlow(shard)) continue;
       const clock = this.#clocks.of(shard);
       const shardMs = window.nextTime() - clock.earliest();
       if (shardMs === Number.POSITIVE_INFINITY) continue;

@@ -3,6 +3,7 @@
 import { inspect } from 'node:util';
 import { CONSUMER_CONCURRENCY_MAX, DEAD_LETTER_ERROR_LENGTH_MAX, TTL_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, invalid, isIntegerIn } from '../calls/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
 
 /** The options for failures of the handler, which receives an `Item`: a message or a change. */
 export interface FailureOptions<Item> {
@@ -17,7 +18,7 @@ export interface FailureOptions<Item> {
   readonly backoffMsMax?: number | undefined;
   /**
    * Receives each `error` that the consumer survives: that of a handler, with its `item`, and those of the cluster.
-   * If this function throws, the consumer stops with that error.
+   * If this function throws, the consumer stops with that error. By default, the errors go to the client's `logger`.
    */
   readonly onError?: ((error: unknown, item?: Item) => void) | undefined;
 }
@@ -49,6 +50,11 @@ export function checkRetryPolicy(options: FailureOptions<never>): RetryPolicy {
   const fallback = Math.max(backoffMs, BACKOFF_MS_MAX);
   const backoffMsMax = checkNumber('backoffMsMax', options.backoffMsMax, fallback, 0, TTL_MS_MAX);
   return { attemptsMax, backoffMs, backoffMsMax };
+}
+
+/** Returns the default of `onError` for a consumer whose rows are in the keyspace of `context`. */
+export function errorLogger({ logger, name: keyspace }: KeyspaceContext): (error: unknown) => void {
+  return (error) => logger?.warn({ keyspace, reason: errorText(error) }, 'consumer error');
 }
 
 /** Returns the option `concurrency`, or throws INVALID_ARGUMENT. */

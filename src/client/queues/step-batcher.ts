@@ -15,6 +15,9 @@ import { type Attempt, runAttempts, type TransactionOptions } from '../transacti
 /** A transaction takes no further value beyond this size. A larger value is sent alone, and so fails alone. */
 const BATCH_BYTES_TARGET = 256 * 1024;
 
+/** A commit that takes this long probably waits for a partition that is unavailable. */
+export const SLOW_COMMIT_MS = 1_000;
+
 /** The result of a step whose requirement did not hold. */
 export const REFUSED: unique symbol = Symbol('refused');
 
@@ -31,6 +34,7 @@ export class StepBatcher {
   readonly #options: TransactionOptions;
   readonly #waiting: Pending[] = [];
   #state: 'idle' | 'collecting' | 'committing' = 'idle';
+  #commitStartedAt = 0;
 
   constructor(context: KeyspaceContext, shard: number, options: TransactionOptions) {
     this.#context = context;
@@ -41,6 +45,11 @@ export class StepBatcher {
   /** True if a new step would have to wait for a transaction that is in progress. */
   get isCommitting(): boolean {
     return this.#state === 'committing';
+  }
+
+  /** True if the transaction in progress has taken `SLOW_COMMIT_MS`, less a margin for the timers that wait for that. */
+  get isSlow(): boolean {
+    return this.isCommitting && performance.now() - this.#commitStartedAt > 0.9 * SLOW_COMMIT_MS;
   }
 
   /** Resolves with the step's result once it is committed, or with `REFUSED`. Rejects like a transaction. */
@@ -58,6 +67,7 @@ export class StepBatcher {
     this.#state = 'committing';
     while (this.#waiting.length > 0) {
       const batch = this.#takeBatch();
+      this.#commitStartedAt = performance.now();
       try {
         await this.#commit(batch);
       } catch (error) {

@@ -4,17 +4,18 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import type { KeyspaceContext } from '../features/index.ts';
+import { allowManyListeners } from '../calls/index.ts';
+import { type KeyspaceContext, processLeaseClock } from '../features/index.ts';
 import { acknowledgeStep, RowEditor, shardClocksOf } from '../messages/index.ts';
 import type { Attempt } from '../transactions/index.ts';
-import { isFatal, RETRY_PAUSE_MS } from './background.ts';
+import { isFatal, retryTransient } from './background.ts';
 import type { Claim, Delivery } from './claim.ts';
-import { type Completable, Completion, commitWith } from './completion.ts';
+import { CLAIM_LOST, ClaimKeeper } from './claim-keeper.ts';
+import { type Completable, Completion, commitWith, type Failure } from './completion.ts';
 import type { Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
-import { errorText, type RetryPolicy } from './retry-policy.ts';
-
-const LOST = 'the claim of the message has ended';
+import { backoffMsAfter, errorText, type RetryPolicy } from './retry-policy.ts';
+import { SLOW_COMMIT_MS } from './step-batcher.ts';
 
 /** Describes a worker whose handler receives an `Item`. */
 export interface WorkerSettings<Item> extends RetryPolicy {
@@ -29,45 +30,6 @@ export interface WorkerSettings<Item> extends RetryPolicy {
   describe(delivery: Delivery): Omit<Item, keyof Completable>;
   handler(item: Item): unknown;
   onError(error: unknown, item?: Item): void;
-}
-
-/** Extends a claim while its handler runs, and tells the handler when the claim is lost. */
-class ClaimKeeper {
-  #controller: AbortController | null = null;
-  #cancel = (): void => {};
-  #isStopped = false;
-
-  constructor(context: KeyspaceContext, claim: Claim, claimMs: number, report: (error: unknown) => void) {
-    const extendAfter = (ms: number): void => {
-      if (!this.#isStopped) this.#cancel = context.clock().after(ms, extend);
-    };
-    const extend = async (): Promise<void> => {
-      try {
-        if (await claim.extend(claimMs)) extendAfter(claimMs / 3);
-        else if (!this.#isStopped) this.abort(new RingkeepError('FENCED', LOST));
-      } catch (error) {
-        report(error);
-        if (!isFatal(error)) extendAfter(RETRY_PAUSE_MS);
-      }
-    };
-    extendAfter(claimMs / 3);
-  }
-
-  /** The signal is created on demand, because few handlers use it. */
-  get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    return this.#controller.signal;
-  }
-
-  abort(reason: RingkeepError): void {
-    this.#controller ??= new AbortController();
-    this.#controller.abort(reason);
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancel();
-  }
 }
 
 /**
@@ -87,12 +49,14 @@ export class Worker {
   readonly #receiver: Receiver;
   readonly #unsubscribe: () => void;
   readonly #keepers = new Set<ClaimKeeper>();
+  readonly #closeController = new AbortController();
+  /** Resumes the messages whose claims were slow, and which wait for a slot. */
+  readonly #lateClaims: (() => void)[] = [];
   #finish = (): void => {};
   #freeSlots: number;
   /** The number of messages that are being claimed, handled or acknowledged. */
   #unfinished = 0;
   #isFillScheduled = false;
-  #isClosing = false;
   #failure: { readonly error: unknown } | null = null;
 
   /** @internal Use `queue.consume`. */
@@ -100,6 +64,7 @@ export class Worker {
     const { context, shards } = settings;
     if (context.closeSignal.aborted) throw new RingkeepError('CLOSED', 'the client is closed');
     this.#settings = settings;
+    allowManyListeners(this.#closeController.signal);
     this.#freeSlots = settings.concurrency;
     this.#receiver = receiverOf(context, shards);
     this.#unsubscribe = this.#receiver.subscribe({
@@ -133,8 +98,12 @@ export class Worker {
     this.#stop();
   };
 
+  get #isClosing(): boolean {
+    return this.#closeController.signal.aborted;
+  }
+
   #stop(): void {
-    this.#isClosing = true;
+    this.#closeController.abort();
     // The subscription outlasts the handlers, so that the client's other workers know whose claims these are.
     if (this.#unfinished > 0 && !this.#settings.context.closeSignal.aborted) return;
     this.#unsubscribe();
@@ -162,41 +131,67 @@ export class Worker {
     this.#isFillScheduled = true;
     setImmediate(() => {
       this.#isFillScheduled = false;
-      if (this.#isClosing) return;
-      for (const delivery of this.#receiver.take(this.#freeSlots, this.#settings, true))
-        void this.#process(delivery);
+      if (!this.#isClosing) this.#fill();
     });
   }
 
+  /** Claims a message for each free slot. A slow claim gives its slot back, because its partition may be down. */
+  #fill(): void {
+    const claims = this.#receiver.take(this.#freeSlots, this.#settings, true);
+    if (claims.length === 0) return;
+    let pending = claims.length;
+    let isSlow = false;
+    const cancel = processLeaseClock.after(SLOW_COMMIT_MS, () => {
+      isSlow = true;
+      for (let slot = 0; slot < pending; slot++) this.#freeSlot();
+    });
+    this.#freeSlots -= claims.length;
+    this.#unfinished += claims.length;
+    for (const claiming of claims) {
+      void claiming.then((delivery) => {
+        if (--pending === 0) cancel();
+        return this.#process(delivery, !isSlow);
+      });
+    }
+  }
+
   #freeSlot(): void {
+    const resume = this.#lateClaims.shift();
+    if (resume !== undefined) return resume();
     this.#freeSlots++;
     this.#scheduleFill();
   }
 
-  async #process(claiming: Promise<Delivery | null>): Promise<void> {
-    this.#freeSlots--;
-    this.#unfinished++;
-    const delivery = await claiming;
-    if (delivery === null) this.#freeSlot();
-    else {
-      await this.#handle(delivery).catch((error: unknown) => {
+  async #takeSlot(): Promise<void> {
+    if (this.#freeSlots > 0) this.#freeSlots--;
+    else await new Promise<void>((resolve) => void this.#lateClaims.push(resolve));
+  }
+
+  async #process(delivery: Delivery | null, hasSlot: boolean): Promise<void> {
+    if (delivery !== null) {
+      await this.#handle(delivery, hasSlot).catch((error: unknown) => {
         if (isFatal(error)) this.#fail(error);
         else this.#report(error);
       });
       this.#receiver.release(delivery.claim);
-      this.#scheduleFill();
-    }
+    } else if (hasSlot) this.#freeSlot();
+    this.#scheduleFill();
     this.#unfinished--;
     if (this.#isClosing) this.#stop();
   }
 
-  async #handle(delivery: Delivery): Promise<void> {
+  async #handle(delivery: Delivery, hasSlot: boolean): Promise<void> {
     const settings = this.#settings;
     const { claim } = delivery;
     const keeper = new ClaimKeeper(settings.context, claim, settings.claimMs, (error) => this.#report(error));
+    if (!hasSlot) await this.#takeSlot();
+    if (settings.context.closeSignal.aborted) {
+      keeper.stop();
+      return this.#freeSlot();
+    }
     const completion = new Completion(async (body, options) => {
       const finish = (attempt: Attempt): Promise<void> => this.#acknowledgeIn(attempt, claim);
-      const value = await commitWith(settings.transactionContext, body, options, finish, LOST);
+      const value = await commitWith(settings.transactionContext, body, options, finish, CLAIM_LOST);
       keeper.stop();
       return value;
     });
@@ -214,10 +209,20 @@ export class Worker {
     keeper.stop();
     this.#freeSlot();
     if (failure !== null) this.#report(failure.error, item);
-    if (completion.isCompleted) return;
-    if (failure !== null) await claim.fail(errorText(failure.error), settings);
-    else if (!(await claim.acknowledge()))
-      this.#report(new RingkeepError('FENCED', `${LOST}, so it was not acknowledged`), item);
+    if (!completion.isCompleted) await this.#settle(claim, failure, item);
+  }
+
+  /** Ends a claim. It is safe to repeat that after any error, so it is repeated until the worker closes. */
+  async #settle(claim: Claim, failure: Failure | null, item: Completable): Promise<void> {
+    let tries = 0;
+    const end = async (): Promise<void> => {
+      tries++;
+      if (failure?.isOutage) await claim.giveBack(backoffMsAfter(this.#settings, claim.row.attempts));
+      else if (failure !== null) await claim.fail(errorText(failure.error), this.#settings);
+      else if (!(await claim.acknowledge()) && tries === 1)
+        this.#report(new RingkeepError('FENCED', `${CLAIM_LOST}, so it was not acknowledged`), item);
+    };
+    await retryTransient(end, this.#closeController.signal, (error) => this.#report(error));
   }
 
   async #acknowledgeIn(attempt: Attempt, claim: Claim): Promise<void> {

@@ -177,8 +177,11 @@ class Run<R> {
       if (marker?.found)
         return { value: this.#decodeMarker(marker), isRepeat: true, receipt: null, isFenced: false };
       value = await this.#body(attempt);
-      const deferred = attempt.runDeferred();
-      if (deferred !== null) await deferred;
+      // The function may not have awaited all its work, so more steps can be deferred while these run.
+      for (let done = null, run = attempt.runDeferred(); run !== done; run = attempt.runDeferred()) {
+        await run;
+        done = run;
+      }
       if (this.#marker !== null) attempt.write(this.#encodeMarker(value));
     } catch (error) {
       return this.#onBodyError(attempt, error);
