@@ -990,6 +990,17 @@ export const GATEWAY_LOGINS_WAITING_MAX = 64;
 export const GATEWAY_PAGE_ENTRIES_MAX = 1_000;
 /** A page of a scan ends with the entry that makes its JSON reach this size. */
 export const GATEWAY_PAGE_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum number of queues or consumer groups in a page of their list. Counting each takes dozens of scans. */
+export const GATEWAY_PAGE_QUEUES_MAX = 50;
+/** Maximum number of requests that receive messages at a time. They leave most connections to other requests. */
+export const GATEWAY_RECEIVES_MAX = 1_024;
+/**
+ * Maximum number of queues that a gateway receives from at a time, counted once for each credential. Each takes
+ * QUEUE_SHARDS long polls, and together they must stay below the WATCHES_WAITING_MAX of a single node.
+ */
+export const GATEWAY_RECEIVERS_MAX = 64;
+/** A queue's long polls continue for this long after a request, so that the next request need not start them again. */
+export const GATEWAY_RECEIVER_IDLE_MS = 30_000;
 
 // ---------------------------------------------------------------- queues and consumer groups
 

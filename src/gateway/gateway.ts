@@ -16,7 +16,7 @@ import {
 } from '../wire/dial/index.ts';
 import { createApp } from './app.ts';
 import { ClientPool } from './clients/index.ts';
-import { BodyBudget, StreamSlots } from './http/index.ts';
+import { BodyBudget, ReceiveSlots, StreamSlots } from './http/index.ts';
 import { listen } from './listener.ts';
 import { type GatewayOptions, normalizeHost, normalizeOrigin } from './options.ts';
 import { loadClusterTls, loadServerTls } from './tls.ts';
@@ -31,7 +31,7 @@ export interface RunningGateway {
   readonly url: string;
   /** Resolves with the error if a lazy gateway cannot load its libraries. */
   readonly failed: Promise<Error>;
-  /** Ends all streams, and gives other requests `graceMs` to finish. */
+  /** Ends all streams and waits for messages, and gives other requests `graceMs` to finish. */
   stop(graceMs: number): Promise<void>;
 }
 
@@ -64,8 +64,10 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
   const access = { endpoints, mode, zone, context: isSecure ? loadClusterTls(options) : null };
   const pool = new ClientPool(access, options.clientsMax ?? GATEWAY_CLIENTS_MAX);
   const streams = new StreamSlots(options.streamsMax ?? GATEWAY_STREAMS_MAX);
+  const receives = new ReceiveSlots();
   const up = options.up === undefined ? null : createUpRelay(options.up);
-  const load = () => createApp({ pool, streams, bodies: new BodyBudget(), up, log, tracer }, origins);
+  const load = () =>
+    createApp({ pool, streams, receives, bodies: new BodyBudget(), up, log, tracer }, origins);
   let fail: (error: Error) => void;
   const failed = new Promise<Error>((resolve) => {
     fail = resolve;
@@ -86,6 +88,7 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
     const stop = async (graceMs: number): Promise<void> => {
       const closed = listener.close(graceMs);
       streams.abortAll();
+      receives.close();
       await closed;
       pool.close();
     };

@@ -1,9 +1,11 @@
 /** Seeded requests that are generated from the OpenAPI document get only the answers that it documents. */
+import { randomUUID } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
+import type { RingkeepClient } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { openGateway, type TestGateway } from '../support/gateway.ts';
 import { type GeneratedRequest, type Json, requestsOf, resolve } from '../support/generators/openapi.ts';
@@ -55,15 +57,49 @@ class ResponseChecker {
   }
 }
 
+/** Resolves with the path of an operation's first request. A claim or a dead letter that it names is created. */
+type PathFiller = (template: string) => Promise<string>;
+
+const fillWithNames: PathFiller = async (template) => template.replace(/\{\w+\}/g, 'a');
+
+async function fillWithExisting(
+  { http }: TestGateway,
+  db: RingkeepClient,
+  template: string,
+): Promise<string> {
+  const name = randomUUID();
+  const path = template.replace(/\{(queue|group)\}/, name);
+  if (/\{group\}($|.*\{id\})/.test(template)) {
+    const consumer = db.consume(`{${name}}`, { group: name, attemptsMax: 1 }, () =>
+      Promise.reject('refused'),
+    );
+    await consumer.ready();
+    await db.put(`{${name}}`, 1);
+    const list = () => http.send('GET', `/v1/groups/${name}/dead-letters`);
+    await expect.poll(async () => (await list()).json.deadLetters, { timeout: 30_000 }).toHaveLength(1);
+    await consumer.close();
+    return path.replace('{id}', (await list()).json.deadLetters[0].id);
+  }
+  if (!/\{(receipt|id)\}/.test(template)) return fillWithNames(template);
+  await db.queue(name).send(1);
+  const [{ id, receipt }] = (await http.send('POST', `/v1/queues/${name}/receive`)).json.messages;
+  if (template.includes('{id}'))
+    await http.send('POST', `/v1/queues/${name}/claims/${receipt}/fail`, { json: { attemptsMax: 1 } });
+  return path.replace('{id}', id).replace('{receipt}', receipt);
+}
+
 /** Sends `runs` requests to each operation, and resolves with the paths of the operations that never succeeded. */
 async function fuzz(
   gateway: TestGateway,
   runs: number,
   credentials: fc.Arbitrary<Record<string, string>>,
   skipped: RegExp,
+  fillPath = fillWithNames,
 ): Promise<string[]> {
   const document = (await gateway.http.send('GET', '/v1/openapi.json')).json;
   const checker = new ResponseChecker(document);
+  // A request to an empty queue takes as long as it may wait.
+  document.components.schemas.ReceiveRequest.properties.waitMs.maximum = 50;
   const neverSucceeded: string[] = [];
   // Writes come first, so that reads find values.
   for (const method of ['put', 'post', 'get', 'head', 'delete']) {
@@ -73,7 +109,7 @@ async function fuzz(
       const [example] =
         resolve(document, operation.requestBody?.content['application/json'].schema)?.examples ?? [];
       const plain = {
-        path: template.replace(/\{\w+\}/g, 'a'),
+        path: await fillPath(template),
         headers: {},
         ...(example && { body: Buffer.from(JSON.stringify(example)) }),
       };
@@ -101,8 +137,10 @@ async function fuzz(
 }
 
 it('answers as documented in an open cluster', async () => {
-  const gateway = await openGateway((await openCluster({ partitions: 4 })).url);
-  const neverSucceeded = await fuzz(gateway, 50 * SCALE, fc.constant({}), /^$/);
+  const cluster = await openCluster({ partitions: 4 });
+  const [gateway, db] = [await openGateway(cluster.url), cluster.connect()];
+  const fillPath: PathFiller = (template) => fillWithExisting(gateway, db, template);
+  const neverSucceeded = await fuzz(gateway, 50 * SCALE, fc.constant({}), /^$/, fillPath);
   // These need users, or the process of `ringkeep up`.
   expect(neverSucceeded.filter((path) => !/^\/v1\/(login|logout|whoami|playground)/.test(path))).toEqual([]);
 });

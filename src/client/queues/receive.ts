@@ -6,9 +6,6 @@ import type { Delivery } from './claim.ts';
 import type { ClaimPolicy, Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
 
-/** The receiver keeps running for this long after a call, so that the next call need not start another. */
-const LINGER_MS = 30_000;
-
 /** Options of `receive`, which its caller has validated. */
 export interface ReceiveOptions extends ClaimPolicy {
   /** The most messages to take. */
@@ -17,39 +14,33 @@ export interface ReceiveOptions extends ClaimPolicy {
   readonly waitMs: number;
   /** Ends the wait, so that the call resolves without messages. */
   readonly signal: AbortSignal;
+  /** The queue's long polls continue after the call until this is aborted, so that later calls start sooner. */
+  readonly keepUntil?: AbortSignal;
 }
 
-/** Keeps a receiver running until it has not been used for `LINGER_MS`, or until the client closes. */
-class Linger {
-  static readonly #byReceiver = new WeakMap<Receiver, Linger>();
-  readonly #end: () => void;
-  #cancel = (): void => {};
+/** The receiver that each `keepUntil` signal keeps running. */
+const keptReceivers = new WeakMap<AbortSignal, Receiver>();
 
-  private constructor(receiver: Receiver, { closeSignal }: KeyspaceContext) {
-    const unsubscribe = receiver.subscribe({ onChange() {}, onError() {}, onFatal() {} });
-    this.#end = () => {
-      Linger.#byReceiver.delete(receiver);
-      closeSignal.removeEventListener('abort', this.#end);
-      this.#cancel();
-      unsubscribe();
-    };
-    closeSignal.addEventListener('abort', this.#end);
-  }
-
-  static renew(receiver: Receiver, context: KeyspaceContext): void {
-    const linger = Linger.#byReceiver.get(receiver) ?? new Linger(receiver, context);
-    Linger.#byReceiver.set(receiver, linger);
-    linger.#cancel();
-    linger.#cancel = processLeaseClock.after(LINGER_MS, linger.#end);
-  }
+/** Keeps a receiver running until `keepUntil` is aborted, the client closes, or the receiver fails. */
+function keepRunning(receiver: Receiver, keepUntil: AbortSignal, closeSignal: AbortSignal): void {
+  const signals = [keepUntil, closeSignal];
+  if (keptReceivers.get(keepUntil) === receiver || signals.some(({ aborted }) => aborted)) return;
+  keptReceivers.set(keepUntil, receiver);
+  const end = (): void => {
+    for (const each of signals) each.removeEventListener('abort', end);
+    unsubscribe();
+  };
+  const unsubscribe = receiver.subscribe({ onChange() {}, onError() {}, onFatal: end });
+  for (const each of signals) each.addEventListener('abort', end);
 }
 
 /**
  * Resolves with up to `count` claimed messages, as soon as there is one. Resolves with none only after the wait,
- * and after every shard has been read or has failed. Rejects if all of them have failed.
+ * and after every shard has been read or has failed. Rejects instead if all of them have failed, or if a rate
+ * limit may have kept a message from the caller.
  */
 export async function receive(context: KeyspaceContext, options: ReceiveOptions): Promise<Delivery[]> {
-  const { count, waitMs, signal } = options;
+  const { count, waitMs, signal, keepUntil } = options;
   const { closeSignal } = context;
   const receiver = receiverOf(context);
   const state = { fatal: null as { error: unknown } | null, hasWaited: waitMs === 0, wake: (): void => {} };
@@ -58,7 +49,12 @@ export async function receive(context: KeyspaceContext, options: ReceiveOptions)
     state.fatal = { error };
     wake();
   };
-  const unsubscribe = receiver.subscribe({ onChange: wake, onError() {}, onFatal });
+  let rateLimit: RingkeepError | null = null;
+  const onError = (error: unknown): void => {
+    if (error instanceof RingkeepError && error.code === 'RATE_LIMITED') rateLimit = error;
+  };
+  const unsubscribe = receiver.subscribe({ onChange: wake, onError, onFatal });
+  if (keepUntil !== undefined) keepRunning(receiver, keepUntil, closeSignal);
   const cancelWait = processLeaseClock.after(waitMs, () => {
     state.hasWaited = true;
     wake();
@@ -74,6 +70,7 @@ export async function receive(context: KeyspaceContext, options: ReceiveOptions)
         if (deliveries.length > 0) return deliveries;
       } else if (state.hasWaited && receiver.isLoaded) {
         receiver.throwIfUnavailable();
+        if (rateLimit !== null) throw rateLimit;
         break;
       } else await new Promise<void>((resolve) => Object.assign(state, { wake: resolve }));
     }
@@ -81,7 +78,6 @@ export async function receive(context: KeyspaceContext, options: ReceiveOptions)
   } finally {
     cancelWait();
     for (const each of [signal, closeSignal]) each.removeEventListener('abort', wake);
-    if (!closeSignal.aborted && !receiver.isStopped) Linger.renew(receiver, context);
     unsubscribe();
   }
 }

@@ -8,6 +8,7 @@ export { Snapshot, SnapshotKeyspace } from './snapshot.ts';
 export { type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';
 export {
   runTransact,
+  type TransactMessage,
   type TransactOperation,
   type TransactReceipt,
   type TransactResult,

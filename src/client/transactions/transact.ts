@@ -9,10 +9,12 @@ import {
   type BatchOperation,
   batchResults,
   checkKeyspaceName,
+  type EncodedValue,
   encodeItem,
   invalid,
 } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
+import { queueContext, TransactionQueue } from '../messages/index.ts';
 import type { Attempt } from './attempt.ts';
 import { nameOf } from './patches.ts';
 import { runAttempts, type TransactionOptions } from './run.ts';
@@ -49,6 +51,15 @@ export interface TransactReceipt {
   readonly fenced?: boolean;
 }
 
+/** A message that the gateway sends in the same commit as a list of operations. */
+export interface TransactMessage {
+  readonly queue: string;
+  readonly value: EncodedValue;
+  readonly delayMs?: number | undefined;
+  readonly group?: string | undefined;
+  readonly idempotencyKey?: string | undefined;
+}
+
 const NO_RESULT: TransactResult = { failed: false, version: 0, value: null, exact: null };
 
 function encodeItems(context: KeyspaceContext, operations: Iterable<TransactOperation>): TransactionItem[] {
@@ -70,7 +81,7 @@ function encodeItems(context: KeyspaceContext, operations: Iterable<TransactOper
 }
 
 /** Returns a hash that tells apart different calls with the same idempotency key. */
-function fingerprintOf(items: readonly TransactionItem[]): string {
+function fingerprintOf(items: readonly TransactionItem[], messages: readonly TransactMessage[]): string {
   const hash = createHash('sha256');
   for (const { keyspace, key, operation, condition, put, increment } of items) {
     const sizes = [key.length, put?.value.length];
@@ -87,21 +98,28 @@ function fingerprintOf(items: readonly TransactionItem[]): string {
     );
     hash.update(key).update(put?.value ?? '');
   }
+  for (const { queue, value, delayMs, group, idempotencyKey } of messages) {
+    hash.update(JSON.stringify([queue, value.codec, value.bytes.length, delayMs, group, idempotencyKey]));
+    hash.update(value.bytes);
+  }
   return hash.digest('base64');
 }
 
-/** Implements `Keyspace.transact`. */
+/** Implements `Keyspace.transact`. The `messages` are sent exactly if the operations are applied. */
 export async function runTransact(
   context: KeyspaceContext,
   operations: Iterable<TransactOperation>,
   options: TransactionOptions,
+  messages: readonly TransactMessage[] = [],
 ): Promise<TransactReceipt> {
   const items = encodeItems(context, operations);
-  const fingerprint = options?.idempotencyKey === undefined ? '' : fingerprintOf(items);
+  const fingerprint = options?.idempotencyKey === undefined ? '' : fingerprintOf(items, messages);
   const body = (attempt: Attempt): string => {
     if (new Set(items.map(({ keyspace, key }) => nameOf(keyspace, key))).size < items.length)
       throw invalid('a key appears more than once in the transaction');
     for (const item of items) attempt.write(item);
+    for (const { queue, value, ...sendOptions } of messages)
+      new TransactionQueue(queueContext(context, queue, {}), attempt).send(value, sendOptions);
     return fingerprint;
   };
   const { value, isRepeat, receipt, isFenced } = await runAttempts(context, body, options);

@@ -58,6 +58,10 @@ export class RequestCall implements Call {
     return bytesOfUrlText(this.#pathParameter('*', 'the key')!, this.query.encoding, 'the key');
   }
 
+  pathText(name: string): string {
+    return this.#pathParameter(name, `the ${name}`)!;
+  }
+
   reserve(bytes: number): void {
     // The limits on connections and on their requests bound what small bodies take.
     if (bytes <= Math.max(GATEWAY_JSON_BYTES_MAX, this.#reservedBytes)) return;

@@ -15,7 +15,7 @@ const KEYSPACE = text(
 /** One URL of an operation. */
 export interface Endpoint {
   readonly id: string;
-  /** The full path, with `{keyspace}` and `{key}` as placeholders. */
+  /** The full path, with placeholders such as `{keyspace}` and `{key}`. */
   readonly path: string;
   readonly query: Fields;
 }

@@ -13,7 +13,16 @@ export {
   type UpRelay,
 } from './operation.ts';
 export { createOriginCheck, type OriginOptions } from './origins.ts';
-export { invalid, Problem, problemOf, rawProblemResponse, sendProblem, writeProblem } from './problems.ts';
+export {
+  invalid,
+  PROBLEM_SCHEMA,
+  Problem,
+  problemOf,
+  rawProblemResponse,
+  sendProblem,
+  writeProblem,
+} from './problems.ts';
+export { ReceiveSlots } from './receive-slots.ts';
 export type { Schema } from './schema.ts';
 export * as schema from './schema.ts';
 export { addOperations } from './serve.ts';

@@ -1,7 +1,7 @@
 /** Generates the OpenAPI 3.1 document from the descriptions with which requests are validated. */
 import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../common/errors.ts';
-import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
+import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
 import { VERSION } from '../../common/version.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Operation, ResponseSpec } from './operation.ts';
@@ -41,6 +41,10 @@ const COMMON_PROBLEMS = [400, 401, 403, 408, 417, 429, 431, 502, 503, 504];
 const PATH_PARAMETERS: Fields = {
   keyspace: text(`The keyspace's name, of 1 to ${KEYSPACE_BYTES_MAX} bytes.`, { minLength: 1 }),
   key: text(`The key, of 1 to ${KEY_BYTES_MAX} bytes.`, { minLength: 1 }),
+  queue: text(`The queue's name, of 1 to ${QUEUE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),
+  group: text(`The consumer group's name, of 1 to ${QUEUE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),
+  receipt: text('The `receipt` with which the message was received.', { minLength: 1 }),
+  id: text('The `id` of the dead letter.', { minLength: 1 }),
 };
 const TRACE_PARENT = {
   traceparent: text('The W3C trace context. Reads and writes of keys pass it on to the cluster.'),

@@ -8,6 +8,7 @@ import type { Log } from '../../common/log.ts';
 import type { Tracer } from '../../common/tracer.ts';
 import type { Caller, ClientPool } from '../clients/index.ts';
 import type { BodyBudget } from './bodies.ts';
+import type { ReceiveSlots } from './receive-slots.ts';
 import type { Fields, Schema } from './schema.ts';
 import type { StreamSlots } from './stream-slots.ts';
 
@@ -24,6 +25,7 @@ export interface UpRelay {
 export interface GatewayContext {
   readonly pool: ClientPool;
   readonly streams: StreamSlots;
+  readonly receives: ReceiveSlots;
   readonly bodies: BodyBudget;
   /** Null unless `ringkeep up` has started the gateway. */
   readonly up: UpRelay | null;
@@ -53,6 +55,11 @@ export interface Call<Query = unknown, Body = unknown> {
   /** The `traceparent` that the cluster gets. Empty if the request has no valid one. */
   readonly traceParent: string;
   /**
+   * Returns the text of a parameter that the operation's path has, such as `queue`.
+   * @throws Problem if it is empty or malformed
+   */
+  pathText(name: string): string;
+  /**
    * Counts a body of `bytes` against the gateway's budget until the response has been sent.
    * @throws RingkeepError OVERLOADED
    */
@@ -74,7 +81,7 @@ export interface Operation<Query = never, Body = never> {
   /** The `operationId`, from which generated clients name their methods. */
   readonly id: string;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
-  /** The path below `/v1`. It may end with `/{key}`, which adds the parameter `encoding`. */
+  /** The path below `/v1`. It may end with `/{key}`, which adds the parameter `encoding`. openapi.ts lists the other placeholders. */
   readonly path: string;
   readonly tag: string;
   readonly summary: string;

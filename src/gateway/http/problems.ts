@@ -15,7 +15,7 @@ import { choice, integer, object, text } from './schema.ts';
 
 /** The codes of problems that are no errors in the SDK. */
 const HTTP_CODES = {
-  NOT_FOUND: 'The key does not exist.',
+  NOT_FOUND: 'The key, consumer group or dead letter does not exist.',
   CONDITION_FAILED: 'The condition of the request does not hold.',
   UNKNOWN_OPERATION: 'The API has no operation with this method and path.',
 } as const;

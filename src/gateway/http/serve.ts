@@ -93,7 +93,7 @@ function routeOf(
     ((request as RequestWithCall).call ??= new RequestCall(request, reply, context));
   return {
     method,
-    url: endpoint.path.replace('{keyspace}', ':keyspace').replace('{key}', '*'),
+    url: endpoint.path.replace('{key}', '*').replace(/\{(\w+)\}/g, ':$1'),
     onRequest: (request, reply, done) => {
       const call = callOf(request, reply);
       traceRequest(call, operation, endpoint);

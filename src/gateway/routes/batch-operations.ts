@@ -17,11 +17,15 @@ export interface OperationsBody {
   readonly operations: readonly RequestedOperation[];
 }
 
-/** Describes the body of a batch or a transaction, whose operations may have the further fields in `more`. */
+/**
+ * Describes the body of a batch or a transaction. Its operations may have the further fields in `more`, and the body
+ * itself those in `optional`.
+ */
 export function operationsSchema(
   title: 'Batch' | 'Transaction',
   example: readonly object[],
   more: schema.Fields = {},
+  optional: schema.Fields = {},
 ): Schema {
   const onlyIf = `Apply the ${title.toLowerCase()} only if`;
   const type = schema.choice('A `check` tests its condition and writes nothing.', [
@@ -44,7 +48,7 @@ export function operationsSchema(
     minItems: 1,
     maxItems: BATCH_OPERATIONS_MAX,
   });
-  return { ...schema.closedObject(title, { operations }), examples: [{ operations: example }] };
+  return { ...schema.closedObject(title, { operations }, optional), examples: [{ operations: example }] };
 }
 
 /** Converts an operation to the SDK's form. The SDK then refuses fields that its type does not have. */

@@ -80,14 +80,19 @@ export function inSession<T>(
   return work(session).finally(() => void reply.header('ringkeep-session', session.token));
 }
 
+/** Returns the bytes of the header `Idempotency-Key`, if the request has it. */
+export function idempotencyKeyOf({ request }: Call): Buffer | undefined {
+  // The draft standard puts the key in quotes, and most clients do not.
+  const key = (request.headers['idempotency-key'] as string | undefined)?.replace(/^"(.*)"$/, '$1');
+  return key === undefined ? undefined : Buffer.from(key, 'latin1');
+}
+
 /** Runs a write with the options that its request gives. */
 export function write<T>(
   call: Call<WriteQuery>,
   work: (options: IdempotentOptions) => Promise<T>,
 ): Promise<T> {
   const { ack, timeoutMs } = call.query;
-  // The draft standard puts the key in quotes, and most clients do not.
-  const key = (call.request.headers['idempotency-key'] as string | undefined)?.replace(/^"(.*)"$/, '$1');
-  const idempotencyKey = key === undefined ? undefined : Buffer.from(key, 'latin1');
+  const idempotencyKey = idempotencyKeyOf(call);
   return inSession(call, (session) => work({ ack, timeoutMs, idempotencyKey, session } as IdempotentOptions));
 }

@@ -60,7 +60,12 @@ function valueMembers(stored: Stored): string {
 
 /** Returns the JSON object of an entry: its key, its other `fields`, and its value if there is one. */
 export function formatEntry(key: Uint8Array, fields: object, stored: Stored | undefined): string {
-  const head = JSON.stringify({ ...keyField(key), ...fields });
+  return formatWithValue({ ...keyField(key), ...fields }, stored);
+}
+
+/** Returns a JSON object with at least one of `fields`, and with the value if there is one. */
+export function formatWithValue(fields: object, stored: Stored | undefined): string {
+  const head = JSON.stringify(fields);
   return stored === undefined ? head : `${head.slice(0, -1)},${valueMembers(stored)}}`;
 }
 

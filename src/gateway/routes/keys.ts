@@ -25,21 +25,16 @@ import {
   WRITE_CONDITIONS,
 } from './conditions.ts';
 import {
-  BYTES_TYPE,
   CODEC_LABELS,
+  CODEC_QUERY,
   fromRequestBody,
   type JsonCodec,
   MSGPACK_TYPE,
   toResponseBody,
+  VALUE_CONTENT,
 } from './values.ts';
 
 const KEY_NOT_FOUND = new Problem(404, 'NOT_FOUND', 'the key does not exist');
-const VALUE_CONTENT = {
-  'application/json': { description: 'Any JSON value.' },
-  'text/plain': { type: 'string' },
-  [BYTES_TYPE]: { type: 'string', format: 'binary' },
-  [MSGPACK_TYPE]: { type: 'string', format: 'binary' },
-};
 const VALUE_HEADERS = {
   ...ETAG_HEADER,
   'Ringkeep-Codec': schema.choice('How the value is stored.', CODEC_LABELS),
@@ -133,11 +128,7 @@ const PUT = defineOperation<WriteQuery & { ttlMs?: number; codec?: JsonCodec }, 
     '`Content-Type` says whether the body is JSON, text or MessagePack. Any other type is stored as bytes.',
   query: {
     ...TTL,
-    codec: schema.choice('Takes the body as JSON, and stores it in this way.', [
-      'json',
-      'msgpack',
-      'counter',
-    ]),
+    ...CODEC_QUERY,
     ...WRITE_QUERY,
   },
   body: { content: VALUE_CONTENT },

@@ -1,13 +1,35 @@
-/** Checks and writes keys of any partitions and keyspaces atomically. */
+/** Checks and writes keys of any partitions and keyspaces, and sends messages, atomically. */
+import { runTransact, type TransactMessage } from '../../client/transactions/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { GATEWAY_BATCH_BYTES_MAX, IDEMPOTENCY_KEY_BYTES_MAX } from '../../common/limits.ts';
+import { elementSources, fieldSource } from '../../common/json-source.ts';
+import {
+  BATCH_OPERATIONS_MAX,
+  GATEWAY_BATCH_BYTES_MAX,
+  IDEMPOTENCY_KEY_BYTES_MAX,
+} from '../../common/limits.ts';
 import { toJson } from '../../common/text.ts';
-import { defineOperation, JSON_TYPE, Problem, schema } from '../http/index.ts';
+import { type Call, defineOperation, JSON_TYPE, Problem, schema } from '../http/index.ts';
 import { type OperationsBody, operationsFailed, operationsIn, operationsSchema } from './batch-operations.ts';
 import { RECEIPT_FIELDS, SESSION_HEADER, TIMEOUT, type WriteQuery, write } from './call-options.ts';
 import { COUNTER_VALUE } from './counters.ts';
-import { keyField } from './entries.ts';
+import { type EntryFields, keyField, parseValueFields, VALUE_FIELDS } from './entries.ts';
+import { SEND_FIELDS } from './messages.ts';
 
+interface TransactionBody extends OperationsBody {
+  readonly messages?: readonly (EntryFields & Omit<TransactMessage, 'value'>)[];
+}
+
+const MESSAGE = schema.closedObject(
+  'TransactionMessage',
+  { queue: schema.text("The queue's name.") },
+  {
+    ...VALUE_FIELDS,
+    ...SEND_FIELDS,
+    idempotencyKey: schema.text(
+      'If the queue has seen this key within 24 hours, the transaction commits without the message.',
+    ),
+  },
+);
 const TRANSACTION = operationsSchema(
   'Transaction',
   [
@@ -19,6 +41,11 @@ const TRANSACTION = operationsSchema(
     keyspace: schema.text(
       "The key's keyspace. Defaults to that of the request. Empty for the default keyspace.",
     ),
+  },
+  {
+    messages: schema.list('Messages that are sent exactly if the operations take effect.', MESSAGE, {
+      maxItems: BATCH_OPERATIONS_MAX,
+    }),
   },
 );
 const RECEIPT = schema.object('TransactionReceipt', {
@@ -32,6 +59,16 @@ const RECEIPT = schema.object('TransactionReceipt', {
   ),
 });
 
+function messagesIn({ body: { messages }, source }: Call<unknown, TransactionBody>): TransactMessage[] {
+  if (messages === undefined) return [];
+  const sources = elementSources(fieldSource(source, 'messages'));
+  return messages.map((message, index) => {
+    const { queue, delayMs, group, idempotencyKey } = message;
+    const value = parseValueFields(message, sources[index]!, `message ${index} of the transaction`);
+    return { queue, value, delayMs, group, idempotencyKey };
+  });
+}
+
 /** Rethrows an error. A conflict becomes a problem that has its key in fields of their own. */
 function throwWithConflictKey(error: unknown): never {
   if (!(error instanceof RingkeepError) || error.code !== 'CONFLICT') throw error;
@@ -39,7 +76,7 @@ function throwWithConflictKey(error: unknown): never {
   throw new Problem(409, 'CONFLICT', messageWithoutCode(error), details);
 }
 
-export const TRANSACTION_OPERATION = defineOperation<WriteQuery, OperationsBody>({
+export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody>({
   id: 'writeTransaction',
   method: 'POST',
   path: '/transaction',
@@ -69,8 +106,9 @@ export const TRANSACTION_OPERATION = defineOperation<WriteQuery, OperationsBody>
   problems: [409, 412, 422, 507],
   async handle(call) {
     const operations = operationsIn(call, 'transaction');
+    const messages = messagesIn(call);
     const { applied, id, repeated, results } = await write(call, (options) =>
-      call.keyspace.transact(operations, options),
+      runTransact(call.keyspace.context, operations, options, messages),
     ).catch(throwWithConflictKey);
     if (!applied) throw operationsFailed(results);
     const values = results.map(({ exact }) => ({ value: exact ?? undefined }));

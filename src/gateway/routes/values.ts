@@ -9,10 +9,10 @@ import { CODEC_TAGS, decodeValue, EncodedValue, encodeValue, formatValue } from 
 import type { Stored } from '../../client/features/index.ts';
 import { parseExact } from '../../common/json-source.ts';
 import { CODEC_COUNTER, parseCounter } from '../../common/text.ts';
-import { bodyText, invalid, JSON_TYPE, Problem, parseJsonBody } from '../http/index.ts';
+import { bodyText, invalid, JSON_TYPE, Problem, parseJsonBody, schema } from '../http/index.ts';
 import { isPlainMsgpack } from './msgpack.ts';
 
-export const BYTES_TYPE = 'application/octet-stream';
+const BYTES_TYPE = 'application/octet-stream';
 export const MSGPACK_TYPE = 'application/vnd.msgpack';
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const MSGPACK_TYPES = /application\/(vnd\.|x-)?msgpack(?! *; *q=0(\.0*)? *(,|$))/i;
@@ -22,6 +22,18 @@ export type JsonCodec = 'json' | 'msgpack' | 'counter';
 /** The name of each codec that values are shown with. */
 export type CodecLabel = JsonCodec | 'string' | 'bytes';
 export const CODEC_LABELS: readonly CodecLabel[] = ['json', 'string', 'bytes', 'msgpack', 'counter'];
+
+/** The media types of a body that is a value. */
+export const VALUE_CONTENT = {
+  'application/json': { description: 'Any JSON value.' },
+  'text/plain': { type: 'string' },
+  [BYTES_TYPE]: { type: 'string', format: 'binary' },
+  [MSGPACK_TYPE]: { type: 'string', format: 'binary' },
+};
+/** The parameter that selects the codec of such a body. */
+export const CODEC_QUERY = {
+  codec: schema.choice('Takes the body as JSON, and stores it in this way.', ['json', 'msgpack', 'counter']),
+};
 
 /** A stored value as it is shown. `isJson` is true if `content` is JSON. */
 export interface ShownValue {
@@ -65,7 +77,7 @@ export function encodeJson(source: string, codec: JsonCodec): EncodedValue {
 }
 
 /**
- * Encodes the body of a put. With a `codec`, the body is JSON whatever its type.
+ * Encodes the body of a put or a send. With a `codec`, the body is JSON whatever its type.
  * @throws Problem or RingkeepError if the body is not what its type says
  */
 export function fromRequestBody(body: Buffer, contentType = '', codec?: JsonCodec): EncodedValue {

@@ -1,0 +1,117 @@
+/**
+ * Limits the requests that wait for messages, and the queues whose long polls the gateway keeps open for them.
+ * INVARIANT: a queue's long polls are stopped only while no request is using them.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  GATEWAY_RECEIVER_IDLE_MS,
+  GATEWAY_RECEIVERS_MAX,
+  GATEWAY_RECEIVES_MAX,
+} from '../../common/limits.ts';
+import type { Caller } from '../clients/index.ts';
+
+const RETRY_AFTER_MS = 1_000;
+
+/** A caller, of which only the identity and the user's name matter here. */
+type Owner = Pick<Caller, 'user'>;
+
+/** The long polls of one caller's client for one queue. */
+interface Receiver {
+  readonly owner: Owner;
+  readonly queue: string;
+  /** Stops the long polls. */
+  readonly controller: AbortController;
+  /** The controllers that end the waits of the requests. */
+  readonly requests: Set<AbortController>;
+  idleTimer?: NodeJS.Timeout;
+}
+
+/** The place of one request. */
+export interface ReceiveSlot {
+  /** Aborted when the request must stop waiting. */
+  readonly signal: AbortSignal;
+  /** Aborted when the queue's long polls must stop. */
+  readonly keepUntil: AbortSignal;
+  /** Ends the wait, and frees the slot. Call it exactly once. */
+  release(): void;
+}
+
+function overloaded(text: string): RingkeepError {
+  return new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: RETRY_AFTER_MS });
+}
+
+function countRequests(receivers: readonly Receiver[]): number {
+  return receivers.reduce((sum, { requests }) => sum + requests.size, 0);
+}
+
+/** The receiving requests of one gateway. In a secure cluster, a user may have half of each limit. */
+export class ReceiveSlots {
+  readonly #requestsMax: number;
+  readonly #receiversMax: number;
+  /** The least recently used receiver comes first. */
+  readonly #receivers = new Set<Receiver>();
+  #isClosed = false;
+
+  constructor(requestsMax = GATEWAY_RECEIVES_MAX, receiversMax = GATEWAY_RECEIVERS_MAX) {
+    this.#requestsMax = requestsMax;
+    this.#receiversMax = receiversMax;
+  }
+
+  /**
+   * Takes a slot for a request to a queue. At the limit, a new queue replaces the one that has been idle longest.
+   * @throws RingkeepError OVERLOADED or SHUTTING_DOWN
+   */
+  take(owner: Owner, queue: string): ReceiveSlot {
+    if (this.#isClosed) throw new RingkeepError('SHUTTING_DOWN', 'the gateway is stopping');
+    const all = [...this.#receivers];
+    const own = owner.user === '' ? [] : all.filter((other) => other.owner.user === owner.user);
+    if (countRequests(all) >= this.#requestsMax)
+      throw overloaded(`${this.#requestsMax} requests are already waiting for messages at this gateway`);
+    if (countRequests(own) >= this.#requestsMax / 2)
+      throw overloaded(`${countRequests(own)} requests of yours are already waiting for messages`);
+    let receiver = all.find((other) => other.owner === owner && other.queue === queue);
+    if (receiver === undefined) {
+      if (own.length >= this.#receiversMax / 2) this.#stopIdlest(own, 'you are');
+      else if (all.length >= this.#receiversMax) this.#stopIdlest(all, 'this gateway is');
+      receiver = { owner, queue, controller: new AbortController(), requests: new Set() };
+      this.#receivers.add(receiver);
+    }
+    return this.#addRequest(receiver);
+  }
+
+  /** Ends all waits and long polls, and refuses further requests. */
+  close(): void {
+    this.#isClosed = true;
+    for (const receiver of this.#receivers) {
+      for (const request of receiver.requests) request.abort();
+      this.#stop(receiver);
+    }
+  }
+
+  #addRequest(receiver: Receiver): ReceiveSlot {
+    const request = new AbortController();
+    clearTimeout(receiver.idleTimer);
+    receiver.requests.add(request);
+    const release = (): void => {
+      request.abort();
+      receiver.requests.delete(request);
+      if (receiver.requests.size > 0 || !this.#receivers.delete(receiver)) return;
+      this.#receivers.add(receiver);
+      receiver.idleTimer = setTimeout(() => this.#stop(receiver), GATEWAY_RECEIVER_IDLE_MS).unref();
+    };
+    return { signal: request.signal, keepUntil: receiver.controller.signal, release };
+  }
+
+  #stopIdlest(receivers: readonly Receiver[], subject: string): void {
+    const idlest = receivers.find(({ requests }) => requests.size === 0);
+    if (idlest === undefined)
+      throw overloaded(`${subject} already waiting for the messages of ${receivers.length} other queues`);
+    this.#stop(idlest);
+  }
+
+  #stop(receiver: Receiver): void {
+    clearTimeout(receiver.idleTimer);
+    this.#receivers.delete(receiver);
+    receiver.controller.abort();
+  }
+}

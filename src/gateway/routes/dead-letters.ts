@@ -1,0 +1,152 @@
+/** Lists, retries and deletes dead letters. Queues and consumer groups have the same operations. */
+import type { DeadLetters } from '../../client/index.ts';
+import { GATEWAY_PAGE_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
+import {
+  type Call,
+  defineOperation,
+  JSON_TYPE,
+  type Operation,
+  Problem,
+  problemOf,
+  schema,
+} from '../http/index.ts';
+import { formatWithValue, KEY_FIELDS, keyField, VALUE_FIELDS } from './entries.ts';
+import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
+import type { DeadLetterFields } from './queue-types.ts';
+
+const { choice, integer, list, object, orNull, text } = schema;
+
+const FAILED_CHANGE = object(
+  'FailedChange',
+  {
+    type: choice('The kind of change.', ['put', 'delete', 'touch']),
+    version: integer('The version of the write.'),
+  },
+  KEY_FIELDS,
+);
+const DEAD_LETTER = object(
+  'DeadLetter',
+  {
+    id: text('The id of the message. A change gets an id when it becomes a dead letter.'),
+    group: orNull(text("The message's group.")),
+    change: orNull(FAILED_CHANGE),
+    attempts: integer('The number of attempts.'),
+    error: text('The error of the last attempt.'),
+    failedAt: integer('When it became a dead letter, in ms since 1970.'),
+  },
+  VALUE_FIELDS,
+);
+const PAGE = object('DeadLetterPage', {
+  deadLetters: list('The dead letters. Those of a consumer group have a `change`.', DEAD_LETTER),
+  cursor: orNull(text('Where the next page begins. Null after the last page.')),
+});
+const COUNTED = {
+  200: {
+    description: 'The dead letters are retried or deleted.',
+    content: { 'application/json': object('DeadLetterCount', { count: integer('Their number.') }) },
+  },
+};
+
+/** What has dead letters: a queue or a consumer group. */
+interface Source {
+  /** The word for it in the ids of operations. */
+  readonly title: string;
+  readonly path: string;
+  readonly tag: string;
+  find(call: Call): { readonly deadLetters: DeadLetters };
+}
+
+interface PageQuery {
+  readonly limit: number;
+  readonly cursor?: string;
+}
+
+async function listPage(call: Call<PageQuery>, deadLetters: DeadLetters): Promise<unknown> {
+  const { limit, cursor } = call.query;
+  const letters: string[] = [];
+  let [bytes, last, next] = [0, '', null as string | null];
+  // One more letter shows whether there is a next page.
+  for await (const { value, change, ...rest } of deadLetters.listStored({
+    after: cursor || undefined,
+    limit: limit + 1,
+  })) {
+    if (letters.length === limit || bytes >= GATEWAY_PAGE_BYTES_MAX || call.request.raw.socket.destroyed) {
+      next = last;
+      break;
+    }
+    const fields: DeadLetterFields = {
+      ...rest,
+      change: change && { type: change.type, ...keyField(change.keyBytes), version: change.version },
+    };
+    letters.push(formatWithValue(fields, value));
+    bytes += letters.at(-1)!.length;
+    call.reserve(bytes);
+    last = rest.id;
+  }
+  return call.reply
+    .type(JSON_TYPE)
+    .send(`{"deadLetters":[${letters.join(',')}],"cursor":${JSON.stringify(next)}}`);
+}
+
+/** Rethrows the error of an operation on all dead letters, which takes several commits and may have made some. */
+function throwAsPartial(error: unknown): never {
+  const problem = problemOf(error);
+  if (problem === null || problem.status === 401 || problem.status === 403) throw error;
+  throw new Problem(problem.status, problem.code, problem.detail, { ...problem.details, outcome: 'unknown' });
+}
+
+function operationsOf({ title, path: base, tag, find }: Source): Operation[] {
+  const path = `${base}/dead-letters`;
+  const shared = { tag, query: NAME_QUERY, responses: COUNTED };
+  const listing = defineOperation<PageQuery>({
+    ...{ id: `list${title}DeadLetters`, method: 'GET', path, tag },
+    summary: 'List dead letters with their errors and values, a page at a time',
+    query: {
+      limit: { ...integer('The most dead letters in a page.', 1, GATEWAY_PAGE_ENTRIES_MAX), default: 100 },
+      cursor: text('The `cursor` of the previous page.'),
+      ...NAME_QUERY,
+    },
+    responses: {
+      200: {
+        description:
+          'A page. It has fewer entries than `limit` if it is the last one, or if its values are large.',
+        content: { 'application/json': PAGE },
+      },
+    },
+    handle: (call) => listPage(call, find(call).deadLetters),
+  });
+  const actions = [
+    { action: 'retry', verb: 'Retry', method: 'POST', suffix: '/retry' },
+    { action: 'delete', verb: 'Delete', method: 'DELETE', suffix: '' },
+  ] as const;
+  const changes = actions.flatMap(({ action, verb, method, suffix }) => [
+    defineOperation({
+      ...{ ...shared, id: `${action}${title}DeadLetter`, method, path: `${path}/{id}${suffix}` },
+      summary: `${verb} a dead letter`,
+      problems: [404, 409, 507],
+      async handle(call) {
+        if (await find(call).deadLetters[action](call.pathText('id'))) return { count: 1 };
+        throw new Problem(
+          404,
+          'NOT_FOUND',
+          'the dead letter does not exist; it may have been retried or deleted',
+        );
+      },
+    }),
+    defineOperation({
+      ...{ ...shared, id: `${action}All${title}DeadLetters`, method, path: `${path}${suffix}` },
+      summary: `${verb} all dead letters`,
+      description: 'This is not atomic. After an error, repeat the request for the remaining dead letters.',
+      problems: [409, 507],
+      handle: async (call) => ({
+        count: await find(call).deadLetters[`${action}All`]().catch(throwAsPartial),
+      }),
+    }),
+  ]);
+  return [listing, ...changes];
+}
+
+export const DEAD_LETTER_OPERATIONS: readonly Operation[] = [
+  ...operationsOf({ title: 'Queue', path: '/queues/{queue}', tag: 'Queues', find: queueIn }),
+  ...operationsOf({ title: 'Group', path: '/groups/{group}', tag: 'Consumer groups', find: groupIn }),
+];

@@ -1,0 +1,179 @@
+/**
+ * Reports the depth of queues and the lag of consumer groups.
+ * INVARIANT: a list has every name of its page, even if the figures of some cannot be read.
+ */
+import { mapBounded } from '../../client/features/index.ts';
+import type { ConsumerGroup } from '../../client/index.ts';
+import { GATEWAY_PAGE_QUEUES_MAX, GROUP_LAG_COUNTED_MAX, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
+import {
+  type Call,
+  defineOperation,
+  JSON_TYPE,
+  type Operation,
+  PROBLEM_SCHEMA,
+  Problem,
+  problemOf,
+  type Schema,
+  schema,
+} from '../http/index.ts';
+import { PARTITION } from './cluster-schemas.ts';
+import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
+import type { GroupFigures, QueueFigures } from './queue-types.ts';
+
+const { choice, flag, integer, list, object, orNull, text } = schema;
+
+/** The number of entries of a list whose figures are read at a time. */
+const ENTRIES_AT_A_TIME = 4;
+const QUEUE_COST = 'The nodes read one key for each message, so ask at most every few seconds.';
+const GROUP_COST = 'The nodes read their logs to count the lag, so ask at most every few seconds.';
+const DEAD = integer('The number of dead letters.');
+
+const QUEUE_STATS = object('QueueStats', {
+  ready: integer('Messages that wait only for a worker, or for earlier messages of their group.'),
+  delayed: integer('Messages that wait for the end of their delay, or for their next attempt.'),
+  active: integer('Messages that a worker has claimed.'),
+  dead: DEAD,
+});
+const GROUP_STATS = object('GroupStats', {
+  keyspace: text('The keyspace that the group consumes. Empty for the default keyspace.'),
+  prefix: text('The prefix that the group consumes.'),
+  members: list('The ids of the running consumers.', { type: 'string' }),
+  lag: integer('The number of changes that are not acknowledged yet.'),
+  isLagExact: flag('False if `lag` is only a lower bound.'),
+  dead: DEAD,
+  retried: integer('The number of dead letters that have been retried and are not handled yet.'),
+  partitions: list(
+    'The partitions that have keys with the prefix.',
+    object('GroupPartition', {
+      partition: PARTITION,
+      owner: orNull(text('The member that reads the partition. Null if none does.')),
+      state: choice("At a `gap`, the log no longer has the group's next change.", [
+        'following',
+        'snapshot',
+        'retrying',
+        'gap',
+      ]),
+      lag: orNull(integer(`The partition's lag, counted up to ${GROUP_LAG_COUNTED_MAX}. Null at a gap.`)),
+      error: orNull(text('While retrying, the error of the last attempt.')),
+      gaps: integer(
+        'The number of gaps after which the partition has started again from its current entries.',
+      ),
+    }),
+  ),
+});
+
+interface ListQuery {
+  readonly prefix: string;
+  readonly cursor: string;
+  readonly limit: number;
+}
+
+/** What is listed: queues or consumer groups. */
+interface Listing extends Pick<Operation, 'tag' | 'summary'> {
+  /** The path, and the field of the response. */
+  readonly plural: 'queues' | 'groups';
+  readonly title: string;
+  readonly cost: string;
+  readonly stats: Schema;
+  readStats(call: Call, name: string): Promise<QueueFigures | GroupFigures>;
+}
+
+async function readGroup(group: ConsumerGroup): Promise<GroupFigures> {
+  const stats = await group.stats();
+  if (stats === null) throw new Problem(404, 'NOT_FOUND', 'the consumer group does not exist');
+  return stats;
+}
+
+async function readEntry(call: Call, listing: Listing, name: string): Promise<object> {
+  try {
+    return { name, stats: await listing.readStats(call, name) };
+  } catch (error) {
+    const problem = problemOf(error);
+    if (problem === null || problem.code === 'UNAUTHENTICATED') throw error;
+    return { name, problem };
+  }
+}
+
+async function listPage(call: Call<ListQuery>, listing: Listing): Promise<unknown> {
+  const { prefix, cursor, limit } = call.query;
+  const all = await call.caller.db[listing.plural]();
+  const names = all.filter((name) => name.startsWith(prefix) && name > cursor);
+  const deadline = performance.now() + REQUEST_TIMEOUT_MS;
+  // Entries start in order, so those that are skipped are the last ones, and the next page has them.
+  const isOver = (): boolean => performance.now() > deadline || call.request.raw.socket.destroyed;
+  const read = async (name: string) => (isOver() ? null : readEntry(call, listing, name));
+  const entries = (await mapBounded(names.slice(0, limit), read, ENTRIES_AT_A_TIME)).filter(
+    (entry) => entry !== null,
+  );
+  const next = entries.length < names.length ? names[entries.length - 1] : null;
+  const page = JSON.stringify({ [listing.plural]: entries, cursor: next });
+  call.reserve(page.length);
+  return call.reply.type(JSON_TYPE).send(page);
+}
+
+function defineList(listing: Listing): Operation {
+  const { plural, title, tag, summary, cost, stats } = listing;
+  const entry = object(`Listed${title}`, { name: text('The name.') }, { stats, problem: PROBLEM_SCHEMA });
+  return defineOperation<ListQuery>({
+    ...{ id: `list${title}s`, method: 'GET', path: `/${plural}`, tag, summary },
+    description: `An entry whose figures cannot be read has a \`problem\` in place of \`stats\`. ${cost}`,
+    query: {
+      prefix: text('Lists only the names that begin with this text.', { default: '' }),
+      limit: { ...integer('The most entries in a page.', 1, GATEWAY_PAGE_QUEUES_MAX), default: 20 },
+      cursor: text('The `cursor` of the previous page.', { default: '' }),
+    },
+    responses: {
+      200: {
+        description:
+          'A page. It has fewer entries than `limit` if it is the last one, or if counting is slow.',
+        content: {
+          'application/json': object(`${title}Page`, {
+            [plural]: list('The entries in which the caller may read, sorted by name.', entry),
+            cursor: orNull(text('Where the next page begins. Null after the last page.')),
+          }),
+        },
+      },
+    },
+    handle: (call) => listPage(call, listing),
+  });
+}
+
+export const QUEUE_OPERATIONS: readonly Operation[] = [
+  defineList({
+    ...{ plural: 'queues', title: 'Queue', tag: 'Queues', cost: QUEUE_COST, stats: QUEUE_STATS },
+    summary: 'List the queues with their depth',
+    readStats: ({ caller }, name) => caller.db.queue(name).stats(),
+  }),
+  defineOperation({
+    id: 'getQueue',
+    method: 'GET',
+    path: '/queues/{queue}',
+    tag: 'Queues',
+    summary: "Count a queue's messages",
+    description: `A queue that has never been used has none. ${QUEUE_COST}`,
+    query: NAME_QUERY,
+    responses: {
+      200: { description: 'The numbers of messages.', content: { 'application/json': QUEUE_STATS } },
+    },
+    handle: (call) => queueIn(call).stats(),
+  }),
+  defineList({
+    ...{ plural: 'groups', title: 'Group', tag: 'Consumer groups', cost: GROUP_COST, stats: GROUP_STATS },
+    summary: 'List the consumer groups with their lag',
+    readStats: ({ caller }, name) => readGroup(caller.db.group(name)),
+  }),
+  defineOperation({
+    id: 'getGroup',
+    method: 'GET',
+    path: '/groups/{group}',
+    tag: 'Consumer groups',
+    summary: "Read a consumer group's members and lag",
+    description: `It needs the right to watch the group's keys. ${GROUP_COST}`,
+    query: NAME_QUERY,
+    responses: {
+      200: { description: 'The state of the group.', content: { 'application/json': GROUP_STATS } },
+    },
+    problems: [404],
+    handle: (call) => readGroup(groupIn(call)),
+  }),
+];

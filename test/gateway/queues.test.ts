@@ -1,0 +1,271 @@
+/** Queues, consumer groups and dead letters over HTTP, beside the SDK. */
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { issue } from '../../src/cli/certs/index.ts';
+import { Queue, type RingkeepClient } from '../../src/client/index.ts';
+import { RingkeepError } from '../../src/common/errors.ts';
+import { BodyBudget } from '../../src/gateway/http/index.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import {
+  AS_JSON,
+  openGateway,
+  type RequestOptions,
+  sharedGateway,
+  type TestGateway,
+} from '../support/gateway.ts';
+import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
+
+const PATIENCE = { timeout: 30_000 };
+const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
+let cluster: OperatedCluster;
+let gateway: TestGateway;
+let db: RingkeepClient;
+
+beforeAll(async () => {
+  cluster = await sharedCluster({ nodes: 1, partitions: 3 });
+  gateway = await sharedGateway(cluster.url);
+  db = cluster.connect();
+});
+afterAll(async () => {
+  await gateway.stop(0);
+  await cluster.close();
+});
+
+const send = (method: string, path: string, options?: RequestOptions) =>
+  gateway.http.send(method, `/v1/${path}`, options);
+const get = async (path: string) => (await send('GET', path)).json;
+const post = (path: string, json?: unknown) => send('POST', path, { json });
+const receive = async (queue: string, options = {}) =>
+  (await post(`queues/${queue}/receive`, { waitMs: 20_000, ...options })).json.messages;
+
+/** Sends messages, and waits until a worker has made them dead letters. */
+async function makeDeadLetters(name: string, values: readonly unknown[]): Promise<string[]> {
+  const queue = db.queue(name);
+  const receipts = await Promise.all(values.map((value) => queue.send(value)));
+  const worker = queue.consume(() => Promise.reject(new Error('refused')), {
+    attemptsMax: 1,
+    concurrency: 8,
+  });
+  await expect.poll(async () => (await queue.stats()).dead, PATIENCE).toBe(values.length);
+  await worker.close();
+  return receipts.map(({ id }) => id);
+}
+
+/** Observes the gateway's calls of `Queue.receive` until the test ends. */
+function spyOnReceive() {
+  const spy = vi.spyOn(Queue.prototype, 'receive');
+  onTestFinished(() => spy.mockRestore());
+  return spy;
+}
+
+describe('messages', () => {
+  it('delivers values of every codec to a worker of the SDK, in the order of their group', async () => {
+    const path = 'queues/a%2Fb/messages?group=g';
+    await post(path, { n: 1 });
+    await post(`${path}&codec=msgpack`, [2]);
+    await send('POST', path, { body: 'é', headers: { 'content-type': 'text/plain' } });
+    await send('POST', path, { body: Buffer.of(0, 255) });
+    const values: unknown[] = [];
+    const worker = db.queue('a/b').consume(({ value }) => void values.push(value));
+    await expect.poll(() => values, PATIENCE).toEqual([{ n: 1 }, [2], 'é', Buffer.of(0, 255)]);
+    await worker.close();
+  });
+
+  it('ends a long poll with a message of the SDK, whose receipt works once, at any gateway', async () => {
+    const spy = spyOnReceive();
+    const waiting = post('queues/poll/receive', { waitMs: 20_000 });
+    await expect.poll(() => spy.mock.calls, PATIENCE).toHaveLength(1);
+    const { id } = await db.queue('poll').send({ big: 2n ** 60n }, { group: 'g' });
+    const { text, json } = await waiting;
+    expect(text).toContain('"codec":"msgpack","value":{"big":1152921504606846976}');
+    expect(json.messages).toMatchObject([{ id, attempt: 1, group: 'g' }]);
+    expect(await get('queues/poll')).toEqual({ ...EMPTY, active: 1 });
+    const claim = `queues/poll/claims/${json.messages[0].receipt}`;
+    const other = await openGateway(cluster.url);
+    expect((await other.http.send('POST', `/v1/${claim}/acknowledge`)).status).toBe(204);
+    for (const action of ['acknowledge', 'fail', 'extend'])
+      expect((await post(`${claim}/${action}`)).json).toMatchObject({
+        status: 409,
+        code: 'FENCED',
+        outcome: 'not_applied',
+      });
+    expect(await get('queues/poll')).toEqual(EMPTY);
+  });
+
+  it('delays a message, and drops a repeat', async () => {
+    const repeat = () =>
+      send('POST', 'queues/later/messages?delayMs=3600000', { json: 1, headers: { 'idempotency-key': 'k' } });
+    const { id } = (await repeat()).json;
+    expect((await repeat()).json).toEqual({ id, repeated: true });
+    expect(await receive('later', { waitMs: 0 })).toEqual([]);
+    expect(await get('queues/later')).toEqual({ ...EMPTY, delayed: 1 });
+  });
+
+  it('delivers a message again when its claim expires, unless that was extended', async () => {
+    await Promise.all([1, 2].map((value) => db.queue('slow').send(value)));
+    const [kept, lost] = await receive('slow', { count: 2, claimMs: 60_000 });
+    const extend = ({ receipt }: { receipt: string }, claimMs: number) =>
+      post(`queues/slow/claims/${receipt}/extend`, { claimMs });
+    for (const [message, claimMs] of [
+      [kept, 2_000],
+      [kept, 60_000],
+      [lost, 2_000],
+    ])
+      expect((await extend(message, claimMs)).status).toBe(204);
+    expect(await receive('slow', { count: 2 })).toMatchObject([{ id: lost.id, attempt: 2 }]);
+    expect((await post(`queues/slow/claims/${lost.receipt}/acknowledge`)).status).toBe(409);
+    expect((await post(`queues/slow/claims/${kept.receipt}/acknowledge`)).status).toBe(204);
+  });
+
+  it('retries a failed message, and makes it a dead letter after its last attempt', async () => {
+    await post('queues/failing/messages', 'x');
+    for (const state of ['retried', 'dead']) {
+      const [{ receipt }] = await receive('failing');
+      const failure = { error: 'no printer', attemptsMax: 2, backoffMs: 1 };
+      expect((await post(`queues/failing/claims/${receipt}/fail`, failure)).json).toEqual({ state });
+    }
+    expect(await get('queues/failing/dead-letters')).toMatchObject({
+      deadLetters: [{ value: 'x', error: 'no printer', attempts: 2, change: null }],
+      cursor: null,
+    });
+  });
+
+  it('sends the messages of a transaction exactly if it takes effect', async () => {
+    const transact = (value: number, key: string) =>
+      send('POST', 'transaction', {
+        body: `{"operations":[{"type":"put","key":"order","value":1,"ifAbsent":true}],
+          "messages":[{"queue":"outbox","group":"g","value":${value}.10}]}`,
+        headers: { ...AS_JSON, 'idempotency-key': key },
+      });
+    expect((await transact(1, 'a')).json).toMatchObject({ repeated: false, results: [{}] });
+    expect((await transact(1, 'a')).json).toMatchObject({ repeated: true });
+    expect((await transact(2, 'a')).json).toMatchObject({ code: 'IDEMPOTENCY_CONFLICT' });
+    expect((await transact(2, 'b')).json).toMatchObject({ status: 412, failed: [0] });
+    expect(await get('queues/outbox')).toEqual({ ...EMPTY, ready: 1 });
+    expect((await post('queues/outbox/receive')).text).toContain('"value":1.10}');
+  });
+
+  it.each([
+    ['POST', `queues/${'x'.repeat(57)}/messages`, '1 to 56 bytes'],
+    ['POST', 'queues/%FF/receive', 'not UTF-8'],
+    ['POST', 'queues/a/claims/nonsense/acknowledge', 'the receipt is not valid'],
+    ['DELETE', 'queues/a/dead-letters/', 'the id in the path is empty'],
+    ['GET', 'queues?limit=51', 'limit'],
+  ])('refuses %s %s', async (method, path, detail) => {
+    expect((await send(method, path)).json).toMatchObject({
+      status: 400,
+      detail: expect.stringContaining(detail),
+    });
+  });
+});
+
+describe('long polls', () => {
+  it('claims nothing for a caller that has disconnected', async () => {
+    const spy = spyOnReceive();
+    const waiting = request(`${gateway.url}/v1/queues/gone/receive`, { method: 'POST' }).end(
+      '{"waitMs":20000}',
+    );
+    await expect.poll(() => spy.mock.calls, PATIENCE).toHaveLength(1);
+    await once(waiting.destroy(), 'error');
+    await expect.poll(() => spy.mock.calls[0]![0].signal.aborted, PATIENCE).toBe(true);
+    await db.queue('gone').send(1);
+    expect(await receive('gone')).toMatchObject([{ attempt: 1 }]);
+  });
+
+  it('gives a message back at once if the response has no room for it', async () => {
+    await db.queue('large').send('x'.repeat(100_000));
+    const spy = vi.spyOn(BodyBudget.prototype, 'reserve').mockImplementationOnce(() => {
+      throw new RingkeepError('OVERLOADED', 'the budget is used up');
+    });
+    onTestFinished(() => spy.mockRestore());
+    expect((await post('queues/large/receive')).status).toBe(503);
+    expect(await get('queues/large')).toEqual({ ...EMPTY, ready: 1 });
+  });
+
+  it('answers a waiting request when the gateway stops', async () => {
+    const spy = spyOnReceive();
+    const stopping = await sharedGateway(cluster.url);
+    const waiting = stopping.http.send('POST', '/v1/queues/idle/receive', { json: { waitMs: 20_000 } });
+    await expect.poll(() => spy.mock.calls, PATIENCE).toHaveLength(1);
+    await stopping.stop(10_000);
+    expect((await waiting).json).toEqual({ messages: [] });
+  });
+});
+
+describe('lists and dead letters', () => {
+  it('lists queues a page at a time, and reaches the name ..', async () => {
+    for (const name of ['.a', '..', '.b']) await db.queue(name).send(1);
+    const stats = { ...EMPTY, ready: 1 };
+    const first = await get('queues?prefix=.&limit=2');
+    expect(first.queues).toEqual([
+      { name: '..', stats },
+      { name: '.a', stats },
+    ]);
+    expect(await get(`queues?prefix=.&limit=2&cursor=${first.cursor}`)).toEqual({
+      queues: [{ name: '.b', stats }],
+      cursor: null,
+    });
+    expect(await get('queues/Li4?encoding=base64url')).toEqual(stats);
+  });
+
+  it('ends a page of dead letters at its limit or its size, and retries and deletes them', async () => {
+    const ids = await makeDeadLetters('dead', new Array(6).fill('x'.repeat(1_000_000)));
+    const path = 'queues/dead/dead-letters';
+    const idsOf = (page: { deadLetters: { id: string }[] }) => page.deadLetters.map(({ id }) => id);
+    const first = await get(path);
+    expect([idsOf(first), idsOf(await get(`${path}?cursor=${first.cursor}`))]).toEqual([
+      ids.slice(0, 5),
+      ids.slice(5),
+    ]);
+    expect((await get(`${path}?limit=1`)).cursor).toBe(ids[0]);
+    expect((await post(`${path}/${ids[0]}/retry`)).json).toEqual({ count: 1 });
+    expect((await send('DELETE', `${path}/${ids[1]}`)).json).toEqual({ count: 1 });
+    expect((await post(`${path}/${ids[1]}/retry`)).json).toMatchObject({ status: 404, code: 'NOT_FOUND' });
+    expect((await send('DELETE', path)).json).toEqual({ count: 4 });
+    expect(await get('queues/dead')).toEqual({ ...EMPTY, ready: 1 });
+  });
+
+  it("shows a group's lag and dead letters, and retries them", async () => {
+    expect((await send('GET', 'groups/totals')).status).toBe(404);
+    const consumer = db.consume('sale:', { group: 'totals', attemptsMax: 1 }, () =>
+      Promise.reject('refused'),
+    );
+    await consumer.ready();
+    const { version } = await db.put('sale:1', { amount: 2 });
+    await expect.poll(async () => (await get('groups/totals')).dead, PATIENCE).toBe(1);
+    await consumer.close();
+    await db.put('sale:2', 1);
+    expect((await get('groups')).groups).toMatchObject([
+      { name: 'totals', stats: { prefix: 'sale:', lag: 1, members: [] } },
+    ]);
+    expect((await get('groups/totals/dead-letters')).deadLetters).toMatchObject([
+      { change: { type: 'put', key: 'sale:1', version }, value: { amount: 2 }, error: 'refused' },
+    ]);
+    expect((await post('groups/totals/dead-letters/retry')).json).toEqual({ count: 1 });
+    expect(await get('groups/totals')).toMatchObject({ dead: 0, retried: 1 });
+  });
+});
+
+it('lists what a user may not inspect with its problem, and gives her no messages of another user', async () => {
+  const secure = await SecureCluster.start();
+  await issue(secure.certs, { role: 'gateway', name: 'gateway', hosts: LOOPBACK });
+  const { http } = await openGateway(secure.url('r1'), { certs: secure.certs }, secure.ca);
+  const rights = ['read', 'write', 'watch'] as const;
+  const root = await secure.user('root', { rights: [...rights], keyspace: null, prefix: '' });
+  const ada = await secure.user(
+    'ada',
+    { rights: [...rights], keyspace: '@queue:own', prefix: '' },
+    { rights: ['read', 'write'], keyspace: '@queue:other', prefix: 'body:' },
+  );
+  const as = ({ token }: { token: string }, method: string, path: string) =>
+    http.send(method, `/v1/queues${path}`, { headers: { authorization: `Bearer ${token}` } });
+  await as(root, 'POST', '/other/receive');
+  for (const name of ['own', 'other', 'secret']) await as(root, 'POST', `/${name}/messages`);
+  expect((await as(ada, 'GET', '')).json.queues).toMatchObject([
+    { name: 'other', problem: { code: 'PERMISSION_DENIED' } },
+    { name: 'own', stats: { ready: 1 } },
+  ]);
+  expect((await as(ada, 'POST', '/other/receive')).status).toBe(403);
+  expect((await as(ada, 'POST', '/own/receive')).json.messages).toHaveLength(1);
+});
