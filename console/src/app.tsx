@@ -7,8 +7,9 @@ import { KeysPage } from './pages/keys/page.tsx';
 import { Login, StartFailure } from './pages/login.tsx';
 import { OverviewPage } from './pages/overview/page.tsx';
 import { PlaygroundPage } from './pages/playground/page.tsx';
+import { QueuesPage } from './pages/queues/page.tsx';
 import { followCluster, healthOf, live } from './state/live.ts';
-import { isAdministrator } from './state/rights.ts';
+import { isAdministrator, seesQueues } from './state/rights.ts';
 import { linkTo, route } from './state/route.ts';
 import { type ActiveSession, session, signOut } from './state/session.ts';
 import { useStore } from './state/store.ts';
@@ -33,13 +34,15 @@ const PAGES: readonly Page[] = [
   { name: 'cluster', title: 'Cluster', icon: 'cluster', Content: ClusterPage },
   { name: 'hot', title: 'Hot spots', icon: 'flame', Content: HotPage },
   { name: 'keys', title: 'Keys', icon: 'key', Content: KeysPage },
+  { name: 'queues', title: 'Queues', icon: 'inbox', Content: QueuesPage },
   { name: 'playground', title: 'Playground', icon: 'flask', Content: PlaygroundPage },
 ];
 
 function pagesFor({ grants, info }: ActiveSession): Page[] {
-  return PAGES.filter(
-    ({ name }) => name === 'keys' || (isAdministrator(grants) && (name !== 'playground' || info.playground)),
-  );
+  return PAGES.filter(({ name }) => {
+    if (name === 'queues') return seesQueues(grants);
+    return name === 'keys' || (isAdministrator(grants) && (name !== 'playground' || info.playground));
+  });
 }
 
 /** Follows the cluster for as long as it is shown. Screen readers announce each change of health. */

@@ -7,6 +7,7 @@ import './styles/panels.css';
 import './styles/keys.css';
 import './styles/charts.css';
 import './styles/cluster.css';
+import './styles/queues.css';
 import './styles/playground.css';
 import { render } from 'preact';
 import { App } from './app.tsx';

@@ -12,7 +12,7 @@ import { launchChromium } from '../support/chromium.ts';
 export const PATIENCE = { timeout: 60_000 };
 /** Text that would leave an element and an alert behind if a page took it as markup. */
 export const MARKUP = '"><img src=x onerror=alert(1)>';
-export const PAGE_TITLES = ['Overview', 'Cluster', 'Hot spots', 'Keys', 'Playground'];
+export const PAGE_TITLES = ['Overview', 'Cluster', 'Hot spots', 'Keys', 'Queues', 'Playground'];
 
 const WIDE = { width: 1280, height: 800 };
 const NARROW = { width: 390, height: 800 };

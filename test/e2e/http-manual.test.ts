@@ -1,6 +1,6 @@
 /**
- * Runs the curl and Python examples of docs/HTTP.md as they are written, in order. A comment at the end of a line
- * shows that line's output, in which `…` stands for anything.
+ * Runs the curl and Python examples of docs/HTTP.md and docs/HTTP-QUEUES.md as they are written, in order. A comment
+ * at the end of a line shows that line's output, in which `…` stands for anything.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -12,7 +12,6 @@ import { openGateway } from '../support/gateway.ts';
 import { requirePackages } from '../support/programs.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 
-const MANUAL = readFileSync(new URL('../../docs/HTTP.md', import.meta.url), 'utf8');
 const PASSWORD = 'correct horse';
 const OUTPUT_COMMENT = / {2,}# (.*)$/m;
 
@@ -21,6 +20,13 @@ function programsIn(language: string, code: string): string[][] {
   if (language === 'python') return [['python3', '-c', code]];
   const commands = code.split(/^(?=curl |export )/m).filter((command) => command.startsWith('curl '));
   return commands.map((command) => ['sh', '-c', command]);
+}
+
+function programsOf(page: string): string[][] {
+  const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
+  return [...text.matchAll(/```(sh|python)\n(.*?)```/gs)].flatMap(([, language, code]) =>
+    programsIn(language!, code!),
+  );
 }
 
 function patternOf(output: string): RegExp {
@@ -43,14 +49,26 @@ it('runs every example of the HTTP manual, with the output that it shows', async
     TOKEN: token,
     PASSWORD,
   };
-  const programs = [...MANUAL.matchAll(/```(sh|python)\n(.*?)```/gs)].flatMap(([, language, code]) =>
-    programsIn(language!, code!),
-  );
+  const programs = programsOf('docs/HTTP.md');
   expect(new Set(programs.map(([program]) => program))).toEqual(new Set(['sh', 'python3']));
   for (const [program, ...args] of programs) {
     const { stdout } = await promisify(execFile)(program!, args, { env, cwd: cluster.certs });
     const shown = OUTPUT_COMMENT.exec(args[1]!)?.[1];
     // A command without a comment is a write, which returns a receipt.
     expect(stdout.trim(), args[1]).toMatch(patternOf(shown ?? '{"version":…}'));
+  }
+});
+
+it('runs every example of the page on queues, with the latest receipt and id', async () => {
+  requirePackages('curl');
+  const { url } = await openGateway((await openCluster({ nodes: 1, partitions: 3 })).url);
+  const env = { PATH: process.env.PATH, RINGKEEP_HTTP: url, RECEIPT: '', ID: '' };
+  const programs = programsOf('docs/HTTP-QUEUES.md');
+  expect(programs).not.toEqual([]);
+  for (const [program, ...args] of programs) {
+    const { stdout } = await promisify(execFile)(program!, args, { env });
+    expect(stdout.trim(), args[1]).toMatch(patternOf(OUTPUT_COMMENT.exec(args[1]!)![1]!));
+    env.RECEIPT = /"receipt":"(.*?)"/.exec(stdout)?.[1] ?? env.RECEIPT;
+    env.ID = /"id":"(.*?)"/.exec(stdout)?.[1] ?? env.ID;
   }
 });

@@ -24,6 +24,14 @@ export function isAdministrator(grants: readonly Grant[]): boolean {
   );
 }
 
+/** Returns whether the user may read in the keyspace of any queue or consumer group. */
+export function seesQueues(grants: readonly Grant[]): boolean {
+  return grants.some(
+    ({ rights, keyspace, prefix }) =>
+      rights.includes('read') && (keyspace === null ? prefix === '' : /^@(queue|group):/.test(keyspace)),
+  );
+}
+
 /** Returns the prefixes in a keyspace for which the user has a right, without those that a shorter one covers. */
 export function prefixesWith(grants: readonly Grant[], right: Right, keyspace: string): string[] {
   const prefixes = grants

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { fieldText, formatJson, layOutJson } from './json.ts';
+import { elementTexts, fieldText, formatJson, layOutJson } from './json.ts';
 
 it('indents like JSON.stringify, and extracts a field from any layout', () => {
   fc.assert(
@@ -29,4 +29,9 @@ it('keeps the text of deeply nested JSON small', () => {
 
 it('shortens a long field, and reports an absent one', () => {
   expect([fieldText('{"a":[1,2,3]}', 'a', 4), fieldText('{"a":1}', 'b', 4)]).toEqual(['[1,2…', null]);
+});
+
+it('splits an array into the texts of its elements', () => {
+  expect(elementTexts('[ ]')).toEqual([]);
+  expect(elementTexts('[1.10, {"a": [2, "],"]}, []]')).toEqual(['1.10', '{"a":[2,"],"]}', '[]']);
 });

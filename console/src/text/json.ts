@@ -74,3 +74,19 @@ export function fieldText(json: string, name: string, lengthMax: number): string
   }
   return null;
 }
+
+/** Returns the text of each element of a valid JSON array, on one line. */
+export function elementTexts(json: string): string[] {
+  const elements: string[] = [];
+  let [depth, element] = [0, ''];
+  for (const { kind, text } of layOutJson(json)) {
+    const mark = kind === 'punctuation' ? text.trim() : null;
+    if (depth === 1 && (mark === ',' || mark === ']')) {
+      elements.push(element);
+      element = '';
+    } else if (depth > 0) element += mark ?? text;
+    if (mark === '{' || mark === '[') depth++;
+    if (mark === '}' || mark === ']') depth--;
+  }
+  return elements;
+}
