@@ -93,10 +93,10 @@ it("shows a consumer group's lag and partitions, and retries its dead letters", 
   await db.put('order:2', { amount: 3 });
   await db.queue('invoices').send(1);
   await button(page, 'Refresh').click();
-  await expectText(card(page, 'Consumer groups'), /totals[\s\S]*order:\s+stopped\s+0\s+1\s+1/);
+  await expectText(card(page, 'Consumer groups'), /totals[\s\S]*order:”\s+stopped\s+0\s+1\s+1/);
   await expectAccessible(page);
   await page.getByRole('link', { name: 'totals' }).click();
-  await expectText(card(page, 'Partitions'), /following\s+None\s+1/);
+  await expectText(card(page, 'Partitions'), /stopped\s+None\s+1/);
   await expectText(card(page, 'Dead letters'), /\{"amount":2\}\s+put of order:1/);
   await expectAccessible(page);
   await button(page, 'Retry all').click();

@@ -173,7 +173,7 @@ describe('long polls', () => {
     expect(await receive('gone')).toMatchObject([{ attempt: 1 }]);
   });
 
-  it('gives a message back at once if the response has no room for it', async () => {
+  it('gives a message back at once, without counting an attempt, if the response has no room for it', async () => {
     await db.queue('large').send('x'.repeat(100_000));
     const spy = vi.spyOn(BodyBudget.prototype, 'reserve').mockImplementationOnce(() => {
       throw new RingkeepError('OVERLOADED', 'the budget is used up');
@@ -181,6 +181,7 @@ describe('long polls', () => {
     onTestFinished(() => spy.mockRestore());
     expect((await post('queues/large/receive')).status).toBe(503);
     expect(await get('queues/large')).toEqual({ ...EMPTY, ready: 1 });
+    expect(await receive('large')).toMatchObject([{ attempt: 1 }]);
   });
 
   it('answers a waiting request when the gateway stops', async () => {

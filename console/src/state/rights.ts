@@ -24,11 +24,11 @@ export function isAdministrator(grants: readonly Grant[]): boolean {
   );
 }
 
-/** Returns whether the user may read in the keyspace of any queue or consumer group. */
+/** Returns whether the user may inspect any queue or consumer group. */
 export function seesQueues(grants: readonly Grant[]): boolean {
   return grants.some(
     ({ rights, keyspace, prefix }) =>
-      rights.includes('read') && (keyspace === null ? prefix === '' : /^@(queue|group):/.test(keyspace)),
+      rights.includes('read') && prefix === '' && (keyspace === null || /^@(queue|group):/.test(keyspace)),
   );
 }
 

@@ -38,7 +38,6 @@ export const SEND_FIELDS = {
 };
 
 const DEFAULT_POLICY = checkRetryPolicy({});
-const RETRY_AT_ONCE: RetryPolicy = { attemptsMax: Number.POSITIVE_INFINITY, backoffMs: 0, backoffMsMax: 0 };
 const CLAIM_TIME = {
   claimMs: {
     ...integer(
@@ -84,7 +83,7 @@ interface ReceiveBody {
 
 /** Makes messages that cannot be delivered due again. If that fails, they return when their claims expire. */
 async function giveBack(deliveries: readonly Delivery[]): Promise<void> {
-  await Promise.allSettled(deliveries.map(({ claim }) => claim.fail('', RETRY_AT_ONCE)));
+  await Promise.allSettled(deliveries.map(({ claim }) => claim.giveBack(0)));
 }
 
 /** Returns the JSON of as many messages as fit into the gateway's budget. Rejects with OVERLOADED if none does. */

@@ -18,7 +18,15 @@ const STATE_TONES: Readonly<Record<GroupPartitionFigures['state'], Tone>> = {
 
 const PARTITION_COLUMNS: readonly Column<GroupPartitionFigures>[] = [
   { title: 'Partition', cell: ({ partition }) => partition },
-  { title: 'State', cell: ({ state }) => <Badge tone={STATE_TONES[state]}>{state}</Badge> },
+  {
+    title: 'State',
+    cell: ({ state, owner }) =>
+      owner === null && state === 'following' ? (
+        <Badge tone="warning">stopped</Badge>
+      ) : (
+        <Badge tone={STATE_TONES[state]}>{state}</Badge>
+      ),
+  },
   {
     title: 'Member',
     kind: 'text',

@@ -13,6 +13,6 @@ export const lagOf = ({ lag, isLagExact }: GroupFigures): string =>
 
 /** Says which keys a group consumes. */
 export function rangeOf({ keyspace, prefix }: GroupFigures): string {
-  const keys = prefix === '' ? 'All keys' : `Keys with the prefix ${spell(prefix)}`;
+  const keys = prefix === '' ? 'All keys' : `Keys with the prefix “${spell(prefix)}”`;
   return keyspace === '' ? keys : `${keys} in the keyspace ${keyspaceLabel(keyspace)}`;
 }
