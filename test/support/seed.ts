@@ -8,7 +8,8 @@ import fc from 'fast-check';
 import { beforeEach, expect } from 'vitest';
 import { createRandom } from '../../src/common/random.ts';
 
-const SEED = Number(process.env.RINGKEEP_SEED ?? 1);
+/** The seed of this run. */
+export const SEED = Number(process.env.RINGKEEP_SEED ?? 1);
 if (!Number.isSafeInteger(SEED) || SEED < 1)
   throw new Error(`RINGKEEP_SEED must be a positive integer, not "${process.env.RINGKEEP_SEED}"`);
 

@@ -1,0 +1,97 @@
+/**
+ * A worker of consumers.test.ts: `node worker.mjs SETTINGS`, with the `SETTINGS` of workload.ts as JSON. It consumes the queue and
+ * the changes, and prints the name of each notable event on a line. After the input line `message` or `change`, it pauses itself
+ * in the next such handler, just before `complete`. It imports the built package, as applications do.
+ */
+import { createHash } from 'node:crypto';
+import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
+import { connect } from 'ringkeep';
+
+const { seed, queue, group, collection, indexes, documents, claimMs, attemptsMax } = JSON.parse(
+  process.argv[2],
+);
+const db = connect(process.env.RINGKEEP_URL);
+const people = db.collection(collection, { indexes });
+const say = (event) => process.stdout.write(`${event}\n`);
+
+let pauseIn = null;
+createInterface({ input: process.stdin }).on('line', (kind) => {
+  pauseIn = kind;
+});
+
+/** Returns a function that draws up to eight numbers, which depend only on the seed and on `name`. */
+function drawsOf(name) {
+  const digest = createHash('sha256').update(`${seed} ${name}`).digest();
+  let drawn = 0;
+  return (below) => digest.readUInt32BE(4 * drawn++) % below;
+}
+
+/** Replaces or deletes a document. There are few enough addresses that many writes repeat one. */
+function editDocument(tx, name) {
+  const draw = drawsOf(`document ${name}`);
+  const key = `p${draw(documents)}`;
+  if (draw(8) === 0) return people.within(tx).delete(key);
+  const tags = [`t${draw(10)}`, `t${draw(10)}`];
+  const email = `e${draw(2 * documents)}`;
+  people.within(tx).put(key, { email, city: `c${draw(20)}`, age: draw(5), tags, score: draw(100) });
+}
+
+/** Handles a message or a change, whose effect is the transaction function `apply`. */
+async function handle(kind, name, { value, attempt, complete }, apply) {
+  if (value.poison === 'throws') throw new Error('poison');
+  if (value.poison === 'kills') {
+    // A crash costs every running handler an attempt. The random wait keeps it from hitting the same ones each time.
+    await delay(300 + 700 * Math.random());
+    say(`${kind} killed its worker`);
+    process.kill(process.pid, 'SIGKILL');
+  }
+  const draw = drawsOf(`${kind} ${name}`);
+  const [failsOnce, editsDocument] = [draw(50) === 0, draw(20) === 0];
+  if (attempt > 1 && !failsOnce) say(`${kind} redelivered`);
+  if (attempt === 1 && failsOnce) throw new Error('a passing failure');
+  if (pauseIn === kind) {
+    pauseIn = null;
+    say(`${kind} paused its worker`);
+    process.kill(process.pid, 'SIGSTOP');
+  }
+  try {
+    await complete(async (tx) => {
+      await apply(tx);
+      if (editsDocument) editDocument(tx, `${kind} ${name}`);
+    });
+  } catch (error) {
+    if (error.code !== 'UNIQUE_VIOLATION') throw error;
+    say('duplicate refused');
+    await complete(apply);
+  }
+}
+
+async function append(tx, key, item) {
+  tx.put(key, [...((await tx.get(key)) ?? []), item]);
+}
+
+function optionsOf(kind) {
+  const onError = (error, item) =>
+    say(`${item === undefined ? 'background' : kind} ${error.code ?? 'threw'}`);
+  return { attemptsMax, backoffMs: 20, backoffMsMax: 200, onError };
+}
+
+function onMessage(message) {
+  const { lane, position, poisonChange } = message.value;
+  return handle('message', `${lane} ${position}`, message, async (tx) => {
+    await append(tx, `messages:{${lane}}`, position);
+    tx.increment(`source:{${lane}}`);
+    if (poisonChange) tx.put(`source:{${lane}}:poison`, { poison: poisonChange });
+  });
+}
+
+function onChange(change) {
+  const { key, value } = change;
+  return handle('change', `${key} ${value}`, change, (tx) =>
+    append(tx, key.replace('source:', 'changes:'), value),
+  );
+}
+
+db.queue(queue).consume(onMessage, { ...optionsOf('message'), concurrency: 16, claimMs });
+db.consume('source:', { ...optionsOf('change'), group, leaseMs: claimMs }, onChange);
