@@ -5,6 +5,7 @@
 import { BACKUP_MUTANTS } from './backups.ts';
 import { CLIENT_MUTANTS } from './clients.ts';
 import { COALESCING_MUTANTS } from './coalescing.ts';
+import { CONSUMER_MUTANTS } from './consumers.ts';
 import { CONTROLLER_MUTANTS } from './controller.ts';
 import { ELECTION_MUTANTS } from './election.ts';
 import { EXPIRY_MUTANTS } from './expiry.ts';
@@ -30,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_MUTANTS,
   ...SESSION_ARCHIVE_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...CONSUMER_MUTANTS,
   ...RECOVERY_MUTANTS,
   ...BACKUP_MUTANTS,
 ];

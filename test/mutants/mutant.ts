@@ -17,8 +17,8 @@ export interface Bug {
 
 /** A deliberate bug and what catches it. */
 export type Mutant = Bug & {
-  /** Guarantees, and invariants by the numbers that they have in the messages of the simulation. */
-  readonly breaks: readonly (Guarantee | number)[];
+  /** Guarantees, and invariants by the numbers that they have in the messages of the simulation. `ringkeep chaos` does not judge G12. */
+  readonly breaks: readonly (Guarantee | 'G12' | number)[];
 } & (
     | {
         /** The title of the unit test that fails, or as much of it as no other file has. */ readonly test: string;

@@ -27,7 +27,7 @@ const TESTS = readSources(
   'test/contract',
   'test/store',
   'test/etcd',
-  'test/cluster/backup-engine',
+  'test/cluster',
 );
 
 /** Finds the one file that has a unit test of this title. */

@@ -1,0 +1,48 @@
+/** Deliberate bugs of queues, consumer groups and indexes. Tests with a cluster in their process catch them. */
+import type { Mutant } from './mutant.ts';
+
+/** A part of list.ts. */
+export const CONSUMER_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a message is acknowledged although its claim has ended',
+    breaks: ['G12'],
+    edits: [{ in: 'RowEditor.delete', first: "if (arguments[1] === 'exists') required = undefined" }],
+    test: 'cannot complete after it has lost its claim',
+  },
+  {
+    name: 'a message does not wait for the earlier ones of its group',
+    breaks: ['G12'],
+    edits: [{ in: 'joinGroup', variable: 'sequence', to: '0' }],
+    test: 'are acknowledged once if a receipt is used twice at the same time',
+  },
+  {
+    name: 'the idempotency key of a message is ignored',
+    breaks: ['G12'],
+    edits: [{ in: 'sendStep', variable: 'firstId', to: 'undefined' }],
+    test: 'is dropped if its idempotency key was used within a day',
+  },
+  {
+    name: 'a former owner of a partition moves its offset',
+    breaks: ['G12'],
+    edits: [{ in: 'Ownership.putOffset', call: 'check', to: 'undefined' }],
+    test: 'cannot be completed by a process that has lost its partition',
+  },
+  {
+    name: 'a change is completed again after an unknown outcome',
+    breaks: ['G12'],
+    edits: [{ in: 'Ownership.complete', read: 'outcome', to: "'not_applied'" }],
+    test: 'takes effect once if the reply to its completion is lost',
+  },
+  {
+    name: 'a write takes the unique index entry of another document',
+    breaks: ['G12'],
+    edits: [{ in: 'updateEntries', variable: 'owner', to: 'null' }],
+    test: 'gives each value to exactly one of the writers that race for it',
+  },
+  {
+    name: 'a process with outdated index definitions may write',
+    breaks: ['G12'],
+    edits: [{ in: 'applyWrites', call: 'checkUpToDate', to: 'undefined' }],
+    test: 'refuse a write that began before an index was added',
+  },
+];
