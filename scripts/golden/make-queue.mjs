@@ -25,7 +25,7 @@ await until(async () => {
   const { active, dead } = await queue.stats();
   return active === 1 && dead === 1;
 });
-await queue.send('ready', { idempotencyKey: 'once' });
+await queue.send('ready'.padEnd(600), { idempotencyKey: 'once' });
 await db.queue('sample', { codec: 'json' }).send('delayed', { delayMs: 1_000 });
 
 const consumer = db.consume('order:', { group: 'sample', attemptsMax: 1 }, () =>

@@ -82,6 +82,7 @@ it('separates the senders, consumers and inspectors of a queue', async () => {
       stats: () => mail(sender).stats(),
       list: () => collect(mail(sender).deadLetters.list()),
       bodies: () => collect(sender.db.keyspace('@queue:mail').scan('body:')),
+      states: () => collect(sender.db.keyspace('@queue:mail').scan('schedule:')),
     },
     hint,
   );

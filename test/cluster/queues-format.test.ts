@@ -23,7 +23,7 @@ it('delivers the messages and dead letters of format 1', async () => {
   queue.consume(({ group, value, attempt }) => seen.push([group, value, attempt]));
   await statsReach(queue, { dead: 1 });
   expect(seen.toSorted(([one], [other]) => String(one).localeCompare(String(other)))).toEqual([
-    [null, 'ready', 1],
+    [null, 'ready'.padEnd(600), 1],
     [null, 'delayed', 1],
     ['second', 'claimed', 2],
     ['second', 'behind the claim', 1],

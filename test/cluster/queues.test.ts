@@ -76,7 +76,7 @@ describe('a message', () => {
   it('is stored in the partition of the first write of its transaction', async () => {
     const db = connect();
     for (const key of ['a', 'b', 'c', 'd']) {
-      const watch = db.keyspace('@queue:mail').watch('body:');
+      const watch = db.keyspace('@queue:mail').watch('schedule:');
       await watch.ready();
       await db.transaction((tx) => {
         tx.queue('mail').send(key);
@@ -89,7 +89,8 @@ describe('a message', () => {
   });
 
   it('may have the size of any value, and one that is too large fails alone', async () => {
-    const queue = connect().queue<Uint8Array>('files', { codec: 'bytes' });
+    const db = connect();
+    const queue = db.queue<Uint8Array>('files', { codec: 'bytes' });
     const sizes = [1, 2 ** 20, 2 ** 20 + 1];
     const results = await Promise.allSettled(sizes.map((size) => queue.send(Buffer.alloc(size, 7))));
     expect(results.map((result) => (result.status === 'rejected' ? result.reason.code : 'sent'))).toEqual([
@@ -100,6 +101,7 @@ describe('a message', () => {
     const seen: number[] = [];
     queue.consume(({ value }) => seen.push(value.length));
     await soon(() => seen).toEqual(sizes.slice(0, 2));
+    await soon(() => db.keyspace('@queue:files').count('body:')).toBe(0);
   });
 
   it('is dropped if its idempotency key was used within a day, in any group', async () => {
@@ -277,6 +279,35 @@ describe('a worker', () => {
     expect(await second!.claim.acknowledge()).toBe(false);
   });
 
+  it('makes no dead letters of the messages that were running beside one that kills every worker', async () => {
+    const queue = connect().queue<string>('jobs');
+    await Promise.all(['a', 'b', 'fatal', 'c'].map((value) => queue.send(value)));
+    for (const _ of numbers(2)) {
+      expect(await claimAndVanish('jobs', 4)).toHaveLength(4);
+      await cluster.advance(60_001);
+    }
+    const handled: string[] = [];
+    let hasCrashed = false;
+    const start = (db: RingkeepClient): unknown =>
+      db.queue<string>('jobs').consume(
+        async ({ value, complete }) => {
+          if (value === 'fatal') {
+            db.destroy();
+            hasCrashed = true;
+          }
+          await complete();
+          handled.push(value);
+        },
+        { attemptsMax: 3, concurrency: 4 },
+      );
+    start(connect());
+    await soon(() => hasCrashed).toBe(true);
+    await cluster.advance(30_001);
+    start(connect());
+    await statsReach(queue, { dead: 1 });
+    await soon(() => handled.toSorted()).toEqual(['a', 'b', 'c']);
+  });
+
   it('keeps its claim for as long as the handler runs', async () => {
     const queue = connect().queue('jobs');
     const { opened, open } = gate();
@@ -377,7 +408,8 @@ describe('a worker', () => {
     queue.consume(handler, { attemptsMax: 1, backoffMs: 0, onError: (error) => errors.push(error) });
     await soon(() => errors.length).toBeGreaterThan(0);
     for (const node of cluster.nodes) await node.freeDisk();
-    await soon(() => db.keyspace('@queue:jobs').count('body:')).toBe(0);
+    await soon(() => db.keyspace('@queue:jobs').count('schedule:')).toBe(0);
+    await statsReach(queue);
     expect(attempts).toEqual(phase === 'complete' ? [1, 1] : [1]);
   });
 
@@ -409,7 +441,7 @@ describe('a worker', () => {
     const rows = db.keyspace('@queue:jobs');
     const keys = keysOf(3);
     await rows.put(keys.head, cluster.now());
-    const row = { attempts: 0, time: 0, group: '', sequence: 0, error: '', change: null };
+    const row = { attempts: 0, time: 0, body: null, group: '', sequence: 0, error: '', change: null };
     const ids = numbers(700).map((number) => `m${number}`);
     await rows.putMany(ids.slice(1).map((id) => [keys.body(id), id]));
     await rows.putMany(ids.map((id) => [keys.due(1_000, id), packRow({ ...row, id })]));
@@ -538,7 +570,7 @@ it('a sender turns to another shard after a failure', async () => {
   const db = own.connect({ requestTimeoutMs: 200 });
   const queue = db.queue('jobs');
   await queue.send(0);
-  const [first] = await collect(db.keyspace('@queue:jobs').keys('body:'));
+  const [first] = await collect(db.keyspace('@queue:jobs').keys('schedule:'));
   await own.leaderOf(first!.key).kill();
   let failures = 0;
   while (failures <= QUEUE_SHARDS && !(await queue.send(1).catch(() => null))) failures++;

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { CLIENT_ID_BYTES, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
+import { MANAGED_PREFIXES } from '../../common/managed-keyspaces.ts';
 import { createConnector, grpcConnector } from '../../wire/dial/index.ts';
 import {
   allowManyListeners,
@@ -36,7 +37,7 @@ import {
   WatchSlots,
 } from '../features/index.ts';
 import { ConsumerGroup } from '../groups/index.ts';
-import { KEYSPACE_PREFIXES, type QueueOptions } from '../messages/index.ts';
+import type { QueueOptions } from '../messages/index.ts';
 import { Queue } from '../queues/index.ts';
 import { Snapshot, type SnapshotOptions } from '../transactions/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
@@ -188,7 +189,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * for (const name of await db.queues()) console.log(name, await db.queue(name).stats());
    */
   queues(options: KeyspacesOptions = {}): Promise<string[]> {
-    return this.#namesAfter(KEYSPACE_PREFIXES.queue, options);
+    return this.#namesAfter(MANAGED_PREFIXES.queue, options);
   }
 
   /**
@@ -209,7 +210,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * for (const name of await db.groups()) console.log(name, (await db.group(name).stats())?.lag);
    */
   groups(options: KeyspacesOptions = {}): Promise<string[]> {
-    return this.#namesAfter(KEYSPACE_PREFIXES.group, options);
+    return this.#namesAfter(MANAGED_PREFIXES.group, options);
   }
 
   async #namesAfter(prefix: string, options: KeyspacesOptions): Promise<string[]> {

@@ -37,6 +37,7 @@ export class Consumer {
   readonly done: Promise<void>;
   readonly #settings: ConsumerSettings;
   readonly #slots: HandlerSlots;
+  readonly #crashSlot = new HandlerSlots(1);
   readonly #stopController = new AbortController();
   readonly #readings = new Map<number, Reading>();
   readonly #created: Promise<Definition>;
@@ -142,6 +143,7 @@ export class Consumer {
     const scope = {
       settings,
       slots: this.#slots,
+      crashSlot: this.#crashSlot,
       member,
       lostSignal,
       leaveSignal: leaving.signal,

@@ -20,6 +20,8 @@ const UNFINISHED = 'the last attempt did not finish; its process may have crashe
 export interface ReaderScope {
   readonly settings: ConsumerSettings;
   readonly slots: HandlerSlots;
+  /** Changes that were running during a crash take turns here, so that the guilty one does not hit the others again. */
+  readonly crashSlot: HandlerSlots;
   /** The id of this process in the group. */
   readonly member: string;
   /** Aborted when the membership's lease is lost, or the client closes. */
@@ -129,9 +131,10 @@ export class PartitionReader {
         return true;
       }
       if (before.retryAt > 0) await this.#waitUntil(ownership, before.retryAt);
-      const isHandled = await this.#scope.slots.run(
-        async () => !this.#signal.aborted && this.#attempt(ownership, item, before),
-      );
+      const { slots, crashSlot } = this.#scope;
+      const attempt = (): Promise<boolean> =>
+        slots.run(async () => !this.#signal.aborted && this.#attempt(ownership, item, before));
+      const isHandled = await (before.error === UNFINISHED ? crashSlot.run(attempt) : attempt());
       if (isHandled || this.#signal.aborted) return isHandled;
     }
   }
@@ -198,7 +201,7 @@ export class PartitionReader {
     const { key, version, expiresAt, transaction = '' } = change;
     const id = newId();
     const row = {
-      ...{ id, attempts: count, time: ownership.clock.earliest(), group: '', sequence: 0, error },
+      ...{ id, attempts: count, time: ownership.clock.earliest(), body: null, group: '', sequence: 0, error },
       change: { type, key, version, partition, expiresAt, initial, transaction },
     };
     await ownership.store({ ...ownership.offset, position, attempts: null }, (rows) => {

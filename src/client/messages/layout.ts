@@ -5,13 +5,13 @@
  * INVARIANT: a message has exactly one of these rows at any time: due, claim, next or dead.
  */
 
+import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { QUEUE_NAME_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
+import { managedKeyspace } from '../../common/managed-keyspaces.ts';
 import { invalid, isWellFormed } from '../calls/index.ts';
-
-/** The names of the keyspaces of queues and consumer groups begin with these prefixes. */
-export const KEYSPACE_PREFIXES = { queue: '@queue:', group: '@group:' } as const;
+import type { Body } from './row-editor.ts';
 
 /** The keys that a sender reads begin with this prefix. None of them holds the value of a message. */
 export const SENDER_PREFIX = 'meta:';
@@ -19,6 +19,12 @@ export const SENDER_PREFIX = 'meta:';
 export const DEAD_PREFIX = 'dead:';
 /** The keys of the messages that wait for an earlier message of their group begin with this prefix. */
 export const NEXT_PREFIX = 'next:';
+
+/**
+ * A value up to this size is stored in the message's state row, which saves two writes and a read. A larger one has
+ * a row of its own, because every step rewrites the state row, and every consumer receives it.
+ */
+export const INLINE_BYTES_MAX = 512;
 
 const ROW_FORMAT = 1;
 /** The number of base-36 digits of a time in a key. They last until the year 5188. */
@@ -45,6 +51,8 @@ export interface MessageRow {
    * became a dead letter.
    */
   readonly time: number;
+  /** The value of the message, or null if it is in a body row. */
+  readonly body: Body | null;
   /** The message's group, or the empty string. */
   readonly group: string;
   /** The position of the message among the unfinished messages of its group. */
@@ -58,9 +66,9 @@ export interface MessageRow {
  * Returns the keyspace of a queue or a consumer group.
  * @throws RingkeepError INVALID_ARGUMENT for a bad name
  */
-export function keyspaceOf(kind: keyof typeof KEYSPACE_PREFIXES, name: string): string {
+export function keyspaceOf(kind: 'queue' | 'group', name: string): string {
   checkText(`the name of a ${kind}`, name, QUEUE_NAME_BYTES_MAX);
-  return KEYSPACE_PREFIXES[kind] + name;
+  return managedKeyspace({ kind, name });
 }
 
 /** Throws INVALID_ARGUMENT unless `text` is a string of 1 to `bytesMax` bytes of UTF-8. */
@@ -100,9 +108,14 @@ export function partitionOfShard(shard: number, partitions: number): number {
   return partitionOf(Buffer.from(tagOf(shard)), partitions);
 }
 
+/** The last result of `timeText`. Consecutive messages mostly have the same time, and spelling it is slow. */
+let lastTime = { time: Number.NaN, text: '' };
+
 /** Spells a time, in ms, so that times sort as text. */
 export function timeText(time: number): string {
-  return Math.floor(time).toString(36).padStart(TIME_DIGITS, '0');
+  if (time !== lastTime.time)
+    lastTime = { time, text: Math.floor(time).toString(36).padStart(TIME_DIGITS, '0') };
+  return lastTime.text;
 }
 
 /** The keys of one shard. Text of users comes after the hash tag, so its braces have no effect. */
@@ -170,24 +183,36 @@ export function keysOf(shard: number): ShardKeys {
 }
 
 /** Returns the stored form of a row: a list that begins with the format's number, and ends early if it can. */
-export function packRow({ id, attempts, time, group, sequence, error, change }: MessageRow): unknown[] {
-  const isPlain = group === '' && error === '' && change === null;
-  return isPlain
-    ? withFormat(id, attempts, time)
-    : withFormat(id, attempts, time, group, sequence, error, change);
+export function packRow({ id, attempts, time, body, group, sequence, error, change }: MessageRow): unknown[] {
+  const fields = withFormat(id, attempts, time, body?.codec ?? 0, body?.value ?? null);
+  if (group !== '' || error !== '' || change !== null) fields.push(group, sequence, error, change);
+  return fields;
 }
 
 /**
  * Reverses `packRow`.
  * @throws RingkeepError FORMAT_TOO_NEW, or INVALID_ARGUMENT for a value that no queue has written
  */
-export function unpackRow(key: string, value: unknown): MessageRow {
-  const [id, attempts, time, group = '', sequence = 0, error = '', change = null] = checkFormat(key, value);
+export function unpackRow(key: string, stored: unknown): MessageRow {
+  const [id, attempts, time, codec, value, group = '', sequence = 0, error = '', change = null] = checkFormat(
+    key,
+    stored,
+  );
   const isValid =
     [id, group, error].every((text) => typeof text === 'string') &&
-    [attempts, time, sequence].every(Number.isSafeInteger);
+    [attempts, time, codec, sequence].every(Number.isSafeInteger) &&
+    (value === null || isUint8Array(value));
   if (!isValid) throw foreignRowError(key);
-  return { id, attempts, time, group, sequence, error, change } as MessageRow;
+  return {
+    id,
+    attempts,
+    time,
+    body: value && { codec, value },
+    group,
+    sequence,
+    error,
+    change,
+  } as MessageRow;
 }
 
 /** Returns the fields of a stored list after its format's number. Throws like `unpackRow`. */

@@ -1,6 +1,6 @@
 /** Reads and writes the rows of a queue or a consumer group within one attempt of a transaction. */
 
-import type { Condition, TransactionItem } from '../../wire/protocol/index.ts';
+import type { Condition, PutOperation, TransactionItem } from '../../wire/protocol/index.ts';
 import { CODEC_TAGS, decodeOrBytes, encodeValue, type StoredEntry } from '../calls/index.ts';
 
 /** The value of a message as it is stored. */
@@ -40,28 +40,33 @@ export class RowEditor {
   }
 
   put(key: string, value: unknown, required?: Requirement, ttlMs = 0): void {
-    const put = { value: encodeValue('msgpack', value), codec: CODEC_TAGS.msgpack, ttlMs };
-    this.#write({ key: Buffer.from(key), condition: conditionOf(required), operation: 'put', put });
+    this.#put(key, { value: encodeValue('msgpack', value), codec: CODEC_TAGS.msgpack, ttlMs }, required);
   }
 
   putBody(key: string, { codec, value }: Body): void {
-    this.#write({
+    this.#put(key, { value, codec, ttlMs: 0 });
+  }
+
+  #put(key: string, put: PutOperation, required?: Requirement): void {
+    const keyspace = this.#keyspace;
+    this.#transaction.write({
+      keyspace,
       key: Buffer.from(key),
-      condition: null,
+      condition: conditionOf(required),
       operation: 'put',
-      put: { value, codec, ttlMs: 0 },
+      put,
     });
   }
 
   delete(key: string, required?: Requirement): void {
-    this.#write({ key: Buffer.from(key), condition: conditionOf(required), operation: 'delete', delete: {} });
+    const keyspace = this.#keyspace;
+    const condition = conditionOf(required);
+    this.#transaction.write({ keyspace, key: Buffer.from(key), condition, operation: 'delete', delete: {} });
   }
 
   check(key: string, required: Requirement): void {
-    this.#write({ key: Buffer.from(key), condition: conditionOf(required), operation: 'check', check: {} });
-  }
-
-  #write(item: Omit<TransactionItem, 'keyspace'>): void {
-    this.#transaction.write(Object.assign(item, { keyspace: this.#keyspace }));
+    const keyspace = this.#keyspace;
+    const condition = conditionOf(required);
+    this.#transaction.write({ keyspace, key: Buffer.from(key), condition, operation: 'check', check: {} });
   }
 }

@@ -7,7 +7,7 @@
  */
 
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
-import { keysOf, type MessageRow, packRow, shardOf, unpackRow } from './layout.ts';
+import { INLINE_BYTES_MAX, keysOf, type MessageRow, packRow, shardOf, unpackRow } from './layout.ts';
 import type { ShardClocks } from './log-clock.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { RowEditor } from './row-editor.ts';
@@ -98,12 +98,23 @@ export function sendStep(shard: number, message: Outgoing): Step<SendReceipt> {
       const { rows } = scope;
       const firstId = marker === null ? undefined : await rows.get(marker);
       if (firstId !== undefined) return { id: String(firstId), repeated: true };
-      rows.putBody(keysOf(shard).body(id), body);
-      if (marker !== null) rows.put(marker, id, undefined, IDEMPOTENCY_MS);
+      const isInline = body.value.length <= INLINE_BYTES_MAX;
+      if (!isInline) rows.putBody(keysOf(shard).body(id), body);
       const time = timeAfter(scope, delayMs);
-      const row = { id, attempts: 0, time, group, sequence: 0, error: '', change: null };
+      const row = {
+        id,
+        attempts: 0,
+        time,
+        body: isInline ? body : null,
+        group,
+        sequence: 0,
+        error: '',
+        change: null,
+      };
       if (group === '') schedule(scope, row);
       else await joinGroup(scope, row);
+      // The marker may lie in another partition. As the first write, it would make that partition the home.
+      if (marker !== null) rows.put(marker, id, undefined, IDEMPOTENCY_MS);
       return { id, repeated: false };
     },
   };
@@ -143,7 +154,7 @@ export function acknowledgeStep(claim: Located): Step<void> {
   const { shard, key, row } = claim;
   const apply = async (scope: StepScope): Promise<void> => {
     scope.rows.delete(key, 'exists');
-    scope.rows.delete(keysOf(shard).body(row.id));
+    if (row.body === null) scope.rows.delete(keysOf(shard).body(row.id));
     if (row.group !== '') await leaveGroup(scope, row);
   };
   return { guard: key, reads: readsToLeave(claim), bytes: 0, apply };
@@ -185,7 +196,7 @@ export function resendStep({ shard, key, row }: Located): Step<void> {
 export function discardStep({ shard, key, row }: Located): Step<void> {
   const apply = ({ rows }: StepScope): void => {
     rows.delete(key, 'exists');
-    rows.delete(keysOf(shard).body(row.id));
+    if (row.body === null) rows.delete(keysOf(shard).body(row.id));
   };
   return { guard: key, reads: NO_READS, bytes: 0, apply };
 }

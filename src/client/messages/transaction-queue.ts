@@ -52,8 +52,8 @@ export class TransactionQueue<T = unknown> {
   }
 
   /**
-   * Buffers a message until the commit. It counts as two of the transaction's writes, and as one more read and
-   * write for each of the options `group` and `idempotencyKey`. A message whose idempotency key has been used is
+   * Buffers a message until the commit. It counts as one of the transaction's writes, and as one more each for a
+   * value above 512 bytes, a `group` and an `idempotencyKey`. A message whose idempotency key has been used is
    * dropped, and the transaction commits without it.
    *
    * @throws RingkeepError INVALID_ARGUMENT or VALUE_TOO_LARGE

@@ -2,7 +2,7 @@
 
 import { QUEUE_SHARDS } from '../../common/limits.ts';
 import { decodeOrBytes, invalid } from '../calls/index.ts';
-import { getStored } from '../features/index.ts';
+import { getStored, type KeyspaceContext } from '../features/index.ts';
 import {
   acknowledgeStep,
   type Body,
@@ -81,6 +81,13 @@ export class Claim implements Located {
   async #commit(step: Step): Promise<boolean> {
     return (await this.#writer.commit('settle', this.shard, step)) !== REFUSED;
   }
+}
+
+/** Resolves with the value of a message, or with null if its body row is missing. */
+export async function readBody(context: KeyspaceContext, { shard, row }: Located): Promise<Body | null> {
+  if (row.body !== null) return row.body;
+  const { found, codec, value } = await getStored(context, keysOf(shard).body(row.id), {});
+  return found ? { codec, value } : null;
 }
 
 /** A claim with the value of its message. */

@@ -2,18 +2,18 @@
 
 import { asBuffer } from '../../common/bytes.ts';
 import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
-import { getStored, type KeyspaceContext, type ScanOptions, scanStored } from '../features/index.ts';
+import { type KeyspaceContext, type ScanOptions, scanStored } from '../features/index.ts';
 import {
   type Body,
   DEAD_PREFIX,
   discardStep,
-  keysOf,
   type Located,
   resendStep,
   type Step,
   shardOf,
   unpackRow,
 } from '../messages/index.ts';
+import { readBody } from './claim.ts';
 import { writerOf } from './registry.ts';
 import { REFUSED } from './step-batcher.ts';
 
@@ -96,12 +96,12 @@ export class DeadLetters<T = unknown> {
       ...(after !== undefined && { gt: `${DEAD_PREFIX}${checkId(after)};` }),
       ...(limit !== undefined && { limit }),
     };
-    for await (const { shard, row } of this.#scan(DEAD_PREFIX, bounds)) {
-      const { id, group, change, attempts, error, time: failedAt } = row;
-      const { found, codec, value } = await getStored(this.#context, keysOf(shard).body(id), {});
+    for await (const letter of this.#scan(DEAD_PREFIX, bounds)) {
+      const { id, group, change, attempts, error, time: failedAt } = letter.row;
+      const body = (change?.type ?? 'put') === 'put' ? await readBody(this.#context, letter) : null;
       yield {
         id,
-        value: found && (change?.type ?? 'put') === 'put' ? { codec, value } : undefined,
+        value: body ?? undefined,
         group: group || null,
         change: change && {
           type: change.type,

@@ -7,7 +7,7 @@
 
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import { allowManyListeners } from '../calls/index.ts';
-import { getStored, type KeyspaceContext } from '../features/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
 import {
   claimStep,
   deadLetterStep,
@@ -18,7 +18,8 @@ import {
   shardClocksOf,
 } from '../messages/index.ts';
 import { isFatal, retryTransient } from './background.ts';
-import { Claim, type Delivery } from './claim.ts';
+import { Claim, type Delivery, readBody } from './claim.ts';
+import { HeldClaims, isClaim } from './held-claims.ts';
 import type { QueueWriter } from './queue-writer.ts';
 import { ShardFeed } from './shard-feed.ts';
 import type { Candidate } from './shard-window.ts';
@@ -59,8 +60,7 @@ export class Receiver {
   readonly #clocks: ShardClocks;
   readonly #stopController = new AbortController();
   readonly #subscribers = new Set<Subscriber>();
-  /** The keys of the claims whose handlers run in this process, which it must not take over itself. */
-  readonly #held = new Set<string>();
+  readonly #held = new HeldClaims();
   /** The shards in which a write has failed, until one succeeds. A claim there would block a handler's slot. */
   readonly #suspended = new Set<number>();
   #startedAt: number | null = null;
@@ -112,7 +112,8 @@ export class Receiver {
     const deliveries: Promise<Delivery | null>[] = [];
     if (this.isStopped || this.#isStarting()) return deliveries;
     while (deliveries.length < count) {
-      const chosen = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length));
+      const rows = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length), policy);
+      const chosen = hold ? this.#held.separate(rows, policy) : rows;
       if (chosen.length === 0) {
         this.#wakeForNextRow();
         break;
@@ -126,7 +127,7 @@ export class Receiver {
 
   /** Lets this process take a claim over like any other, if it still exists when it expires. */
   release({ shard, key }: Pick<Claim, 'shard' | 'key'>): void {
-    this.#held.delete(key);
+    if (this.#held.delete(key)) for (const { window } of this.#feeds) window?.recheckClaims();
     this.#feeds[shard]!.window?.release(key);
   }
 
@@ -140,9 +141,11 @@ export class Receiver {
     return leftMs > 0;
   }
 
-  #available({ shard, window }: ShardFeed, count: number): Candidate[] {
+  #available({ shard, window }: ShardFeed, count: number, policy: ClaimPolicy): Candidate[] {
     if (window === null || this.#suspended.has(shard) || this.#writer.isClaimSlow(shard)) return [];
-    return window.available(count, this.#clocks.of(shard).earliest(), this.#held);
+    return window.available(count, this.#clocks.of(shard).earliest(), (claim) =>
+      this.#held.allows(claim, policy),
+    );
   }
 
   get #isContended(): boolean {
@@ -150,15 +153,15 @@ export class Receiver {
   }
 
   /** Returns up to `count` rows of one shard, which one transaction can claim together. */
-  #choose(count: number): Candidate[] {
-    const firsts = this.#feeds.flatMap((feed) => this.#available(feed, 1));
+  #choose(count: number, policy: ClaimPolicy): Candidate[] {
+    const firsts = this.#feeds.flatMap((feed) => this.#available(feed, 1, policy));
     if (firsts.length === 0) return firsts;
     if (!this.#isContended) {
       const oldest = firsts.reduce((one, other) => (rankOf(other) < rankOf(one) ? other : one));
-      return this.#available(this.#feeds[oldest.shard]!, count);
+      return this.#available(this.#feeds[oldest.shard]!, count, policy);
     }
     const { shard } = firsts[Math.floor(Math.random() * firsts.length)]!;
-    const rows = this.#available(this.#feeds[shard]!, 4 * count);
+    const rows = this.#available(this.#feeds[shard]!, 4 * count, policy);
     const start = count * Math.floor(Math.random() * Math.ceil(rows.length / count));
     return rows.slice(start, start + count);
   }
@@ -166,7 +169,7 @@ export class Receiver {
   async #deliver(candidate: Candidate, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null> {
     const { shard, row } = candidate;
     const key = keysOf(shard).claim(`${row.id}.${newId()}`);
-    if (hold) this.#held.add(key);
+    if (hold) this.#held.add(key, candidate, policy);
     try {
       const delivery = await this.#claim(candidate, key, policy);
       if (delivery !== null) return delivery;
@@ -187,19 +190,18 @@ export class Receiver {
 
   async #claim(candidate: Candidate, key: string, policy: ClaimPolicy): Promise<Delivery | null> {
     const { shard, row, version } = candidate;
-    const readBody = () => getStored(this.#context, keysOf(shard).body(row.id), {});
     // A body never changes, so it can be read during the claim, unless that claim is likely to fail.
     const [claimed, earlyBody] = await Promise.all([
       this.#writer.commit('claim', shard, claimStep(candidate, version, key, policy.claimMs)),
-      this.#isContended ? undefined : readBody().catch(() => undefined),
+      this.#isContended ? undefined : readBody(this.#context, candidate).catch(() => undefined),
     ]);
     if (claimed === REFUSED) {
       this.#contendedUntil = performance.now() + CONTENDED_MS;
       return null;
     }
-    const body = earlyBody ?? (await readBody());
+    const body = earlyBody ?? (await readBody(this.#context, candidate));
     const isExhausted = isClaim(candidate) && row.attempts >= policy.attemptsMax;
-    if (body.found && !isExhausted) return { claim: new Claim(this.#writer, claimed), body };
+    if (body !== null && !isExhausted) return { claim: new Claim(this.#writer, claimed), body };
     const error = isExhausted
       ? 'the claim of the last attempt expired; its worker may have crashed'
       : 'the value of the message is missing; it was deleted, or only a part of the queue was restored';
@@ -283,10 +285,6 @@ export class Receiver {
     this.#stopController.abort();
     this.#timer?.cancel();
   }
-}
-
-function isClaim({ shard, key }: Candidate): boolean {
-  return key.startsWith(keysOf(shard).claims);
 }
 
 /** Returns a text by which the rows of all shards sort in the order of their delivery. */

@@ -86,9 +86,9 @@ export class ShardWindow {
     return low;
   }
 
-  /** Returns up to `count` rows that can be claimed at the time `now`: first the expired claims, except `held`. */
-  available(count: number, now: number, held: ReadonlySet<string>): Candidate[] {
-    const found = now < this.#firstExpiry ? [] : this.#expiredClaims(now, held).slice(0, count);
+  /** Returns up to `count` rows that can be claimed at the time `now`: first the expired claims that `allows` accepts. */
+  available(count: number, now: number, allows: (claim: Candidate) => boolean): Candidate[] {
+    const found = now < this.#firstExpiry ? [] : this.#expiredClaims(now, allows).slice(0, count);
     for (const candidate of this.#dues) {
       if (found.length === count) break;
       if (!candidate.isTaken && candidate.row.time <= now) found.push(candidate);
@@ -96,10 +96,15 @@ export class ShardWindow {
     return found;
   }
 
-  #expiredClaims(now: number, held: ReadonlySet<string>): Candidate[] {
-    const open = [...this.#claims.values()].filter(({ key, isTaken }) => !isTaken && !held.has(key));
+  #expiredClaims(now: number, allows: (claim: Candidate) => boolean): Candidate[] {
+    const open = [...this.#claims.values()].filter((claim) => !claim.isTaken && allows(claim));
     this.#firstExpiry = open.reduce((first, { row }) => Math.min(first, row.time), Number.POSITIVE_INFINITY);
     return open.filter(({ row }) => row.time <= now);
+  }
+
+  /** Makes the next call of `available` look at all claims, because it may accept more of them. */
+  recheckClaims(): void {
+    if (this.#claims.size > 0) this.#firstExpiry = 0;
   }
 
   /** Makes a row available again: after a claim that has failed, or when this process has given up its own. */

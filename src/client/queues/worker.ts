@@ -32,6 +32,23 @@ export interface WorkerSettings<Item> extends RetryPolicy {
   onError(error: unknown, item?: Item): void;
 }
 
+/** The fields that every handler receives. A getter on a prototype costs nothing per message. */
+class HandlerArgument implements Completable {
+  readonly attempt: number;
+  readonly complete: Completable['complete'];
+  readonly #keeper: ClaimKeeper;
+
+  constructor({ row }: Claim, { complete }: Completion, keeper: ClaimKeeper) {
+    this.attempt = row.attempts;
+    this.complete = complete;
+    this.#keeper = keeper;
+  }
+
+  get signal(): AbortSignal {
+    return this.#keeper.signal;
+  }
+}
+
 /**
  * A running consumer of a queue. It survives failovers and outages, and keeps the process alive until it is closed.
  *
@@ -195,14 +212,7 @@ export class Worker {
       keeper.stop();
       return value;
     });
-    const item: Completable = {
-      ...settings.describe(delivery),
-      attempt: claim.row.attempts,
-      complete: completion.complete,
-      get signal() {
-        return keeper.signal;
-      },
-    };
+    const item = Object.assign(new HandlerArgument(claim, completion, keeper), settings.describe(delivery));
     this.#keepers.add(keeper);
     const failure = await completion.run(() => settings.handler(item));
     this.#keepers.delete(keeper);

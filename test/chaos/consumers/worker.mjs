@@ -5,7 +5,6 @@
  */
 import { createHash } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from 'ringkeep';
 
 const { seed, queue, group, collection, indexes, documents, claimMs, attemptsMax } = JSON.parse(
@@ -41,8 +40,6 @@ function editDocument(tx, name) {
 async function handle(kind, name, { value, attempt, complete }, apply) {
   if (value.poison === 'throws') throw new Error('poison');
   if (value.poison === 'kills') {
-    // A crash costs every running handler an attempt. The random wait keeps it from hitting the same ones each time.
-    await delay(300 + 700 * Math.random());
     say(`${kind} killed its worker`);
     process.kill(process.pid, 'SIGKILL');
   }

@@ -40,8 +40,11 @@ export function changesOf(
     const omitsValue = stored === null || touched || keysOnly;
     const { value, codec } = omitsValue ? { value: NO_BYTES, codec: 0 } : toClientValue(stored);
     const expiresAt = stored?.expiresAt ?? 0;
+    // An object spread would take more time than the rest of this loop.
+    const parts = splitUserKey(key);
     changes.push({
-      ...splitUserKey(key),
+      keyspace: parts.keyspace,
+      key: parts.key,
       version,
       deleted: stored === null,
       value,

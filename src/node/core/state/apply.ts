@@ -243,11 +243,13 @@ export function commandDependencies(command: Command): readonly Dependency[] {
     return [{ key: command.record, needsBytes: true }, ...commandDependencies(command.write)];
   if (command.kind === 'finish' && command.vote > 0)
     return [{ key: preparedRowKey(command.id), needsBytes: true }];
-  if ('items' in command)
-    return command.items.some(dependsOnValue) ? command.items.flatMap(commandDependencies) : NO_DEPENDENCIES;
-  if (!('key' in command) || !dependsOnValue(command)) return NO_DEPENDENCIES;
+  if ('items' in command) return command.items.filter(dependsOnValue).map(dependencyOf);
+  return 'key' in command && dependsOnValue(command) ? [dependencyOf(command)] : NO_DEPENDENCIES;
+}
+
+function dependencyOf({ key, kind }: KeyCommand): Dependency {
   // A touch rewrites the whole value with a new expiry time, so it needs the value's bytes.
-  return [{ key: command.key, needsBytes: command.kind === 'touch' }];
+  return { key, needsBytes: kind === 'touch' };
 }
 
 /**

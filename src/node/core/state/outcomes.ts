@@ -64,8 +64,9 @@ export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buff
   for (const { key, stored } of visible) {
     // The effects are in the order of the commands, and use the same key objects as the commands, so keys are
     // compared by identity.
-    const position = commands.findIndex((command, index) => index >= at && command.key === key);
-    if (position >= 0) at = position + 1;
+    let position = at;
+    while (position < commands.length && commands[position]!.key !== key) position++;
+    if (position < commands.length) at = position + 1;
     const kind = commands[position]?.kind;
     // If the effect is what its command asked for, the row only refers to the command, whose data is in the
     // log. If the key of a put or touch was removed instead, because it had expired, the row must contain the
@@ -122,7 +123,12 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
   }
   const { command } = entry;
   if (command.kind !== 'commit' && command.kind !== 'finish') return effects;
-  return effects.map((effect) => ({ ...effect, transaction: command.id }));
+  return effects.map(({ key, stored, touched = false }) => ({
+    key,
+    stored,
+    touched,
+    transaction: command.id,
+  }));
 }
 
 /** Returns the effect of a successful put, delete or touch. */
