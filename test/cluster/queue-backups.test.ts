@@ -200,12 +200,12 @@ it('warns before a restore that can break a queue, a group or a collection', asy
     ['--keep-existing', all('merges the backup into the existing keys of')],
     ['--overwrite', all('merges the backup into the existing keys of')],
     ['--partitions 1 --overwrite', all(PARTIAL)],
-    ['--keyspace @queue:jobs --prefix body: --clean', [`${PARTIAL} the queue "jobs"`]],
+    ['--keyspace @queue:jobs --prefix schedule: --clean', [`${PARTIAL} the queue "jobs"`]],
     ['--keyspace= --as-keyspace @collection:new', [`${PARTIAL} the collection "new"`]],
     ['--keyspace @queue:jobs --clean', ['restores, without the other keyspaces, the queue "jobs"']],
     ['--clean --salvage', ['restores the group "totals"']],
     ['--keyspace @collection:users --as-keyspace @collection:before', []],
-    ['--keyspace @queue:jobs --prefix body: --as-keyspace bodies', []],
+    ['--keyspace @queue:jobs --prefix schedule: --as-keyspace bodies', []],
     ['--keyspace= --overwrite', []],
   ] as const)
     expect(await causesOf(flags), flags).toEqual(causes);

@@ -127,7 +127,7 @@ describe('queue', () => {
   it('lists the other queues if one is damaged, and exits with 1', async () => {
     await db.queue('mail').send(1);
     await db.queue('broken').send(1);
-    const [, due] = await collect(db.keyspace('@queue:broken').keys());
+    const [due] = await collect(db.keyspace('@queue:broken').keys('schedule:'));
     await db.keyspace('@queue:broken').put(due!.key.replace(':due:', ':claim:'), 'foreign');
     const { status, stdout, stderr } = await run('queue');
     expect(cellsOf(stdout).slice(1)).toEqual([
