@@ -10,8 +10,9 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Level } from 'level';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { BlockLoader } from '../../src/node/store/block-cache.ts';
 import type { Store, StoreRow, StoreView } from '../../src/node/store/contract.ts';
 import { type LevelStore, openLevelStore } from '../../src/node/store/level-store.ts';
 import { call, temporaryDirectory } from './callbacks.ts';
@@ -360,4 +361,27 @@ describe('LevelStore on disk', () => {
     expect(batchBytes).toBe(40 * 100_000 + 10 * (2 + 1) + 30 * (3 + 2));
     await close(store);
   });
+});
+
+it('reads each block once for concurrent gets that wait for a worker thread', async () => {
+  const directory = temporaryDirectory();
+  onTestFinished(directory.remove);
+  const keys = Array.from({ length: 200 }, (_, number) => `key ${number}`);
+  const writer = await open(directory.path);
+  await write(writer, ...keys.map((key) => put(key, key)));
+  await close(writer);
+  const store = await open(directory.path);
+  const offsets: number[] = [];
+  const spy = vi.spyOn(BlockLoader.prototype, 'read').mockImplementation((file, offset, length) => {
+    offsets.push(offset);
+    return file.read(Buffer.alloc(length), offset);
+  });
+  onTestFinished(() => spy.mockRestore());
+  const values = await Promise.all(
+    keys.map((key) => call<Uint8Array | undefined>((done) => store.get(bytes(key), done))),
+  );
+  await close(store);
+  expect(values.map(text)).toEqual(keys);
+  expect(offsets.length).toBeGreaterThan(0);
+  expect(offsets).toEqual([...new Set(offsets)]);
 });

@@ -54,6 +54,11 @@ export class Table {
   readonly #layout: TableLayout;
   readonly #caches: TableCaches;
   readonly #cached = new Map<number, CachedBlock>();
+  /**
+   * The blocks that a worker thread is reading, by offset. Without this, each of many concurrent gets would read,
+   * verify and decompress the same large index block, and the delay would let even more gets pile up.
+   */
+  readonly #loading = new Map<number, Promise<Buffer>>();
   #refCount = 0;
 
   constructor(file: OpenFile, entry: TableEntry, layout: TableLayout, caches: TableCaches) {
@@ -137,11 +142,19 @@ export class Table {
       cached.used = true;
       return cached.contents;
     }
+    const { offset } = block;
+    const loading = blocking ? undefined : this.#loading.get(offset);
+    if (loading !== undefined) return loading;
     const isTransient = cache?.admitsNext() === false;
     const loaded = this.#caches.loader.load(this.file, block, blocking, isTransient);
-    return cache === null || isTransient
-      ? loaded
-      : andThen(loaded, (contents) => cache.add(this.#cached, block.offset, contents));
+    const result =
+      cache === null || isTransient
+        ? loaded
+        : andThen(loaded, (contents) => cache.add(this.#cached, offset, contents));
+    if (!(result instanceof Promise)) return result;
+    const shared = result.finally(() => this.#loading.delete(offset));
+    this.#loading.set(offset, shared);
+    return shared;
   }
 }
 

@@ -229,6 +229,8 @@ export class Machine {
   /** The index of the last entry whose effects have been submitted to the store. */
   #submittedIndex: number;
   #waitsForFetch = false;
+  /** The decided index at which the values for later entries were last requested. */
+  #fetchedAheadAt = -1;
   #closed = false;
   /** The index, epoch and log time of the last decided entry. */
   mark: AppliedMark;
@@ -332,6 +334,9 @@ export class Machine {
    * `limit`. This matters for entries recovered at startup, whose values were never prefetched.
    */
   #fetchAhead(log: ReplicaLog, limit: number): void {
+    // Every value that arrives resumes the machine. Going through the entries each time would take quadratic time.
+    if (this.#fetchedAheadAt === this.mark.index) return;
+    this.#fetchedAheadAt = this.mark.index;
     for (let index = this.mark.index + 2; index <= limit; index++)
       this.#ensureAllFetched(
         entryDependencies(entryOf(log.at(index)!)).filter(({ needsBytes }) => !needsBytes),
