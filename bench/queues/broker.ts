@@ -9,8 +9,8 @@ export interface ConsumeOptions {
 
 /** A running worker. */
 export interface Consumer {
-  /** Stops the worker, and resolves with the time by which its last acknowledgement was stored, in monotonic ms. */
-  close(): Promise<number>;
+  /** Stops the worker, and resolves when its last acknowledgement is stored. */
+  close(): Promise<void>;
 }
 
 /** One queue. Its sender and its worker use separate connections. */

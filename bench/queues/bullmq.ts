@@ -5,28 +5,29 @@ import { freePorts } from '../compare/processes.ts';
 import { startRedisServer } from '../compare/redis.ts';
 import { RedisConnection } from '../compare/redis-client.ts';
 import { missingPrograms, type SystemContext, waitFor } from '../compare/system.ts';
-import { monotonicMs } from '../load/monotonic.ts';
 import type { Broker, Channel } from './broker.ts';
+
+/** BullMQ is faster with several workers of this concurrency than with one that has all slots. */
+const WORKER_CONCURRENCY = 32;
 
 function openChannel(port: number, name: string): Channel {
   // Given options instead of a client, each Queue and each Worker opens connections of its own.
-  // Automatic pipelining combines concurrent commands into one socket write, as Ringkeep's SDK does.
-  const connection = { host: '127.0.0.1', port, enableAutoPipelining: true };
+  const connection = { host: '127.0.0.1', port };
   const queue = new Queue<string>(name, { connection, defaultJobOptions: { removeOnComplete: true } });
   // Without a listener, BullMQ prints connection errors. A send that they affect rejects.
   queue.on('error', () => {});
   return {
     send: (payload) => queue.add('message', payload),
     consume(handle, { concurrency, onError }) {
-      let completedAt = monotonicMs();
-      const worker = new Worker<string>(name, async (job) => handle(job.data), { connection, concurrency });
-      worker.on('error', onError);
-      worker.on('failed', (_job, error) => onError(error));
-      // The time that BullMQ takes to close its connections does not count against it.
-      worker.on('completed', () => {
-        completedAt = monotonicMs();
+      const workers = Array.from({ length: Math.ceil(concurrency / WORKER_CONCURRENCY) }, (_, number) => {
+        const options = {
+          connection,
+          concurrency: Math.min(WORKER_CONCURRENCY, concurrency - number * WORKER_CONCURRENCY),
+        };
+        const worker = new Worker<string>(name, async (job) => handle(job.data), options);
+        return worker.on('error', onError).on('failed', (_job, error) => onError(error));
       });
-      return { close: () => worker.close().then(() => completedAt) };
+      return { close: async () => void (await Promise.all(workers.map((worker) => worker.close()))) };
     },
     countMessages: async () =>
       Object.values(await queue.getJobCounts()).reduce((sum, count) => sum + count, 0),

@@ -1,6 +1,5 @@
 /** The bookkeeping and the arithmetic of the queues study, on a queue in memory. */
 import { expect, it } from 'vitest';
-import { monotonicMs } from '../load/monotonic.ts';
 import type { Channel } from './broker.ts';
 import { summarizePace } from './depth.ts';
 import { Ledger, numberOf, PAYLOAD_BYTES } from './ledger.ts';
@@ -25,7 +24,7 @@ function createChannel(overrides: Partial<Channel> = {}): Channel & { readonly b
     },
     consume(handler) {
       handle = handler;
-      return { close: async () => monotonicMs() };
+      return { close: async () => {} };
     },
     countMessages: async () => backlog,
     close: async () => {},
@@ -58,15 +57,17 @@ it('bounds the backlog, also with more senders than it has room for', async () =
   expect(values.errors).toBe(0);
 });
 
-it('divides the messages by the time until the last acknowledgement', async () => {
+it('counts only the messages that are handled during the window', async () => {
+  let sent = 0;
   const channel = createChannel();
-  const lateMs = 1e9;
-  const consume: Channel['consume'] = (...args) => {
-    channel.consume(...args);
-    return { close: async () => monotonicMs() + lateMs };
+  const send: Channel['send'] = (...args) => {
+    sent++;
+    return channel.send(...args);
   };
-  const { values } = await measureThroughput({ ...channel, consume }, LOAD, WINDOW);
-  expect(values.throughput! / values.messages! / (1_000 / lateMs)).toBeCloseTo(1);
+  const { values } = await measureThroughput({ ...channel, send }, LOAD, WINDOW);
+  expect(values.messages).toBeGreaterThan(0);
+  expect(values.messages).toBeLessThan(sent);
+  expect(values.throughput).toBeLessThanOrEqual((values.messages! * 1_000) / (WINDOW.durationMs - 2));
 });
 
 it('fails if a handled message stays in the queue, or lacks its write', async () => {

@@ -13,8 +13,8 @@ export interface Window {
 }
 
 /**
- * Measures messages per second, with as many handlers as senders. The time runs from the first send into an empty
- * queue until the last acknowledgement is stored, so work that a system leaves for later is included.
+ * Measures messages per second in a steady state, with as many handlers as senders. The load continues from the
+ * warm-up into the window, because BullMQ fills its slots one at a time after its queue has been empty.
  */
 export async function measureThroughput(
   channel: Channel,
@@ -23,18 +23,28 @@ export async function measureThroughput(
 ): Promise<Measurement> {
   const traffic = new Traffic(channel, load.groups);
   const worker = traffic.consume(load.concurrency);
-  const runUntil = async (endAt: number): Promise<void> => {
-    await traffic.sendWhile(load, () => monotonicMs() < endAt);
-    await traffic.drain();
+  const { ledger } = traffic;
+  const sample = (): { at: number; handled: number } => ({
+    at: monotonicMs(),
+    handled: ledger.issued - ledger.backlog,
+  });
+  let isRunning = true;
+  const measure = async (): Promise<{ throughput: number; messages: number }> => {
+    await delay(warmUpMs);
+    const from = sample();
+    await delay(durationMs);
+    const { at, handled } = sample();
+    isRunning = false;
+    return {
+      throughput: ((handled - from.handled) * 1_000) / (at - from.at),
+      messages: handled - from.handled,
+    };
   };
-  await runUntil(monotonicMs() + warmUpMs);
-  const warmUpMessages = traffic.ledger.issued;
-  const from = monotonicMs();
-  await runUntil(from + durationMs);
-  const elapsedMs = (await worker.close()) - from;
+  const [values] = await Promise.all([measure(), traffic.sendWhile(load, () => isRunning)]);
+  await traffic.drain();
+  await worker.close();
   await traffic.verify();
-  const messages = traffic.ledger.issued - warmUpMessages;
-  return traffic.report({ throughput: (messages * 1_000) / elapsedMs, messages });
+  return traffic.report(values);
 }
 
 /**

@@ -1,6 +1,5 @@
 /** Connects the queues study to a Ringkeep cluster, with the SDK's default settings. */
 import { connect, type Message, type RingkeepClient } from '#src/client/index.ts';
-import { monotonicMs } from '../load/monotonic.ts';
 import type { Broker, Channel } from './broker.ts';
 import { numberOf } from './ledger.ts';
 
@@ -55,7 +54,7 @@ export class RingkeepBroker implements Broker {
           .queue<string>(name)
           .consume((message) => run(message, handle), { concurrency, onError });
         worker.done.catch(onError);
-        return { close: () => worker.close().then(monotonicMs) };
+        return worker;
       },
       async countMessages() {
         const { ready, delayed, active, dead } = await queue.stats();

@@ -63,10 +63,7 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
   }
   // Make commander accept the program's own options only before the command name. Otherwise
   // `put flag --version` would print the version, write nothing, and exit with 0.
-  const subcommands = program.commands.find((command) => command.name() === name)?.commands ?? [];
-  const takesText = subcommands.some(
-    (each) => each.name() === args[0] && each.registeredArguments.length > 0,
-  );
+  const takesText = name === 'queue' && args[0] === 'send';
   if (takesText || (invoked !== undefined && !/^(-V|--version)$/.test(args.join(' '))))
     program.enablePositionalOptions();
   return program;

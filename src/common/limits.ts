@@ -1024,6 +1024,8 @@ export const GROUP_LEASE_MS = 10_000;
 export const CONSUMER_CONCURRENCY_MAX = 4_096;
 /** The most messages that one HTTP request receives. Their values are in memory together. */
 export const RECEIVE_MESSAGES_MAX = 32;
+/** Such a request takes no further message beyond this size, because it reads the values before it reserves memory. */
+export const RECEIVE_BYTES_TARGET = 256 * 1024;
 /** The longest wait of an HTTP request for messages. Common proxies end a silent request after 30 s. */
 export const RECEIVE_WAIT_MS_MAX = 20_000;
 /** A dead letter keeps this many characters of its error. */

@@ -6,6 +6,11 @@
 /** A managed keyspace has the name of its queue, group or collection after one of these prefixes. */
 export const MANAGED_PREFIXES = { queue: '@queue:', group: '@group:', collection: '@collection:' } as const;
 
+/** The keys that a queue's sender reads begin with this prefix. None of them holds the value of a message. */
+export const SENDER_PREFIX = 'meta:';
+/** The keys of dead letters begin with this prefix. */
+export const DEAD_PREFIX = 'dead:';
+
 /** What a managed keyspace stores. Each kind is also the name of an option of `ringkeep role allow`. */
 export type ManagedKind = keyof typeof MANAGED_PREFIXES;
 

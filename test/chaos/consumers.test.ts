@@ -9,7 +9,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect, type IndexValue, type RingkeepClient } from '../../src/client/index.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
-import { collect, numbers } from '../support/consumers.ts';
+import { collect, numbers, soon } from '../support/consumers.ts';
 import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { SEED } from '../support/seed.ts';
 import { WorkerProcess } from '../support/worker-process.ts';
@@ -42,7 +42,7 @@ const RETENTION_BYTES = 4 * 1024 ** 3;
 /** Events that prove that the faults have hit work in progress. */
 const REQUIRED_EVENTS = [
   ...['message', 'change'].flatMap((kind) =>
-    ['redelivered', 'FENCED', 'threw', 'killed its worker'].map((event) => `${kind} ${event}`),
+    ['redelivered', 'FENCED', 'unknown', 'threw', 'killed its worker'].map((event) => `${kind} ${event}`),
   ),
   ...['send unknown', 'send repeated', 'duplicate refused'],
 ];
@@ -135,6 +135,7 @@ async function checkEffects(db: RingkeepClient): Promise<void> {
   });
   expect.soft(wrong, 'lanes with an effect that is missing, repeated or out of order').toEqual([]);
   expect.soft([messages.size, changes.size]).toEqual([LANES, LANES]);
+  await soon(() => db.count('seen:receipt:')).toBe(LANES);
 }
 
 /** Returns the number of dead letters. */
@@ -150,7 +151,15 @@ async function checkDeadLetters(db: RingkeepClient, rounds: readonly Round[]): P
     .soft(sorted(changes.map(({ change, value }) => [change!.key, value])), 'dead changes')
     .toEqual(sorted(poisoned.map(({ lane, poison }) => [`source:{${lane}}:poison`, { poison }])));
   const letters = [...messages, ...changes];
-  expect.soft(letters.filter(({ attempts }) => attempts < SETTINGS.attemptsMax)).toEqual([]);
+  expect.soft(letters.filter(({ attempts }) => attempts !== SETTINGS.attemptsMax)).toEqual([]);
+  expect.soft(letters.filter(({ error }) => !/^Error: poison$|may have crashed$/.test(error))).toEqual([]);
+  const rows = db.keyspace(`@queue:${SETTINGS.queue}`);
+  const left = await Promise.all(
+    ['body:', 'meta:group:', 'next:', 'schedule:'].map((prefix) => rows.count(prefix)),
+  );
+  expect
+    .soft(left, 'rows that are left')
+    .toEqual([poisoned.filter(({ padding }) => padding).length, 0, 0, 0]);
   return letters.length;
 }
 

@@ -441,7 +441,7 @@ describe('a worker', () => {
     const rows = db.keyspace('@queue:jobs');
     const keys = keysOf(3);
     await rows.put(keys.head, cluster.now());
-    const row = { attempts: 0, time: 0, body: null, group: '', sequence: 0, error: '', change: null };
+    const row = { attempts: 0, time: 0, body: 4, group: '', sequence: 0, error: '', change: null };
     const ids = numbers(700).map((number) => `m${number}`);
     await rows.putMany(ids.slice(1).map((id) => [keys.body(id), id]));
     await rows.putMany(ids.map((id) => [keys.due(1_000, id), packRow({ ...row, id })]));

@@ -32,7 +32,7 @@ const BROKEN: Readonly<Record<ManagedKind, string>> = {
 const GAP =
   'Every partition will report a gap. Use the option onGap of the consumers, or run `ringkeep group reset NAME --snapshot`.';
 const REPEATED =
-  'Messages that were handled since then will take effect again, and those sent since then are not restored.';
+  'Messages that were handled after the restored moment will take effect again, and those sent after it are not restored.';
 
 const CAUSES: Readonly<Record<Treatment, string>> = {
   partial: 'restores only a part of',

@@ -83,7 +83,7 @@ export class Ownership {
         clock.observe(receipt.logTime, sentAt);
         const missing = { origin: '', position: SNAPSHOT_POSITION, attempts: null, gaps: 0 };
         const offset = (await readOffset(context, partition)) ?? missing;
-        const acquired = { version: receipt.version, clock, followsCrash: version !== 0, offset };
+        const acquired = { version: receipt.version, clock, followsCrash: isOther, offset };
         return new Ownership(context, partition, acquired);
       }
       await pause(Math.min(pauseMs, HANDOVER_PAUSE_MS_MAX), signal);

@@ -8,7 +8,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { decodeOrBytes } from '../calls/index.ts';
 import { type FeedItem, toChange, WatchFeed } from '../features/index.ts';
 import { keysOf, newId, packRow } from '../messages/index.ts';
-import { backoffMsAfter, Completion, errorText, retryTransient } from '../queues/index.ts';
+import { backoffMsAfter, Completion, errorText, OutageBackoff, retryTransient } from '../queues/index.ts';
 import { type Attempts, requireDefinition, SNAPSHOT_POSITION } from './group-rows.ts';
 import type { HandlerSlots } from './handler-slots.ts';
 import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
@@ -20,7 +20,7 @@ const UNFINISHED = 'the last attempt did not finish; its process may have crashe
 export interface ReaderScope {
   readonly settings: ConsumerSettings;
   readonly slots: HandlerSlots;
-  /** Changes that were running during a crash take turns here, so that the guilty one does not hit the others again. */
+  /** Changes that were running during a crash take turns here, so that its cause does not end the others again. */
   readonly crashSlot: HandlerSlots;
   /** The id of this process in the group. */
   readonly member: string;
@@ -42,6 +42,9 @@ export class PartitionReader {
   readonly #signal: AbortSignal;
   /** The number of further changes whose attempts are stored before they begin. */
   #suspects = 0;
+  /** The result of an attempt that is stored as unfinished, because the write of its result has failed. */
+  #unstored: { readonly attempts: Attempts; readonly storedCount: number } | null = null;
+  readonly #outageBackoff = new OutageBackoff();
 
   /** Creates a reader that ends when `signal` is aborted, as soon as its handler has. */
   constructor(scope: ReaderScope, partition: number, signal: AbortSignal) {
@@ -124,8 +127,7 @@ export class PartitionReader {
   async #deliver(ownership: Ownership, item: FeedItem): Promise<boolean> {
     const { version } = item.change;
     for (;;) {
-      const stored = ownership.offset.attempts;
-      const before = stored?.version === version ? stored : { version, count: 0, error: '', retryAt: 0 };
+      const before = this.#attemptsOf(version, ownership.offset.attempts);
       if (before.count >= this.#settings.attemptsMax) {
         await this.#storeDeadLetter(ownership, item, before);
         return true;
@@ -137,6 +139,15 @@ export class PartitionReader {
       const isHandled = await (before.error === UNFINISHED ? crashSlot.run(attempt) : attempt());
       if (isHandled || this.#signal.aborted) return isHandled;
     }
+  }
+
+  /** Returns the attempts of the next change, given the stored ones. */
+  #attemptsOf(version: number, stored: Attempts | null): Attempts {
+    const unstored = this.#unstored;
+    this.#unstored = null;
+    if (stored?.version !== version) return { version, count: 0, error: '', retryAt: 0 };
+    const isSameAttempt = unstored?.attempts.version === version && unstored.storedCount === stored.count;
+    return isSameAttempt ? unstored.attempts : stored;
   }
 
   /** Calls the handler once. Resolves with false if it has failed. */
@@ -163,14 +174,13 @@ export class PartitionReader {
       await ownership.advance(item.position);
       return true;
     }
-    const retryAt = ownership.clock.latest() + backoffMsAfter(settings, count);
-    const attempts = {
-      ...before,
-      count: failure.isOutage ? before.count : count,
-      error: errorText(failure.error),
-      retryAt,
-    };
+    const pauseMs = failure.isOutage ? this.#outageBackoff.nextMs(settings) : backoffMsAfter(settings, count);
+    const retryAt = ownership.clock.latest() + pauseMs;
+    const error = errorText(failure.error);
+    const attempts = { ...before, count: failure.isOutage ? before.count : count, error, retryAt };
+    this.#unstored = { attempts, storedCount: count };
     await ownership.store({ ...ownership.offset, attempts });
+    this.#unstored = null;
     return false;
   }
 
@@ -201,7 +211,15 @@ export class PartitionReader {
     const { key, version, expiresAt, transaction = '' } = change;
     const id = newId();
     const row = {
-      ...{ id, attempts: count, time: ownership.clock.earliest(), body: null, group: '', sequence: 0, error },
+      ...{
+        id,
+        attempts: count,
+        time: ownership.clock.earliest(),
+        body: change.value.length,
+        group: '',
+        sequence: 0,
+        error,
+      },
       change: { type, key, version, partition, expiresAt, initial, transaction },
     };
     await ownership.store({ ...ownership.offset, position, attempts: null }, (rows) => {

@@ -9,14 +9,10 @@ import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { QUEUE_NAME_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
-import { managedKeyspace } from '../../common/managed-keyspaces.ts';
+import { DEAD_PREFIX, managedKeyspace, SENDER_PREFIX } from '../../common/managed-keyspaces.ts';
 import { invalid, isWellFormed } from '../calls/index.ts';
 import type { Body } from './row-editor.ts';
 
-/** The keys that a sender reads begin with this prefix. None of them holds the value of a message. */
-export const SENDER_PREFIX = 'meta:';
-/** The keys of dead letters begin with this prefix. */
-export const DEAD_PREFIX = 'dead:';
 /** The keys of the messages that wait for an earlier message of their group begin with this prefix. */
 export const NEXT_PREFIX = 'next:';
 
@@ -51,8 +47,8 @@ export interface MessageRow {
    * became a dead letter.
    */
   readonly time: number;
-  /** The value of the message, or null if it is in a body row. */
-  readonly body: Body | null;
+  /** The value of the message, or its size in bytes if it is in a body row. */
+  readonly body: Body | number;
   /** The message's group, or the empty string. */
   readonly group: string;
   /** The position of the message among the unfinished messages of its group. */
@@ -184,7 +180,8 @@ export function keysOf(shard: number): ShardKeys {
 
 /** Returns the stored form of a row: a list that begins with the format's number, and ends early if it can. */
 export function packRow({ id, attempts, time, body, group, sequence, error, change }: MessageRow): unknown[] {
-  const fields = withFormat(id, attempts, time, body?.codec ?? 0, body?.value ?? null);
+  const { codec, value } = typeof body === 'number' ? { codec: 0, value: body } : body;
+  const fields = withFormat(id, attempts, time, codec, value);
   if (group !== '' || error !== '' || change !== null) fields.push(group, sequence, error, change);
   return fields;
 }
@@ -201,18 +198,10 @@ export function unpackRow(key: string, stored: unknown): MessageRow {
   const isValid =
     [id, group, error].every((text) => typeof text === 'string') &&
     [attempts, time, codec, sequence].every(Number.isSafeInteger) &&
-    (value === null || isUint8Array(value));
+    (Number.isSafeInteger(value) || isUint8Array(value));
   if (!isValid) throw foreignRowError(key);
-  return {
-    id,
-    attempts,
-    time,
-    body: value && { codec, value },
-    group,
-    sequence,
-    error,
-    change,
-  } as MessageRow;
+  const body = typeof value === 'number' ? value : { codec, value };
+  return { id, attempts, time, body, group, sequence, error, change } as MessageRow;
 }
 
 /** Returns the fields of a stored list after its format's number. Throws like `unpackRow`. */

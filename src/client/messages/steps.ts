@@ -105,7 +105,7 @@ export function sendStep(shard: number, message: Outgoing): Step<SendReceipt> {
         id,
         attempts: 0,
         time,
-        body: isInline ? body : null,
+        body: isInline ? body : body.value.length,
         group,
         sequence: 0,
         error: '',
@@ -154,7 +154,7 @@ export function acknowledgeStep(claim: Located): Step<void> {
   const { shard, key, row } = claim;
   const apply = async (scope: StepScope): Promise<void> => {
     scope.rows.delete(key, 'exists');
-    if (row.body === null) scope.rows.delete(keysOf(shard).body(row.id));
+    if (typeof row.body === 'number') scope.rows.delete(keysOf(shard).body(row.id));
     if (row.group !== '') await leaveGroup(scope, row);
   };
   return { guard: key, reads: readsToLeave(claim), bytes: 0, apply };
@@ -196,7 +196,7 @@ export function resendStep({ shard, key, row }: Located): Step<void> {
 export function discardStep({ shard, key, row }: Located): Step<void> {
   const apply = ({ rows }: StepScope): void => {
     rows.delete(key, 'exists');
-    if (row.body === null) rows.delete(keysOf(shard).body(row.id));
+    if (typeof row.body === 'number') rows.delete(keysOf(shard).body(row.id));
   };
   return { guard: key, reads: NO_READS, bytes: 0, apply };
 }

@@ -85,7 +85,7 @@ export class Claim implements Located {
 
 /** Resolves with the value of a message, or with null if its body row is missing. */
 export async function readBody(context: KeyspaceContext, { shard, row }: Located): Promise<Body | null> {
-  if (row.body !== null) return row.body;
+  if (typeof row.body !== 'number') return row.body;
   const { found, codec, value } = await getStored(context, keysOf(shard).body(row.id), {});
   return found ? { codec, value } : null;
 }

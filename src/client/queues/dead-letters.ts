@@ -1,11 +1,11 @@
 /** Lists, retries and deletes the dead letters of a queue or a consumer group. */
 
 import { asBuffer } from '../../common/bytes.ts';
+import { DEAD_PREFIX } from '../../common/managed-keyspaces.ts';
 import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
 import { type KeyspaceContext, type ScanOptions, scanStored } from '../features/index.ts';
 import {
   type Body,
-  DEAD_PREFIX,
   discardStep,
   type Located,
   resendStep,

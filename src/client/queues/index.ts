@@ -15,6 +15,7 @@ export {
   errorLogger,
   errorText,
   type FailureOptions,
+  OutageBackoff,
   RETRY_NAMES,
   type RetryPolicy,
 } from './retry-policy.ts';

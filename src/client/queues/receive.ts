@@ -5,6 +5,7 @@ import { type KeyspaceContext, processLeaseClock } from '../features/index.ts';
 import type { Delivery } from './claim.ts';
 import type { ClaimPolicy, Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
+import { SLOW_COMMIT_MS } from './step-batcher.ts';
 
 /** Options of `receive`, which its caller has validated. */
 export interface ReceiveOptions extends ClaimPolicy {
@@ -32,6 +33,32 @@ function keepRunning(receiver: Receiver, keepUntil: AbortSignal, closeSignal: Ab
   };
   const unsubscribe = receiver.subscribe({ onChange() {}, onError() {}, onFatal: end });
   for (const each of signals) each.addEventListener('abort', end);
+}
+
+/** Resolves with the successful claims. If some are slow, it resolves without them, and gives them back later. */
+async function awaitClaims(claiming: readonly Promise<Delivery | null>[]): Promise<Delivery[]> {
+  const deliveries: Delivery[] = [];
+  let isLate = false;
+  const collect = async (claim: Promise<Delivery | null>): Promise<void> => {
+    const delivery = await claim;
+    if (delivery === null) return;
+    if (!isLate) deliveries.push(delivery);
+    // If this fails, the message returns when its claim expires.
+    else await delivery.claim.giveBack(0).catch(() => undefined);
+  };
+  const all = Promise.all(claiming.map(collect));
+  let cancel = (): void => {};
+  await Promise.race([
+    all,
+    new Promise<void>((resolve) => {
+      cancel = processLeaseClock.after(SLOW_COMMIT_MS, resolve);
+    }),
+  ]);
+  cancel();
+  // A cluster that is slow throughout must still deliver.
+  if (deliveries.length === 0) await all;
+  isLate = true;
+  return deliveries;
 }
 
 /**
@@ -66,7 +93,7 @@ export async function receive(context: KeyspaceContext, options: ReceiveOptions)
       if (state.fatal !== null) throw state.fatal.error;
       const claiming = receiver.take(count, options, false);
       if (claiming.length > 0) {
-        const deliveries = (await Promise.all(claiming)).filter((delivery) => delivery !== null);
+        const deliveries = await awaitClaims(claiming);
         if (deliveries.length > 0) return deliveries;
       } else if (state.hasWaited && receiver.isLoaded) {
         receiver.throwIfUnavailable();

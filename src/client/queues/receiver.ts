@@ -1,8 +1,8 @@
 /**
  * Chooses the messages that one client takes from one queue, and claims them. All workers of the client and the
  * queue share one receiver. It takes the oldest messages first, unless other processes compete for them.
- * INVARIANT: a message is claimed only for a consumer that is free to handle it, so a crash costs no other
- * message an attempt.
+ * INVARIANT: a message is claimed only for a consumer that is free at that moment, so that few messages lose an
+ * attempt in a crash.
  */
 
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
@@ -13,6 +13,7 @@ import {
   deadLetterStep,
   headStep,
   keysOf,
+  type Located,
   newId,
   type ShardClocks,
   shardClocksOf,
@@ -50,6 +51,8 @@ export interface Subscriber {
 export interface ClaimPolicy {
   readonly claimMs: number;
   readonly attemptsMax: number;
+  /** One call takes no further message once their body rows have this many bytes. */
+  readonly bytesMax?: number;
 }
 
 /** The receiver of one queue. It runs from its creation until its last subscriber leaves. */
@@ -111,24 +114,35 @@ export class Receiver {
   take(count: number, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null>[] {
     const deliveries: Promise<Delivery | null>[] = [];
     if (this.isStopped || this.#isStarting()) return deliveries;
-    while (deliveries.length < count) {
+    for (
+      let bytesLeft = policy.bytesMax ?? Number.POSITIVE_INFINITY;
+      deliveries.length < count && bytesLeft > 0;
+    ) {
       const rows = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length), policy);
-      const chosen = hold ? this.#held.separate(rows, policy) : rows;
-      if (chosen.length === 0) {
+      if (rows.length === 0) {
         this.#wakeForNextRow();
         break;
       }
-      for (const candidate of chosen) candidate.isTaken = true;
-      for (const candidate of chosen) deliveries.push(this.#deliver(candidate, policy, hold));
-      this.#moveHead(this.#feeds[chosen[0]!.shard]!, chosen.length);
+      const before = deliveries.length;
+      for (const candidate of hold ? this.#held.separate(rows, policy) : rows) {
+        if (bytesLeft <= 0) break;
+        if (typeof candidate.row.body === 'number') bytesLeft -= candidate.row.body;
+        candidate.isTaken = true;
+        deliveries.push(this.#deliver(candidate, policy, hold));
+      }
+      this.#moveHead(this.#feeds[rows[0]!.shard]!, deliveries.length - before);
+      // If the claim is slow, all subscribers skip its shard until it ends.
+      void deliveries.at(-1)!.then(() => this.#notify());
     }
     return deliveries;
   }
 
   /** Lets this process take a claim over like any other, if it still exists when it expires. */
   release({ shard, key }: Pick<Claim, 'shard' | 'key'>): void {
-    if (this.#held.delete(key)) for (const { window } of this.#feeds) window?.recheckClaims();
     this.#feeds[shard]!.window?.release(key);
+    if (!this.#held.delete(key)) return;
+    for (const { window } of this.#feeds) window?.recheckClaims();
+    this.#notify();
   }
 
   #isStarting(): boolean {
@@ -176,16 +190,17 @@ export class Receiver {
     } catch (error) {
       this.release(candidate);
       this.#onClaimError(shard, error);
-      // The claim may have been committed. No handler has seen it, so it must not cost the message an attempt.
-      const unused = new Claim(this.#writer, { shard, key, row: { ...row, attempts: row.attempts + 1 } });
-      retryTransient(
-        () => unused.giveBack(0),
-        this.#stopController.signal,
-        () => {},
-      ).catch(() => undefined);
+      // A due row would not show that the last attempt has crashed, so a takeover is left to expire.
+      if (!isClaim(candidate)) this.#undoClaim({ shard, key, row: { ...row, attempts: row.attempts + 1 } });
     }
     this.release({ shard, key });
     return null;
+  }
+
+  /** Gives back a claim that may have been committed. No handler has seen it, so it must not cost an attempt. */
+  #undoClaim(claim: Located): void {
+    const giveBack = (): Promise<void> => new Claim(this.#writer, claim).giveBack(0);
+    retryTransient(giveBack, this.#stopController.signal, () => {}).catch(() => undefined);
   }
 
   async #claim(candidate: Candidate, key: string, policy: ClaimPolicy): Promise<Delivery | null> {

@@ -4,6 +4,7 @@ import { inspect } from 'node:util';
 import { CONSUMER_CONCURRENCY_MAX, DEAD_LETTER_ERROR_LENGTH_MAX, TTL_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, invalid, isIntegerIn } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
+import { RETRY_PAUSE_MS } from './background.ts';
 
 /** The options for failures of the handler, which receives an `Item`: a message or a change. */
 export interface FailureOptions<Item> {
@@ -36,6 +37,7 @@ export const RETRY_NAMES = ['attemptsMax', 'backoffMs', 'backoffMsMax', 'onError
 const ATTEMPTS_MAX = 5;
 const BACKOFF_MS = 1_000;
 const BACKOFF_MS_MAX = 300_000;
+const OUTAGE_PAUSE_MS_MAX = 30_000;
 
 /**
  * Validates the options of retries, and fills in the defaults.
@@ -65,7 +67,25 @@ export function checkConcurrency(concurrency: number): number {
 
 /** Returns the pause after so many failed attempts, in whole ms. */
 export function backoffMsAfter({ backoffMs, backoffMsMax }: RetryPolicy, attempts: number): number {
-  const longestMs = Math.min(backoffMsMax, backoffMs * 2 ** Math.min(attempts - 1, 64));
+  return withJitter(Math.min(backoffMsMax, backoffMs * 2 ** Math.min(attempts - 1, 64)));
+}
+
+/** Computes the pauses after attempts that an outage has ended. They do not count, so the outage's length decides. */
+export class OutageBackoff {
+  #startedAt = 0;
+  #lastSeenAt = Number.NEGATIVE_INFINITY;
+
+  /** Records such an attempt, and returns the pause after it, in whole ms. */
+  nextMs({ backoffMs, backoffMsMax }: RetryPolicy): number {
+    const now = performance.now();
+    if (now - this.#lastSeenAt > 2 * OUTAGE_PAUSE_MS_MAX) this.#startedAt = now;
+    this.#lastSeenAt = now;
+    const pauseMs = Math.min(Math.max(backoffMs, now - this.#startedAt), backoffMsMax, OUTAGE_PAUSE_MS_MAX);
+    return withJitter(Math.max(RETRY_PAUSE_MS, pauseMs));
+  }
+}
+
+function withJitter(longestMs: number): number {
   return Math.ceil(longestMs * (1 - Math.random() / 2));
 }
 

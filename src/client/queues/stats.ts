@@ -1,9 +1,10 @@
 /** Counts the messages of a queue by their state. */
 
 import { RingkeepError } from '../../common/errors.ts';
+import { DEAD_PREFIX } from '../../common/managed-keyspaces.ts';
 import { decodeOrBytes } from '../calls/index.ts';
 import { countRows, type KeyspaceContext, scanStored } from '../features/index.ts';
-import { DEAD_PREFIX, keysOf, NEXT_PREFIX, shardClocksOf, unpackRow } from '../messages/index.ts';
+import { keysOf, NEXT_PREFIX, shardClocksOf, unpackRow } from '../messages/index.ts';
 
 /** The numbers of a queue's messages. They are not counted at one moment, so a moving message may be miscounted. */
 export interface QueueStats {

@@ -14,7 +14,7 @@ import { CLAIM_LOST, ClaimKeeper } from './claim-keeper.ts';
 import { type Completable, Completion, commitWith, type Failure } from './completion.ts';
 import type { Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
-import { backoffMsAfter, errorText, type RetryPolicy } from './retry-policy.ts';
+import { errorText, OutageBackoff, type RetryPolicy } from './retry-policy.ts';
 import { SLOW_COMMIT_MS } from './step-batcher.ts';
 
 /** Describes a worker whose handler receives an `Item`. */
@@ -66,6 +66,7 @@ export class Worker {
   readonly #receiver: Receiver;
   readonly #unsubscribe: () => void;
   readonly #keepers = new Set<ClaimKeeper>();
+  readonly #outageBackoff = new OutageBackoff();
   readonly #closeController = new AbortController();
   /** Resumes the messages whose claims were slow, and which wait for a slot. */
   readonly #lateClaims: (() => void)[] = [];
@@ -227,7 +228,7 @@ export class Worker {
     let tries = 0;
     const end = async (): Promise<void> => {
       tries++;
-      if (failure?.isOutage) await claim.giveBack(backoffMsAfter(this.#settings, claim.row.attempts));
+      if (failure?.isOutage) await claim.giveBack(this.#outageBackoff.nextMs(this.#settings));
       else if (failure !== null) await claim.fail(errorText(failure.error), this.#settings);
       else if (!(await claim.acknowledge()) && tries === 1)
         this.#report(new RingkeepError('FENCED', `${CLAIM_LOST}, so it was not acknowledged`), item);

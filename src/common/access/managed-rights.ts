@@ -4,7 +4,13 @@
  * INVARIANT: each right has a grant that no combination of the others has. A role's grants therefore show which
  * rights it was given, and revoking one right leaves the others.
  */
-import { type Managed, type ManagedKind, managedKeyspace } from '../managed-keyspaces.ts';
+import {
+  DEAD_PREFIX,
+  type Managed,
+  type ManagedKind,
+  managedKeyspace,
+  SENDER_PREFIX,
+} from '../managed-keyspaces.ts';
 import { type Grant, RIGHTS, type Right } from './policy.ts';
 
 /** One right to the keys with a prefix. */
@@ -18,7 +24,7 @@ const CONSUME: readonly Need[] = [
 /** The second grant allows nothing more. It records that `inspect` was given, and not only `consume`. */
 const INSPECT: readonly Need[] = [
   ['read', ''],
-  ['read', 'dead:'],
+  ['read', DEAD_PREFIX],
 ];
 
 const NEEDS: Readonly<Record<ManagedKind, Readonly<Record<string, readonly Need[]>>>> = {
@@ -26,7 +32,7 @@ const NEEDS: Readonly<Record<ManagedKind, Readonly<Record<string, readonly Need[
     // A sender reads the rows of groups and idempotency keys, and the leader's time. None has a message's value.
     send: [
       ['write', ''],
-      ['read', 'meta:'],
+      ['read', SENDER_PREFIX],
     ],
     consume: CONSUME,
     inspect: INSPECT,

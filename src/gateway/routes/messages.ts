@@ -17,6 +17,7 @@ import {
   DEAD_LETTER_ERROR_LENGTH_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
   MESSAGE_GROUP_BYTES_MAX,
+  RECEIVE_BYTES_TARGET,
   RECEIVE_MESSAGES_MAX,
   RECEIVE_WAIT_MS_MAX,
   TTL_MS_MAX,
@@ -110,7 +111,7 @@ async function receive(call: Call<object, ReceiveBody>): Promise<unknown> {
   const queue = queueIn(call);
   const { signal, keepUntil, release } = call.context.receives.take(call.caller, queue.name);
   call.whenDone(release);
-  const deliveries = await queue.receive({ ...call.body, signal, keepUntil });
+  const deliveries = await queue.receive({ ...call.body, bytesMax: RECEIVE_BYTES_TARGET, signal, keepUntil });
   // The caller may have disconnected while the claims were being committed.
   if (call.request.raw.socket.destroyed) await giveBack(deliveries.splice(0));
   const messages = await formatWithinBudget(call, deliveries);

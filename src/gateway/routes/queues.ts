@@ -47,7 +47,7 @@ const GROUP_STATS = object('GroupStats', {
     object('GroupPartition', {
       partition: PARTITION,
       owner: orNull(text('The member that reads the partition. Null if none does.')),
-      state: choice("At a `gap`, the log no longer has the group's next change.", [
+      state: choice('At a `gap`, the group has fallen behind the log, or was restored from a backup.', [
         'following',
         'snapshot',
         'retrying',

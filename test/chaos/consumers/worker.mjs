@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { connect } from 'ringkeep';
 
-const { seed, queue, group, collection, indexes, documents, claimMs, attemptsMax } = JSON.parse(
+const { seed, queue, receipts, group, collection, indexes, documents, claimMs, attemptsMax } = JSON.parse(
   process.argv[2],
 );
 const db = connect(process.env.RINGKEEP_URL);
@@ -45,7 +45,10 @@ async function handle(kind, name, { value, attempt, complete }, apply) {
   }
   const draw = drawsOf(`${kind} ${name}`);
   const [failsOnce, editsDocument] = [draw(50) === 0, draw(20) === 0];
-  if (attempt > 1 && !failsOnce) say(`${kind} redelivered`);
+  // A short timeout often ends during the commit, whose outcome is then unknown.
+  const isHurried = draw(30) === 0;
+  const options = isHurried && attempt === 1 && Math.random() < 0.7 ? { timeoutMs: 2 + draw(40) } : {};
+  if (attempt > 1 && !failsOnce && !isHurried) say(`${kind} redelivered`);
   if (attempt === 1 && failsOnce) throw new Error('a passing failure');
   if (pauseIn === kind) {
     pauseIn = null;
@@ -56,7 +59,7 @@ async function handle(kind, name, { value, attempt, complete }, apply) {
     await complete(async (tx) => {
       await apply(tx);
       if (editsDocument) editDocument(tx, `${kind} ${name}`);
-    });
+    }, options);
   } catch (error) {
     if (error.code !== 'UNIQUE_VIOLATION') throw error;
     say('duplicate refused');
@@ -69,8 +72,8 @@ async function append(tx, key, item) {
 }
 
 function optionsOf(kind) {
-  const onError = (error, item) =>
-    say(`${item === undefined ? 'background' : kind} ${error.code ?? 'threw'}`);
+  const onError = ({ code = 'threw', outcome }, item) =>
+    say(`${item === undefined ? 'background' : kind} ${outcome === 'unknown' ? outcome : code}`);
   return { attemptsMax, backoffMs: 20, backoffMsMax: 200, onError };
 }
 
@@ -79,6 +82,7 @@ function onMessage(message) {
   return handle('message', `${lane} ${position}`, message, async (tx) => {
     await append(tx, `messages:{${lane}}`, position);
     tx.increment(`source:{${lane}}`);
+    if (position === 0) tx.queue(receipts).send(lane);
     if (poisonChange) tx.put(`source:{${lane}}:poison`, { poison: poisonChange });
   });
 }
@@ -92,3 +96,14 @@ function onChange(change) {
 
 db.queue(queue).consume(onMessage, { ...optionsOf('message'), concurrency: 16, claimMs });
 db.consume('source:', { ...optionsOf('change'), group, leaseMs: claimMs }, onChange);
+
+// These two handlers acknowledge by returning, so their effects happen at least once.
+const untilDone = { ...optionsOf('receipt'), attemptsMax: Number.POSITIVE_INFINITY };
+db.queue(receipts).consume(({ value }) => db.put(`receipt:${value}`, true), {
+  ...untilDone,
+  concurrency: 8,
+  claimMs,
+});
+db.consume('receipt:', { ...untilDone, group: receipts, snapshot: true, leaseMs: claimMs }, ({ key }) =>
+  db.put(`seen:${key}`, true),
+);

@@ -5,6 +5,7 @@
  *   messages:{L}   the positions of the lane's messages, in the order in which they took effect
  *   source:{L}     a counter that each message increments, so that its changes have the values 1 to 10
  *   changes:{L}    the values of those changes, in the order in which they took effect
+ *   seen:receipt:L the end of a chain of a further message and change, whose handlers do not use `complete`
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '../../../src/client/index.ts';
@@ -24,6 +25,7 @@ export const FIRST_INDEXES = {
 /** What the test and its workers agree on. `claimMs` is also the group's `leaseMs`. */
 export const SETTINGS = {
   queue: 'jobs',
+  receipts: 'receipts',
   group: 'audit',
   collection: 'people',
   indexes: { ...FIRST_INDEXES, score: { on: 'score' } },
@@ -40,7 +42,13 @@ export type Poison = 'throws' | 'kills';
 
 /** One message, and how it is sent. */
 export interface Job {
-  readonly value: { lane: number; position: number; poison?: Poison; poisonChange?: Poison };
+  readonly value: {
+    lane: number;
+    position: number;
+    poison?: Poison;
+    poisonChange?: Poison;
+    padding?: string;
+  };
   readonly options: { readonly group?: string; readonly delayMs?: number };
   readonly way: 'send' | 'send twice' | 'transaction';
   readonly pauseMs: number;
@@ -60,6 +68,8 @@ export function planLane(lane: number, poison: Poison | null, random: Random): J
   }
   return values.map((value) => {
     const share = random.next();
+    // A large value is stored in a row of its own.
+    if (random.next() < 0.1) value.padding = 'x'.repeat(1_500);
     return {
       value,
       options: {

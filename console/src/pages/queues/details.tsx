@@ -58,8 +58,8 @@ function GroupStats({ stats }: { stats: GroupFigures }) {
     <>
       {gaps > 0 && (
         <Notice tone="bad">
-          The group has a gap in {formatCount(gaps, 'partition')}: the log no longer has its next change.
-          Reset the group, or give its consumers the option <code>onGap</code>.
+          The group has a gap in {formatCount(gaps, 'partition')}: it has fallen behind the log, or was
+          restored from a backup. Reset the group, or give its consumers the option <code>onGap</code>.
         </Notice>
       )}
       <dl class="stats">
