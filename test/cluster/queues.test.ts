@@ -1,7 +1,7 @@
 /** Queues, through the SDK. test/chaos/consumers.test.ts runs them with processes that are killed and paused. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { ConnectOptions, Message, RingkeepClient } from '../../src/client/index.ts';
 import { keysOf, packRow, partitionOfShard } from '../../src/client/messages/index.ts';
 import { QUEUE_SHARDS } from '../../src/common/limits.ts';
@@ -415,36 +415,35 @@ describe('a worker', () => {
 
   it('makes no requests while it is idle', async () => {
     const queue = connect().queue('jobs');
-    queue.consume(() => {});
-    await queue.send(1, { delayMs: 3_600_000 });
-    await queue.receive({
-      count: 1,
-      waitMs: 0,
-      claimMs: 1_000,
-      attemptsMax: 1,
-      signal: new AbortController().signal,
-    });
+    let handled = 0;
+    queue.consume(() => handled++);
     let requests = 0;
     const count = (): void => void requests++;
     subscribe('tracing:ringkeep:operation:start', count);
-    await delay(1_500);
-    const idleRequests = requests;
+    onTestFinished(() => void unsubscribe('tracing:ringkeep:operation:start', count));
+    await queue.send(1, { delayMs: 3_600_000 });
     await queue.send(2);
-    unsubscribe('tracing:ringkeep:operation:start', count);
-    // A long poll is renewed once if another key of its partition was written after it began.
-    expect(idleRequests).toBeLessThanOrEqual(QUEUE_SHARDS);
-    expect(requests).toBeGreaterThan(idleRequests);
+    await soon(() => handled).toBe(1);
+    expect(requests).toBeGreaterThan(0);
+    // A long poll is renewed a second after the last write to its partition, and then lasts for 15 s.
+    await soon(async () => {
+      requests = 0;
+      await delay(1_500);
+      return requests;
+    }).toBe(0);
   });
 
   it('finds messages before the head, where a restore or a slow send has put them', async () => {
     const db = connect();
     const rows = db.keyspace('@queue:jobs');
     const keys = keysOf(3);
-    await rows.put(keys.head, cluster.now());
+    await rows.put(keys.head, [cluster.now(), cluster.now()]);
     const row = { attempts: 0, time: 0, body: 4, group: '', sequence: 0, error: '', change: null };
     const ids = numbers(700).map((number) => `m${number}`);
     await rows.putMany(ids.slice(1).map((id) => [keys.body(id), id]));
     await rows.putMany(ids.map((id) => [keys.due(1_000, id), packRow({ ...row, id })]));
+    await rows.delete(keys.due(1_000, 'm1'));
+    await rows.put(keys.claim(1_000, 'x'), packRow({ ...row, id: 'm1', attempts: 1, time: 2_000 }));
     const seen: unknown[] = [];
     db.queue('jobs').consume(({ value }) => seen.push(value), { concurrency: 50 });
     await statsReach(db.queue('jobs'), { dead: 1 });

@@ -114,13 +114,16 @@ export function timeText(time: number): string {
   return lastTime.text;
 }
 
+/** The times before which a shard probably has no due row, and no claim. */
+export type Head = readonly [dueTime: number, claimTime: number];
+
 /** The keys of one shard. Text of users comes after the hash tag, so its braces have no effect. */
 export class ShardKeys {
   /** The prefix of the claim and due rows, which one watch follows together. */
   readonly schedule: string;
   readonly claims: string;
   readonly dues: string;
-  /** The key of the time before which the shard probably has no due row. */
+  /** The key of the shard's `Head`. */
   readonly head: string;
   /** A key that is never written. A check of it returns the time of the shard's leader. */
   readonly clock: string;
@@ -144,13 +147,15 @@ export class ShardKeys {
     return `${this.dues}${timeText(time)}:${id}`;
   }
 
-  timeOfDue(key: string): number {
-    return Number.parseInt(key.slice(this.dues.length, this.dues.length + TIME_DIGITS), 36);
+  /** Returns the time in the key of a due row or a claim. */
+  timeOf(key: string): number {
+    const { length } = key.startsWith(this.dues) ? this.dues : this.claims;
+    return Number.parseInt(key.slice(length, length + TIME_DIGITS), 36);
   }
 
-  /** `claim` is the message's id, a dot, and a random token. */
-  claim(claim: string): string {
-    return this.claims + claim;
+  /** Returns the key of a claim that is made at `time`. Without a unique `token`, returns the bound of that time. */
+  claim(time: number, token = ''): string {
+    return `${this.claims}${timeText(time)}.${token}`;
   }
 
   next(group: string, sequence: number): string {

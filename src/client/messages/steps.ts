@@ -7,7 +7,15 @@
  */
 
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
-import { INLINE_BYTES_MAX, keysOf, type MessageRow, packRow, shardOf, unpackRow } from './layout.ts';
+import {
+  type Head,
+  INLINE_BYTES_MAX,
+  keysOf,
+  type MessageRow,
+  packRow,
+  shardOf,
+  unpackRow,
+} from './layout.ts';
 import type { ShardClocks } from './log-clock.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { RowEditor } from './row-editor.ts';
@@ -136,9 +144,9 @@ export function claimStep(from: Located, version: number, claimKey: string, clai
   };
 }
 
-/** Returns the step that records that a shard probably has no due row before `time`. */
-export function headStep(time: number): Step<void> {
-  const apply = ({ rows, shard }: StepScope): void => rows.put(keysOf(shard).head, time);
+/** Returns the step that stores a shard's head. */
+export function headStep(head: Head): Step<void> {
+  const apply = ({ rows, shard }: StepScope): void => rows.put(keysOf(shard).head, head);
   return { guard: null, reads: NO_READS, bytes: 0, apply };
 }
 

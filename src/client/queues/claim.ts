@@ -44,7 +44,7 @@ export class Claim implements Located {
     const shard = Number(number);
     if (name === undefined || shard >= QUEUE_SHARDS)
       throw invalid('the receipt is not valid; pass it as it was received with the message');
-    const key = keysOf(shard).claim(name);
+    const key = keysOf(shard).claims + name;
     const { found, codec, value } = await getStored(writer.context, key, {});
     return found ? new Claim(writer, { shard, key, row: unpackRow(key, decodeOrBytes(codec, value)) }) : null;
   }

@@ -18,7 +18,7 @@ import {
   type ShardClocks,
   shardClocksOf,
 } from '../messages/index.ts';
-import { isFatal, retryTransient } from './background.ts';
+import { isFatal, pause, RETRY_PAUSE_MS, retryTransient } from './background.ts';
 import { Claim, type Delivery, readBody } from './claim.ts';
 import { HeldClaims, isClaim } from './held-claims.ts';
 import type { QueueWriter } from './queue-writer.ts';
@@ -34,6 +34,8 @@ const CONTENDED_MS = 1_000;
 const CLAIMS_PER_HEAD = 256;
 /** The head stays this far in the past, so that sends in progress rarely land before it. */
 const HEAD_MARGIN_MS = 1_000;
+/** A sweep can take a second, so it waits until there is nothing to take, but no longer than this. */
+const SWEEP_WITHIN_MS = 60_000;
 /** The longest timer. When it ends, the estimate of the cluster's time is renewed. */
 const TIMER_MS_MAX = 5 * 60_000;
 
@@ -68,6 +70,8 @@ export class Receiver {
   readonly #suspended = new Set<number>();
   #startedAt: number | null = null;
   #contendedUntil = 0;
+  /** The time at which the shards are swept even if the consumers are busy. Infinity during a sweep. */
+  #sweepBy = performance.now() + SWEEP_WITHIN_MS;
   #timer: { readonly at: number; cancel(): void } | null = null;
 
   constructor(writer: QueueWriter, shards: number) {
@@ -88,9 +92,9 @@ export class Receiver {
     return this.#stopController.signal.aborted;
   }
 
-  /** True once every shard has been read completely, or has failed. */
+  /** True once every shard has been read, or has failed. */
   get isLoaded(): boolean {
-    return this.#feeds.every(({ isSwept, failure }) => isSwept || failure !== null);
+    return this.#feeds.every(({ window, failure }) => window !== null || failure !== null);
   }
 
   /** Throws the error of a shard, if no shard can be read. */
@@ -114,6 +118,7 @@ export class Receiver {
   take(count: number, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null>[] {
     const deliveries: Promise<Delivery | null>[] = [];
     if (this.isStopped || this.#isStarting()) return deliveries;
+    if (performance.now() > this.#sweepBy) void this.#sweep();
     for (
       let bytesLeft = policy.bytesMax ?? Number.POSITIVE_INFINITY;
       deliveries.length < count && bytesLeft > 0;
@@ -121,6 +126,7 @@ export class Receiver {
       const rows = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length), policy);
       if (rows.length === 0) {
         this.#wakeForNextRow();
+        if (deliveries.length === 0) void this.#sweep();
         break;
       }
       const before = deliveries.length;
@@ -143,6 +149,16 @@ export class Receiver {
     if (!this.#held.delete(key)) return;
     for (const { window } of this.#feeds) window?.recheckClaims();
     this.#notify();
+  }
+
+  /** Sweeps the shards that need it, one at a time. A shard that fails is tried again by the next sweep. */
+  async #sweep(): Promise<void> {
+    if (this.#sweepBy === Number.POSITIVE_INFINITY || !this.isLoaded) return;
+    this.#sweepBy = Number.POSITIVE_INFINITY;
+    for (const feed of this.#feeds) {
+      if (feed.needsSweep) await feed.sweep().catch(() => pause(RETRY_PAUSE_MS, this.#stopController.signal));
+    }
+    this.#sweepBy = performance.now() + SWEEP_WITHIN_MS;
   }
 
   #isStarting(): boolean {
@@ -182,7 +198,7 @@ export class Receiver {
 
   async #deliver(candidate: Candidate, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null> {
     const { shard, row } = candidate;
-    const key = keysOf(shard).claim(`${row.id}.${newId()}`);
+    const key = keysOf(shard).claim(this.#clocks.of(shard).earliest(), newId());
     if (hold) this.#held.add(key, candidate, policy);
     try {
       const delivery = await this.#claim(candidate, key, policy);
@@ -228,12 +244,10 @@ export class Receiver {
   #moveHead(feed: ShardFeed, claims: number): void {
     if (feed.hasHead && Math.random() * CLAIMS_PER_HEAD >= claims) return;
     const { shard } = feed;
-    const { start } = feed.window!;
-    const recent = this.#clocks.of(shard).earliest() - HEAD_MARGIN_MS;
-    const time = start === null ? recent : Math.min(recent, keysOf(shard).timeOfDue(start));
+    const head = feed.window!.head(this.#clocks.of(shard).earliest() - HEAD_MARGIN_MS);
     feed.hasHead = true;
     // The claims in the same transaction report any error.
-    this.#writer.commit('claim', shard, headStep(time)).catch(() => undefined);
+    this.#writer.commit('claim', shard, headStep(head)).catch(() => undefined);
   }
 
   #onClaimError(shard: number, error: unknown): void {

@@ -1,14 +1,15 @@
 /**
  * Keeps the window of one shard up to date, with scans that extend it and one long poll that follows it.
- * The first scan begins at the shard's head, because the rows of finished messages leave tombstones that a scan from
- * the beginning would have to cross. The head is only a hint, so one sweep later reads what lies before it.
+ * The first scans begin at the shard's head, because the rows of finished messages leave tombstones that a scan from
+ * the beginning would have to cross. The head is only a hint, so a sweep later checks that nothing lies before it.
  * INVARIANT: the watch's position is never ahead of a scan, and no scan runs during a long poll. Replaying changes
  * that a scan has already seen ends in the same window.
  */
 
 import { asBuffer } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { decodeOrBytes, type ScanRow } from '../calls/index.ts';
+import { isCount, isListOf } from '../../common/json-shape.ts';
+import { allowManyListeners, decodeOrBytes, type ScanRow } from '../calls/index.ts';
 import {
   getStored,
   type KeyspaceContext,
@@ -19,14 +20,20 @@ import {
   scanRows,
   WatchFeed,
 } from '../features/index.ts';
-import { keysOf, partitionOfShard, type ShardKeys, shardClocksOf, unpackRow } from '../messages/index.ts';
+import {
+  type Head,
+  keysOf,
+  partitionOfShard,
+  type ShardKeys,
+  shardClocksOf,
+  unpackRow,
+} from '../messages/index.ts';
 import { isFatal, pause, RETRY_PAUSE_MS } from './background.ts';
 import { PAGE_ROWS, ShardWindow } from './shard-window.ts';
 
 /** The duration of a long poll. */
 const WAIT_MS = 15_000;
-/** The sweep begins this long after the first scan, so that it does not delay the first messages. */
-const SWEEP_AFTER_MS = 250;
+const BEGINNING: Head = [0, 0];
 
 /** Receives the news of a feed. */
 export interface FeedListener {
@@ -41,8 +48,6 @@ export class ShardFeed {
   readonly shard: number;
   /** Null until the first scan has ended. */
   window: ShardWindow | null = null;
-  /** True once the window has the claims, and the due rows before the head. */
-  isSwept = false;
   /** True if the shard is known to have a head. */
   hasHead = false;
   /** The error that has ended the last start, until another start succeeds. */
@@ -51,6 +56,12 @@ export class ShardFeed {
   readonly #keys: ShardKeys;
   readonly #signal: AbortSignal;
   readonly #listener: FeedListener;
+  /** The head at which the window began, until a sweep has looked before it. */
+  #unswept: Head | null = null;
+  /** True if a sweep has found a row, so that the next window must ignore the head. */
+  #ignoresHead = false;
+  /** Ends the requests for the current window. */
+  #controller = new AbortController();
 
   constructor(context: KeyspaceContext, shard: number, signal: AbortSignal, listener: FeedListener) {
     this.shard = shard;
@@ -58,17 +69,23 @@ export class ShardFeed {
     this.#keys = keysOf(shard);
     this.#signal = signal;
     this.#listener = listener;
+    signal.addEventListener('abort', () => this.#controller.abort());
+  }
+
+  get needsSweep(): boolean {
+    return this.window !== null && this.#unswept !== null;
   }
 
   /** Runs until the signal is aborted. Rejects with a fatal error. */
   async run(): Promise<void> {
     while (!this.#signal.aborted) {
+      this.#controller = new AbortController();
+      allowManyListeners(this.#controller.signal);
       try {
         await this.#follow();
       } catch (error) {
-        if (this.#signal.aborted) return;
+        if (this.#controller.signal.aborted) continue;
         this.window = null;
-        this.isSwept = false;
         // The messages are rows, so a watch that has fallen behind the log has lost nothing.
         if (error instanceof RingkeepError && error.code === 'TOO_OLD') continue;
         if (isFatal(error)) throw error;
@@ -80,82 +97,91 @@ export class ShardFeed {
     }
   }
 
+  /** Looks for rows before the head, which a slow write or a restore may have put there, and reads anew if there are any. */
+  async sweep(): Promise<void> {
+    const head = this.#unswept!;
+    const keys = this.#keys;
+    const dues = await this.#scan(rangeOf(keys.dues, { lt: keys.due(head[0]) }), 1, this.#signal);
+    const claims = await this.#scan(rangeOf(keys.claims, { lt: keys.claim(head[1]) }), 1, this.#signal);
+    if (this.#unswept === head) this.#unswept = null;
+    if (dues.length + claims.length === 0) return;
+    this.#ignoresHead = true;
+    this.#controller.abort();
+  }
+
   async #follow(): Promise<void> {
-    const { window, head, position: start } = await this.#start();
-    const sweepAt = performance.now() + SWEEP_AFTER_MS;
-    let position = start;
-    let watch: { feed: WatchFeed; end: string | null } | null = null;
-    while (!this.#signal.aborted) {
+    const { window, position } = await this.#start();
+    let end = window.end;
+    let watch = this.#watch(position, end);
+    while (!this.#controller.signal.aborted) {
       this.#listener.onChange();
-      const untilSweepMs = this.isSwept ? WAIT_MS : Math.ceil(sweepAt - performance.now());
-      if (untilSweepMs <= 0) await this.#sweep(window, head);
-      else if (window.needsPage) await this.#extend(window);
-      else {
-        // A feed that stays the same remembers its backoff from a node that has too many long polls.
-        const { end } = window;
-        const feed: WatchFeed = watch?.end === end ? watch.feed : this.#watch(position, end, untilSweepMs);
-        watch = this.isSwept ? { feed, end } : null;
-        for (const { change } of await feed.next()) {
-          if (change.deleted) window.delete(asBuffer(change.key).toString());
-          else if (!change.touched) this.#put(window, change);
-        }
-        position = feed.position;
+      if (window.needsPage) {
+        await this.#extend(window);
+        continue;
+      }
+      // A watch that stays the same remembers its backoff from a node that has too many long polls.
+      if (end !== window.end) watch = this.#watch(watch.position, window.end);
+      end = window.end;
+      for (const { change } of await watch.next()) {
+        if (change.deleted) window.delete(asBuffer(change.key).toString());
+        else if (!change.touched) this.#put(window, change);
       }
     }
   }
 
-  async #start(): Promise<{ window: ShardWindow; head: string; position: Position }> {
+  async #start(): Promise<{ window: ShardWindow; position: Position }> {
     const context = this.#context;
+    const keys = this.#keys;
     if (context.cluster.partitions === 0) await context.runner.ready(context.requestTimeoutMs);
     const [stored, position] = await Promise.all([
-      getStored(context, this.#keys.head, { signal: this.#signal }),
-      WatchFeed.currentPosition(this.#partition, this.#watchOptions(null, 0)),
+      getStored(context, keys.head, { signal: this.#controller.signal }),
+      WatchFeed.currentPosition(this.#partition, this.#watchOptions(null)),
       shardClocksOf(context).refresh(context, this.shard),
     ]);
-    const time = stored.found ? decodeOrBytes(stored.codec, stored.value) : 0;
-    const head = this.#keys.due(Number.isSafeInteger(time) ? (time as number) : 0);
-    const window = new ShardWindow(this.shard, head);
-    await this.#extend(window);
+    const value = stored.found && !this.#ignoresHead ? decodeOrBytes(stored.codec, stored.value) : null;
+    const head = isListOf(value, isCount) && value.length === 2 ? (value as unknown as Head) : BEGINNING;
+    const window = new ShardWindow(this.shard, keys.due(head[0]));
+    const [claims] = await Promise.all([
+      this.#scan(rangeOf(keys.claims, { gte: keys.claim(head[1]) }), Number.POSITIVE_INFINITY),
+      this.#extend(window),
+    ]);
+    for (const claim of claims) this.#put(window, claim);
     this.window = window;
-    this.hasHead = stored.found;
+    this.hasHead = head !== BEGINNING;
+    this.#unswept = this.hasHead ? head : null;
+    if (head === BEGINNING) this.#ignoresHead = false;
     this.failure = null;
-    return { window, head, position };
+    return { window, position };
   }
 
   get #partition(): number {
     return partitionOfShard(this.shard, this.#context.cluster.partitions);
   }
 
-  #watchOptions(end: string | null, waitMs: number): ConstructorParameters<typeof WatchFeed>[1] {
+  #watchOptions(end: string | null): ConstructorParameters<typeof WatchFeed>[1] {
     const range = rangeOf(this.#keys.schedule, end === null ? {} : { lt: end });
-    return { context: this.#context, range, keysOnly: false, waitMs, signal: this.#signal };
+    return {
+      context: this.#context,
+      range,
+      keysOnly: false,
+      waitMs: WAIT_MS,
+      signal: this.#controller.signal,
+    };
   }
 
-  #watch(position: Position, end: string | null, waitMs: number): WatchFeed {
-    return new WatchFeed(this.#partition, this.#watchOptions(end, waitMs), position);
+  #watch(position: Position, end: string | null): WatchFeed {
+    return new WatchFeed(this.#partition, this.#watchOptions(end), position);
   }
 
   /** Reads the next due rows. */
   async #extend(window: ShardWindow): Promise<void> {
     const rows = await this.#scan(rangeOf(this.#keys.dues, { gte: window.end! }), PAGE_ROWS);
-    window.end = endAfter(rows);
+    window.end = rows.length < PAGE_ROWS ? null : `${asBuffer(rows.at(-1)!.key).toString()}\0`;
     for (const row of rows) this.#put(window, row);
   }
 
-  /** Reads the claims, and the due rows before the head, which a slow send or a restore may have put there. */
-  async #sweep(window: ShardWindow, head: string): Promise<void> {
-    const [claims, dues] = await Promise.all([
-      this.#scan(rangeOf(this.#keys.claims, {}), Number.POSITIVE_INFINITY),
-      this.#scan(rangeOf(this.#keys.dues, { lt: head }), PAGE_ROWS),
-    ]);
-    const end = endAfter(dues);
-    if (end !== null) window.cut(end);
-    for (const row of [...claims, ...dues]) this.#put(window, row);
-    this.isSwept = true;
-  }
-
-  async #scan(range: Range, limit: number): Promise<ScanRow[]> {
-    const query = scanQuery(this.#context, range, 'SCAN_ROWS', { limit, signal: this.#signal });
+  async #scan(range: Range, limit: number, signal = this.#controller.signal): Promise<ScanRow[]> {
+    const query = scanQuery(this.#context, range, 'SCAN_ROWS', { limit, signal });
     const rows: ScanRow[] = [];
     for await (const row of scanRows(this.#context, query)) rows.push(row);
     return rows;
@@ -165,9 +191,4 @@ export class ShardFeed {
     const key = asBuffer(stored.key).toString();
     window.put(key, stored.version, unpackRow(key, decodeOrBytes(stored.codec, stored.value)));
   }
-}
-
-/** Returns the key after a full page of due rows, or null if the page has all rows of its range. */
-function endAfter(rows: readonly ScanRow[]): string | null {
-  return rows.length < PAGE_ROWS ? null : `${asBuffer(rows.at(-1)!.key).toString()}\0`;
 }

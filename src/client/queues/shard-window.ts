@@ -4,7 +4,7 @@
  * INVARIANT: `#dues` is sorted by key, has no key at or after `end`, and has at most `DUE_ROWS_MAX` rows.
  */
 
-import { keysOf, type Located, type MessageRow, type ShardKeys } from '../messages/index.ts';
+import { type Head, keysOf, type Located, type MessageRow, type ShardKeys } from '../messages/index.ts';
 
 /** The number of due rows that are read at a time. The next are read when the window has fewer. */
 export const PAGE_ROWS = 256;
@@ -40,9 +40,11 @@ export class ShardWindow {
     return this.end !== null && this.#dues.length < PAGE_ROWS;
   }
 
-  /** The key before which the shard has no due row that the window knows of. Null if it has none at all. */
-  get start(): string | null {
-    return this.#dues[0]?.key ?? this.end;
+  /** Returns the head that the rows of this window allow. Its times are at most `latest`. */
+  head(latest: number): Head {
+    const timeOf = (time: number, key: string | null): number =>
+      key === null ? time : Math.min(time, this.#keys.timeOf(key));
+    return [timeOf(latest, this.#dues[0]?.key ?? this.end), [...this.#claims.keys()].reduce(timeOf, latest)];
   }
 
   /** Adds a row, unless the window has the same or a later version of it. */
@@ -59,20 +61,13 @@ export class ShardWindow {
     const known = this.#dues[at];
     if (known?.key !== key) this.#dues.splice(at, 0, candidate);
     else if (version > known.version) this.#dues[at] = candidate;
-    if (this.#dues.length >= DUE_ROWS_MAX) this.cut(this.#dues[DUE_ROWS_MAX / 2]!.key);
+    if (this.#dues.length >= DUE_ROWS_MAX) this.end = this.#dues.splice(DUE_ROWS_MAX / 2)[0]!.key;
   }
 
   delete(key: string): void {
     if (this.#claims.delete(key)) return;
     const at = this.#indexOf(key);
     if (this.#dues[at]?.key === key) this.#dues.splice(at, 1);
-  }
-
-  /** Forgets the due rows from `end` on. */
-  cut(end: string): void {
-    if (this.end !== null && this.end <= end) return;
-    this.#dues.length = this.#indexOf(end);
-    this.end = end;
   }
 
   /** Returns the position of the first due row whose key is not less than `key`. */
