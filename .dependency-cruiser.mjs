@@ -56,7 +56,7 @@ const DIRECTIONS = {
     'import-export': ['shared'],
     completion: ['shared'],
     access: ['shared'],
-    certs: ['shared'],
+    certs: ['access', 'shared'],
     top: ['shared'],
     up: ['admin', 'certs', 'shared'],
     upgrade: ['admin', 'shared'],

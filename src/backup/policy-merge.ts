@@ -4,6 +4,7 @@
  * that has the same name but other content in the cluster is therefore withheld from it.
  * INVARIANT: the user who restores remains an administrator, and keeps the password or the identity provider with
  * which they signed in.
+ * INVARIANT: a certificate that is revoked in the cluster or in the backup is revoked in the result.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -11,12 +12,15 @@ import {
   EVERY_USER,
   type Identity,
   INITIAL_POLICY,
+  missingRevocations,
   type Policy,
   providerOf,
+  type Revocation,
   Rights,
   type Role,
   rolesNamed,
   type User,
+  withRevocations,
 } from '../common/access/index.ts';
 
 /** The result of a merge. `changes` counts the items that are added or overwritten. */
@@ -72,7 +76,10 @@ class Merge {
     const users = this.#mergeUsers();
     const tokens = this.#mergeTokens(users);
     const rates = this.#mergeRates(users);
-    const policy = { users: [...users.values()], roles, tokens, providers, rates };
+    const policy = withRevocations(
+      { users: [...users.values()], roles, tokens, providers, rates },
+      this.#mergeRevocations(),
+    );
     return { policy, lines: this.#lines, changes: this.#changes };
   }
 
@@ -208,6 +215,14 @@ class Merge {
       else this.#lines.push(`Skip ${labelOf(rate)}: the user is not restored.`);
     }
     return [...rates.values()];
+  }
+
+  #mergeRevocations(): Revocation[] {
+    const added = missingRevocations(this.#current, this.#saved.revocations);
+    for (const { fingerprint, holder } of added)
+      this.#lines.push(`Revoke the key ${fingerprint}${holder && ` of ${holder}`}.`);
+    this.#changes += added.length;
+    return [...(this.#current.revocations ?? []), ...added];
   }
 }
 

@@ -55,6 +55,8 @@ export const EVENTS_PROTOCOL = 6;
 export const TRANSACTION_PROTOCOL = 7;
 /** The first protocol version in which nodes send rows and log entries to a backup. */
 export const BACKUP_PROTOCOL = 7;
+/** The first protocol version whose servers refuse revoked certificates. Earlier ones ignore the list. */
+export const REVOCATION_PROTOCOL = 7;
 /** The first protocol version in which a partition's log index can jump, as `ringkeep recover` requires. */
 export const RECOVERY_PROTOCOL = 7;
 /**
@@ -825,6 +827,11 @@ export const ROUTERS_REMEMBERED_MAX = 256;
  * topology store. That record must fit into one etcd request together with a plan of replica moves.
  */
 export const POLICY_BYTES_MAX = 256 * 1024;
+/**
+ * Revocations may take the policy this far beyond POLICY_BYTES_MAX, about a hundred of them. Otherwise the thief
+ * of an administrator's certificate could prevent its revocation by filling the policy.
+ */
+export const REVOCATION_RESERVE_BYTES = 16 * 1024;
 export const PASSWORD_LENGTH = { min: 8, max: 1_024 };
 /** Maximum length of the name of a user who has a password. */
 export const USER_NAME_LENGTH_MAX = 64;

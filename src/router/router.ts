@@ -374,6 +374,11 @@ class Router {
     }
     const topology = this.#known.apply(received);
     this.#guard?.applyPolicy(this.#known.access);
+    // The nodes refuse a revoked router, so it must not become or remain the controller.
+    if (this.#guard?.revokedKeys.has(this.#guard.fingerprint)) {
+      const text = `this router's certificate has been revoked; \`ringkeep certs router ${this.#settings.id} --force\` creates one with a new key`;
+      return this.#failStop(new RingkeepError('UNAUTHENTICATED', text));
+    }
     this.#proxy.applyTopology(topology);
     this.#watchers.broadcast(topology);
     this.#events.observe(topology, Date.now());

@@ -202,6 +202,8 @@ it('takes from a user who does not administer only the orders of the table, and 
     setRate: { of: 'user', name: user, requests: 0, bytes: 0 },
     setPassword: { name: user, password: byPassword.password },
     logout: {},
+    revokeCertificate: { fingerprint: '0'.repeat(32), holder: '', note: '', force: false },
+    unrevokeCertificate: { fingerprint: '0'.repeat(32) },
     exportPolicy: {},
     replacePolicy: { policy: { users: [], roles: [], tokens: [], providers: [], rates: [] }, basedOn: 0 },
   });

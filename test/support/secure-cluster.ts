@@ -1,4 +1,5 @@
 /** A secure cluster in the test's own process: a `Site` with an authority, and the ways that users reach it. */
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { get as getSecurely, type RequestOptions } from 'node:https';
@@ -20,6 +21,7 @@ import type {
   PolicyRequestName,
   PolicyResponse,
 } from '../../src/common/access/index.ts';
+import { keyFingerprint } from '../../src/common/credentials/index.ts';
 import { type CertificateRole, certificateFiles } from '../../src/common/disk/certificate-files.ts';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { createConnector } from '../../src/wire/dial/index.ts';
@@ -102,6 +104,23 @@ export class SecureCluster extends InProcessCluster {
     await this.accessCommand({ order: 'addUser', name, password: null, roles: [name] });
     const { token } = await this.accessCommand({ order: 'createToken', user: name, ttlMs: null, note: '' });
     return { token: token!.secret };
+  }
+
+  /** Returns the fingerprint of the key that a holder has now. */
+  fingerprint(role: CertificateRole, name: string): string {
+    return keyFingerprint(new X509Certificate(pemsOf(this.certs, role, name).cert));
+  }
+
+  /** Revokes a key, as the first administrator. */
+  revoke(
+    fingerprint: string,
+    { force = false, at = 'r1' } = {},
+  ): Promise<PolicyResponse<'revokeCertificate'>> {
+    return this.accessCommand(
+      { order: 'revokeCertificate', fingerprint, holder: '', note: '', force },
+      this.admin,
+      at,
+    );
   }
 
   /** Returns the audit log of a process, as it is written. */

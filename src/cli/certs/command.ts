@@ -1,6 +1,6 @@
 /**
  * Implements `ringkeep certs`, which manages a CA and its certificates in one directory and prints
- * instructions for deploying the files. It never contacts a cluster.
+ * instructions for deploying the files. Only the commands in revocations.ts contact a cluster.
  * INVARIANT: A private key is replaced only with `--force`, and the CA's key is never replaced.
  */
 import { existsSync } from 'node:fs';
@@ -26,7 +26,14 @@ import {
   withJson,
 } from '../shared/index.ts';
 import { initCa, issue, renew } from './ca.ts';
-import { type CertificateSummary, LOOPBACK_HOSTS, listCertificates } from './listing.ts';
+import {
+  CERTS_DEFAULT,
+  type CertificateSummary,
+  fingerprintIn,
+  LOOPBACK_HOSTS,
+  listCertificates,
+} from './listing.ts';
+import { addRevocationCommands } from './revocations.ts';
 
 interface CertsFlags {
   readonly dir: string;
@@ -39,7 +46,6 @@ interface IssueFlags extends CertsFlags {
   readonly force?: boolean;
 }
 
-const CERTS_DEFAULT = './certs';
 const DAY_MS = 24 * 3_600_000;
 const days = integerParser(1, 36_500);
 
@@ -136,8 +142,9 @@ async function issueCertificate(role: CertificateRole, name: string, flags: Issu
     '`ringkeep certs renew` extends its validity, --force replaces it and its key',
   );
   const hosts = role === 'user' ? [] : [...new Set([...host, ...[name].filter(isHost), ...LOOPBACK_HOSTS])];
-  const { expiresAt } = await issue(certs, { role, name, hosts, ...omitUndefined({ days: flags.days }) });
   const files = certificateFiles(certs, role, name);
+  const replacedFingerprint = fingerprintIn(files.cert);
+  const { expiresAt } = await issue(certs, { role, name, hosts, ...omitUndefined({ days: flags.days }) });
   const text = [
     `Created ${files.cert} and its key, valid until ${formatTime(expiresAt)}.`,
     role === 'user'
@@ -145,9 +152,17 @@ async function issueCertificate(role: CertificateRole, name: string, flags: Issu
       : `It is for ${hosts.join(', ')}.` +
         (host.length > 0 ? '' : ' For another name or address, add --host and --force.'),
     ...deploymentInstructions(role, name),
+    ...(replacedFingerprint === null || role === 'etcd'
+      ? []
+      : [`The old key stays valid until you run \`ringkeep certs revoke ${replacedFingerprint}\`.`]),
     CA_KEY_WARNING,
   ];
-  await printResult(flags, { role, name, ...files, hosts, expiresAt }, text.join('\n'));
+  const fingerprint = fingerprintIn(files.cert);
+  await printResult(
+    flags,
+    { role, name, ...files, hosts, expiresAt, fingerprint, replacedFingerprint },
+    text.join('\n'),
+  );
   const warning = etcdWarning(certs, role, name);
   if (warning !== null && !flags.json) printNote(`warning: ${warning}`);
 }
@@ -193,11 +208,12 @@ function list(flags: CertsFlags): Promise<void> {
       basename(one.file),
       one.expiresAt === null ? '-' : formatTime(one.expiresAt),
       one.hasKey ? 'here' : '-',
+      one.fingerprint ?? '-',
     ],
     ...[stateOf(one), one.hosts.join(' ') || '-'],
   ]);
   const text = formatTable([
-    ['FILE', 'EXPIRES', 'KEY', 'STATE', 'HOSTS'],
+    ['FILE', 'EXPIRES', 'KEY', 'FINGERPRINT', 'STATE', 'HOSTS'],
     ...rows.map((row) => row.map(escapeText)),
   ]);
   return printResult(flags, { certificates }, text);
@@ -224,7 +240,9 @@ const LEAF_ROLES = [
 
 /** Adds the command `certs`. */
 export function addCertsCommand(program: Command): void {
-  const certs = program.command('certs').description('create and renew the certificates of a secure cluster');
+  const certs = program
+    .command('certs')
+    .description('create, renew and revoke the certificates of a secure cluster');
   const examples = ['certs init', 'certs router r1 --host db.example.com', 'certs node n1 --host 10.0.0.1'];
   certs.addHelpText('after', formatHelp(examples, CA_KEY_WARNING));
   defineCommand(certs.command('init'), `create a CA and the certificate of the user ${ADMIN}`, 'certs init')
@@ -260,4 +278,5 @@ export function addCertsCommand(program: Command): void {
   defineCommand(certs.command('list'), 'list the certificates, and when they expire', 'certs list').action(
     list,
   );
+  addRevocationCommands(certs);
 }

@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseCertificates, pemSource } from '../../common/credentials/index.ts';
+import { keyFingerprint, parseCertificates, pemSource } from '../../common/credentials/index.ts';
 import type { CertificateRole } from '../../common/disk/certificate-files.ts';
 import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
 import { parseIdentity } from '../../wire/dial/index.ts';
@@ -22,6 +22,8 @@ export interface CertificateSummary {
   readonly hosts: readonly string[];
   /** When the certificate expires, in milliseconds since the Unix epoch. Null if the file cannot be read. */
   readonly expiresAt: number | null;
+  /** The fingerprint of the public key, by which it is revoked. Null if the file cannot be read. */
+  readonly fingerprint: string | null;
   /** True if the certificate's key file is in the same directory. */
   readonly hasKey: boolean;
   /** The reason why the certificate is unusable, apart from expiry. Empty if it is usable. */
@@ -32,6 +34,9 @@ export interface CertificateSummary {
 
 /** The host names and addresses at which a process is reached from its own machine. */
 export const LOOPBACK_HOSTS: readonly string[] = ['localhost', '127.0.0.1', '::1'];
+
+/** The default of `--dir`. */
+export const CERTS_DEFAULT = './certs';
 
 const FILE = /^(?:ca|(node|router|gateway|user|etcd)-(.+))\.crt$/;
 
@@ -60,6 +65,12 @@ function hostsOf({ subjectAltName = '' }: X509Certificate): string[] {
   );
 }
 
+/** Returns the fingerprint of the key of the certificate in a file, or null if the file cannot be read. */
+export function fingerprintIn(file: string): string | null {
+  const [leaf] = tryRead(file).certificates;
+  return leaf === undefined ? null : keyFingerprint(leaf);
+}
+
 /** Returns the certificates in a directory, the CA's first. */
 export function listCertificates(directory: string): CertificateSummary[] {
   const caCertificates = tryRead(join(directory, 'ca.crt')).certificates;
@@ -78,7 +89,14 @@ export function listCertificates(directory: string): CertificateSummary[] {
       const { certificates, ...failure } = tryRead(file);
       const [leaf, ...intermediates] = certificates;
       if (leaf === undefined)
-        return { ...known, hosts: [], expiresAt: null, trouble: 'cannot be read', ...failure };
+        return {
+          ...known,
+          hosts: [],
+          expiresAt: null,
+          fingerprint: null,
+          trouble: 'cannot be read',
+          ...failure,
+        };
       const holder = parseIdentity(leaf.toLegacyObject());
       const isSigned = caCertificates.some(({ publicKey }) =>
         [leaf, ...intermediates].some((one) => one.verify(publicKey)),
@@ -86,6 +104,12 @@ export function listCertificates(directory: string): CertificateSummary[] {
       const misnamed = holder?.role === role && holder.name === name ? '' : 'made for somebody else';
       const unsigned = caCertificates.length > 0 ? 'not signed by ca.crt' : 'ca.crt cannot be read';
       const trouble = role === 'authority' ? '' : isSigned ? misnamed : unsigned;
-      return { ...known, hosts: hostsOf(leaf), expiresAt: Date.parse(leaf.validTo), trouble };
+      return {
+        ...known,
+        hosts: hostsOf(leaf),
+        expiresAt: Date.parse(leaf.validTo),
+        fingerprint: keyFingerprint(leaf),
+        trouble,
+      };
     });
 }

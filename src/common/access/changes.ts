@@ -3,21 +3,26 @@
  * INVARIANT: the policy never refers to a role, user or provider that does not exist, so a reused name
  * inherits nothing.
  * INVARIANT: at least one user who does not belong to an identity provider can administer the cluster.
+ * INVARIANT: only `unrevokeCertificate` removes a revocation. Replacing the whole policy keeps all of them.
  */
 import { RingkeepError } from '../errors.ts';
-import { KEYSPACE_BYTES_MAX, LOGINS_MAX, POLICY_BYTES_MAX } from '../limits.ts';
+import { KEYSPACE_BYTES_MAX, LOGINS_MAX, POLICY_BYTES_MAX, REVOCATION_RESERVE_BYTES } from '../limits.ts';
 import {
   ADMIN,
   ADMIN_ROLE,
   EVERY_USER,
+  findRevocation,
   type Grant,
+  missingRevocations,
   type Policy,
+  type Revocation,
   RIGHTS,
   type Role,
   rolesNamed,
   serializePolicy,
   type Token,
   type User,
+  withRevocations,
 } from './policy.ts';
 import type { PolicyRequest, PolicyRequestName, PolicySummary } from './requests.ts';
 import { Rights } from './rights.ts';
@@ -135,7 +140,12 @@ function setProvider(policy: Policy, { order: _, ...provider }: PolicyRequest<'s
   return { ...policy, providers: [...others, provider] };
 }
 
-function apply(policy: Policy, change: PolicyChange): Policy {
+/** Returns the revocations of a policy, followed by those of `added` that it lacks. */
+function joinRevocations(policy: Policy, added?: readonly Revocation[]): Revocation[] {
+  return [...(policy.revocations ?? []), ...missingRevocations(policy, added)];
+}
+
+function apply(policy: Policy, change: PolicyChange, now: number): Policy {
   switch (change.order) {
     case 'addUser': {
       const { name, password, roles } = change;
@@ -184,8 +194,20 @@ function apply(policy: Policy, change: PolicyChange): Policy {
     }
     case 'setRate':
       return setRate(policy, change);
+    case 'revokeCertificate': {
+      const { fingerprint, holder, note } = change;
+      return withRevocations(
+        policy,
+        joinRevocations(policy, [{ fingerprint, holder, note, revokedAt: now }]),
+      );
+    }
+    case 'unrevokeCertificate': {
+      const revocation =
+        findRevocation(policy, change.fingerprint) ?? refuse(`the key ${change.fingerprint} is not revoked`);
+      return withRevocations(policy, without(policy.revocations!, revocation));
+    }
     case 'replacePolicy':
-      return change.policy;
+      return withRevocations(change.policy, joinRevocations(policy, change.policy.revocations));
   }
 }
 
@@ -210,11 +232,12 @@ function validatePolicy(policy: Policy): void {
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function applyChange(policy: Policy, change: PolicyChange, now: number): Policy {
-  const applied = apply(policy, change);
+  const applied = apply(policy, change, now);
   const next = { ...applied, tokens: applied.tokens.filter(({ expiresAt }) => (expiresAt ?? now) >= now) };
   validatePolicy(next);
   const [before, after] = [policy, next].map((one) => Buffer.byteLength(serializePolicy(one)));
-  if (after! > POLICY_BYTES_MAX && after! > before!)
+  const reserveBytes = change.order === 'revokeCertificate' ? REVOCATION_RESERVE_BYTES : 0;
+  if (after! > POLICY_BYTES_MAX + reserveBytes && after! > before!)
     refuse(
       `users, roles and tokens are limited to ${POLICY_BYTES_MAX} bytes in total: ` +
         'remove some, or use a provider',
@@ -227,7 +250,7 @@ export function applyChange(policy: Policy, change: PolicyChange, now: number): 
  * built-in `admin` role.
  */
 export function summarizePolicy(
-  { users, roles, tokens, providers, rates }: Policy,
+  { users, roles, tokens, providers, rates, revocations }: Policy,
   revision: number,
 ): PolicySummary {
   return {
@@ -237,5 +260,6 @@ export function summarizePolicy(
     tokens: tokens.map(({ hash: _, ...token }) => token),
     providers,
     rates,
+    ...(revocations && { revocations }),
   };
 }

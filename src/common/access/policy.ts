@@ -1,7 +1,7 @@
 /**
- * Defines the access policy of a secure cluster: users, roles, tokens, identity providers and rate limits.
- * The policy is one document in the cluster's record. It is pushed with the topology to nodes and routers
- * only.
+ * Defines the access policy of a secure cluster: users, roles, tokens, identity providers, rate limits and
+ * revoked certificates. The policy is one document in the cluster's record. It is pushed with the topology to
+ * nodes and routers only.
  * INVARIANT: the policy holds only hashes of secrets, never the secrets themselves.
  * INVARIANT: a build that cannot enforce a provider's stored settings accepts none of that provider's tokens.
  */
@@ -103,6 +103,19 @@ export interface Rate {
   readonly bytes: number;
 }
 
+/** Matches the fingerprint of a public key. */
+export const FINGERPRINT = /^[0-9a-f]{32}$/;
+
+/** A revoked public key. It covers every certificate with that key, including later renewals, so it never expires. */
+export interface Revocation {
+  readonly fingerprint: string;
+  /** The role and name in the certificate, such as `node n1`, for display only. Empty if they are not known. */
+  readonly holder: string;
+  readonly note: string;
+  /** Time of the revocation, in ms since the Unix epoch. */
+  readonly revokedAt: number;
+}
+
 export interface Policy {
   readonly users: readonly User[];
   /** The custom roles. The built-in `admin` role is not included. */
@@ -110,6 +123,30 @@ export interface Policy {
   readonly tokens: readonly Token[];
   readonly providers: readonly Provider[];
   readonly rates: readonly Rate[];
+  /** Absent if there are none, so that such a policy is stored as in earlier releases. */
+  readonly revocations?: readonly Revocation[];
+}
+
+/** Returns the revocation of the key with this fingerprint, if there is one. */
+export function findRevocation(
+  { revocations }: Pick<Policy, 'revocations'>,
+  fingerprint: string,
+): Revocation | undefined {
+  return revocations?.find((one) => one.fingerprint === fingerprint);
+}
+
+/** Returns those of `revocations` whose keys the policy has not revoked. */
+export function missingRevocations(policy: Policy, revocations: readonly Revocation[] = []): Revocation[] {
+  const known = new Set(policy.revocations?.map(({ fingerprint }) => fingerprint));
+  return revocations.filter(({ fingerprint }) => !known.has(fingerprint));
+}
+
+/** Returns the policy with exactly these revocations. */
+export function withRevocations(
+  { revocations: _, ...policy }: Policy,
+  revocations: readonly Revocation[],
+): Policy {
+  return revocations.length === 0 ? policy : { ...policy, revocations };
 }
 
 /** The note of the token with which the link of `ringkeep up --secure` signs in. */

@@ -8,11 +8,13 @@ import { isFields, isListOf } from '../json-shape.ts';
 import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, PASSWORD_LENGTH, POLICY_BYTES_MAX } from '../limits.ts';
 import {
   ADMIN,
+  FINGERPRINT,
   type Grant,
   type Policy,
   type Provider,
   PUBLIC_KEY_MEMBERS,
   type Rate,
+  type Revocation,
   RIGHTS,
   type Token,
   type User,
@@ -43,6 +45,9 @@ interface RequestFields {
   setProvider: Provider;
   removeProvider: { name: string };
   setRate: Rate;
+  /** `force` also revokes the key of a running node or standby router. */
+  revokeCertificate: Omit<Revocation, 'revokedAt'> & { force: boolean };
+  unrevokeCertificate: { fingerprint: string };
   exportPolicy: object;
   replacePolicy: { policy: Policy; basedOn: number };
 }
@@ -53,7 +58,7 @@ export type PolicyRequest<Name extends PolicyRequestName = PolicyRequestName> = 
 }[Name];
 
 /** The access policy without its password and token hashes. */
-export interface PolicySummary extends Pick<Policy, 'roles' | 'providers' | 'rates'> {
+export interface PolicySummary extends Pick<Policy, 'roles' | 'providers' | 'rates' | 'revocations'> {
   readonly revision: number;
   readonly users: readonly (Omit<User, 'password'> & { readonly hasPassword: boolean })[];
   readonly tokens: readonly Omit<Token, 'hash'>[];
@@ -191,6 +196,13 @@ const PUBLIC_KEY: FieldRule = [
     ),
 ];
 
+const NOTE = text(0, 200);
+const REVOCATION = {
+  fingerprint: matching('the 32 hexadecimal digits that `ringkeep certs list` shows', FINGERPRINT),
+  holder: text(0, 300),
+  note: NOTE,
+};
+
 const FIELD_RULES: { readonly [N in PolicyRequestName]: Record<keyof RequestFields[N], FieldRule> } = {
   show: {},
   whoami: {},
@@ -206,7 +218,7 @@ const FIELD_RULES: { readonly [N in PolicyRequestName]: Record<keyof RequestFiel
   removeRole: { name: NAME },
   allow: GRANT,
   disallow: GRANT,
-  createToken: { user: USER, ttlMs: orNull(integer(1_000, 3_660 * DAY_MS)), note: text(0, 200) },
+  createToken: { user: USER, ttlMs: orNull(integer(1_000, 3_660 * DAY_MS)), note: NOTE },
   revokeToken: { id: matching('the 16 hexadecimal digits of a token', /^[0-9a-f]{16}$/) },
   setProvider: {
     name: NAME,
@@ -235,6 +247,8 @@ const FIELD_RULES: { readonly [N in PolicyRequestName]: Record<keyof RequestFiel
     requests: integer(0, 1e9),
     bytes: integer(0, 2 ** 40),
   },
+  revokeCertificate: { ...REVOCATION, force: BOOLEAN },
+  unrevokeCertificate: { fingerprint: REVOCATION.fingerprint },
   exportPolicy: {},
   replacePolicy: {
     policy: ['a valid access policy', (value) => findPolicyDefect(value) === null],
@@ -272,10 +286,11 @@ const ITEM_RULES: Readonly<Record<keyof Policy, FieldRules>> = {
     createdAt: TIME,
     expiresAt: orNull(TIME),
     isLogin: BOOLEAN,
-    note: FIELD_RULES.createToken.note,
+    note: NOTE,
   },
   providers: FIELD_RULES.setProvider,
   rates: FIELD_RULES.setRate,
+  revocations: { ...REVOCATION, revokedAt: TIME },
 };
 
 /**
@@ -287,8 +302,11 @@ export function findPolicyDefect(value: unknown): string | null {
     return `it must have exactly the lists ${Object.keys(ITEM_RULES).join(', ')}`;
   for (const [list, rules] of Object.entries(ITEM_RULES)) {
     const items = value[list];
+    if (list === 'revocations' && items === undefined) continue;
     if (!isListOf(items, (item) => hasFields(item, rules))) return `its list of ${list} is malformed`;
-    const keys = (items as Record<string, string>[]).map(({ id, of, name }) => id ?? `${of} ${name}`);
+    const keys = (items as Record<string, string>[]).map(
+      ({ id, fingerprint, of, name }) => id ?? fingerprint ?? `${of} ${name}`,
+    );
     if (new Set(keys).size < keys.length) return `its list of ${list} has duplicates`;
   }
   const { users, roles, providers } = value as unknown as Policy;

@@ -11,6 +11,7 @@ import {
   type ExportedPolicy,
   explain,
   type Identity,
+  missingRevocations,
   type PolicyChange,
   type PolicyRequest,
   parsePolicyRequest,
@@ -41,6 +42,10 @@ export interface PolicyStore {
   apply(access: StoredAccess): void;
   /** Sends the policy to all other processes. Resolves with the names of those that did not confirm it. */
   broadcast(access: StoredAccess): Promise<string[]>;
+  /** @throws RingkeepError VERSION_MISMATCH if a node or router would ignore a revocation */
+  requireRevocationSupport(): void;
+  /** Returns whether the router with this id is the controller. */
+  isController(router: string): boolean;
 }
 
 type AccessQuery = PolicyRequest<'show' | 'whoami' | 'can'>;
@@ -60,13 +65,14 @@ function invalid(text: string): RingkeepError {
 /** Returns a command as the audit log records it: without a password, and with only the names in a whole policy. */
 function withoutSecrets(command: PolicyRequest): object {
   if (command.order !== 'replacePolicy') return { ...command, password: undefined };
-  const { users, roles, tokens, providers } = command.policy;
+  const { users, roles, tokens, providers, revocations } = command.policy;
   const names = (items: readonly { readonly name: string }[]): string[] => items.map(({ name }) => name);
   const policy = {
     users: names(users),
     roles: names(roles),
     providers: names(providers),
     tokens: tokens.map(({ id }) => id),
+    revocations: revocations?.map(({ fingerprint }) => fingerprint),
   };
   return { ...command, policy };
 }
@@ -97,6 +103,7 @@ export class AccessService {
       return JSON.stringify(this.#query(peer, command));
     if (command.order === 'exportPolicy') return JSON.stringify(this.#export(peer));
     if (!isAdmin) this.#checkRate(peer.caller!.name);
+    await this.#checkRevocations(peer, command);
     const [change, token] = await this.#prepare(peer, command);
     const auditedChange = { ...withoutSecrets(command), ...(token && { id: token.id }) };
     const storing = this.#lastCommit.then(() => this.#commit(peer, command, change));
@@ -145,6 +152,45 @@ export class AccessService {
         { retryAfterMs },
       );
     budget.take(1, now);
+  }
+
+  /**
+   * Refuses a command that adds a revocation which some server would ignore, or which would cut off the caller or a
+   * running server. Since the caller keeps its credentials, a revocation cannot lock out the last administrator.
+   */
+  async #checkRevocations(peer: Peer, command: PolicyRequest): Promise<void> {
+    const { revokedKeys, currentPolicy } = this.#guard;
+    const { policy, revision } = currentPolicy;
+    const isRevoke = command.order === 'revokeCertificate';
+    const restored =
+      command.order === 'replacePolicy' ? missingRevocations(policy, command.policy.revocations) : [];
+    const added = isRevoke ? [command] : restored;
+    if (added.length === 0) return;
+    this.#store.requireRevocationSupport();
+    // Sending the current policy changes nothing, but every running server shows its key in the handshake.
+    const since = performance.now();
+    await this.#store.broadcast({ revision, policy: serializePolicy(policy) });
+    for (const { fingerprint } of added) {
+      const refuse = (reason: string): never => {
+        throw invalid(`the key ${fingerprint} was not revoked, because ${reason}`);
+      };
+      const server = revokedKeys.serverWith(fingerprint, since);
+      // These routers must stay connected until the revocation has been stored and distributed.
+      if (
+        fingerprint === this.#guard.fingerprint ||
+        (server?.role === 'router' && this.#store.isController(server.name))
+      )
+        refuse(
+          'the controller or the router that received this command uses it: give that router a new key, or stop it',
+        );
+      if (revokedKeys.isUsedBy(peer.remote, fingerprint))
+        refuse('this command connects with it: connect with a new certificate, or as another administrator');
+      if (server !== undefined && !(isRevoke && command.force))
+        refuse(
+          `${server.role} ${server.name} is running with it: give it a new key, or stop it` +
+            (isRevoke ? ', or cut it off with --force' : ''),
+        );
+    }
   }
 
   /** Returns the whole policy. A backup service asks every few seconds, so repeats by one caller are not audited. */

@@ -5,7 +5,7 @@
  * was typed into the wrong field.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Identity, Policy, User } from '../../common/access/index.ts';
+import { findRevocation, type Identity, type Policy, type User } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { AUTHORIZATION_BYTES_MAX } from '../../common/limits.ts';
 import type { Caller } from '../protocol/index.ts';
@@ -33,7 +33,7 @@ export interface AuthenticatedUser extends Caller, Pick<Identity, 'by' | 'expire
 export class AuthenticationError extends RingkeepError {
   readonly user: string | undefined;
 
-  constructor(reason: string, user?: User) {
+  constructor(reason: string, user?: Pick<User, 'name'>) {
     super('UNAUTHENTICATED', reason);
     this.user = user?.name;
   }
@@ -61,7 +61,7 @@ function authenticateCertificate(
   if (certificateError !== '') throw new AuthenticationError(`the caller's certificate ${certificateError}`);
   if (certificate === null)
     throw new AuthenticationError('this cluster needs a token, a password or a certificate');
-  const { role, name, expiresAt } = certificate;
+  const { role, name, expiresAt, fingerprint } = certificate;
   if (role !== 'user')
     throw new AuthenticationError(`the caller's certificate is that of ${role} ${name}, not of a user`);
   if (findUser(policy, name) === undefined)
@@ -72,7 +72,8 @@ function authenticateCertificate(
     name,
     by: 'certificate',
     expiresAt,
-    rolesIn: (latest) => findUser(latest, name)?.roles ?? null,
+    rolesIn: (latest) =>
+      findRevocation(latest, fingerprint) ? null : (findUser(latest, name)?.roles ?? null),
   };
 }
 

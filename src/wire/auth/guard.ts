@@ -8,7 +8,7 @@
  */
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import type { SecureContextOptions } from 'node:tls';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { ADMIN, type Policy, parsePolicy, Rights, rolesNamed } from '../../common/access/index.ts';
 import type { TlsMaterial } from '../../common/credentials/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
@@ -26,6 +26,7 @@ import { OwnCertificate, type SecurityOptions } from './own-certificate.ts';
 import { auditName, isUser, protectServices } from './protected-services.ts';
 import { RateLimits } from './rates.ts';
 import { ReservationBudget } from './reservation-budget.ts';
+import { holderName, RevokedKeys, revokedText } from './revoked-keys.ts';
 import { CALLS, type CallRule } from './rules.ts';
 
 const ANONYMOUS: Caller = { kind: 'anonymous', name: '' };
@@ -71,6 +72,7 @@ function forwardedHost({ connection, hello }: AuthRequest): string | null {
 /** Provides TLS, authentication, authorization, rate limits and the audit log for one node or router. */
 export class ClusterGuard implements Guard, AuthContext {
   readonly audit: AuditLog;
+  readonly revokedKeys: RevokedKeys;
   readonly rates = new RateLimits();
   readonly reservations = new ReservationBudget();
   readonly streams = new Set<AuthorizedStream>();
@@ -96,8 +98,14 @@ export class ClusterGuard implements Guard, AuthContext {
     this.#certificate = new OwnCertificate(options, self, log);
     this.#allowsPlain = allowPlain;
     this.audit = new AuditLog(auditLog, `${self.role} ${self.name}`, log);
+    this.revokedKeys = new RevokedKeys(this.audit);
     const context = () => this.#certificate.current.context;
-    this.connector = createConnector({ context, isMember: true, allowPlainFallback: allowPlain });
+    this.connector = createConnector({
+      context,
+      isMember: true,
+      allowPlainFallback: allowPlain,
+      checkServer: (socket, certificate) => this.revokedKeys.checkServer(socket, certificate),
+    });
     this.#stopTimers = [
       onSlowTick(() => this.#poll(), POLL_MS / SLOW_TICK_MS),
       onSlowTick(() => this.audit.flush(), AUDIT_WINDOW_MS / SLOW_TICK_MS),
@@ -113,6 +121,11 @@ export class ClusterGuard implements Guard, AuthContext {
   /** Returns the CAs, certificate and key that are in use, in PEM. */
   pems(): TlsMaterial['pems'] {
     return this.#certificate.current.pems;
+  }
+
+  /** The fingerprint of the key that this process presents on new connections. */
+  get fingerprint(): string {
+    return this.#certificate.current.fingerprint;
   }
 
   /** Returns the TLS status for heartbeats, status replies and metrics. */
@@ -150,14 +163,15 @@ export class ClusterGuard implements Guard, AuthContext {
   }
 
   /**
-   * Adopts the access policy from a topology if it is newer than the current one, and reauthorizes all open
-   * streams.
+   * Adopts the access policy from a topology if it is newer than the current one, ends the connections of revoked
+   * certificates, and reauthorizes all open streams.
    */
   applyPolicy(access: StoredAccess | null | undefined): void {
     const revision = access?.revision ?? 0;
     if (this.#currentPolicy !== null && revision <= this.#currentPolicy.revision) return;
     this.#currentPolicy = { revision, policy: parsePolicy(access) };
     this.#rights.clear();
+    this.revokedKeys.apply(this.#currentPolicy.policy);
     this.rates.set(this.#currentPolicy.policy.rates);
     for (const stream of this.streams) stream.reauthorize();
   }
@@ -191,6 +205,10 @@ export class ClusterGuard implements Guard, AuthContext {
 
   handshakeFailed(host: string, reason: string): void {
     this.audit.recordRefusal({ user: undefined, host, call: 'handshake', code: 'TLS_FAILED', reason });
+  }
+
+  checkClient(socket: TLSSocket, connection: ConnectionInfo): ConnectionInfo {
+    return this.revokedKeys.checkClient(socket, connection);
   }
 
   protect(services: Services): Services {
@@ -243,6 +261,11 @@ export class ClusterGuard implements Guard, AuthContext {
         `this port speaks TLS, not plain text: its URL begins with ${scheme}`,
       );
     }
+    // A call can still arrive from the buffers of a connection that a revocation has just ended.
+    const { certificate } = connection;
+    const revoked =
+      certificate && this.revokedKeys.has(certificate.fingerprint) ? certificate : connection.revoked;
+    if (revoked) throw new AuthenticationError(revokedText(revoked), { name: holderName(revoked) });
     const authorization = hello?.auth.length
       ? Buffer.from(hello.auth).toString('latin1')
       : request.authorization;

@@ -10,6 +10,7 @@ import {
   type CredentialSource,
   checkValidity,
   isSignedBy,
+  keyFingerprint,
   loadTls,
   pemSource,
   Reloadable,
@@ -50,6 +51,8 @@ interface LoadedCertificate extends TlsMaterial {
   readonly options: SecureContextOptions;
   /** The earliest expiry in the certificate's chain, in ms since 1970. 0 if no trusted CA signed it. */
   readonly expiresAt: number;
+  /** The fingerprint of the certificate's key. */
+  readonly fingerprint: string;
 }
 
 const DAY_MS = 24 * 3_600_000;
@@ -103,7 +106,12 @@ function load(sources: OwnSources, protocol: SecureContextOptions): LoadedCertif
   const material = loadTls(sources, protocol);
   const [leaf, ...intermediates] = material.chain;
   const expiresAt = chainExpiry(leaf!, intermediates, material.anchors);
-  return { ...material, options: { ...protocol, ...material.pems }, expiresAt };
+  return {
+    ...material,
+    options: { ...protocol, ...material.pems },
+    expiresAt,
+    fingerprint: keyFingerprint(leaf!),
+  };
 }
 
 /**

@@ -7,7 +7,6 @@
  * cannot deliver any other message twice.
  */
 import { connect, type Socket } from 'node:net';
-import { connect as connectSecurely } from 'node:tls';
 import { status as Status, type StatusObject } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
 import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
@@ -26,7 +25,7 @@ import {
 } from './frames.ts';
 import { socketLookup } from './host-lookup.ts';
 import type { Route } from './route.ts';
-import { handshakeFailure, tlsConnectOptions } from './tls.ts';
+import { connectTls, handshakeFailure } from './tls.ts';
 
 export type Sent<Name extends StreamName> = Rpcs[Name]['request'];
 export type Received<Name extends StreamName> = Rpcs[Name]['response'];
@@ -160,10 +159,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
       this.#socket.setNoDelay().write(Buffer.concat([Buffer.from(PREFACES[options.name]), first]));
     };
     this.#socket = credentials
-      ? connectSecurely(
-          { ...connectOptions, ...tlsConnectOptions(address, credentials, expected) },
-          sendPreface,
-        )
+      ? connectTls(address, credentials, expected, connectOptions, sendPreface)
       : connect(connectOptions);
     this.#socket.on('error', (error) => {
       const tlsError = hasSentPreface ? null : handshakeFailure(address, error);

@@ -5,7 +5,6 @@
  * connection.
  */
 import type { Socket } from 'node:net';
-import { connect } from 'node:tls';
 import {
   CallCredentials,
   ChannelCredentials,
@@ -30,7 +29,7 @@ import { CloseAwareCredentials } from './close-aware-credentials.ts';
 import { grpcTarget } from './grpc-target.ts';
 import type { Route } from './route.ts';
 import { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';
-import { handshakeFailure, tlsConnectOptions } from './tls.ts';
+import { connectTls, handshakeFailure } from './tls.ts';
 
 /** Name of the gRPC trailer that carries the details of an error, encoded as a protobuf `Failure` message. */
 export const FAILURE_TRAILER = 'ringkeep-failure-bin';
@@ -134,8 +133,8 @@ class RouteCredentials extends ChannelCredentials {
     const { address, credentials, expected } = this.#route;
     if (credentials === null) return plain;
     return new Promise((resolve, reject) => {
-      const options = { ...tlsConnectOptions(address, credentials, expected), ALPNProtocols: ['h2'] };
-      const socket = connect({ ...options, socket: plain }, () => resolve(socket.setTimeout(0)));
+      const options = { socket: plain, ALPNProtocols: ['h2'] };
+      const socket = connectTls(address, credentials, expected, options, () => resolve(socket.setTimeout(0)));
       socket.setTimeout(HELLO_TIMEOUT_MS, () => socket.destroy(new Error('no answer to the handshake')));
       socket.on('error', (error) => {
         if (!socket.authorized) this.failure = handshakeFailure(address, error);

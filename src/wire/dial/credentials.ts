@@ -3,7 +3,7 @@
  * without TLS.
  * INVARIANT: no server accepts plain text on a non-loopback address unless `insecure` is set.
  */
-import type { SecureContext } from 'node:tls';
+import type { PeerCertificate, SecureContext, TLSSocket } from 'node:tls';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from './address.ts';
 
@@ -21,6 +21,11 @@ export interface Credentials {
   readonly servername?: string | undefined;
   /** True if these are the credentials of a node or router. */
   readonly isMember?: boolean;
+  /**
+   * Called during the handshake, once the server's certificate has been verified. Returns an error to refuse the
+   * server. It may also destroy the socket later, with an error.
+   */
+  checkServer?(socket: TLSSocket, certificate: PeerCertificate): RingkeepError | undefined;
   /**
    * For migrating a cluster to or from TLS: falls back to plain text if the server does not support TLS.
    * Never set for connections that send a password or token (`authorization`).

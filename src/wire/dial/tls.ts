@@ -7,9 +7,11 @@ import { isIP } from 'node:net';
 import {
   type ConnectionOptions,
   checkServerIdentity,
+  connect,
   type PeerCertificate,
   type SecureContextOptions,
   type SecureVersion,
+  type TLSSocket,
 } from 'node:tls';
 import type { CertificateRole } from '../../common/disk/certificate-files.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -98,20 +100,29 @@ function checkPeerIdentity(
   return undefined;
 }
 
-/** Returns the options for `tls.connect`, except for the host, port or socket. */
-export function tlsConnectOptions(
+/** Opens a TLS connection to the host and port, or over the socket, in `options`. Calls `onSecure` once it is verified. */
+export function connectTls(
   address: string,
   credentials: Credentials,
   expected: ExpectedPeer,
-): ConnectionOptions {
+  options: ConnectionOptions,
+  onSecure: () => void,
+): TLSSocket {
   const servername = credentials.servername ?? parseAddress(address).host;
-  return {
-    secureContext: credentials.context(),
-    // Set explicitly, so that NODE_TLS_REJECT_UNAUTHORIZED cannot disable verification.
-    rejectUnauthorized: true,
-    checkServerIdentity: (_, certificate) => checkPeerIdentity(address, certificate, credentials, expected),
-    ...(isIP(servername) === 0 && { servername }),
-  };
+  const socket: TLSSocket = connect(
+    {
+      ...options,
+      secureContext: credentials.context(),
+      // Set explicitly, so that NODE_TLS_REJECT_UNAUTHORIZED cannot disable verification.
+      rejectUnauthorized: true,
+      checkServerIdentity: (_, certificate) =>
+        checkPeerIdentity(address, certificate, credentials, expected) ??
+        credentials.checkServer?.(socket, certificate),
+      ...(isIP(servername) === 0 && { servername }),
+    },
+    onSecure,
+  );
+  return socket;
 }
 
 const PLAINTEXT_PEER_ERROR = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|RECORD_LAYER_FAILURE/;

@@ -3,7 +3,7 @@
  * src/wire/auth implements it. A server without a guard uses plain text and admits every caller.
  */
 import { createHash } from 'node:crypto';
-import type { SecureContextOptions } from 'node:tls';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { NO_USER } from '../../common/user-shares.ts';
 import type { CertificateIdentity } from '../dial/index.ts';
 import type { Caller, Hello, Services } from '../protocol/index.ts';
@@ -14,12 +14,16 @@ export interface ConnectionInfo {
   readonly host: string;
   readonly isSecure: boolean;
   /**
-   * The identity in the client's certificate, with its expiry in ms since 1970. Null unless a certificate was
-   * verified.
+   * The identity in the client's certificate, with its expiry in ms since 1970 and the fingerprint of its key.
+   * Null unless a certificate was verified.
    */
-  readonly certificate: (CertificateIdentity & { readonly expiresAt: number }) | null;
+  readonly certificate:
+    | (CertificateIdentity & { readonly expiresAt: number; readonly fingerprint: string })
+    | null;
   /** Why the client's certificate was rejected. Empty if it is valid or none was presented. */
   readonly certificateError: string;
+  /** The holder of the client's certificate, if that was already revoked at the handshake. */
+  readonly revoked?: CertificateIdentity;
 }
 
 /** A call that needs to be authenticated and authorized. */
@@ -44,6 +48,11 @@ export interface Guard {
    */
   countPlain(change: 1 | -1): void;
   handshakeFailed(host: string, reason: string): void;
+  /**
+   * Returns the facts about a new TLS connection, without its identity if its certificate is revoked. The guard
+   * destroys the socket if the certificate is revoked later.
+   */
+  checkClient(socket: TLSSocket, connection: ConnectionInfo): ConnectionInfo;
   /** Authenticates the caller and authorizes the call. Throws or rejects with RingkeepError. */
   admit(request: AuthRequest): Caller | Promise<Caller>;
   /** Returns the services wrapped so that each request of an admitted caller is authorized. */

@@ -17,6 +17,7 @@ async function setUp() {
     tls: () => ({}),
     countPlain: () => {},
     handshakeFailed: () => {},
+    checkClient: (_, connection) => connection,
     admit: () => new Promise((allow, refuse) => checks.push({ allow, refuse })),
     protect: (services) => services,
   };

@@ -3,9 +3,10 @@
  * certificate does not fail the handshake: the guard later refuses the call with a readable explanation.
  * INVARIANT: an unverified certificate never yields an identity.
  */
-import { constants } from 'node:crypto';
+import { constants, X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
+import { keyFingerprint } from '../../common/credentials/index.ts';
 import { describeCertificateError, parseIdentity } from '../dial/index.ts';
 import type { ConnectionInfo, Guard } from './guard.ts';
 
@@ -20,9 +21,10 @@ function readConnectionInfo(socket: TLSSocket): ConnectionInfo {
   const identity = parseIdentity(peerCertificate);
   if (identity === null)
     return { ...base, certificateError: 'has no identity: it needs OU=ringkeep-ROLE and CN=NAME' };
+  const fingerprint = keyFingerprint(new X509Certificate(peerCertificate.raw));
   return {
     ...base,
-    certificate: { ...identity, expiresAt: Date.parse(peerCertificate.valid_to) },
+    certificate: { ...identity, expiresAt: Date.parse(peerCertificate.valid_to), fingerprint },
     certificateError: '',
   };
 }
@@ -40,7 +42,7 @@ export class TlsAcceptor {
       socket.disableRenegotiation();
       onSecure(
         socket.on('error', () => socket.destroy()),
-        readConnectionInfo(socket),
+        guard.checkClient(socket, readConnectionInfo(socket)),
       );
     });
     this.#server.on('tlsClientError', ({ code = '' }: NodeJS.ErrnoException, socket) => {
