@@ -60,6 +60,7 @@ const DIRECTIONS = {
     top: ['shared'],
     up: ['admin', 'certs', 'shared'],
     upgrade: ['admin', 'shared'],
+    doctor: ['admin', 'shared'],
   },
 
   'src/wire': {
@@ -131,6 +132,7 @@ export const PURE = [
   '^src/node/damage/rollback\\.ts$',
   '^src/router/(router-role|proxy/routing|election/(candidacy|election|election-ports)|shell/node-liveness|store/topology-store)\\.ts$',
   '^src/cli/upgrade/(blockers|plan)\\.ts$',
+  '^src/cli/doctor/(findings|[a-z]+-checks)\\.ts$',
   '^src/client/engine/(retry-policy|circuits|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
   '^src/common/(buckets|bytes|cluster-event|crc32c|damage|disk/disk|errors|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
@@ -165,7 +167,7 @@ const OWNERS = [
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(backup/(targets/|restore/change-sorter)|common/disk/(directories|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(backup/(targets/|restore/change-sorter)|common/disk/(directories|host-report|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

@@ -105,6 +105,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('rate', async () => (await import('./access/rates.ts')).addRateCommand),
   ]),
   ...group('Diagnose and test:', [
+    unbundled('doctor', async () => (await import('./doctor/command.ts')).addDoctorCommand),
     quick('slow', async () => (await import('./admin/slow.ts')).addSlowCommand),
     unbundled('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
     unbundled('chaos', loadExternal('#lab/chaos/command.ts', 'addChaosCommand')),

@@ -1059,6 +1059,30 @@ export const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 /** The minimum length of an encryption key, which is text. */
 export const BACKUP_KEY_CHARACTERS_MIN = 16;
 
+// ---------------------------------------------------------------- ringkeep doctor
+
+/** Clocks that differ by more get a warning. NTP keeps them within a few ms, so it is not working. */
+export const CLOCK_DIFFERENCE_WARNING_MS = 500;
+/** Clocks that differ by more are an error, because a failover can then end a lock that its holder still renews. */
+export const CLOCK_DIFFERENCE_ERROR_MS = 10_000;
+/** A higher median fsync time gets a warning, because every write waits for one. An SSD needs a few ms at most. */
+export const FSYNC_WARNING_MS = 10;
+/** A node's fsync times are judged once it has led this many writes. The first ones include its start. */
+export const FSYNC_WRITES_MIN = 20;
+/** The fsync test of a disk ends after this time or this many writes, so that it does not slow a running node. */
+export const FSYNC_TEST_MS = 1_000;
+export const FSYNC_TEST_WRITES = 100;
+/** Less free space gets a warning, because the WAL and the disk reserve need about this much without any data. */
+export const DISK_FREE_WARNING_BYTES = 1024 * 1024 * 1024;
+/** A lower limit on open files is an error, because LevelDB alone keeps up to 512 open. */
+export const OPEN_FILES_MIN = 1_024;
+/** A lower limit gets a warning. Each connection takes a descriptor, and each GiB of tables about 130. */
+export const OPEN_FILES_WARNING = 16_384;
+/** Without a backup service, an older last backup gets a warning. A daily job may be late by a day. */
+export const BACKUP_AGE_WARNING_MS = 2 * 86_400_000;
+/** The longest wait for a port or a program of this machine to answer. */
+export const HOST_PROBE_TIMEOUT_MS = 2_000;
+
 // ---------------------------------------------------------------- the value log
 
 /** Stored values of at least this size are kept in the value log. For smaller ones, the extra work outweighs the gain. */

@@ -9,6 +9,7 @@
 import { resolve } from 'node:path';
 import { DiskError } from '../common/disk/disk.ts';
 import { withPath } from '../common/disk/error-path.ts';
+import { hostReporter } from '../common/disk/host-report.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogFields } from '../common/log.ts';
@@ -325,6 +326,8 @@ class NodeShell {
 
   async #listen(): Promise<void> {
     const { options } = this;
+    const directory = options.hooks?.memory ? undefined : options.dataDirectory;
+    const host = hostReporter(options.id, directory, options.hooks?.wallClock);
     const services: Services = {
       keyValue: {
         onStream: (peer, stream) => {
@@ -343,6 +346,7 @@ class NodeShell {
             ...this.#collectStats(),
             storage: this.#storageStats(),
             damage: this.#damage.report(),
+            host: { ...host(), fsync: this.#runner.latency.writeStages.fsync.snapshot() },
           }),
           (partitions) => this.#damage.abandonLostKeys(partitions),
           () => this.#vitals.partitionLags,

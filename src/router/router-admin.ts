@@ -2,6 +2,7 @@
  * Implements the admin RPCs of a router. Requests that only the controller can answer are forwarded to it,
  * with at most one hop, so an operator can use any router.
  */
+import type { HostReport } from '../common/disk/host-report.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import type { TokenFacts } from '../common/health/index.ts';
 import { SAMPLE_PROCESS_TIMEOUT_MS } from '../common/limits.ts';
@@ -69,6 +70,8 @@ export interface LocalRouterStats {
   readonly storeTrouble: string;
   /** The router's security status. Absent if it uses plain text on a loopback address. */
   readonly security?: Security | undefined;
+  /** The router's clock and limits, for `ringkeep doctor`. Since protocol 7. */
+  readonly host?: HostReport;
   readonly proxy: ProxyStats;
   readonly watchers: number;
 }

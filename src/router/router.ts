@@ -14,6 +14,7 @@ import { randomInt } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { parsePolicy } from '../common/access/index.ts';
 import { systemClock } from '../common/clock.ts';
+import { hostReporter } from '../common/disk/host-report.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import { expiringTokens } from '../common/health/index.ts';
 import * as limits from '../common/limits.ts';
@@ -506,6 +507,7 @@ class Router {
 
   #adminSources(): AccessSources {
     const { id, listen, protocolMax } = this.#settings;
+    const host = hostReporter(id, this.#options.hooks?.inMemory ? undefined : this.#options.dataDirectory);
     return {
       ...{ connector: this.#connector, topologySource: this.#source, scrubs: this.#scrubs },
       events: this.#events,
@@ -522,6 +524,7 @@ class Router {
         ...{ store: formatLocation(this.#source.location), storeTrouble: this.#storeProblem() },
         ...{ proxy: this.#proxy.stats(), watchers: this.#watchers.watchers },
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
+        host: host(),
       }),
       expiringTokens: () => expiringTokens(parsePolicy(this.#known.access).tokens, Date.now()),
       hot: (request) => this.#fetchHotKeys(request),

@@ -9,21 +9,31 @@ import { NODE_STATUS_TIMEOUT_MS, ROUTER_STATUS_TIMEOUT_MS } from '../../common/l
 import type { NodeRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import type { RouterStats } from '../../router/index.ts';
+import { awaitEtcdCheck } from '../../wire/dial/index.ts';
 import {
   type Connector,
+  healthSourcesOf,
   type MovesSummary,
   makeHello,
   type StatusReply,
+  statusRank,
   summarizeMoves,
   type TransactionFigures,
   type TransactionsCall,
   toHotFigures,
   toTransactionFigures,
 } from '../../wire/protocol/index.ts';
-import { type ClusterOptions, callCluster, statsFromStatus, statusAt } from '../shared/index.ts';
-import { isRouterStatus, mergeRouterStatus, type RouterSummary } from './format-routers.ts';
+import {
+  type ClusterOptions,
+  callCluster,
+  pinToAddress,
+  resolveCluster,
+  statsFromStatus,
+  statusAt,
+} from '../shared/index.ts';
+import { isRouterStatus, mergeRouterStatus, type RouterSummary, routersIn } from './format-routers.ts';
 import { requestMoves } from './moves.ts';
-import { storageIn } from './status-summary.ts';
+import { type StatusSummary, storageIn, summarizeStatus } from './status-summary.ts';
 
 /** The storage stats that nodes reported, by node id. */
 export type StorageByNode = ReadonlyMap<string, StorageStats>;
@@ -82,6 +92,42 @@ export function queryRouters(
     return id === router.id || router.pid === null ? mergeRouterStatus({ ...router, id }, status) : router;
   };
   return Promise.all(routers.map(query));
+}
+
+/** The status of a cluster, with the replies from which it was built. */
+export interface ClusterSurvey {
+  /** The command's flags, pinned to the address that sent `reply`. */
+  readonly flags: ClusterOptions;
+  readonly reply: StatusReply;
+  /** The nodes' own replies, by node id. */
+  readonly replies: ReadonlyMap<string, StatusReply>;
+  readonly status: StatusSummary;
+}
+
+/** Requests the status of the cluster and of each process. Rejects with RingkeepError if the cluster gives none. */
+export async function surveyCluster(givenFlags: ClusterOptions): Promise<ClusterSurvey> {
+  const { connector } = resolveCluster(givenFlags);
+  const [address, firstReply] = await callCluster(
+    givenFlags,
+    async (at, ms) => [at, await statusAt(at, ms, connector)] as const,
+    ([, reply]) => statusRank(reply),
+  );
+  // Send further requests only to the address that replied, so that addresses that failed do not cause more
+  // delays.
+  const flags = pinToAddress(givenFlags, address);
+  const reply = await awaitEtcdCheck(firstReply, () =>
+    statusAt(address, Math.min(flags.timeout, ROUTER_STATUS_TIMEOUT_MS), connector),
+  );
+  const neededForHealth = new Set(healthSourcesOf(reply).nodes.map(({ id }) => id));
+  const records = (reply.topology?.nodes ?? []).map((node) => ({
+    ...node,
+    alive: node.alive || neededForHealth.has(node.id),
+  }));
+  const [replies, routers] = await Promise.all([
+    queryNodes(records, Math.min(flags.timeout, NODE_STATUS_TIMEOUT_MS), (nodeReply) => nodeReply, connector),
+    queryRouters(routersIn(reply, address), flags.timeout, connector),
+  ]);
+  return { flags, reply, replies, status: summarizeStatus(reply, { nodes: replies, routers }) };
 }
 
 /**

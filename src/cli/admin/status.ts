@@ -6,36 +6,30 @@
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { type HealthState, judgeUnanswered } from '../../common/health/index.ts';
-import { NODE_STATUS_TIMEOUT_MS, ROUTER_STATUS_TIMEOUT_MS, SLOW_BATCH_MS } from '../../common/limits.ts';
+import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
-import { awaitEtcdCheck } from '../../wire/dial/index.ts';
-import { connectionFailureReason, healthSourcesOf, statusRank } from '../../wire/protocol/index.ts';
+import { connectionFailureReason } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
-  callCluster,
   EXIT,
   formatTable,
   integerParser,
-  pinToAddress,
   print,
   printJson,
   printResult,
   reserveExitOne,
-  resolveCluster,
   type SetStatus,
-  statusAt,
   withCluster,
 } from '../shared/index.ts';
 import { damageIn, damageLines } from './format-damage.ts';
 import { healthText } from './format-health.ts';
 import { movesLines, openMoveText } from './format-moves.ts';
-import { lacksController, routersIn } from './format-routers.ts';
+import { lacksController } from './format-routers.ts';
 import { saltsTable, summarizeSalts } from './format-salts.ts';
 import { statusText } from './format-status.ts';
 import { summarizeTransactions, transactionLines } from './format-transactions.ts';
 import { requestMoves } from './moves.ts';
-import { fetchMoves, fetchSalts, fetchTransactions, queryNodes, queryRouters } from './query-processes.ts';
-import { summarizeStatus } from './status-summary.ts';
+import { fetchMoves, fetchSalts, fetchTransactions, surveyCluster } from './query-processes.ts';
 
 /** The maximum number of cases of detected damage, and of lost key ranges, that `status` prints per node. */
 const DAMAGE_LINES_MAX = 3;
@@ -65,40 +59,18 @@ interface StatusFlags extends ClusterOptions {
 
 /** Prints the status, and resolves with the cluster's health. Rejects with RingkeepError if nothing answers. */
 async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
-  const { connector } = resolveCluster(givenFlags);
-  const [address, firstReply] = await callCluster(
-    givenFlags,
-    async (at, ms) => [at, await statusAt(at, ms, connector)] as const,
-    ([, reply]) => statusRank(reply),
-  );
-  // Send further requests only to the address that replied, so that addresses that failed do not cause more
-  // delays.
-  const flags = pinToAddress(givenFlags, address);
-  const reply = await awaitEtcdCheck(firstReply, () =>
-    statusAt(address, Math.min(flags.timeout, ROUTER_STATUS_TIMEOUT_MS), connector),
-  );
-  const hasNoController = lacksController(reply);
-  const neededForHealth = new Set(healthSourcesOf(reply).nodes.map(({ id }) => id));
-  const records = (reply.topology?.nodes ?? []).map((node) => ({
-    ...node,
-    alive: node.alive || neededForHealth.has(node.id),
-  }));
-  const [replies, routers] = await Promise.all([
-    queryNodes(records, Math.min(flags.timeout, NODE_STATUS_TIMEOUT_MS), (nodeReply) => nodeReply, connector),
-    queryRouters(routersIn(reply, address), flags.timeout, connector),
-  ]);
-  const status = summarizeStatus(reply, { nodes: replies, routers });
+  const { flags, reply, replies, status } = await surveyCluster(givenFlags);
   const nodes = status.nodes.map((node) => {
     const nodeReply = replies.get(node.id);
     return { ...node, damage: nodeReply === undefined ? null : damageIn(nodeReply) };
   });
   const damage = nodes.flatMap((node) => damageLines(node.id, node.damage, DAMAGE_LINES_MAX));
   const [moves, salts, figures] = await Promise.all([
-    hasNoController ? null : fetchMoves(flags),
+    lacksController(reply) ? null : fetchMoves(flags),
     fetchSalts(flags),
     fetchTransactions(flags, CONFLICT_KEYS_SHOWN),
   ]);
-  const lines = [statusText(status, flags.partitions)];
+  const lines = [statusText(status, givenFlags.partitions)];
   if (damage.length > 0) lines.push('', ...damage);
   if (salts.length > 0) lines.push('', saltsTable(salts));
   if (figures !== null) lines.push(...transactionLines(figures));

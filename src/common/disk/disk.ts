@@ -13,6 +13,9 @@
  */
 export type DiskErrorCode = 'ENOENT' | 'EEXIST' | 'ENOSPC' | 'EIO' | 'ELOCKED' | 'ESTALE' | 'EOTHER';
 
+/** The name prefix of the temporary file of `ringkeep doctor --host`. Nodes ignore it in their directory. */
+export const TEST_FILE_PREFIX = '.ringkeep-doctor-';
+
 /** A failed disk call. */
 export class DiskError extends Error {
   readonly code: DiskErrorCode;

@@ -15,7 +15,7 @@
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { LOG_END_LOST } from '../../common/damage.ts';
-import { type Disk, DiskError } from '../../common/disk/disk.ts';
+import { type Disk, DiskError, TEST_FILE_PREFIX } from '../../common/disk/disk.ts';
 import { LOCK_NAME } from '../../common/disk/node-disk.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/limits.ts';
@@ -248,7 +248,9 @@ function requireOwnDirectory(
   clusterId: string,
 ): void {
   if (found === null) {
-    const foreign = disk.listSync('').filter((name) => !IGNORED.has(name));
+    const foreign = disk
+      .listSync('')
+      .filter((name) => !IGNORED.has(name) && !name.startsWith(TEST_FILE_PREFIX));
     if (foreign.length > 0) {
       const names = foreign.slice(0, 3).join(', ');
       throw new RingkeepError(

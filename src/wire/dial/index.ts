@@ -24,6 +24,7 @@ export { grpcTarget } from './grpc-target.ts';
 export { awaitEtcdCheck, nullIfUnanswered, surveyFacts } from './health-survey.ts';
 export { Outage } from './outage.ts';
 export { Outbox, type OutboxOptions } from './outbox.ts';
+export { connectFailure, presentedIdentity } from './port-probes.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
 export { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';
 export { type CertificateIdentity, describeCertificateError, parseIdentity, protocolOptions } from './tls.ts';

@@ -4,4 +4,5 @@
  */
 export { type AuthRequest, type ConnectionInfo, type Guard, memberKind, userIdOf } from './guard.ts';
 export { createHttpServer, type Health, type HttpServer } from './http.ts';
+export { tryListen } from './port.ts';
 export { createServer, type ServerStats, type WireServer } from './server.ts';

@@ -50,6 +50,20 @@ export interface PortOptions {
   onOther(socket: Socket): void;
 }
 
+/**
+ * Checks that a server could listen on `address`, by listening there for a moment.
+ * @throws RingkeepError ADDRESS_IN_USE, INVALID_ARGUMENT
+ */
+export async function tryListen(address: Address): Promise<void> {
+  const port = new Port({
+    ...{ helloTimeoutMs: 1, guard: undefined, alpn: 'h2', acceptsFrames: () => false },
+    ...{ onFrames: () => {}, onOther: () => {} },
+  });
+  await port.bind(address);
+  port.close();
+  port.destroyConnections();
+}
+
 /** Listens for connections, and tracks each one until it closes. */
 export class Port {
   readonly #options: PortOptions;

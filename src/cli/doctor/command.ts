@@ -1,0 +1,101 @@
+/**
+ * The command `doctor`, which checks whether a cluster or this machine is fit for production (docs/DOCTOR.md).
+ * This file owns the flags and the output. The probes collect facts, and the pure `*-checks.ts` files judge them.
+ */
+import { type Command, InvalidArgumentError } from 'commander';
+import { parseAddress } from '../../wire/dial/index.ts';
+import {
+  type ClusterOptions,
+  collect,
+  EXIT,
+  escapeText,
+  plural,
+  printResult,
+  red,
+  resolveCluster,
+  type SetStatus,
+  withCluster,
+} from '../shared/index.ts';
+import { judgeCluster, judgeFailure } from './cluster-checks.ts';
+import { failureOf, probeCluster } from './cluster-probes.ts';
+import { type DoctorReport, type Finding, type FindingStatus, reportOf } from './findings.ts';
+import { judgeHost } from './host-checks.ts';
+import { probeHost } from './host-probes.ts';
+
+const HELP = `
+Each finding is ok, a warning, an error or not checked, and says what to do.
+Exit status: 0 without errors, even with warnings; 1 with errors, also if the cluster cannot be checked.
+
+Examples:
+  ringkeep doctor
+  ringkeep doctor --host --data /var/lib/ringkeep --listen 10.0.0.1:7401
+  ringkeep doctor --json | jq '.findings[] | select(.status != "ok")'
+`;
+
+interface DoctorFlags extends ClusterOptions {
+  readonly host: boolean;
+  readonly data?: readonly string[];
+  readonly listen?: readonly string[];
+}
+
+function collectDirectory(text: string, earlier: readonly string[] = []): readonly string[] {
+  if (text === '') throw new InvalidArgumentError('It must be a path.');
+  return collect(text, earlier);
+}
+
+function collectAddress(text: string, earlier: readonly string[] = []): readonly string[] {
+  try {
+    parseAddress(text, { listen: true });
+  } catch {
+    throw new InvalidArgumentError('It must be HOST:PORT, such as 10.0.0.1:7401.');
+  }
+  return collect(text, earlier);
+}
+
+function findingLines({ status, check, message, action }: Finding): string[] {
+  const columns = `${status.replace('_', ' ').padEnd(13)}${check.padEnd(13)}`;
+  const line = columns + escapeText(message);
+  return [
+    status === 'error' ? red(line) : line,
+    ...(action === null ? [] : [' '.repeat(columns.length) + escapeText(action)]),
+  ];
+}
+
+function reportText(title: string, { findings }: DoctorReport): string {
+  const count = (wanted: FindingStatus): number => findings.filter(({ status }) => status === wanted).length;
+  const problems = `${plural(count('error'), 'error')}, ${plural(count('warning'), 'warning')}`;
+  const summary = `${escapeText(title)}: ${problems}, ${count('not_checked')} not checked, ${count('ok')} ok.`;
+  return [...findings.flatMap(findingLines), '', summary].join('\n');
+}
+
+/** Runs the checks, and resolves with the name of what was checked and the findings. */
+async function examine(flags: DoctorFlags): Promise<[string, Finding[]]> {
+  if (flags.host) return ['This machine', judgeHost(await probeHost(flags.data ?? [], flags.listen ?? []))];
+  const { url } = resolveCluster(flags);
+  return [url, await probeCluster(flags).then(judgeCluster, (error) => judgeFailure(url, failureOf(error)))];
+}
+
+/** Adds the command `doctor`. */
+export function addDoctorCommand(program: Command, setStatus: SetStatus): void {
+  withCluster(
+    program.command('doctor').description('check whether a cluster or this machine is fit for production'),
+  )
+    .option('--host', 'check this machine instead of a cluster', false)
+    .option(
+      '--data <dir>',
+      'with --host: a data directory, which need not exist yet; repeatable',
+      collectDirectory,
+    )
+    .option('--listen <host:port>', 'with --host: an address to listen on; repeatable', collectAddress)
+    .addHelpText('after', HELP)
+    .action(async (flags: DoctorFlags, command: Command) => {
+      if (!flags.host && (flags.data ?? flags.listen) !== undefined)
+        command.error('error: --data and --listen check this machine, so they need --host');
+      if (flags.host && (flags.urlFrom === 'cli' || flags.context !== undefined))
+        command.error('error: --host checks this machine, so it takes neither --url nor --context');
+      const [title, findings] = await examine(flags);
+      const report = reportOf(findings);
+      await printResult(flags, report, reportText(title, report));
+      setStatus(report.status === 'error' ? EXIT.FAILED : EXIT.OK);
+    });
+}
