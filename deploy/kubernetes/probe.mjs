@@ -1,5 +1,7 @@
 /**
- * The probes of a node that `/healthz` cannot be. Exits with 0 for yes, else with 1 and the reason on stderr.
+ * The probes that the manifests of version 0.1.0 run in a node's container; current manifests request `/livez` and `/readyz` instead.
+ * Exits with 0 for yes, else with 1 and the reason on stderr. In a secure cluster, `ready` needs an administrator's credentials in
+ * the RINGKEEP_* environment variables.
  *
  * `node probe.mjs alive HOST:PORT`, with the address of `--http-listen`: no only if the process hangs. A node that drains answers 503,
  * and one that recovers or mends its files has no port open, for as long as that takes: to end either would only make it longer.
@@ -24,9 +26,11 @@ function whyNotAlive(address) {
 /** Resolves with what the node still lacks; empty if nothing. Rejects if it or the cluster does not answer. */
 async function whyNotReady(address, url) {
   const { clusterStatus, statusAt } = await import('#src/cli/shared/connection.ts');
+  const { resolveCluster } = await import('#src/cli/shared/endpoint.ts');
+  const options = { url, timeout: STATUS_MS };
   // In this order: a node that keeps up is then at least as far as its leaders were.
-  const cluster = await clusterStatus({ url, timeout: STATUS_MS });
-  const own = await statusAt(address, STATUS_MS);
+  const cluster = await clusterStatus(options);
+  const own = await statusAt(address, STATUS_MS, resolveCluster(options).connector);
   const [{ id, draining }] = own.nodes;
   if (draining) return 'it drains';
   if (!JSON.parse(own.json).controllerAttached) return 'it has no controller';

@@ -447,6 +447,11 @@ export const APPEND_IDLE_MS = 150;
  */
 export const IDLE_HEARTBEAT_MS = 500;
 /**
+ * A node is ready (`GET /readyz`) only if each of its followers has the entries that were committed this long ago. It
+ * spans several idle heartbeats, so that a late one does not change the verdict.
+ */
+export const READY_LAG_MS = 3_000;
+/**
  * A leader that has not heard from a quorum for this long stops acknowledging writes at durability `leader`,
  * which need only its own fsync.
  */

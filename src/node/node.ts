@@ -68,6 +68,7 @@ import {
   startWithReopening,
   TopologyWatchers,
   VitalsSampler,
+  whyNotCaughtUp,
   withDirectoryInAlarms,
 } from './shell/index.ts';
 import { computeStorageStats, type StorageStats } from './store/index.ts';
@@ -131,8 +132,10 @@ class NodeShell {
     });
   }
 
-  async start(unrepairable: StoreDamage | null): Promise<OpenedNode> {
+  async start(unrepairable: StoreDamage | null, isReopening: boolean): Promise<OpenedNode> {
+    let probes: HttpServer | null = null;
     try {
+      if (isReopening) probes = await this.#listenForProbes();
       await this.#directory.open(unrepairable, {
         shouldDeferClear: () => this.#shouldDeferRemovals(),
         onDamage: (damage) => this.#onDamage(damage),
@@ -148,6 +151,8 @@ class NodeShell {
       await this.#directory.close();
       this.#runner?.clearTimers();
       throw withPath(error, resolve(this.options.dataDirectory));
+    } finally {
+      await probes?.stop();
     }
     this.#guard?.audit.prepare();
     await this.#listen().catch(async (error: unknown) => {
@@ -324,6 +329,19 @@ class NodeShell {
     if (topology !== null) this.#guard?.applyPolicy(topology.access);
   }
 
+  /** Answers probes while the node repairs its files, so that a supervisor does not restart it in the middle. */
+  async #listenForProbes(): Promise<HttpServer | null> {
+    const { httpListen } = this.options;
+    if (httpListen === undefined) return null;
+    return createHttpServer({
+      listen: httpListen,
+      insecure: mayListenAnywhere(this.options),
+      guard: this.#guard ?? undefined,
+      registry: null,
+      health: () => ({ healthy: false }),
+    });
+  }
+
   async #listen(): Promise<void> {
     const { options } = this;
     const directory = options.hooks?.memory ? undefined : options.dataDirectory;
@@ -379,6 +397,10 @@ class NodeShell {
         const { transactionConflicts: _, ...stats } = this.#collectStats();
         return { healthy: !this.#draining, ...stats };
       },
+      whyNotReady: () =>
+        this.#controllers?.attached
+          ? whyNotCaughtUp(this.#runner.core, performance.now())
+          : 'the node has no controller',
       pages: { '/hot': async () => formatHotJson(toHotFigures(buildHotReply(this.#runner, { limit: 0 }))) },
     });
   }
@@ -687,7 +709,8 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     resolve(options.dataDirectory),
   );
   const findings = new Findings(log);
+  let openings = 0;
   return startWithReopening(options, (reopenOptions, unrepairable) =>
-    new NodeShell(reopenOptions, log, findings).start(unrepairable),
+    new NodeShell(reopenOptions, log, findings).start(unrepairable, openings++ > 0),
   );
 }

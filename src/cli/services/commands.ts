@@ -111,7 +111,7 @@ function withService(command: Command, listen: string): Command {
     withProcessOptions(
       withSecurity(command)
         .option('--listen <host:port>', 'address to listen on; port 0 selects a free port', listen)
-        .option('--http-listen <host:port>', 'serve /metrics and /healthz on this address')
+        .option('--http-listen <host:port>', 'serve /metrics and health checks on this address')
         .option('--advertise <host:port>', 'address advertised to nodes and routers')
         .option('--advertise-client <host:port>', 'address advertised to clients')
         .option(

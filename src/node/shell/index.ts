@@ -16,6 +16,7 @@ export { NodeMetrics } from './node-metrics.ts';
 export { NodeSpans } from './node-spans.ts';
 export { coreOptions, type NodeOptions } from './options.ts';
 export { PeerLinks } from './peer-links.ts';
+export { whyNotCaughtUp } from './readiness.ts';
 export { type OpenedNode, type RunningNode, startWithReopening } from './reopening.ts';
 export { ReplicaStatsSampler } from './replica-stats.ts';
 export { adminService, buildHotReply, TopologyWatchers } from './services.ts';

@@ -69,6 +69,8 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Health/Watch': ANONYMOUS,
   'ServerReflection/ServerReflectionInfo': AUTHENTICATED,
   'GET /healthz': ANONYMOUS,
+  'GET /livez': ANONYMOUS,
+  'GET /readyz': ANONYMOUS,
   'GET /metrics': AUTHENTICATED,
   'GET /hot': ADMINISTER,
 };

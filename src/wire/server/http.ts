@@ -1,7 +1,7 @@
 /**
- * The HTTP server of a process. It serves `GET /metrics` for Prometheus, `GET /healthz` for process
- * supervisors, and the JSON pages that the node or router adds. It serves nothing else and ignores request
- * bodies.
+ * The HTTP server of a process. It serves `GET /metrics` for Prometheus, `GET /healthz`, `GET /livez` and
+ * `GET /readyz` for process supervisors, and the JSON pages that the node or router adds. It serves nothing else
+ * and ignores request bodies.
  * INVARIANT: it listens on a non-loopback address only if the gRPC port may do so too (the option
  * `insecure`).
  */
@@ -24,8 +24,11 @@ export interface HttpOptions {
   readonly insecure: boolean;
   /** Provides TLS and access control. If absent, the server uses plain text and admits every caller. */
   readonly guard?: Guard | undefined;
-  readonly registry: Registry;
+  /** Null while the process has no metrics to report. `/metrics` then answers 503. */
+  readonly registry: Registry | null;
   readonly health: () => Health;
+  /** Returns why a healthy process is not ready, or null if it is. If absent, a healthy process is ready. */
+  readonly whyNotReady?: () => string | null;
   /** Additional pages by path. Each function resolves with one line of JSON. */
   readonly pages?: Readonly<Record<string, () => Promise<string>>>;
 }
@@ -62,7 +65,7 @@ async function handleRequest(
 ): Promise<void> {
   const { pages = {}, guard } = options;
   const path = (request.url ?? '').split('?')[0]!;
-  const known = ['/metrics', '/healthz', ...Object.keys(pages)];
+  const known = ['/metrics', '/healthz', '/livez', '/readyz', ...Object.keys(pages)];
   if (request.method !== 'GET' && request.method !== 'HEAD')
     return void response.writeHead(405, { allow: 'GET, HEAD' }).end();
   if (!known.includes(path))
@@ -73,18 +76,25 @@ async function handleRequest(
   const peer = peerOf(request.socket);
   const caller = guard && (await port.admit(peer, { call: `GET ${path}`, hello: null, authorization }));
   const json = { 'content-type': 'application/json' };
+  // Over TLS, only nodes and routers get details. A probe has no credentials and needs only the verdict.
+  const hidesDetails = port.connectionInfo(peer)?.isSecure !== false && !isMember(caller);
   if (path === '/metrics') {
+    if (options.registry === null) throw new RingkeepError('NOT_READY', 'the process has no metrics yet');
     const text = await options.registry.metrics();
     response.writeHead(200, { 'content-type': options.registry.contentType }).end(text);
   } else if (path === '/healthz') {
     const health = options.health();
-    // Over TLS, only nodes and routers get the full health report. A health probe has no credentials and
-    // needs only the field `healthy`.
-    const body =
-      port.connectionInfo(peer)?.isSecure !== false && !isMember(caller)
-        ? { healthy: health.healthy }
-        : health;
+    const body = hidesDetails ? { healthy: health.healthy } : health;
     response.writeHead(health.healthy ? 200 : 503, json).end(`${JSON.stringify(body)}\n`);
+  } else if (path === '/livez') {
+    response.writeHead(200, json).end('{"alive":true}\n');
+  } else if (path === '/readyz') {
+    const reason = options.health().healthy
+      ? (options.whyNotReady?.() ?? null)
+      : 'the process is starting or stopping';
+    const ready = reason === null;
+    const body = ready || hidesDetails ? { ready } : { ready, reason };
+    response.writeHead(ready ? 200 : 503, json).end(`${JSON.stringify(body)}\n`);
   } else {
     const text = await pages[path]!();
     response.writeHead(200, json).end(`${text}\n`);

@@ -69,9 +69,19 @@ export class Follower {
    * replica's promise of the epoch is durable.
    */
   #confirms: { readonly leader: ReplicaName; readonly epoch: number; readonly round: number }[] = [];
+  /** The leader's commit index that this replica must reach next to advance `caughtUpAt`. */
+  #catchUpIndex = 0;
+  /** The time at which the leader reported `#catchUpIndex`. */
+  #catchUpReportedAt = Number.NEGATIVE_INFINITY;
+  #caughtUpAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica) {
     this.#replica = replica;
+  }
+
+  /** This replica has every entry that a leader had reported as committed by this time, in ms on the core's clock. */
+  get caughtUpAt(): number {
+    return this.#caughtUpAt;
   }
 
   // ---------------------------------------------------------------- promises
@@ -183,11 +193,22 @@ export class Follower {
     const acceptedCount = this.#tryAppend(append);
     this.#verifiedIndex = Math.max(this.#verifiedIndex, prev + acceptedCount);
     log.commitIndex = Math.max(log.commitIndex, Math.min(append.commitIndex, this.#verifiedIndex));
+    this.#trackCatchUp(append.commitIndex);
     if (append.echo > 0 && append.echoBoot === replica.host.options.boot) {
       replica.freshness.recordBound(append.commitIndex, append.echo / 1_000);
     }
     this.#ackPending = true;
     replica.markDirty();
+  }
+
+  /** Advances `caughtUpAt`. Under load a follower may never have the latest commit index, so an earlier one counts too. */
+  #trackCatchUp(leaderCommitIndex: number): void {
+    const { log, host } = this.#replica;
+    if (log.commitIndex >= leaderCommitIndex) this.#caughtUpAt = host.now;
+    else if (log.commitIndex >= this.#catchUpIndex) this.#caughtUpAt = this.#catchUpReportedAt;
+    else return;
+    this.#catchUpIndex = leaderCommitIndex;
+    this.#catchUpReportedAt = host.now;
   }
 
   #tryAppend(append: Append): number {
