@@ -57,6 +57,7 @@ const DIRECTIONS = {
     completion: ['shared'],
     access: ['shared'],
     certs: ['access', 'shared'],
+    deploy: ['backup', 'certs', 'shared'],
     top: ['shared'],
     up: ['admin', 'certs', 'shared'],
     upgrade: ['admin', 'shared'],

@@ -64,6 +64,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     server('router', async () => (await import('./services/commands.ts')).addRouterCommand),
     server('gateway', async () => (await import('./services/gateway.ts')).addGatewayCommand),
     server('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
+    unbundled('deploy', async () => (await import('./deploy/command.ts')).addDeployCommand),
   ]),
   ...group('Read and write data:', [
     quick('put get incr add expire persist', async () => (await import('./keys/commands.ts')).addKeyCommands),

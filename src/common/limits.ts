@@ -1088,6 +1088,13 @@ export const BACKUP_AGE_WARNING_MS = 2 * 86_400_000;
 /** The longest wait for a port or a program of this machine to answer. */
 export const HOST_PROBE_TIMEOUT_MS = 2_000;
 
+// ---------------------------------------------------------------- deployments
+
+/** The largest description of a cluster. A host takes about 100 bytes, so a larger file is the wrong file. */
+export const DEPLOY_DESCRIPTION_BYTES_MAX = 1024 * 1024;
+/** How long an install script waits for a restarted service. It allows for a node to replay its log and catch up. */
+export const DEPLOY_READY_SECONDS = 300;
+
 // ---------------------------------------------------------------- the value log
 
 /** Stored values of at least this size are kept in the value log. For smaller ones, the extra work outweighs the gain. */

@@ -31,6 +31,8 @@ export interface CertificateRequest {
   readonly hosts?: readonly string[];
   /** The validity in days. Default: 365. A negative value creates an already expired certificate. */
   readonly days?: number;
+  /** If true, the certificate is issued for the existing key file. By default, a new key replaces it. */
+  readonly keepKey?: boolean;
 }
 
 const DAY_MS = 24 * 3_600_000;
@@ -56,6 +58,16 @@ const pemOf = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'p
 const exportPublicKey = (key: KeyObject) =>
   new Uint8Array(createPublicKey(key).export({ type: 'spki', format: 'der' }));
 
+function readKey(file: string): KeyObject {
+  const source = pemSource('the key', file);
+  return parsePrivateKey(source.label, source.read());
+}
+
+function signingKeyOf(key: KeyObject): Promise<webcrypto.CryptoKey> {
+  const der = key.export({ type: 'pkcs8', format: 'der' });
+  return webcrypto.subtle.importKey('pkcs8', der, ALGORITHM, false, ['sign']);
+}
+
 interface Signer {
   readonly key: KeyObject;
   readonly subject: X509Certificate['subjectName'] | string;
@@ -76,7 +88,6 @@ async function sign(
   trailingPem = '',
 ): Promise<IssuedCertificate> {
   const x509 = await loadX509();
-  const der = signer.key.export({ type: 'pkcs8', format: 'der' });
   const notAfter = new Date(Date.now() + days * DAY_MS);
   const certificate = await x509.X509CertificateGenerator.create({
     ...content,
@@ -85,7 +96,7 @@ async function sign(
     notBefore: new Date(Math.min(Date.now(), notAfter.getTime()) - BACKDATE_MS),
     notAfter,
     signingAlgorithm: ALGORITHM,
-    signingKey: await webcrypto.subtle.importKey('pkcs8', der, ALGORITHM, false, ['sign']),
+    signingKey: await signingKeyOf(signer.key),
   });
   replaceFile(file, `${certificate.toString('pem')}\n${trailingPem}`.trimEnd(), { mode: 0o644 });
   return { file, expiresAt: certificate.notAfter.getTime() };
@@ -106,8 +117,7 @@ async function openCa(
         `or create a CA with \`ringkeep certs init\``,
     );
   const all = readCertificates(certFile).map(({ raw }) => new x509.X509Certificate(new Uint8Array(raw)));
-  const keySource = pemSource('the key', keyFile);
-  const key = parsePrivateKey(keySource.label, keySource.read());
+  const key = readKey(keyFile);
   const own = all.find(({ publicKey }) => Buffer.from(publicKey.rawData).equals(exportPublicKey(key)));
   if (own !== undefined && key.asymmetricKeyDetails?.namedCurve === 'prime256v1')
     return { key, subject: own.subjectName, all, own };
@@ -149,14 +159,14 @@ function checkHost(host: string): { type: 'ip' | 'dns'; value: string } {
  */
 export async function issue(
   directory: string,
-  { role, name, hosts = [], days = LEAF_DAYS }: CertificateRequest,
+  { role, name, hosts = [], days = LEAF_DAYS, keepKey = false }: CertificateRequest,
 ): Promise<IssuedCertificate> {
   if (!/^[A-Za-z0-9][\w.@-]{0,63}$/.test(name))
     throw invalidArgument('a name must have 1 to 64 letters, digits and . _ - @');
   const names = [...new Set(hosts)].map(checkHost);
   const [x509, ca] = [await loadX509(), await openCa(directory)];
   const files = certificateFiles(directory, role, name);
-  const key = newKey();
+  const key = keepKey ? readKey(files.key) : newKey();
   const publicKey = exportPublicKey(key);
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
   const extensions = [
@@ -169,8 +179,28 @@ export async function issue(
   ];
   const subject = new x509.Name([{ OU: [`ringkeep-${role}`] }, { CN: [name] }]);
   // An existing key file stays readable for its group, but never for all users.
-  replaceFile(files.key, pemOf(key).trimEnd(), { mode: PRIVATE_MODE, keptBits: 0o660 });
+  if (!keepKey) replaceFile(files.key, pemOf(key).trimEnd(), { mode: PRIVATE_MODE, keptBits: 0o660 });
   return sign(files.cert, { subject, publicKey, extensions }, days, ca);
+}
+
+/**
+ * Writes a certificate revocation list (CRL) of a directory's CA, as etcd reads it. `serials` are hexadecimal.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export async function writeRevocationList(
+  directory: string,
+  file: string,
+  serials: readonly string[],
+): Promise<void> {
+  const [x509, ca] = [await loadX509(), await openCa(directory)];
+  const list = await x509.X509CrlGenerator.create({
+    issuer: ca.subject,
+    nextUpdate: ca.own.notAfter,
+    entries: serials.map((serialNumber) => ({ serialNumber })),
+    signingAlgorithm: ALGORITHM,
+    signingKey: await signingKeyOf(ca.key),
+  });
+  replaceFile(file, x509.PemConverter.encode(list.rawData, 'X509 CRL'), { mode: 0o644 });
 }
 
 /** Selects which certificates `renew` renews, and for how long. */

@@ -1,0 +1,158 @@
+/**
+ * Implements `ringkeep deploy init` and `ringkeep deploy render`, and prints what to do next. Neither contacts a
+ * host or a cluster.
+ * INVARIANT: Neither command changes the current context, or a context of another cluster.
+ */
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { ADMIN } from '../../common/access/index.ts';
+import { certificateFiles } from '../../common/disk/certificate-files.ts';
+import { PARTITIONS_MAX } from '../../common/limits.ts';
+import {
+  escapeText,
+  formatHelp,
+  integerParser,
+  invalidArgument,
+  plural,
+  printNote,
+  printResult,
+  readConfig,
+  shellQuote,
+  withJson,
+  writeConfig,
+} from '../shared/index.ts';
+import type { Description } from './description.ts';
+import { firstDescription, type InitSettings } from './init.ts';
+import { clusterUrl, idOf } from './names.ts';
+import { type HostChange, type Rendered, type RenderOptions, render } from './render.ts';
+
+interface Flags {
+  readonly file: string;
+  readonly json: boolean;
+}
+
+const FILE_DEFAULT = 'ringkeep.yaml';
+const INIT_EXAMPLE = 'deploy init db1=10.0.0.1@a db2=10.0.0.2@b db3=10.0.0.3@c --backup-to /mnt/backups';
+const RENDER_HELP = `It writes the folders hosts, monitoring and private beside the description, and saves a context with the
+cluster's name. Rendering again keeps all keys, and says what to install and restart.`;
+
+const shown = (path: string): string => escapeText(shellQuote(path));
+
+async function init(hosts: string[], flags: Flags & InitSettings): Promise<void> {
+  const { file } = flags;
+  if (existsSync(file)) throw invalidArgument(`${file} already exists: edit it, or name another with --file`);
+  const text = firstDescription(hosts, flags);
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text, { flag: 'wx' });
+  const next = `ringkeep deploy render${file === FILE_DEFAULT ? '' : ` --file ${shown(file)}`}`;
+  await printResult(flags, { file }, `Wrote ${shown(file)}. Check it, and then run:\n  ${next}`);
+}
+
+/** Saves the administrator's context. Returns false if the name belongs to a context with another CA. */
+function saveContext(root: string, description: Description): boolean {
+  const files = certificateFiles(resolve(root, 'private', 'certs'), 'user', ADMIN);
+  const { current, contexts } = readConfig();
+  const [old, url] = [contexts.get(description.name), clusterUrl(description)];
+  if (old !== undefined && old.ca !== files.ca) return false;
+  if (old?.url !== url)
+    writeConfig({ current, contexts: new Map(contexts).set(description.name, { ...(old ?? files), url }) });
+  return true;
+}
+
+function describeChange({ name, isNew, start, restart, remove }: HostChange): string {
+  const actions = Object.entries({ starts: start, restarts: restart, removes: remove })
+    .filter(([, units]) => units.length > 0)
+    .map(([verb, units]) => `${verb} ${units.join(', ')}`);
+  return `  ${name}${isNew ? ' (new)' : ''}: ${actions.join('; ') || 'new files, no restart'}`;
+}
+
+function retirementSteps({ description, retired }: Rendered, context: string): string[] {
+  if (retired.length === 0) return [];
+  const ids = (...roles: string[]) =>
+    retired.filter(({ role }) => roles.includes(role)).map(({ host, role }) => idOf(host, role));
+  const gone = [...new Set(retired.map(({ host }) => host))].filter(
+    (host) => !description.hosts.some(({ name }) => name === host),
+  );
+  return [
+    '',
+    'Then retire what the description no longer has:',
+    ...ids('node').map((id) => `  ringkeep drain ${id} ${context}`),
+    ...gone.map((host) => `  # Shut ${host} down, if it still runs.`),
+    ...ids('node', 'router').map((id) => `  ringkeep forget ${id} ${context}`),
+    ...retired.flatMap((one) =>
+      one.certificates.map((file) => `  ringkeep certs revoke ${shown(file)} ${context}`),
+    ),
+  ];
+}
+
+function nextSteps(root: string, rendered: Rendered): string {
+  const { description, isNew, changes } = rendered;
+  const path = (...parts: string[]) => shown(join(root, ...parts));
+  const context = `--context ${description.name}`;
+  const installation = [
+    `${isNew ? 'Rendered' : 'Changed since the last render:'} ${plural(changes.length, 'host')}, to be installed in this order:`,
+    ...changes.map(describeChange),
+    '',
+    `Copy each folder in ${path('hosts')} to its host and run its install.sh as root, or do both over SSH:`,
+    `  sh ${path('hosts', 'push.sh')}`,
+  ];
+  const firstSteps = [
+    '',
+    'Then check the cluster, and monitor it:',
+    `  ringkeep doctor ${context}`,
+    `  prometheus --config.file=${path('monitoring', 'prometheus.yaml')} --storage.tsdb.retention.time=35d`,
+    '',
+    `Keep a copy of ${path('private')} in a safe place. It has the keys of the CAs and of the backups.`,
+  ];
+  return [
+    ...(changes.length === 0 ? ["No host's folder has changed since the last render."] : installation),
+    ...(isNew ? firstSteps : []),
+    ...retirementSteps(rendered, context),
+  ].join('\n');
+}
+
+async function renderAndReport(flags: Flags & RenderOptions): Promise<void> {
+  const rendered = await render(flags);
+  const { description, isNew, changes, retired } = rendered;
+  const { name, backup } = description;
+  const [root, url] = [dirname(flags.file), clusterUrl(description)];
+  const hasContext = saveContext(root, description);
+  const warnings = [
+    !hasContext &&
+      `the context ${name} has another CA file, so it was not changed and may reach another cluster; to replace it, run ` +
+        `\`ringkeep context set ${name} --url ${shellQuote(url)} --certs ${shown(join(root, 'private', 'certs'))}\``,
+    backup === null &&
+      'the cluster has no backups: add "backup:" to the description, and give a host the role backup',
+    isNew &&
+      backup?.to.startsWith('s3:') === true &&
+      `put the credentials for S3 into ${shown(join(root, 'private', 'backup.env'))}, and render again`,
+  ].filter((warning) => warning !== false);
+  const result = { name, url, context: hasContext ? name : null, isNew, hosts: changes, retired, warnings };
+  await printResult(flags, result, nextSteps(root, rendered));
+  if (!flags.json) for (const warning of warnings) printNote(`warning: ${warning}`);
+}
+
+/** Adds the command `deploy`. */
+export function addDeployCommand(program: Command): void {
+  const deploy = program.command('deploy').description('set up a secure cluster on machines with systemd');
+  deploy.addHelpText('after', formatHelp([INIT_EXAMPLE, 'deploy render']));
+  const withFile = (command: Command) =>
+    withJson(command).option('--file <file>', 'the description', FILE_DEFAULT);
+  withFile(deploy.command('init').description('write the description of a new cluster'))
+    .argument('<hosts...>', 'NAME=ADDRESS@ZONE for each machine, in at least three zones')
+    .option('--name <name>', 'the name of the cluster, and of its context', 'prod')
+    .option(
+      '--partitions <n>',
+      'partitions; default: 4 for each host, at least 24',
+      integerParser(1, PARTITIONS_MAX),
+    )
+    .option('--backup-to <location>', 'a directory on the first host, or s3://BUCKET/PREFIX')
+    .addHelpText('after', formatHelp([INIT_EXAMPLE]))
+    .action(init);
+  withFile(deploy.command('render').description("write each host's certificates, units and install script"))
+    .option('--renew', 'renew all certificates for a year, keeping their keys', false)
+    .option('--new-cluster', 'ignore earlier renders, because no host is installed; keeps the keys', false)
+    .addHelpText('after', formatHelp(['deploy render', 'deploy render --renew'], RENDER_HELP))
+    .action(renderAndReport);
+}

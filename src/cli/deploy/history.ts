@@ -1,0 +1,85 @@
+/**
+ * Tracks what a description does not say: which processes founded the cluster, and which have left it. Refuses
+ * changes that a running cluster cannot follow.
+ * INVARIANT: The founders never change, so a change of the hosts does not change the units of other hosts' nodes
+ * and etcd members, and does not restart them.
+ */
+import { type Description, hostsWith, type Mistake, type Role } from './description.ts';
+import { etcdMembers, idOf } from './names.ts';
+
+/** One role on one host. */
+export interface Placement {
+  readonly host: string;
+  readonly role: Role;
+}
+
+/** The cluster as of a render. */
+export interface History {
+  readonly partitions: number;
+  /** The hosts of the first render, the nodes among them, and `NAME=PEER_URL` of their etcd members. */
+  readonly founders: Readonly<Record<'hosts' | 'nodes' | 'etcd', readonly string[]>>;
+  readonly placements: readonly Placement[];
+  /** `NAME=PEER_URL` of the current etcd members. */
+  readonly etcd: readonly string[];
+  /** The placements that earlier descriptions had, and the current one has not. */
+  readonly retired: readonly Placement[];
+  /** The names of the hosts, in the order in which to install them. */
+  readonly order: readonly string[];
+}
+
+/** Returns the placements of `all` that are not in `others`. */
+export function without(all: readonly Placement[], others: readonly Placement[]): Placement[] {
+  return all.filter(({ host, role }) => !others.some((other) => other.host === host && other.role === role));
+}
+
+/** Returns the changes since `history` that cannot work. */
+export function impossibleChanges(history: History, description: Description): Mistake[] {
+  const { partitions, lines } = description;
+  const mistakes: Mistake[] = [];
+  if (partitions !== history.partitions)
+    mistakes.push({
+      line: lines.partitions,
+      text: `the number of partitions cannot change: set it back to ${history.partitions}`,
+    });
+  const kept = etcdMembers(description).filter((member) => history.etcd.includes(member));
+  if (kept.length * 2 <= history.etcd.length)
+    mistakes.push({
+      line: lines.hosts,
+      text: 'etcd would lose its quorum: keep the names, addresses and peer port of most members, and replace one at a time',
+    });
+  for (const { host, role } of history.retired.filter((one) => one.role === 'node' || one.role === 'etcd')) {
+    const returned = hostsWith(description, role).find(({ name }) => name === host);
+    if (returned !== undefined)
+      mistakes.push({
+        line: returned.line,
+        text: `${idOf(host, role)} was removed from the cluster, and its id is not used again: give the host a new name`,
+      });
+  }
+  return mistakes;
+}
+
+/** Returns the history after rendering `description`. `earlier` is undefined for a new cluster. */
+export function advance(earlier: History | undefined, description: Description): History {
+  const placements = description.hosts.flatMap(({ name, roles }) =>
+    roles.map((role) => ({ host: name, role })),
+  );
+  const etcd = etcdMembers(description);
+  const names = description.hosts.map(({ name }) => name);
+  // The etcd members that stay as they are come first, because they admit new members and routers to etcd.
+  const staying = etcd.filter((member) => (earlier?.etcd ?? etcd).includes(member));
+  const isStaying = (name: string) => staying.some((member) => member.startsWith(`${idOf(name, 'etcd')}=`));
+  const known = (earlier?.order ?? names).filter((name) => names.includes(name));
+  const hasEtcd = (name: string) => placements.some(({ host, role }) => host === name && role === 'etcd');
+  return {
+    partitions: description.partitions,
+    founders: earlier?.founders ?? {
+      hosts: names,
+      nodes: hostsWith(description, 'node').map(({ name }) => name),
+      etcd,
+    },
+    placements,
+    etcd,
+    retired: without([...(earlier?.retired ?? []), ...(earlier?.placements ?? [])], placements),
+    order: [...new Set([...known.filter(isStaying), ...names.filter(hasEtcd), ...known, ...names])],
+  };
+}

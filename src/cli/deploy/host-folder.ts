@@ -1,0 +1,233 @@
+/**
+ * Assembles the folder of one host, with its install script, and the script that installs all hosts over SSH.
+ * INVARIANT: The install script records a service's digest only after it has restarted the service, so running it
+ * again completes an interrupted run.
+ */
+import { createHash } from 'node:crypto';
+import { DEPLOY_READY_SECONDS } from '../../common/limits.ts';
+import { type Description, ROLES } from './description.ts';
+import { clusterUrl, DATA, listenAddressOf, SETTINGS } from './names.ts';
+import { ROUTERS_FILE, SERVICE_NAMES, type Service, type Site, servicesOf, unitOf } from './services.ts';
+
+/** What is rendered for one host. */
+export interface HostFolder {
+  /** The text of each file, by its path in the folder. */
+  readonly files: Readonly<Record<string, string>>;
+  /** For each unit, a digest of everything that it reads only when it starts. */
+  readonly digests: Readonly<Record<string, string>>;
+}
+
+/** Returns a short hash of some texts. */
+export function digestOf(...texts: string[]): string {
+  return createHash('sha256').update(JSON.stringify(texts)).digest('hex').slice(0, 16);
+}
+
+const startDigest = (service: Service): string =>
+  digestOf(unitOf(service), ...service.readAtStart.map((name) => service.files[name]!));
+
+const FUNCTIONS = `fail() { echo "error: $host: $*" >&2; exit 1; }
+need() { command -v "$1" >/dev/null || fail "$1 is not in $PATH: $2"; }
+
+# put MODE GROUP FROM TO: replaces a file in one step, because running services reload their certificates.
+put() {
+  if ! cmp -s "$3" "$4"; then
+    install -m "$1" -o root -g "$2" "$3" "$4.new"
+    mv -f "$4.new" "$4"
+    case $4 in *.service) outdate "$(basename "$4" .service)" ;; esac
+  fi
+  chown "root:$2" "$4"
+  chmod "$1" "$4"
+}
+outdate() { if [ -f "$started/$1" ]; then echo outdated >"$started/$1"; fi; }
+
+add_role() {
+  id "ringkeep-$1" >/dev/null 2>&1 ||
+    useradd --system --user-group --no-create-home --home-dir /nonexistent --shell /bin/false "ringkeep-$1"
+  install -d -m 750 -o root -g "ringkeep-$1" "${SETTINGS}/$1"
+}
+
+# own_directory DIR USER: never takes over a directory that has somebody else's files.
+own_directory() {
+  mkdir -p "$1"
+  if [ -z "$(ls -A "$1" | grep -vxF lost+found)" ]; then chown "$2:$2" "$1"; fi
+  [ "$(stat -c %U "$1")" = "$2" ] || fail "$1 has files and does not belong to $2: use an empty directory, or run chown -R $2: $1"
+}
+
+remove_unit() {
+  [ -f "$units/$1.service" ] || return 0
+  systemctl disable --now --quiet "$1"
+  rm -f "$units/$1.service" "$started/$1"
+  echo "$host: removed $1, and kept its data"
+}
+
+# answers URL CA_FILE
+answers() {
+  NODE_EXTRA_CA_CERTS=$2 node -e 'fetch(process.argv[1], { signal: AbortSignal.timeout(5000) })
+    .then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))' "$1"
+}
+
+# activate UNIT DIGEST READY_CHECK...: the first hosts of a new cluster cannot become ready alone, so they do not wait.
+activate() {
+  unit=$1 digest=$2
+  shift 2
+  systemctl enable --quiet "$unit"
+  before=$(cat "$started/$unit" 2>/dev/null || true)
+  if [ "$before" = "$digest" ] && [ $restart = no ] && systemctl is-active --quiet "$unit"; then return; fi
+  systemctl restart "$unit"
+  if [ -n "$before" ] || [ $founder = no ]; then
+    deadline=$(($(date +%s) + ${DEPLOY_READY_SECONDS}))
+    until "$@" >/dev/null 2>&1; do
+      [ "$(date +%s)" -lt $deadline ] || fail "$unit is not ready: read journalctl -u $unit before you go on to another host"
+      sleep 1
+    done
+  fi
+  echo "$digest" >"$started/$unit"
+  echo "$host: \${before:+re}started $unit"
+}`;
+
+const ETCD_CHECKS = `need etcd 'install etcd 3.4 or later'
+need etcdctl 'install the client of etcd'
+etcd_version=$(etcd --version | sed -n 's/^etcd Version: //p')
+case $etcd_version in [012].* | 3.[0-3].*) fail "etcd $etcd_version is too old: install 3.4 or later" ;; esac
+`;
+
+function installScript({ description, history, keys, host }: Site, services: readonly Service[]): string {
+  const roles = ROLES.filter((role) => host.roles.includes(role));
+  // The ports of an installed service are in use by that service.
+  const portChecks = services
+    .filter(({ ports }) => ports.length > 0)
+    .map(({ name, ports }) => {
+      const flags = ports.map((port) => `--listen '${listenAddressOf(host, port)}'`).join(' ');
+      return `[ -f $units/ringkeep-${name}.service ] || set -- "$@" ${flags}`;
+    });
+  const removals = [
+    ...SERVICE_NAMES.filter((name) => !services.some((one) => one.name === name)).map(
+      (name) => `remove_unit ringkeep-${name}`,
+    ),
+    ...ROLES.filter((role) => !roles.includes(role)).map((role) => `rm -rf ${SETTINGS}/${role}`),
+  ];
+  const copies = services.flatMap(({ name, role, files, writesTo }) => [
+    ...Object.keys(files).map(
+      (file) => `put 640 ringkeep-${role} ${role}/${file} ${SETTINGS}/${role}/${file}`,
+    ),
+    ...(writesTo === undefined ? [] : [`own_directory ${writesTo} ringkeep-${role}`]),
+    `put 644 root units/ringkeep-${name}.service $units/ringkeep-${name}.service`,
+  ]);
+  const starts = services.map((service) => {
+    const version = service.program === null ? '' : ` $${service.program}_version`;
+    return `activate ringkeep-${service.name} "${startDigest(service)}${version}" ${service.readyCheck ?? 'true'}`;
+  });
+  return `#!/bin/sh
+# Installs or updates the host ${host.name} of the Ringkeep cluster ${description.name}. Run it as root, as often as you like.
+# It restarts only the services whose settings or program have changed. Made by \`ringkeep deploy render\`.
+set -euf
+umask 022
+cd "$(dirname "$0")"
+# This is where systemd looks for programs.
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+host=${host.name}
+identity='${host.name} of the cluster with the CA ${keys.fingerprint()}'
+founder=${history.founders.hosts.includes(host.name) ? 'yes' : 'no'}
+units=/etc/systemd/system
+started=${SETTINGS}/started
+
+${FUNCTIONS}
+
+restart=no checks=yes
+for option; do
+  case $option in
+    --restart) restart=yes ;;
+    --skip-checks) checks=no ;;
+    *) fail "$option is not an option: use --restart or --skip-checks" ;;
+  esac
+done
+
+[ "$(id -u)" = 0 ] || fail 'run this script as root'
+need systemctl 'this script needs systemd'
+need useradd 'install the package passwd or shadow-utils'
+need cmp 'install the package diffutils'
+need node 'install Node.js for all users'
+need ringkeep 'install the package with npm install -g'
+ringkeep_version=$(ringkeep --version) || fail 'ringkeep does not start'
+${roles.includes('etcd') ? ETCD_CHECKS : ''}
+if [ -f ${SETTINGS}/identity ]; then
+  [ "$(cat ${SETTINGS}/identity)" = "$identity" ] ||
+    fail "this machine is $(cat ${SETTINGS}/identity), not $identity: use its own folder, rendered with the cluster's private folder"
+else
+  for name in ${SERVICE_NAMES.join(' ')}; do
+    [ ! -f $units/ringkeep-$name.service ] || fail "ringkeep-$name.service was installed by hand: use a machine without Ringkeep services"
+  done
+fi
+
+mkdir -p ${DATA}
+set --
+${portChecks.join('\n')}
+if [ $checks = yes ] && { [ $# -gt 0 ] || [ ! -f ${SETTINGS}/identity ]; }; then
+  ringkeep doctor --host --data ${DATA} "$@" || fail 'correct the errors above, or pass --skip-checks'
+fi
+
+mkdir -p $started
+echo "$identity" >${SETTINGS}/identity
+${removals.join('\n')}
+${roles.map((role) => `add_role ${role}`).join('\n')}
+put 644 root ${ROUTERS_FILE} ${SETTINGS}/${ROUTERS_FILE}
+${copies.join('\n')}
+
+systemctl daemon-reload
+${starts.join('\n')}
+echo "$host: up to date"
+`;
+}
+
+/** Returns the folder of a host. It has the keys of that host only. */
+export function hostFolder(site: Site): HostFolder {
+  const services = servicesOf(site);
+  const files = services.flatMap((service) => [
+    ...Object.entries(service.files).map(([name, text]) => [`${service.role}/${name}`, text]),
+    [`units/ringkeep-${service.name}.service`, unitOf(service)],
+  ]);
+  return {
+    files: {
+      ...Object.fromEntries(files),
+      [ROUTERS_FILE]: `RINGKEEP_URL=${clusterUrl(site.description)}\n`,
+      'install.sh': installScript(site, services),
+    },
+    digests: Object.fromEntries(
+      services.map((service) => [`ringkeep-${service.name}`, startDigest(service)]),
+    ),
+  };
+}
+
+/** Returns the script that copies each host's folder to it and runs its install script, one host at a time. */
+export function pushScript({ hosts }: Description, order: readonly string[]): string {
+  return `#!/bin/sh
+# Installs or updates hosts over SSH, one at a time, and stops at the first failure. Made by \`ringkeep deploy render\`.
+# Usage: push.sh [--restart] [--skip-checks] [HOST...]
+# It logs in as root, or as RINGKEEP_SSH_USER, who must be allowed to use sudo without a password.
+set -euf
+cd "$(dirname "$0")"
+user=\${RINGKEEP_SSH_USER:-root}
+if [ "$user" = root ]; then sudo=''; else sudo='sudo -n'; fi
+
+address_of() {
+  case $1 in
+${hosts.map(({ name, address }) => `    ${name}) echo '${address}' ;;`).join('\n')}
+    *) echo "error: $1 is not a host or an option: the hosts are ${order.join(', ')}" >&2; return 1 ;;
+  esac
+}
+
+hosts='' options=''
+for word; do
+  case $word in
+    --restart | --skip-checks) options="$options $word" ;;
+    *) address_of "$word" >/dev/null; hosts="$hosts $word" ;;
+  esac
+done
+
+# The copy on the host has keys, so it is private, and is removed afterwards.
+unpack='dir=$(mktemp -d) && trap "rm -rf $dir" EXIT && tar -C "$dir" -xof -'
+for host in \${hosts:-${order.join(' ')}}; do
+  tar -cf - "$host" | ssh "$user@$(address_of "$host")" "$unpack && $sudo sh \\"\\$dir/$host/install.sh\\"$options"
+done
+`;
+}

@@ -1,0 +1,43 @@
+/** Derives the ids, addresses and paths of a deployed cluster from its description. */
+import { isIP } from 'node:net';
+import { formatAddress } from '../../wire/dial/index.ts';
+import { type Description, type Host, hostsWith, type Role } from './description.ts';
+
+/** The directory of a host that holds the settings and keys, with a folder for each role. */
+export const SETTINGS = '/etc/ringkeep';
+/** The directory of a host that holds the data, with a folder for each service. */
+export const DATA = '/var/lib/ringkeep';
+/** The prefix of the topology's keys in etcd. */
+export const ETCD_PREFIX = '/ringkeep';
+/** The user, without rights, as which Prometheus reads the metrics. */
+export const PROMETHEUS_USER = 'prometheus';
+/** The administrator as which the backup service reads the cluster. */
+export const BACKUP_USER = 'backup';
+
+/** Returns the id of the process that has a role on a host. It is also the process's name in etcd. */
+export function idOf(hostName: string, role: Role): string {
+  return role === 'node' ? hostName : `${hostName}-${role}`;
+}
+
+/** Returns the `HOST:PORT` at which others reach a port of a host. */
+export function addressOf(host: Host, port: number): string {
+  return formatAddress({ host: host.address, port });
+}
+
+/** Returns the `HOST:PORT` to listen on. For a DNS name that is every interface, because etcd cannot bind to a name. */
+export function listenAddressOf(host: Host, port: number): string {
+  return isIP(host.address) === 0 ? `0.0.0.0:${port}` : addressOf(host, port);
+}
+
+/** Returns the URL with all routers. */
+export function clusterUrl(description: Description): string {
+  const routers = hostsWith(description, 'router').map((host) => addressOf(host, description.ports.router));
+  return `ringkeeps://${routers.join(',')}`;
+}
+
+/** Returns `NAME=PEER_URL` for each etcd member. */
+export function etcdMembers(description: Description): string[] {
+  return hostsWith(description, 'etcd').map(
+    (host) => `${idOf(host.name, 'etcd')}=https://${addressOf(host, description.ports.etcdPeer)}`,
+  );
+}

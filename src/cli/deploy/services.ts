@@ -1,0 +1,259 @@
+/**
+ * Defines the systemd services of a host: their command lines, files and units.
+ * INVARIANT: Each role has a Unix user of its own, which can read only that role's keys.
+ */
+import { type Description, type Host, hostsWith, type Role } from './description.ts';
+import type { History } from './history.ts';
+import type { Keys } from './keys.ts';
+import { addressOf, BACKUP_USER, DATA, ETCD_PREFIX, idOf, listenAddressOf, SETTINGS } from './names.ts';
+import { doneFile, etcdctl, etcdJoinScript, etcdSetupScript, userSetupScript } from './setup-scripts.ts';
+
+/** All services, in the order in which they are started. The unit of each is `ringkeep-NAME.service`. */
+export const SERVICE_NAMES = [
+  'etcd',
+  'etcd-setup',
+  'node',
+  'router',
+  'user-setup',
+  'gateway',
+  'backup',
+] as const;
+
+/**
+ * The file in the settings directory that sets RINGKEEP_URL. Processes need it only to find a first router, so a
+ * change restarts nothing.
+ */
+export const ROUTERS_FILE = 'routers.env';
+
+/** One service of one host. */
+export interface Service {
+  readonly name: (typeof SERVICE_NAMES)[number];
+  /** The role whose user runs the service, and whose folder has its files. */
+  readonly role: Role;
+  readonly title: string;
+  /** The command line, in the pieces that get a line each. */
+  readonly command: readonly string[];
+  /** The files that the service reads, by name. */
+  readonly files: Readonly<Record<string, string>>;
+  /** The files that it reads only when it starts. It takes up changes of the others by itself. */
+  readonly readAtStart: readonly string[];
+  /** The program whose upgrade restarts the service. Null for a setup script, which ends when it has succeeded. */
+  readonly program: 'ringkeep' | 'etcd' | null;
+  readonly ports: readonly number[];
+  /** A command of the install script that succeeds once the next host may be restarted. */
+  readonly readyCheck?: string;
+  /** A directory outside the data directory to which the service writes. */
+  readonly writesTo?: string;
+  /** Further lines for the unit's section `[Service]`. */
+  readonly settings?: readonly string[];
+}
+
+/** Everything that a host's services are made from. */
+export interface Site {
+  readonly description: Description;
+  readonly history: History;
+  readonly keys: Keys;
+  readonly host: Host;
+}
+
+function etcdService({ description, history, keys, host }: Site): Service {
+  const { etcd: client, etcdPeer: peer } = description.ports;
+  const [id, folder] = [idOf(host.name, 'etcd'), `${SETTINGS}/etcd`];
+  const isFounder = history.founders.etcd.some((member) => member.startsWith(`${id}=`));
+  const tls = (prefix: string) => [
+    `--${prefix}client-cert-auth --${prefix}trusted-ca-file=${folder}/ca.crt`,
+    `--${prefix}cert-file=${folder}/etcd-${id}.crt --${prefix}key-file=${folder}/etcd-${id}.key`,
+  ];
+  return {
+    name: 'etcd',
+    role: 'etcd',
+    title: 'etcd member of Ringkeep',
+    command: [
+      `${isFounder ? '/usr/bin/env' : `/bin/sh ${folder}/join.sh`} etcd --name=${id} --data-dir=${DATA}/etcd`,
+      `--listen-client-urls=https://${listenAddressOf(host, client)}`,
+      `--advertise-client-urls=https://${addressOf(host, client)}`,
+      `--listen-peer-urls=https://${listenAddressOf(host, peer)}`,
+      `--initial-advertise-peer-urls=https://${addressOf(host, peer)}`,
+      `--initial-cluster-token=ringkeep-${keys.fingerprint()}`,
+      ...(isFounder ? [`--initial-cluster=${history.founders.etcd.join(',')}`] : []),
+      ...tls(''),
+      ...tls('peer-'),
+      `--client-crl-file=${folder}/revoked.crl --peer-crl-file=${folder}/revoked.crl`,
+      '--enable-grpc-gateway=false --auto-compaction-retention=1h --logger=zap',
+    ],
+    files: {
+      ...keys.filesFor(host.name, 'etcd'),
+      ...(!isFounder && { 'join.sh': etcdJoinScript(description, host) }),
+    },
+    readAtStart: ['ca.crt'],
+    program: 'etcd',
+    ports: [client, peer],
+    readyCheck: `${etcdctl(description, host)} endpoint health`,
+    settings: ['OOMScoreAdjust=-500'],
+  };
+}
+
+function setupService(name: Service['name'], role: Role, title: string, script: string): Service {
+  const file = `${SETTINGS}/${role}/setup.sh`;
+  return {
+    name,
+    role,
+    title,
+    command: [`/bin/sh ${file}`],
+    files: { 'setup.sh': script },
+    readAtStart: ['setup.sh'],
+    program: null,
+    ports: [],
+    readyCheck: `cmp -s ${file} ${doneFile(name)}`,
+  };
+}
+
+function serverService({ description, keys, host }: Site, role: 'node' | 'router', more: string[]): Service {
+  const [port, metrics] = [description.ports[role], description.ports[`${role}Metrics`]];
+  return {
+    name: role,
+    role,
+    title: `Ringkeep ${role}`,
+    command: [
+      `/usr/bin/env ringkeep ${role} --id ${idOf(host.name, role)} --zone ${host.zone}`,
+      `--data ${DATA}/${role} --certs ${SETTINGS}/${role}`,
+      `--listen ${listenAddressOf(host, port)} --advertise ${addressOf(host, port)}`,
+      `--http-listen ${listenAddressOf(host, metrics)}`,
+      ...more,
+    ],
+    files: keys.filesFor(host.name, role),
+    readAtStart: [],
+    program: 'ringkeep',
+    ports: [port, metrics],
+    readyCheck: `answers 'https://${addressOf(host, metrics)}/readyz' ${SETTINGS}/${role}/ca.crt`,
+    settings: ['OOMScoreAdjust=-500'],
+  };
+}
+
+function nodeService(site: Site): Service {
+  const flag = site.history.founders.nodes.includes(site.host.name) ? '--router' : '--join';
+  return serverService(site, 'node', [`${flag} \${RINGKEEP_URL}`]);
+}
+
+function routerService(site: Site): Service {
+  const { description, history, host } = site;
+  const members = hostsWith(description, 'etcd').map((member) => addressOf(member, description.ports.etcd));
+  const stem = `${SETTINGS}/router/etcd-router-${idOf(host.name, 'router')}`;
+  return serverService(site, 'router', [
+    `--partitions ${description.partitions} --initial-nodes ${history.founders.nodes.length}`,
+    `--topology etcds://${members.join(',')}${ETCD_PREFIX}`,
+    `--etcd-ca ${SETTINGS}/router/etcd-ca.crt`,
+    `--etcd-cert ${stem}.crt --etcd-key ${stem}.key`,
+  ]);
+}
+
+function gatewayService({ description: { ports }, keys, host }: Site): Service {
+  return {
+    name: 'gateway',
+    role: 'gateway',
+    title: 'Ringkeep gateway',
+    command: [
+      `/usr/bin/env ringkeep gateway --id ${idOf(host.name, 'gateway')} --zone ${host.zone}`,
+      `--certs ${SETTINGS}/gateway --listen ${listenAddressOf(host, ports.gateway)}`,
+    ],
+    files: keys.filesFor(host.name, 'gateway'),
+    readAtStart: ['ca.crt'],
+    program: 'ringkeep',
+    ports: [ports.gateway],
+  };
+}
+
+function backupService({ description, keys, host }: Site): Service {
+  const { to, every, keep } = description.backup!;
+  const [folder, files] = [`${SETTINGS}/backup`, keys.filesFor(host.name, 'backup')];
+  return {
+    name: 'backup',
+    role: 'backup',
+    title: 'Ringkeep backup service',
+    command: [
+      `/usr/bin/env ringkeep backup run --to ${to} --every ${every} --keep ${keep}`,
+      `--key-file ${folder}/backup.key --tls-ca ${folder}/ca.crt`,
+      `--tls-cert ${folder}/user-${BACKUP_USER}.crt --tls-key ${folder}/user-${BACKUP_USER}.key`,
+    ],
+    files,
+    readAtStart: Object.keys(files),
+    program: 'ringkeep',
+    ports: [],
+    ...(to.startsWith('/') && { writesTo: to }),
+    ...('backup.env' in files && { settings: [`EnvironmentFile=${folder}/backup.env`] }),
+  };
+}
+
+/** Returns the services of a host, in the order of `SERVICE_NAMES`. */
+export function servicesOf(site: Site): Service[] {
+  const { description, history, host } = site;
+  const has = (role: Role) => host.roles.includes(role);
+  const services: (Service | false)[] = [
+    has('etcd') && etcdService(site),
+    has('etcd') &&
+      setupService(
+        'etcd-setup',
+        'etcd',
+        "Setup of etcd's members and users",
+        etcdSetupScript(description, history, host),
+      ),
+    has('node') && nodeService(site),
+    has('router') && routerService(site),
+    has('router') &&
+      history.founders.hosts.includes(host.name) &&
+      setupService('user-setup', 'router', "Setup of Ringkeep's service users", userSetupScript(host)),
+    has('gateway') && gatewayService(site),
+    has('backup') && backupService(site),
+  ];
+  return services.filter((service) => service !== false);
+}
+
+/** Returns the text of a service's unit file. */
+export function unitOf({ name, role, title, command, program, writesTo, settings = [] }: Service): string {
+  const lines = [
+    '# Made by `ringkeep deploy render`. To change a setting on this host only, use `systemctl edit`.',
+    '[Unit]',
+    `Description=${title}`,
+    // Services stop in the reverse order, so a node can hand over its leaderships while the router still runs.
+    `After=network-online.target${{ node: ' ringkeep-router.service', router: ' ringkeep-etcd.service' }[name as string] ?? ''}`,
+    'Wants=network-online.target',
+    ...(writesTo === undefined ? [] : [`RequiresMountsFor=${writesTo}`]),
+    'StartLimitIntervalSec=0',
+    '',
+    '[Service]',
+    'Type=exec',
+    `User=ringkeep-${role}`,
+    `Group=ringkeep-${role}`,
+    ...(role === 'etcd'
+      ? []
+      : ['Environment=NODE_ENV=production', `EnvironmentFile=${SETTINGS}/${ROUTERS_FILE}`]),
+    `ExecStart=${command.join(' \\\n  ')}`,
+    `StateDirectory=ringkeep/${name}`,
+    'StateDirectoryMode=0700',
+    ...(program === null ? ['Restart=on-failure', 'RemainAfterExit=yes'] : ['Restart=always']),
+    'RestartSec=2s',
+    'TimeoutStopSec=15s',
+    'LimitNOFILE=65536',
+    ...settings,
+    '',
+    'UMask=0077',
+    'NoNewPrivileges=yes',
+    'CapabilityBoundingSet=',
+    'ProtectSystem=strict',
+    ...(writesTo === undefined ? [] : [`ReadWritePaths=${writesTo}`]),
+    'ProtectHome=yes',
+    'PrivateTmp=yes',
+    'PrivateDevices=yes',
+    'ProtectKernelTunables=yes',
+    'ProtectKernelModules=yes',
+    'ProtectControlGroups=yes',
+    'RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK',
+    'RestrictNamespaces=yes',
+    'RestrictSUIDSGID=yes',
+    'LockPersonality=yes',
+    '',
+    '[Install]',
+    'WantedBy=multi-user.target',
+  ];
+  return `${lines.join('\n')}\n`;
+}

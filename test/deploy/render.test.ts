@@ -1,0 +1,236 @@
+/** `ringkeep deploy init` and `render`: the description's mistakes, the rendered folders, and rendering again. */
+import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { buildProgram } from '../../src/cli/main.ts';
+import { runInProcess } from '../support/in-process-command.ts';
+import { parseServer } from './command-line.ts';
+
+const HOSTS = ['db1=10.0.0.1@a', 'db2=10.0.0.2@b', 'db3=10.0.0.3@c'];
+
+let root: string;
+const path = (name: string): string => join(root, name);
+const read = (name: string): string => readFileSync(path(name), 'utf8');
+const deploy = (...args: string[]) => runInProcess('deploy', ...args, '--file', path('ringkeep.yaml'));
+const init = (hosts = HOSTS) => deploy('init', ...hosts, '--backup-to', '/mnt/backups');
+const render = async (...flags: string[]) => JSON.parse((await deploy('render', '--json', ...flags)).stdout);
+
+function edit(old: string | RegExp, text: string): void {
+  const before = read('ringkeep.yaml');
+  expect(before).toMatch(old);
+  writeFileSync(path('ringkeep.yaml'), before.replace(old, text));
+}
+
+function filesIn(folder: string, pattern = /./): Record<string, string> {
+  const names = readdirSync(path(folder), { recursive: true, encoding: 'utf8' }).map((name) =>
+    join(folder, name),
+  );
+  const files = names.filter((name) => pattern.test(name) && statSync(path(name)).isFile());
+  return Object.fromEntries(files.map((name) => [name, read(name)]));
+}
+
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), 'ringkeep-deploy-'));
+  vi.stubEnv('RINGKEEP_CONFIG', path('config.json'));
+});
+afterEach(() => {
+  vi.unstubAllEnvs();
+  rmSync(root, { recursive: true });
+});
+
+describe('deploy init', () => {
+  it('keeps an existing description', async () => {
+    await init();
+    await expect(init()).rejects.toThrow('already exists');
+  });
+
+  it.each([
+    [['db1', 'db2', 'db3'], 'write NAME=ADDRESS@ZONE'],
+    [HOSTS.slice(0, 2), 'too few zones (2)'],
+    [[...HOSTS, 'db4=$(reboot)@a'], 'address cannot be "$(reboot)"'],
+  ])('refuses %j and writes nothing', async (hosts, message) => {
+    await expect(init(hosts)).rejects.toThrow(message);
+    expect(readdirSync(root)).toEqual([]);
+  });
+});
+
+describe('a description', () => {
+  it.each([
+    ['partitions: 24', 'partitions: 24\nreplicas: 3', 6, '"replicas" is not a setting'],
+    ['partitions: 24', 'partitions: many', 5, 'a number from 1 to 4096'],
+    ['db3:', 'db2:', 11, 'already on line 10'],
+    ['db3:', '"db 3;x":', 11, 'cannot be named'],
+    ['10.0.0.2', '10.0.0.256', 10, 'address cannot be'],
+    ['10.0.0.2', '10.0.0.2:7400', 10, 'without a port'],
+    ['10.0.0.2', '127.0.0.1', 10, 'other machines reach'],
+    ['10.0.0.2', '10.0.0.1', 10, 'has the address of db1'],
+    ['zone: c', 'zone: "%h"', 11, 'zone cannot be'],
+    ['zone: c', 'zone: b', 8, 'too few zones'],
+    ['zone: c, ', '', 11, 'db3 has no "zone"'],
+    ['etcd, backup', 'etcd, bakup', 9, 'one of node, router'],
+    [
+      '  db3:',
+      '  db4: { address: 10.0.0.4, zone: d, roles: [etcd] }\n  db3:',
+      12,
+      '4 hosts have the role etcd',
+    ],
+    ['name: prod', 'name: prod\nports:\n  node: 7400', 4, 'same port as router'],
+    ['to: /mnt/backups', 'to: /tmp/backups', 15, 'temporary directories'],
+    ['  db2', '\tdb2', 10, 'use spaces'],
+  ])('with %j changed to %j is refused with its line', async (old, text, line, message) => {
+    await init();
+    edit(old, text);
+    const error = await render().catch((thrown: Error) => thrown);
+    expect(error.message).toContain(`ringkeep.yaml:${line}: `);
+    expect(error.message).toContain(message);
+    expect(readdirSync(root)).toEqual(['ringkeep.yaml']);
+  });
+
+  it('means the same with a byte order mark, CRLF or UTF-16', async () => {
+    await init();
+    await render();
+    const text = `\ufeff${read('ringkeep.yaml').replaceAll('\n', '\r\n')}`;
+    for (const encoding of ['utf8', 'utf16le'] as const) {
+      writeFileSync(path('ringkeep.yaml'), text, encoding);
+      expect((await render()).hosts).toEqual([]);
+    }
+  });
+});
+
+describe('deploy render', () => {
+  it('gives each key to one host, the keys of the CAs and of the admin to none, and no key to git', async () => {
+    await init();
+    await render();
+    const rendered = Object.entries({ ...filesIn('hosts'), ...filesIn('monitoring') });
+    for (const [name, key] of Object.entries(filesIn('private', /\.key$/))) {
+      const copies = rendered.filter(([, text]) => text.includes(key.trim())).map(([copy]) => copy);
+      expect(copies, name).toHaveLength(/\/(ca|user-admin)\.key$/.test(name) ? 0 : 1);
+      for (const file of [name, ...copies]) expect(statSync(path(file)).mode & 0o077).toBe(0);
+      const owner = /db\d/.exec(name)?.[0];
+      if (owner !== undefined) expect(copies[0]).toContain(`hosts/${owner}/`);
+    }
+    expect(read('hosts/db1/etcd/ca.crt')).not.toBe(read('hosts/db1/node/ca.crt'));
+    execFileSync('git', ['init', '--quiet'], { cwd: root });
+    const visible = execFileSync('git', ['ls-files', '--others', '--exclude-standard'], { cwd: root });
+    expect(String(visible)).toBe('config.json\nringkeep.yaml\n');
+  });
+
+  it('writes command lines and scripts that parse, for IPv4, IPv6 and DNS names', async () => {
+    await init(['db1=10.0.0.1@a', 'db2=[fd00::2]@no', 'db3=db3.example.com@01']);
+    const { url } = await render();
+    expect(url).toBe('ringkeeps://10.0.0.1:7400,[fd00::2]:7400,db3.example.com:7400');
+    const units = Object.values(filesIn('hosts', /(node|router|gateway|backup)\.service$/));
+    expect(units).toHaveLength(10);
+    for (const unit of units) {
+      const line = /^ExecStart=\/usr\/bin\/env ringkeep (.*)/m.exec(unit.replace(/\\\n +/g, ''))![1]!;
+      const args = line.replace(/\$\{RINGKEEP_URL\}/, url).split(' ');
+      if (args[0] !== 'backup') {
+        expect(['a', 'no', '01']).toContain((await parseServer(args)).zone);
+        continue;
+      }
+      const argv = ['node', 'ringkeep', ...args];
+      const program = await buildProgram(argv, () => {});
+      const run = program.commands[0]!.commands.find((one) => one.name() === 'run')!.action(() => {});
+      await program.parseAsync(argv);
+      expect(run.opts()).toMatchObject({ to: '/mnt/backups' });
+    }
+    for (const script of Object.keys(filesIn('hosts', /\.sh$/))) execFileSync('sh', ['-n', path(script)]);
+    expect((await render()).hosts).toEqual([]);
+  });
+
+  it('changes no byte when the description is the same', async () => {
+    await init();
+    await render();
+    const before = filesIn('.');
+    expect(await render()).toMatchObject({ isNew: false, hosts: [], retired: [] });
+    expect(filesIn('.')).toEqual(before);
+  });
+
+  it('saves a context without selecting it, and keeps one of another cluster', async () => {
+    await init();
+    const { url } = await render();
+    expect(JSON.parse(read('config.json'))).toMatchObject({ current: null, contexts: { prod: { url } } });
+    const other = JSON.stringify({ contexts: { prod: { url: 'ringkeep://10.9.9.9:7400' } } });
+    writeFileSync(path('config.json'), other);
+    expect((await render()).context).toBeNull();
+    expect(read('config.json')).toBe(other);
+  });
+
+  it('keeps all keys when an address changes and when it renews', async () => {
+    await init();
+    await render();
+    const keys = filesIn('.', /\.key$/);
+    edit('10.0.0.1', '10.0.0.11');
+    const moved = await render();
+    expect(moved.hosts.map(({ name }: { name: string }) => name)).toEqual(['db2', 'db3', 'db1']);
+    const certificate = read('hosts/db1/node/node-db1.crt');
+    expect(new X509Certificate(certificate).subjectAltName).toBe('IP Address:10.0.0.11');
+    const renewed = await render('--renew');
+    expect(renewed.hosts).toMatchObject([{ restart: [] }, { restart: [] }, { restart: ['ringkeep-backup'] }]);
+    expect(read('hosts/db1/node/node-db1.crt')).not.toBe(certificate);
+    expect(filesIn('.', /\.key$/)).toEqual(keys);
+  });
+
+  it('adds a node without touching the other hosts', async () => {
+    await init();
+    await render();
+    edit('  db3:', '  db4: { address: 10.0.0.4, zone: a, roles: [node] }\n  db3:');
+    expect((await render()).hosts).toMatchObject([{ name: 'db4', isNew: true, start: ['ringkeep-node'] }]);
+    expect(read('hosts/db4/units/ringkeep-node.service')).toContain('--join');
+    expect(read('monitoring/targets.yaml')).toContain('10.0.0.4:9401');
+  });
+
+  it('replaces a host without restarting a node or an etcd member, and says how to retire the old one', async () => {
+    await init();
+    await render();
+    edit('db3: { address: 10.0.0.3', 'db4: { address: 10.0.0.4');
+    const { stdout } = await deploy('render');
+    expect(stdout).toMatch(/db2: restarts ringkeep-etcd-setup, ringkeep-router\n {2}db4 \(new\)/);
+    expect(stdout).toMatch(
+      /drain db3 .*forget db3 .*forget db3-router .*revoke \S+retired\/db3\/node-db3\.crt/s,
+    );
+    expect(existsSync(path('hosts/db3'))).toBe(false);
+    expect(filesIn('.', /db3.*\.key$/)).toEqual({});
+    expect(read('hosts/db4/units/ringkeep-etcd.service')).toContain('join.sh');
+    expect((await render()).hosts).toEqual([]);
+    edit('db4:', 'db3:');
+    await expect(render()).rejects.toThrow('ringkeep.yaml:11: db3 was removed from the cluster');
+  });
+
+  it.each([
+    ['partitions: 24', 'partitions: 48', ':5: the number of partitions cannot change'],
+    [/db2(.*\n {2})db3/, 'db4$1db5', ':8: etcd would lose its quorum'],
+  ])('refuses to change %s, unless the cluster is new', async (old, text, message) => {
+    await init();
+    await render();
+    edit(old, text);
+    const before = filesIn('.');
+    await expect(render()).rejects.toThrow(message);
+    expect(filesIn('.')).toEqual(before);
+    expect(await render('--new-cluster')).toMatchObject({ isNew: true });
+    expect(read('private/backup.key')).toBe(before['private/backup.key']);
+  });
+
+  it('does not replace a lost CA, or write into a folder of the user', async () => {
+    await init();
+    mkdirSync(path('hosts'));
+    writeFileSync(path('hosts/inventory'), '');
+    await expect(render()).rejects.toThrow('hosts has other files');
+    rmSync(path('hosts/inventory'));
+    await render();
+    rmSync(path('private/certs'), { recursive: true });
+    await expect(render()).rejects.toThrow('ca.key is missing');
+  });
+});
