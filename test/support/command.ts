@@ -6,7 +6,8 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
-const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
+/** The path of the built command. */
+export const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const TIMEOUT_MS = 60_000;
 
 /** How a command ended. */
