@@ -138,7 +138,14 @@ describe('a cluster', () => {
     service: null,
   });
   const cluster: ClusterObservations = {
-    ...{ now: NOW, clusterId: 'c', problems: [], store: 'etcd://e', etcdMembers: 3, processes: [] },
+    ...{
+      now: NOW,
+      clusterId: 'c',
+      problems: [],
+      store: 'etcd://e:1,e:2,e:3/p',
+      etcdMembers: 3,
+      processes: [],
+    },
     ...{ nodes: nodesIn('a', 'b', 'c'), routers: routersIn('a', 'b'), backups: [manual('t', DAY_MS)] },
     partitions: [{ voters: ['n0', 'n1', 'n2'] }],
   };
@@ -150,7 +157,7 @@ describe('a cluster', () => {
     ['one replica', { partitions: [{ voters: ['n0'] }] }, ['warning zones']],
     ['routers in one zone', { routers: routersIn('a', 'a') }, ['warning zones']],
     ['the embedded store', { store: 'embedded', etcdMembers: 0 }, ['warning etcd']],
-    ['one etcd member', { etcdMembers: 1 }, ['warning etcd']],
+    ['one etcd member', { store: 'etcd://e:1', etcdMembers: 0 }, ['warning etcd']],
     ['an older controller', { etcdMembers: 0, backups: null }, ['not_checked etcd', 'not_checked backup']],
     ['no backup', { backups: [] }, ['warning backup']],
     ['an old backup', { backups: [manual('t', 3 * DAY_MS)] }, ['warning backup t']],

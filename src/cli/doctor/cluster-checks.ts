@@ -85,12 +85,14 @@ function judgeStore({ store, etcdMembers, routers }: ClusterObservations): Findi
       'The topology is in the embedded store of one router, so nothing fails over while that router is down.',
       'Run etcd and several routers, and move the topology with `ringkeep topology move`.',
     );
-  if (etcdMembers === 0) return notChecked('No router reports on the members of etcd.', UNREPORTED_ACTION);
-  if (etcdMembers < ETCD_MEMBERS_MIN)
+  // The controller checks no member if its URL lists only one, so the addresses in the URL are counted.
+  const listed = store?.split('/')[2]?.split(',').length;
+  if (listed !== undefined && listed < ETCD_MEMBERS_MIN)
     return warning(
-      `The routers know only ${plural(etcdMembers, 'etcd address', 'etcd addresses')}.`,
+      `The routers know only ${plural(listed, 'etcd address', 'etcd addresses')}.`,
       `Run at least ${ETCD_MEMBERS_MIN} members, and list them all in --topology.`,
     );
+  if (etcdMembers === 0) return notChecked('No router reports on the members of etcd.', UNREPORTED_ACTION);
   return routers.length === 1
     ? warning(
         'Only one router runs, so no other can take over as the controller.',
