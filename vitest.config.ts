@@ -145,6 +145,9 @@ export default defineConfig({
           sequence: { groupOrder: 4 },
         },
       },
-    ].map(({ test }) => ({ test: { ...test, setupFiles: ['test/support/seed.ts'] }, resolve: FROM_SOURCE })),
+    ].map(({ test }) => ({
+      test: { ...test, setupFiles: ['test/support/seed.ts', 'test/support/own-config.ts'] },
+      resolve: FROM_SOURCE,
+    })),
   },
 });

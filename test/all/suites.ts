@@ -65,7 +65,12 @@ export const SUITES: readonly Suite[] = [
     packages: [...ETCD, 'prometheus', 'util-linux', 'mount'],
     needsRoot: true,
   },
-  { name: 'docker', command: vitest('--project docker'), packages: [...ETCD, 'docker.io'], needsRoot: true },
+  {
+    name: 'docker',
+    command: vitest('--project docker'),
+    packages: [...ETCD, 'docker.io', 'docker-compose', 'curl'],
+    needsRoot: true,
+  },
   {
     name: 'chaos',
     command: vitest("--project chaos --exclude '**/{drivers,mutants}.test.ts'"),

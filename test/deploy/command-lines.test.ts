@@ -13,9 +13,10 @@ function servicesOf(path: string): Record<string, { image: string; command: stri
 it.each([
   ['compose.yaml', 4],
   ['compose/compose.yaml', 5],
+  ['compose-secure/compose.yaml', 5],
 ])('takes those of %s', async (path, count) => {
   const own = Object.values(servicesOf(path)).filter(
-    ({ image, command }) => image === 'ringkeep' && command[0] !== 'gateway',
+    ({ image, command }) => image === 'ringkeep' && ['node', 'router'].includes(command[0]!),
   );
   expect(own).toHaveLength(count);
   for (const { command } of own) expect((await parseServer(command)).httpListen).toBe('0.0.0.0:9400');

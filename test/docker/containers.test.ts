@@ -5,7 +5,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import { getContainerRuntimeClient } from 'testcontainers';
-import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import { ComposeCluster, type ComposeContainer } from '../support/compose.ts';
@@ -13,18 +13,13 @@ import { buildImage } from '../support/docker-image.ts';
 import { REPEATS } from '../support/faults.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
 import { freePort, partitionsLedBy } from '../support/processes.ts';
+import './use-engine.ts';
 
 const COMPOSE = fileURLToPath(new URL('../../deploy/compose.yaml', import.meta.url));
 const IMAGE = 'ringkeep:test';
 const NODES = ['n1', 'n2', 'n3'];
 /** Liveness: writes to the partitions of a lost leader end well, and not after this. */
 const WRITES_GO_ON_MS = 20_000;
-
-const engine = inject('engine');
-process.env.TESTCONTAINERS_RYUK_DISABLED = 'true';
-process.env.DOCKER_HOST = engine.host;
-// Its ports are here, also where this is a container itself.
-if (engine.host.startsWith('unix:')) process.env.TESTCONTAINERS_HOST_OVERRIDE = '127.0.0.1';
 
 describe('containers of deploy/compose.yaml', () => {
   let cluster: ComposeCluster;

@@ -5,25 +5,20 @@
  */
 import { fileURLToPath } from 'node:url';
 import { getContainerRuntimeClient } from 'testcontainers';
-import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import { ComposeCluster, readCompose } from '../support/compose.ts';
 import { buildImage, ensureEtcd } from '../support/docker-image.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
 import { eventually, freePort, partitionsLedBy } from '../support/processes.ts';
+import './use-engine.ts';
 
 const COMPOSE = fileURLToPath(new URL('../../deploy/compose/compose.yaml', import.meta.url));
 const IMAGE = 'ringkeep:test';
 const PUBLISHED = ['r1', 'r2', 'n1', 'n2', 'n3'];
 /** Liveness: writes to the partitions of a lost leader end well, and not after this. */
 const WRITES_GO_ON_MS = 20_000;
-
-const engine = inject('engine');
-process.env.TESTCONTAINERS_RYUK_DISABLED = 'true';
-process.env.DOCKER_HOST = engine.host;
-// Its ports are here, also where this is a container itself.
-if (engine.host.startsWith('unix:')) process.env.TESTCONTAINERS_HOST_OVERRIDE = '127.0.0.1';
 
 describe('containers of deploy/compose/', () => {
   const ports = new Map<string, number>();

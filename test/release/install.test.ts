@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest';
+import { runProgram } from '../support/command.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 import { expectQuickStartToRun } from './quick-start.ts';
 
@@ -43,6 +44,38 @@ it.each(['git', 'the tarball'])(
     await expectQuickStartToRun(cwd, { url, http });
   },
 );
+
+/** Returns a runner of shell commands for which npm's global prefix is a temporary directory, and `ringkeep` there. */
+function withOwnPrefix() {
+  const cwd = mkdtempSync(join(tmpdir(), 'ringkeep-global-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }), INSTALL_MS);
+  const prefix = join(cwd, 'prefix');
+  const env = { ...process.env, npm_config_prefer_offline: 'true' };
+  return {
+    install: (command: string) =>
+      runProgram('sh', ['-c', `${command} --prefix '${prefix}'`], { cwd, env, timeoutMs: INSTALL_MS }),
+    ringkeep: (...args: string[]) => runIn(cwd, join(prefix, 'bin/ringkeep'), args),
+  };
+}
+
+it('`npm install --global` works from the tarball', { timeout: INSTALL_MS }, async () => {
+  const { install, ringkeep } = withOwnPrefix();
+  expect(await install(`npm install --global '${inject('packed').file}'`)).toMatchObject({ status: 0 });
+  expect(await ringkeep('certs', 'init')).toContain('Created a CA');
+});
+
+it('`npm install --global` works from git, or names a command that does', {
+  timeout: 2 * INSTALL_MS,
+}, async () => {
+  const { install, ringkeep } = withOwnPrefix();
+  const { status, stderr } = await install(`npm install --global git+file://${clone}`);
+  if (status !== 0) {
+    const advice = /npm install --global ".*"$/m.exec(stderr)?.[0];
+    expect(advice, stderr).toBeDefined();
+    expect(await install(advice!)).toMatchObject({ status: 0 });
+  }
+  expect(await ringkeep('certs', 'init')).toContain('Created a CA');
+});
 
 it('`npm ci --omit=dev` passes without a build', { timeout: INSTALL_MS }, async () => {
   await runIn(clone, 'npm', ['ci', '--omit=dev', '--prefer-offline']);

@@ -32,14 +32,16 @@ describe('the packed package', () => {
     const { paths } = inject('packed');
     const needed = [
       ...['LICENSE', 'README.md', 'CHANGELOG.md', 'bin/ringkeep.js', 'bin/package.json'],
-      ...['dist/cli/main.js', 'dist/client/index.js', 'dist/client/index.d.ts', 'proto/ringkeep.proto'],
-      ...['dist/keyv/index.js', 'dist/keyv/index.d.ts', 'dist/package/LICENSES.txt'],
+      ...['dist/cli/main.js', 'dist/client/index.js', 'proto/ringkeep.proto'],
+      ...['dist/keyv/index.js', 'dist/package/LICENSES.txt'],
       ...['dist/bench/main.js', 'dist/bench/load/client-process.js', 'docs/BENCHMARKS.md'],
       ...['dist/lab/chaos/command.js', 'dist/lab/chaos/faults/abusive-client.js', 'dist/lab/check/worker.js'],
       ...['docs/GUARANTEES.md', 'docs/ERRORS.md', 'deploy/Dockerfile', 'deploy/healthcheck.mjs'],
       ...['deploy/compose.yaml', 'deploy/compose/compose.yaml', 'deploy/kubernetes/zone-a.yaml'],
       ...['deploy/monitoring/rules/alerts.yaml', 'deploy/monitoring/grafana/dashboards/ringkeep.json'],
       ...['deploy/kubernetes/probe.mjs', 'deploy/systemd/ringkeep-router.service', 'docs/DEPLOYING.md'],
+      ...['dist/package/cjs/types/client/index.d.ts', 'dist/package/cjs/types/keyv/index.d.ts'],
+      ...['deploy/compose-secure/compose.yaml', 'deploy/compose-secure/issue-certificates.mjs'],
       ...['docs/reference/index.html', 'dist/console/index.html'],
     ];
     expect(paths).toEqual(expect.arrayContaining(needed));
@@ -47,6 +49,21 @@ describe('the packed package', () => {
     const files = ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'];
     expect(new Set(paths.map((path) => path.split('/')[0]))).toEqual(new Set([...folders, ...files]));
     expect(paths.filter((path) => /\.test\.|\.tsbuildinfo$|\.v8$/.test(path))).toEqual([]);
+  });
+
+  it('holds no source maps, no declarations but those of its exports, and no studies', () => {
+    const built = inject('packed').paths.filter((path) => path.startsWith('dist/'));
+    const bundles = /^dist\/(package|quick|console)\//;
+    expect(built.filter((path) => path.endsWith('.map'))).toEqual([]);
+    expect(built.filter((path) => !bundles.test(path) && !path.endsWith('.js'))).toEqual([]);
+    const benchFolders = built.flatMap((path) => /^dist\/bench\/([^/]+)\//.exec(path)?.[1] ?? []);
+    expect(new Set(benchFolders)).toEqual(new Set(['load', 'report', 'servers', 'workload']));
+  });
+
+  it('holds every deployment file and every page of the manual', async () => {
+    const tracked = (await runIn(ROOT, 'git', ['ls-files', 'deploy', 'docs'])).trim().split('\n');
+    const packed = new Set(inject('packed').paths);
+    expect(tracked.filter((path) => !packed.has(path))).toEqual([]);
   });
 
   it('runs as `npx ringkeep` where it is installed', async () => {

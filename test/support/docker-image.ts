@@ -18,7 +18,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import type { ContainerRuntimeClient } from 'testcontainers';
@@ -53,7 +53,9 @@ function layOutLibraries(root: string, program: string): void {
   // Of a program without any, `ldd` says so and fails.
   const { stdout } = spawnSync('ldd', [program], { encoding: 'utf8' });
   for (const [library] of stdout.matchAll(/\/[^\s:]+\.so[^\s:]*/g)) {
-    copyInto(root, realpathSync(library), library);
+    // A program from conda-forge finds its libraries relative to itself, and its copy is in /usr/local/bin.
+    const isBeside = library.startsWith(`${dirname(program)}/../lib/`);
+    copyInto(root, realpathSync(library), isBeside ? join('usr/local/lib', basename(library)) : library);
     if (!library.endsWith('/libc.so.6')) continue;
     for (const name of readdirSync(dirname(library)))
       if (LIBRARIES.test(name)) copyInto(root, join(dirname(library), name), join(dirname(library), name));
@@ -150,14 +152,14 @@ export async function ensureEtcd(engine: Engine, image: string): Promise<() => P
 }
 
 /** Sees to the Dockerfile's base image. Returns where it comes from. */
-async function ensureBase(engine: Engine, image: string): Promise<'present' | 'pulled' | 'made here'> {
+async function ensureBase(engine: Engine, image: string): Promise<string> {
   if (await isPresent(engine, image)) return 'present';
   try {
     await pull(engine, image);
     return 'pulled';
   } catch {
     await makeBase(engine, image);
-    return 'made here';
+    return `made here of Node.js ${process.version}`;
   }
 }
 

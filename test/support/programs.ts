@@ -25,6 +25,7 @@ const PACKAGES = {
   'redis-tools': ['redis-benchmark'],
   'nghttp2-client': ['h2load'],
   'docker.io': ['dockerd'],
+  'docker-compose': ['docker-compose'],
   chromium: ['chromium'],
   grpcurl: ['grpcurl'],
   'minio-server': ['minio'],
@@ -33,6 +34,8 @@ const PACKAGES = {
 
 /** How to install the programs that Debian does not package. */
 const OTHER_SOURCES: Partial<Record<Package, string>> = {
+  // Debian 12 has only version 1 of Compose.
+  'docker-compose': 'conda install -c conda-forge docker-compose',
   grpcurl: 'conda install -c conda-forge grpcurl',
   'minio-server': 'conda install -c conda-forge minio-server',
 };

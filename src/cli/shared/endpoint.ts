@@ -49,7 +49,8 @@ export type LoginCredentials = Pick<StoredCredentials, 'token' | 'tokenFile' | '
 
 const fromEnvironment = (name: string): string | undefined => process.env[`RINGKEEP_${name}`] || undefined;
 
-function addressesOf(url: string): string[] {
+/** Returns the addresses in a cluster URL, as HOST:PORT. */
+export function addressesOf(url: string): string[] {
   return parseClusterUrl(url).map(formatAddress);
 }
 

@@ -4,6 +4,8 @@
  */
 
 export { escapeText } from '../../common/text.ts';
+export { announceChanges } from './changing-commands.ts';
+export { announceCluster } from './cluster-name.ts';
 export * from './config.ts';
 export * from './connection.ts';
 export * from './endpoint.ts';

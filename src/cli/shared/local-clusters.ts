@@ -1,7 +1,7 @@
 /**
- * Keeps a record of each secure cluster that `ringkeep up` runs for this user, so that commands find the
- * cluster's credentials from any working directory. Each `up` process writes its record as one JSON file, in
- * a folder next to the user's configuration file.
+ * Keeps a record of each cluster that `ringkeep up` runs for this user, so that commands in any working
+ * directory know of the cluster, and find the credentials of a secure one. Each `up` process writes its record
+ * as one JSON file, in a folder next to the user's configuration file.
  * INVARIANT: A record is used only while the process that wrote it is running, so a leftover record cannot
  * affect a later cluster.
  */
@@ -10,17 +10,21 @@ import { join } from 'node:path';
 import { type Context, configFile, writePrivate } from './config.ts';
 
 /**
- * Describes one running `ringkeep up --secure`: its cluster's URL and credentials, and the pid and start time
+ * Describes one running `ringkeep up`: its cluster's URL and credentials, and the pid and start time
  * of the `up` process.
  */
 export interface LocalCluster extends Context {
   readonly pid: number;
   /** The start time of the `up` process, which distinguishes it from a later process with the same pid. */
   readonly birth: string;
+  /** True for a cluster without TLS, whose record has no credentials. */
+  readonly isOpen?: boolean;
 }
 
 const folder = (): string => `${configFile()}.up`;
-const fileOf = (pid: number): string => join(folder(), `${pid}.json`);
+/** Earlier releases take every `PID.json` for a secure cluster, so the file of an open one has another name. */
+const nameOf = ({ pid, isOpen }: LocalCluster): string => `${pid}${isOpen ? '.open' : ''}.json`;
+const fileOf = (record: LocalCluster): string => join(folder(), nameOf(record));
 
 /**
  * Returns a process's start time, which distinguishes it from a later process with the same pid. Returns an
@@ -42,7 +46,7 @@ function processStartTime(pid: number): string | null {
 function readRecords(): LocalCluster[] {
   try {
     if (!existsSync(folder())) return [];
-    const names = readdirSync(folder()).filter((name) => /^\d+\.json$/.test(name));
+    const names = readdirSync(folder()).filter((name) => /^\d+(\.open)?\.json$/.test(name));
     return names.flatMap(readRecord);
   } catch {
     return [];
@@ -52,7 +56,7 @@ function readRecords(): LocalCluster[] {
 function readRecord(name: string): LocalCluster[] {
   try {
     const record: LocalCluster = JSON.parse(readFileSync(join(folder(), name), 'utf8'));
-    return typeof record.url === 'string' && name === `${record.pid}.json` ? [record] : [];
+    return typeof record.url === 'string' && name === nameOf(record) ? [record] : [];
   } catch {
     // The file cannot be read, typically because its `up` process has just exited and removed it.
     return [];
@@ -66,7 +70,14 @@ const isRunning = ({ pid, birth }: LocalCluster): boolean => processStartTime(pi
  * Never throws.
  */
 export function localClusters(): LocalCluster[] {
-  return readRecords().filter(isRunning);
+  return readRecords().filter((record) => !record.isOpen && isRunning(record));
+}
+
+/** Returns the URL of each cluster, open or secure, that a `ringkeep up` of this user is running. Never throws. */
+export function localClusterUrls(): string[] {
+  return readRecords()
+    .filter(isRunning)
+    .map(({ url }) => url);
 }
 
 /**
@@ -74,16 +85,26 @@ export function localClusters(): LocalCluster[] {
  * earlier file of that process.
  */
 export function saveLocalCluster(record: LocalCluster): void {
-  writePrivate(fileOf(record.pid), record);
+  writePrivate(fileOf(record), record);
 }
 
 /**
  * Publishes the URL and credentials of the cluster that this `up` process runs in a file, and removes the
  * file on exit. Also removes the files left by `up` processes that were killed.
  */
-export function registerLocalCluster(context: Context): void {
+export function registerLocalCluster(context: Omit<LocalCluster, 'pid' | 'birth'>): void {
   const { pid } = process;
-  for (const record of readRecords()) if (!isRunning(record)) rmSync(fileOf(record.pid), { force: true });
-  saveLocalCluster({ ...context, pid, birth: processStartTime(pid) ?? '' });
-  process.once('exit', () => rmSync(fileOf(pid), { force: true }));
+  for (const record of readRecords()) if (!isRunning(record)) rmSync(fileOf(record), { force: true });
+  const own = { ...context, pid, birth: processStartTime(pid) ?? '' };
+  saveLocalCluster(own);
+  process.once('exit', () => rmSync(fileOf(own), { force: true }));
+}
+
+/** Works like `registerLocalCluster` for a cluster without TLS. Never throws. */
+export function registerOpenCluster(url: string): void {
+  try {
+    registerLocalCluster({ url, isOpen: true });
+  } catch {
+    // The home directory may be read-only. Commands reach an open cluster without its record.
+  }
 }

@@ -49,6 +49,8 @@ const REDRAW_MS = 200;
 const ERASE = '\r\u001b[K';
 
 let isLineShown = false;
+/** The line that `printSubject` printed, and whether other output has followed it. */
+const subject = { line: '', isBuried: false };
 let errorStatus: number = EXIT.FAILED;
 /** The work that must be done before the process exits because its stdout has failed, if any. */
 let pendingCleanUp: (() => Promise<void>) | null = null;
@@ -63,6 +65,7 @@ export function reserveExitOne(): void {
 
 /** Writes to stdout, and resolves when the stream can accept more data. */
 export function write(text: string | Uint8Array): Promise<void> {
+  subject.isBuried = true;
   if (process.stdout.write(text)) return Promise.resolve();
   return new Promise((resolve) => process.stdout.once('drain', resolve));
 }
@@ -103,7 +106,14 @@ export function red(text: string): string {
 
 /** Writes an informational line to stderr. Such lines are meant for people, not for scripts to parse. */
 export function printNote(text: string): void {
+  subject.isBuried = true;
   process.stderr.write(`${isLineShown ? ERASE : ''}${text}\n`);
+}
+
+/** Writes a line to stderr that says what the command acts on. `confirm` keeps it directly above its question. */
+export function printSubject(line: string): void {
+  printNote(line);
+  Object.assign(subject, { line, isBuried: false });
 }
 
 /**
@@ -211,6 +221,7 @@ export function isInteractive(): boolean {
 /** Prompts with a yes/no question on stderr, and resolves to true if the user answers yes. */
 export async function confirm(question: string): Promise<boolean> {
   const { createInterface } = await import('node:readline');
+  if (subject.line !== '' && subject.isBuried) printNote(subject.line);
   process.stderr.write(`${question} [y/N] `);
   for await (const line of createInterface(process.stdin)) return /^y(es)?$/i.test(line.trim());
   return false;

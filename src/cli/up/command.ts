@@ -19,6 +19,7 @@ import {
   invalidArgument,
   newClusterAckOption,
   omitUndefined,
+  registerOpenCluster,
   type SetStatus,
   showStatusLine,
   slowRequestOption,
@@ -181,7 +182,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
       if (layout.secure) {
         publishCredentials(layout.directory, readyCluster.url, warn);
         scheduleRenewal(layout.directory, warn);
-      }
+      } else registerOpenCluster(readyCluster.url);
       if (readyGateway !== null) gateway?.saveLink(readyGateway);
       await report.ready(readyCluster, readyGateway);
     }

@@ -8,9 +8,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { integerParser, printResult, withJson } from '../shared/index.ts';
+import { announceCluster, integerParser, printResult, withJson } from '../shared/index.ts';
 import { commandFor, findCluster, shortPath, withDataOption } from './data-directory.ts';
-import { isInUse, readPid, requestStop } from './layout.ts';
+import { isInUse, readPid, readRunning, requestStop } from './layout.ts';
 
 interface DownFlags {
   readonly data: string;
@@ -89,6 +89,7 @@ export function addDownCommand(program: Command): void {
     )
     .action(async (flags: DownFlags) => {
       const data = findCluster(flags.data);
+      announceCluster(flags.json, () => readRunning(data));
       const stopped = await stopUp(data, flags.timeout);
       await printResult(flags, { stopped, data }, downText(data, stopped));
     });

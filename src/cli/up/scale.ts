@@ -12,6 +12,7 @@ import type { MovesSummary } from '../../wire/protocol/index.ts';
 import { drainNode, formatDrainResult } from '../admin/members.ts';
 import { moveAll, requestMoves } from '../admin/moves.ts';
 import {
+  announceCluster,
   type ClusterEndpoint,
   type ClusterOptions,
   clusterStatus,
@@ -173,6 +174,7 @@ export function addScaleCommand(program: Command): void {
         const text = `the cluster in ${directory} is not running; start it with \`${commandFor('up', directory)}\``;
         throw new RingkeepError('UNAVAILABLE', text, 'not_applied');
       }
+      announceCluster(flags.json, () => readRunning(directory));
       const { nodes } = flags;
       const { nodes: before } = readRunning(directory);
       if (!flags.json && nodes !== before) printNote(`scaling from ${before} nodes to ${nodes}`);
