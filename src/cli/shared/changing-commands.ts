@@ -29,7 +29,7 @@ export const CHANGES_CLUSTER: ReadonlyMap<string, Rule> = new Map([
     'backup create, backup run, backup forget',
     'logout, token create, token revoke, provider set, provider remove, rate set, rate remove',
     'user add, user remove, user password, user grant, user revoke',
-    'role add, role remove, role allow, role disallow',
+    'role add, role remove, role allow, role disallow, certs revoke, certs unrevoke',
   ),
   ...commands(unlessDryRun, 'import, backup restore, topology, recover'),
   ...commands(({ plan, show }) => !plan && !show, 'rebalance'),
@@ -45,7 +45,7 @@ export const CHANGES_CLUSTER: ReadonlyMap<string, Rule> = new Map([
     'get, scan, watch, keyspaces, export',
     'queue list, queue show, queue dead, group list, group show, group dead',
     'status, top, hot, slow, upgrade plan, upgrade check',
-    'whoami, can, user list, role list, token list, provider list, rate list',
+    'whoami, can, user list, role list, token list, provider list, rate list, certs revocations',
   ),
   // These connect to no cluster.
   ...commands(
