@@ -44,7 +44,7 @@ export const CHANGES_CLUSTER: ReadonlyMap<string, Rule> = new Map([
     never,
     'get, scan, watch, keyspaces, export',
     'queue list, queue show, queue dead, group list, group show, group dead',
-    'status, top, hot, slow, upgrade plan, upgrade check',
+    'status, doctor, top, hot, slow, upgrade plan, upgrade check',
     'whoami, can, user list, role list, token list, provider list, rate list, certs revocations',
   ),
   // These connect to no cluster.
