@@ -5,8 +5,8 @@
  * INVARIANT: A record is used only while the process that wrote it is running, so a leftover record cannot
  * affect a later cluster.
  */
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { type Context, configFile, writePrivate } from './config.ts';
 
 /**
@@ -100,10 +100,25 @@ export function registerLocalCluster(context: Omit<LocalCluster, 'pid' | 'birth'
   process.once('exit', () => rmSync(fileOf(own), { force: true }));
 }
 
-/** Works like `registerLocalCluster` for a cluster without TLS. Never throws. */
+/** Removes the folder of the records and its parents up to `top`, as far as they are empty. */
+function removeEmptyFolders(records: string, top: string): void {
+  try {
+    for (let path = records; path.startsWith(top); path = dirname(path)) rmdirSync(path);
+  } catch {
+    // The folder now holds another cluster's record, or the user's settings.
+  }
+}
+
+/**
+ * Works like `registerLocalCluster` for a cluster without TLS, and on exit also removes the folders that it has
+ * created. Never throws.
+ */
 export function registerOpenCluster(url: string): void {
   try {
+    const records = folder();
+    const created = mkdirSync(records, { recursive: true, mode: 0o700 });
     registerLocalCluster({ url, isOpen: true });
+    if (created !== undefined) process.once('exit', () => removeEmptyFolders(records, created));
   } catch {
     // The home directory may be read-only. Commands reach an open cluster without its record.
   }
