@@ -52,7 +52,7 @@ export const CHANGES_CLUSTER: ReadonlyMap<string, Rule> = new Map([
     never,
     'logs, waldump, check-history, completion, backup list, backup verify, backup prune',
     'certs init, certs node, certs router, certs gateway, certs user, certs etcd, certs renew, certs list',
-    'context list, context use, context set, context remove, context current',
+    'context list, context use, context set, context remove, context current, deploy init, deploy render',
   ),
   // These run servers.
   ...commands(never, 'up, node, router, gateway'),
