@@ -13,6 +13,8 @@ const PACKAGES = {
   'util-linux': ['prlimit', 'setpriv', 'unshare'],
   mount: ['mount', 'umount', 'losetup'],
   procps: ['ps'],
+  passwd: ['useradd'],
+  systemd: ['systemd-analyze'],
   bsdutils: ['script'],
   nftables: ['nft'],
   iproute2: ['ip'],
