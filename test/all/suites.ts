@@ -56,7 +56,7 @@ export const SUITES: readonly Suite[] = [
   {
     name: 'netns',
     command: () => 'scripts/test-rooted.sh netns',
-    packages: ['util-linux', 'mount', 'nftables', 'iproute2'],
+    packages: ['util-linux', 'mount', 'nftables', 'iproute2', 'procps', 'passwd', 'systemd', 'prometheus', ...ETCD],
     needsRoot: true,
   },
   {
