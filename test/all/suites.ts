@@ -56,7 +56,17 @@ export const SUITES: readonly Suite[] = [
   {
     name: 'netns',
     command: () => 'scripts/test-rooted.sh netns',
-    packages: ['util-linux', 'mount', 'nftables', 'iproute2', 'procps', 'passwd', 'systemd', 'prometheus', ...ETCD],
+    packages: [
+      'util-linux',
+      'mount',
+      'nftables',
+      'iproute2',
+      'procps',
+      'passwd',
+      'systemd',
+      'prometheus',
+      ...ETCD,
+    ],
     needsRoot: true,
   },
   {

@@ -48,12 +48,14 @@ export class Hosts {
   async start(addresses: readonly string[]): Promise<void> {
     const [bin, operatorBin] = [join(this.root, 'bin'), join(this.root, 'operator-bin')];
     for (const folder of [bin, operatorBin, this.directory]) mkdirSync(folder);
-    const standIn = (name: string, folder: string) => cpSync(join(import.meta.dirname, 'stand-ins', name), join(folder, name));
+    const standIn = (name: string, folder: string) =>
+      cpSync(join(import.meta.dirname, 'stand-ins', name), join(folder, name));
     standIn('ssh', operatorBin);
     symlinkSync(join(REPOSITORY, 'bin/ringkeep.js'), join(operatorBin, 'ringkeep'));
     for (const name of ['systemctl', 'npm']) standIn(name, bin);
     for (const program of [process.execPath, findProgram('etcd')!, findProgram('etcdctl')!])
-      if (!program.startsWith('/usr/bin/')) cpSync(program, join(bin, program.split('/').at(-1)!), { dereference: true });
+      if (!program.startsWith('/usr/bin/'))
+        cpSync(program, join(bin, program.split('/').at(-1)!), { dereference: true });
     writeFileSync(join(bin, 'ringkeep'), RINGKEEP, { mode: 0o755 });
     chmodSync(bin, 0o755);
     this.#network = await Namespaces.open(addresses);

@@ -22,7 +22,8 @@ let prometheus: ChildProcess | undefined;
 const acknowledged: string[] = [];
 let attempts = 0;
 
-const soon = <T>(check: () => Promise<T>): Promise<T> => vi.waitFor(check, { timeout: 90_000, interval: 1_000 });
+const soon = <T>(check: () => Promise<T>): Promise<T> =>
+  vi.waitFor(check, { timeout: 90_000, interval: 1_000 });
 const read = (file: string): string => readFileSync(join(hosts.directory, file), 'utf8');
 
 function blocksOf(heading: string): { language: string; lines: string[] }[] {
@@ -46,9 +47,13 @@ async function follow(heading: string): Promise<string> {
       for (const line of lines) output += await type(line);
       continue;
     }
-    const side = (skipped: string) => lines.flatMap((line) => (line[0] === skipped ? [] : `\n${line.slice(1)}`)).join('');
+    const side = (skipped: string) =>
+      lines.flatMap((line) => (line[0] === skipped ? [] : `\n${line.slice(1)}`)).join('');
     expect(read('ringkeep.yaml')).toContain(side('+'));
-    writeFileSync(join(hosts.directory, 'ringkeep.yaml'), read('ringkeep.yaml').replace(side('+'), side('-')));
+    writeFileSync(
+      join(hosts.directory, 'ringkeep.yaml'),
+      read('ringkeep.yaml').replace(side('+'), side('-')),
+    );
   }
   return output;
 }
@@ -73,7 +78,10 @@ async function underLoad(heading: string, prepare?: () => Promise<unknown>): Pro
     while (isWriting) {
       const key = `key-${attempts++}`;
       // A write may fail while a leader changes. Only acknowledged ones must last.
-      await shop.put(key, key).then(() => acknowledged.push(key), () => {});
+      await shop.put(key, key).then(
+        () => acknowledged.push(key),
+        () => {},
+      );
       await delay(WRITE_PAUSE_MS);
     }
   };
@@ -89,7 +97,9 @@ async function underLoad(heading: string, prepare?: () => Promise<unknown>): Pro
     expect(acknowledged.length).toBeGreaterThan(atStart);
     const stored = await Promise.all(acknowledged.map((key) => shop.get(key)));
     expect(stored).toEqual(acknowledged);
-    process.stderr.write(`${heading}: all ${acknowledged.length} acknowledged writes of ${attempts} are stored\n`);
+    process.stderr.write(
+      `${heading}: all ${acknowledged.length} acknowledged writes of ${attempts} are stored\n`,
+    );
     return output;
   } finally {
     isWriting = false;
@@ -143,9 +153,16 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
   });
 
   it('runs valid units as unprivileged users, and lets a router use only its prefix in etcd', async () => {
-    expect(await hosts.on(DB1, 'systemd-analyze verify /etc/systemd/system/ringkeep-*.service 2>&1')).not.toContain('ringkeep');
-    const users = await hosts.on(DB1, "ps -eo user:20,comm | awk '$2 ~ /^(node|etcd|MainThread)/ { print $1 }' | sort");
-    expect(users.trim().split('\n')).toEqual(['backup', 'etcd', 'gateway', 'node', 'router'].map((role) => `ringkeep-${role}`));
+    expect(
+      await hosts.on(DB1, 'systemd-analyze verify /etc/systemd/system/ringkeep-*.service 2>&1'),
+    ).not.toContain('ringkeep');
+    const users = await hosts.on(
+      DB1,
+      "ps -eo user:20,comm | awk '$2 ~ /^(node|etcd|MainThread)/ { print $1 }' | sort",
+    );
+    expect(users.trim().split('\n')).toEqual(
+      ['backup', 'etcd', 'gateway', 'node', 'router'].map((role) => `ringkeep-${role}`),
+    );
     const router = 'hosts/db1/router/etcd-router-db1-router';
     expect(await etcdctl(router, 'get --prefix --keys-only /ringkeep/')).toContain('/ringkeep/');
     await expect(etcdctl(router, 'get /other')).rejects.toThrow('permission denied');
@@ -161,7 +178,8 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
   });
 
   it('moves a node to a new disk', async () => {
-    const fstab = 'mkdir -p /mnt/disk/lost+found; echo "/mnt/disk /var/lib/ringkeep/node none bind" >> /etc/fstab';
+    const fstab =
+      'mkdir -p /mnt/disk/lost+found; echo "/mnt/disk /var/lib/ringkeep/node none bind" >> /etc/fstab';
     await underLoad('Grow a disk', () => hosts.on(DB2, fstab));
     expect(await hosts.on(DB2, 'ls /mnt/disk')).toContain('FORMAT');
   });
@@ -169,9 +187,13 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
   it('renews and revokes certificates', async () => {
     const before = read('hosts/db2/node/node-db2.crt');
     await hosts.sh('cp private/certs/user-admin.key private/leaked.key');
-    expect(restartsIn(await underLoad('Rotate and revoke certificates'))).toEqual(['db1: restarted ringkeep-backup']);
+    expect(restartsIn(await underLoad('Rotate and revoke certificates'))).toEqual([
+      'db1: restarted ringkeep-backup',
+    ]);
     expect(await hosts.on(DB2, 'cat /etc/ringkeep/node/node-db2.crt')).not.toBe(before);
-    await expect(hosts.sh('ringkeep whoami --tls-cert private/leaked.crt --tls-key private/leaked.key')).rejects.toThrow('revoked');
+    await expect(
+      hosts.sh('ringkeep whoami --tls-cert private/leaked.crt --tls-key private/leaked.key'),
+    ).rejects.toThrow('revoked');
   });
 
   it('upgrades a host', async () => {
