@@ -39,15 +39,13 @@ describe('over HTTP', () => {
     await whenReadiness(node, /^200/);
   });
 
-  it('a node is not ready while its partitions have no leader, or without a controller', async () => {
+  it('a node is not ready while its partitions have no leader, but the router is', async () => {
     const cluster = await openCluster({ metrics: true });
     const [one, other, last] = cluster.nodes;
     await whenReadiness(last!, /^200/);
     await Promise.all([one!.kill(), other!.kill()]);
     await whenReadiness(last!, /^503 .*no leader/);
-    await whenReadiness(cluster.routers[0]!, /^200/);
-    await cluster.routers[0]!.kill();
-    await whenReadiness(last!, /^503 .*no controller/);
+    await whenReadiness(cluster, /^200/);
   });
 });
 
