@@ -100,6 +100,16 @@ export default defineConfig({
       })),
       {
         test: {
+          name: 'kubernetes',
+          include: ['test/kubernetes/**/*.test.ts'],
+          testTimeout: 120_000,
+          hookTimeout: 120_000,
+          sequence: { groupOrder: 1 },
+          fileParallelism: false,
+        },
+      },
+      {
+        test: {
           name: 'console',
           include: ['test/console/**/*.test.ts'],
           testTimeout: 360_000,

@@ -135,7 +135,7 @@ function checkCommandLine(file, number, command, rest) {
 }
 
 /** The arguments of etcd in a YAML file, and a call of kubectl up to what it runs in a pod. */
-const OF_OTHER_PROGRAMS = /\/bin\/etcd\]?\n(?: +args:\n)?(?: +- --.*\n)+|kubectl -n .*?(?: -- |$)/gm;
+const OF_OTHER_PROGRAMS = /\/bin\/etcd\]?\n(?: +args:\n)?(?: +(?:- --|\{\{).*\n)+|kubectl -n .*?(?: -- |$)/gm;
 
 /** Command lines in documents' code and in deploy/. */
 function checkCommandLines(file, text) {

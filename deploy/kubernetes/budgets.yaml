@@ -1,3 +1,4 @@
+# Generated from deploy/helm/ringkeep by scripts/make-manifests.mjs.
 # Evictions take one pod of a kind at a time, over all zones, and the next when that one is ready again.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

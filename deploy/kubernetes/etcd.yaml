@@ -1,4 +1,5 @@
-# Three members of etcd, one in each zone, for Ringkeep's topology alone.
+# Generated from deploy/helm/ringkeep by scripts/make-manifests.mjs.
+# Three members of etcd, each in another zone, for Ringkeep's topology alone.
 apiVersion: v1
 kind: Service
 metadata:
@@ -39,7 +40,7 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
               - matchExpressions:
-                  - { key: topology.kubernetes.io/zone, operator: In, values: [ZONE-A, ZONE-B, ZONE-C] }
+                  - { key: topology.kubernetes.io/zone, operator: In, values: ["ZONE-A","ZONE-B","ZONE-C"] }
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: topology.kubernetes.io/zone
@@ -75,7 +76,7 @@ spec:
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
-          # The peers' port answers without a quorum, which no restart would bring back. /health needs one.
+          # The first two probes pass without a quorum, which no restart would bring back. /health needs one.
           startupProbe:
             httpGet: { path: /version, port: peer }
             periodSeconds: 2
@@ -89,8 +90,11 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
           resources:
-            requests: { cpu: 100m, memory: 256Mi }
-            limits: { memory: 1Gi }
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 100m
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,5 +1,6 @@
-# Nothing is authenticated: whoever reaches a port may read and write all data, or the topology. These policies are the only
-# guard, and only where the cluster's network plugin enforces them. What none of them allows does not come in.
+# Generated from deploy/helm/ringkeep by scripts/make-manifests.mjs.
+# These policies work only where the cluster's network plugin enforces them. What none of them allows does not come in.
+# They are the only guard: whoever reaches a port may read and write all data, or the topology.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,5 @@
-# Where clients begin: ringkeep://ringkeep.ringkeep.svc:7400 leads to a router that knows the topology.
+# Generated from deploy/helm/ringkeep by scripts/make-manifests.mjs.
+# Where clients begin: this service leads to a router that knows the topology.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,8 +1,9 @@
-# The router and the nodes of one zone; the files of the zones differ in nothing but its letter.
+# Generated from deploy/helm/ringkeep by scripts/make-manifests.mjs.
+# The router and the nodes of one zone.
 #
 # A pod cannot read the labels of its machine, so each zone has stateful sets of its own: they are held to the zone that they name.
 # OnDelete: a change would otherwise restart all zones at once, for budgets do not hold updates back.
-# Pods advertise their IP addresses, since DNS goes on telling the former one for a while after a restart.
+# Pods advertise their IP addresses to each other, since DNS goes on telling the former one for a while after a restart.
 
 # Where nodes find this router. It is ready only once they have formed the cluster.
 apiVersion: v1
@@ -42,7 +43,7 @@ spec:
         ringkeep/zone: a
     spec:
       nodeSelector:
-        topology.kubernetes.io/zone: ZONE-A
+        topology.kubernetes.io/zone: "ZONE-A"
       # On SIGTERM it leaves the controller to another router, and finishes requests for up to 5 s.
       terminationGracePeriodSeconds: 15
       automountServiceAccountToken: false
@@ -51,6 +52,8 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: router
@@ -70,27 +73,31 @@ spec:
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # For `kubectl exec`.
+            - { name: RINGKEEP_URL, value: "ringkeep://router-a:7400,router-b:7400,router-c:7400" }
           ports:
             - { name: grpc, containerPort: 7400 }
             - { name: http, containerPort: 9400 }
-          # /metrics answers whenever the process does. /healthz waits for the cluster, which no restart would bring.
+          # /livez answers whenever the process does. /readyz waits for the cluster, which no restart would bring.
           startupProbe:
-            httpGet: { path: /metrics, port: http }
+            httpGet: { path: /livez, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 60
           livenessProbe:
-            httpGet: { path: /metrics, port: http }
+            httpGet: { path: /livez, port: http }
             timeoutSeconds: 5
             failureThreshold: 3
           readinessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
-          # No limit of CPU, here and below: a process that is throttled looks dead.
           resources:
-            requests: { cpu: 500m, memory: 512Mi }
-            limits: { memory: 1Gi }
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 500m
+              memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -119,7 +126,7 @@ spec:
         ringkeep/zone: a
     spec:
       nodeSelector:
-        topology.kubernetes.io/zone: ZONE-A
+        topology.kubernetes.io/zone: "ZONE-A"
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -164,32 +171,28 @@ spec:
             - { name: http, containerPort: 9400 }
           # The port opens after recovery, which checks all tables: up to an hour is allowed.
           startupProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /livez, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 1800
-          # Fails for a process that hangs, not for one that drains or mends its files.
+          # Fails for a process that hangs, not for one that drains or repairs its files.
           livenessProbe:
-            exec:
-              command: [node, /opt/ringkeep/deploy/kubernetes/probe.mjs, alive, "127.0.0.1:9400"]
+            httpGet: { path: /livez, port: http }
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 3
           # Ready is a node that has caught up. That holds evictions back, and no traffic.
           readinessProbe:
-            exec:
-              command:
-                - node
-                - /opt/ringkeep/deploy/kubernetes/probe.mjs
-                - ready
-                - "127.0.0.1:7401"
-                - ringkeep://ringkeep:7400
-            periodSeconds: 10
-            timeoutSeconds: 10
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 5
+            timeoutSeconds: 5
             failureThreshold: 2
           resources:
-            requests: { cpu: "1", memory: 1Gi }
-            limits: { memory: 2Gi }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -76,6 +76,11 @@ export const SUITES: readonly Suite[] = [
     needsRoot: true,
   },
   {
+    name: 'kubernetes',
+    command: vitest('--project kubernetes'),
+    packages: [...ETCD, 'kubernetes-server', 'kubernetes-client', 'kubernetes-helm'],
+  },
+  {
     name: 'docker',
     command: vitest('--project docker'),
     packages: [...ETCD, 'docker.io', 'docker-compose', 'curl'],

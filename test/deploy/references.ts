@@ -2,9 +2,9 @@
  * What no schema knows of manifests: that selectors find pods, that ports, volumes, variables and hosts which are named exist, that
  * `ringkeep` takes the command lines, and that the network policies let through what these need.
  */
-import { existsSync } from 'node:fs';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import type { IContainer } from 'kubernetes-models/v1/Container';
+import { CALLS } from '../../src/wire/auth/rules.ts';
 import { parseServer, type ServerFlags } from './command-line.ts';
 import { type Manifest, ofKind } from './manifests.ts';
 
@@ -22,7 +22,6 @@ export interface Pod {
 
 /** The address of every pod. */
 const POD_IP = '192.0.2.1';
-const IN_IMAGE = '/opt/ringkeep/';
 const ZONE = 'topology.kubernetes.io/zone';
 
 export function podsOf(all: readonly Manifest[]): Pod[] {
@@ -112,14 +111,12 @@ function* containerProblems(pod: Pod): Generator<string> {
   if (`${listening}` !== `${declared}`) yield `${name} listens on ${listening}, not on ${declared}`;
   for (const probe of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
     if (probe === undefined) yield `${name} lacks a probe`;
-    const { httpGet, exec } = probe ?? {};
-    if (httpGet && portOf(pod, httpGet.port) === undefined) yield `${name} has no port ${httpGet.port}`;
-    for (const word of exec?.command ?? []) {
-      const file =
-        word.startsWith(IN_IMAGE) && new URL(`../../${word.slice(IN_IMAGE.length)}`, import.meta.url);
-      if (file && !existsSync(file)) yield `the image has no ${word}`;
-      if (word.startsWith('127.0.0.1:') && !listening.includes(word.split(':')[1]!))
-        yield `${name} does not listen on ${word}`;
+    else if (probe.httpGet === undefined) yield `${name} has a probe that is no HTTP request`;
+    else {
+      const { port, path } = probe.httpGet;
+      if (portOf(pod, port) === undefined) yield `${name} has no port ${port}`;
+      if (container.name !== 'etcd' && CALLS[`GET ${path}`]?.user !== 'none')
+        yield `${name} probes ${path}, which needs a login or does not exist`;
     }
   }
   const claims = set.spec!.volumeClaimTemplates?.map(({ metadata }) => metadata?.name) ?? [];
@@ -131,8 +128,7 @@ function* containerProblems(pod: Pod): Generator<string> {
 
 /** Hosts are `SERVICE` or `POD.SERVICE`. Those in arguments are needed before anything is ready. */
 function* hostProblems(all: readonly Manifest[], pods: readonly Pod[], pod: Pod): Generator<string> {
-  const { env = [], readinessProbe } = pod.container;
-  const later = [...env.map(({ value }) => value), ...(readinessProbe?.exec?.command ?? [])];
+  const later = (pod.container.env ?? []).map(({ value }) => value);
   for (const text of [...pod.args, ...later]) {
     for (const [address, podName, serviceName, port] of (text ?? '').matchAll(
       /(?:([a-z][\w-]*)\.)?([a-z][\w-]*):(\d+)/g,

@@ -32,6 +32,9 @@ const PACKAGES = {
   grpcurl: ['grpcurl'],
   'minio-server': ['minio'],
   prometheus: ['prometheus', 'promtool'],
+  'kubernetes-server': ['kube-apiserver', 'kube-controller-manager'],
+  'kubernetes-client': ['kubectl'],
+  'kubernetes-helm': ['helm'],
 } as const;
 
 /** How to install the programs that Debian does not package. */
@@ -40,6 +43,9 @@ const OTHER_SOURCES: Partial<Record<Package, string>> = {
   'docker-compose': 'conda install -c conda-forge docker-compose',
   grpcurl: 'conda install -c conda-forge grpcurl',
   'minio-server': 'conda install -c conda-forge minio-server',
+  'kubernetes-server': 'conda install -c conda-forge kubernetes-server',
+  'kubernetes-client': 'conda install -c conda-forge kubernetes-client',
+  'kubernetes-helm': 'conda install -c conda-forge kubernetes-helm',
 };
 
 export type Package = keyof typeof PACKAGES;

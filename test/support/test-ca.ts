@@ -62,9 +62,9 @@ export class TestCertificate {
     );
   }
 
-  /** Creates the certificate of a process or user, for the loopback address. With negative `days`, it has expired. */
-  issue(role: string, name: string, days = 365): Promise<TestCertificate> {
-    const hosts = new x509.SubjectAlternativeNameExtension([{ type: 'ip', value: '127.0.0.1' }]);
+  /** Creates the certificate of a process or user, for these IP addresses. With negative `days`, it has expired. */
+  issue(role: string, name: string, days = 365, addresses = ['127.0.0.1']): Promise<TestCertificate> {
+    const hosts = new x509.SubjectAlternativeNameExtension(addresses.map((value) => ({ type: 'ip', value })));
     return TestCertificate.#create(`OU=ringkeep-${role}, CN=${name}`, [hosts], days, this);
   }
 }

@@ -1,0 +1,165 @@
+# Alerts on causes. They expect the job `ringkeep`, and a label `cluster` on its targets. See docs/MONITORING.md#alerts.
+groups:
+  - name: ringkeep-cluster
+    rules:
+      # Only the controller serves the metrics of partitions. RingkeepNoController covers the time without one.
+      - alert: RingkeepQuorumLost
+        expr: max by (cluster) (ringkeep_router_unavailable_partitions) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} accept no writes."
+          runbook_url: docs/RUNBOOKS.md#ringkeepquorumlost
+
+      - alert: RingkeepUnderReplicated
+        expr: max by (cluster) (ringkeep_router_under_replicated_partitions) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} are short of a replica."
+          runbook_url: docs/RUNBOOKS.md#ringkeepunderreplicated
+
+      - alert: RingkeepTransactionsWaiting
+        expr: max by (cluster) (ringkeep_router_problems{kind="transactions_waiting"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Transactions of cluster {{ $labels.cluster }} do not finish, so requests for their keys fail."
+          runbook_url: docs/RUNBOOKS.md#ringkeeptransactionswaiting
+
+      # `up` exists for every target, so this alert also fires if all routers are down.
+      - alert: RingkeepNoController
+        expr: group by (cluster) (up{job="ringkeep"}) unless on (cluster) ringkeep_router_is_controller == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has no controller, so failed leaders are not replaced."
+          runbook_url: docs/RUNBOOKS.md#ringkeepnocontroller
+
+      - alert: RingkeepTopologyStoreUnreachable
+        expr: ringkeep_router_store_reached == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Router {{ $labels.node }} of cluster {{ $labels.cluster }} cannot reach the topology store."
+          runbook_url: docs/RUNBOOKS.md#ringkeeptopologystoreunreachable
+
+      - alert: RingkeepProcessDown
+        expr: up{job="ringkeep"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is down, or cannot be scraped."
+          runbook_url: docs/RUNBOOKS.md#ringkeepprocessdown
+
+      # Covers the problems of `ringkeep status` that have no alert of their own.
+      - alert: RingkeepUnhealthy
+        expr: max by (cluster) (ringkeep_router_health{state="healthy"}) == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has not been healthy for 30 minutes."
+          runbook_url: docs/RUNBOOKS.md#ringkeepunhealthy
+
+      - alert: RingkeepTargetsMissing
+        expr: absent(up{job="ringkeep"})
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus has no targets in the job ringkeep, so no cluster is monitored."
+          runbook_url: docs/RUNBOOKS.md#ringkeeptargetsmissing
+
+  - name: ringkeep-storage
+    rules:
+      - alert: RingkeepDiskFull
+        expr: ringkeep_node_disk_full == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} refuses writes because its disk is full."
+          runbook_url: docs/RUNBOOKS.md#ringkeepdiskfull
+
+      # A node refuses writes below 192 MiB, which is more than a tenth of a small disk.
+      - alert: RingkeepDiskLow
+        expr: |
+          ringkeep_node_disk_free_bytes < ringkeep_node_disk_total_bytes / 10
+          or
+          ringkeep_node_disk_free_bytes < 384 * 1024 * 1024
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has only {{ $value | humanize1024 }}B of free disk space."
+          runbook_url: docs/RUNBOOKS.md#ringkeepdisklow
+
+      # An import makes the trend steep for a while, so a disk that is mostly empty does not count.
+      - alert: RingkeepDiskFillingUp
+        expr: |
+          predict_linear(ringkeep_node_disk_free_bytes[6h], 24 * 3600) < 192 * 1024 * 1024
+          and
+          ringkeep_node_disk_free_bytes < ringkeep_node_disk_total_bytes * 0.4
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} will be full within a day."
+          runbook_url: docs/RUNBOOKS.md#ringkeepdiskfillingup
+
+      # The cluster repairs most damage within minutes.
+      - alert: RingkeepDamageUnrepaired
+        expr: sum by (cluster, node) (ringkeep_node_damage_open{state=~"mending|lost"}) > 0
+        for: 30m
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has damaged data that has not been repaired."
+          runbook_url: docs/RUNBOOKS.md#ringkeepdamageunrepaired
+
+      # The former leader counts the loss when it returns. After a long absence, or at a new address, its series starts
+      # above 0, which `increase` does not see. `last_over_time` keeps a failed scrape from making an old series look new.
+      - alert: RingkeepWritesLost
+        expr: |
+          sum by (cluster) (
+            increase(ringkeep_node_leader_writes_lost_total[1h]) > 0
+            or
+            (
+              ringkeep_node_leader_writes_lost_total > 0
+              unless last_over_time(ringkeep_node_leader_writes_lost_total[10m] offset 1h)
+            )
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: "A failover in cluster {{ $labels.cluster }} discarded writes that were acknowledged at the level leader."
+          runbook_url: docs/RUNBOOKS.md#ringkeepwriteslost
+
+  - name: ringkeep-certificates
+    rules:
+      - alert: RingkeepCertificateExpiring
+        expr: ringkeep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate or CA of {{ $labels.node }} in cluster {{ $labels.cluster }} expires within 30 days."
+          runbook_url: docs/RUNBOOKS.md#ringkeepcertificateexpiring
+
+      - alert: RingkeepCertificateAboutToExpire
+        expr: ringkeep_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate or CA of {{ $labels.node }} in cluster {{ $labels.cluster }} expires within 7 days."
+          runbook_url: docs/RUNBOOKS.md#ringkeepcertificateabouttoexpire
+
+  # Only targets with a service (`ringkeep backup run`) have these series.
+  - name: ringkeep-backups
+    rules:
+      - alert: RingkeepArchiveLagging
+        expr: max by (cluster, target) (ringkeep_router_archive_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of backup target {{ $labels.target }} of cluster {{ $labels.cluster }} is more than a minute behind."
+          runbook_url: docs/RUNBOOKS.md#ringkeeparchivelagging
+
+      - alert: RingkeepBackupLate
+        expr: max by (cluster, target) (ringkeep_router_backup_overdue_seconds) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The scheduled backup to target {{ $labels.target }} of cluster {{ $labels.cluster }} is late."
+          runbook_url: docs/RUNBOOKS.md#ringkeepbackuplate

@@ -1,0 +1,112 @@
+{{/* The letters that name the zones, separated by spaces. */}}
+{{- define "ringkeep.letters" -}}
+{{- if lt (len .Values.zones) 3 }}{{ fail "set zones to at least three values of the label topology.kubernetes.io/zone" }}{{ end }}
+{{- slice (list "a" "b" "c" "d" "e") 0 (len .Values.zones) | join " " }}
+{{- end }}
+
+{{/* The names of the StatefulSets of nodes and routers with their sizes, as JSON. Its keys sort nodes first. */}}
+{{- define "ringkeep.sets" -}}
+{{- $sets := dict }}
+{{- range include "ringkeep.letters" . | splitList " " }}
+{{- $_ := set $sets (print "node-" .) $.Values.node.perZone }}
+{{- $_ := set $sets (print "router-" .) 1 }}
+{{- end }}
+{{- toJson $sets }}
+{{- end }}
+
+{{- define "ringkeep.image" -}}
+{{ required "set image to the image that you built from deploy/Dockerfile" .Values.image }}
+{{- end }}
+
+{{/* What follows the name of a service in its full DNS name. */}}
+{{- define "ringkeep.domain" -}}
+{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* Every DNS name of a service, separated by spaces. Takes the root context and the service's name. */}}
+{{- define "ringkeep.serviceNames" -}}
+{{- $root := index . 0 }}{{ $name := index . 1 }}{{ $namespace := $root.Release.Namespace -}}
+{{ $name }} {{ $name }}.{{ $namespace }} {{ $name }}.{{ $namespace }}.svc {{ $name }}.{{ include "ringkeep.domain" $root }}
+{{- end }}
+
+{{/* The URL with all routers, for pods of this namespace. */}}
+{{- define "ringkeep.url" -}}
+ringkeep{{ if .Values.tls.enabled }}s{{ end }}://
+{{- range $at, $letter := include "ringkeep.letters" . | splitList " " }}{{ if $at }},{{ end }}router-{{ $letter }}:7400{{ end }}
+{{- end }}
+
+{{/* The fields that all pods share. */}}
+{{- define "ringkeep.podSettings" -}}
+enableServiceLinks: false
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{/* The fields that all containers share. Takes the values of their component. */}}
+{{- define "ringkeep.containerSettings" -}}
+resources:
+  {{- toYaml .resources | nindent 2 }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* The claim of a data volume. Takes the values of its component. */}}
+{{- define "ringkeep.claimTemplates" -}}
+volumeClaimTemplates:
+  - metadata:
+      name: data
+    spec:
+      accessModes: [ReadWriteOnce]
+      {{- with .storageClass }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+      resources:
+        requests: { storage: {{ .storage }} }
+{{- end }}
+
+{{/*
+A volume with the layout of a `ringkeep certs` directory: ca.crt, and a .crt and a .key file for each of `stems`, such as
+node-node-a-0. `ca` is "ringkeep" or "etcd". The pods of a StatefulSet share one template, so it has the files of all of them.
+A subPath could select one pod's files, but Kubernetes would not update them when they are renewed.
+*/}}
+{{- define "ringkeep.certsVolume" -}}
+{{- $tls := .root.Values.tls }}
+{{- if ne (empty $tls.existingSecret) (empty $tls.existingEtcdSecret) }}
+{{- fail "set both tls.existingSecret and tls.existingEtcdSecret, or neither" }}
+{{- end }}
+{{- $given := eq .ca "etcd" | ternary $tls.existingEtcdSecret $tls.existingSecret -}}
+- name: {{ .ca }}-certs
+  projected:
+    defaultMode: 288 # 0440
+    sources:
+      {{- range $at, $stem := .stems }}
+      - secret:
+          name: {{ $given | default (print $.ca "-" $stem) | quote }}
+          items:
+            {{- if not $at }}
+            - { key: ca.crt, path: ca.crt }
+            {{- end }}
+            - { key: {{ empty $given | ternary "tls" $stem }}.crt, path: {{ $stem }}.crt }
+            - { key: {{ empty $given | ternary "tls" $stem }}.key, path: {{ $stem }}.key }
+      {{- end }}
+{{- end }}
+
+{{/* The environment in which `ringkeep` commands use the mounted certificate with this stem. */}}
+{{- define "ringkeep.credentials" -}}
+- { name: RINGKEEP_CA, value: /etc/ringkeep/certs/ca.crt }
+- { name: RINGKEEP_CERT, value: "/etc/ringkeep/certs/{{ . }}.crt" }
+- { name: RINGKEEP_KEY, value: "/etc/ringkeep/certs/{{ . }}.key" }
+{{- end }}

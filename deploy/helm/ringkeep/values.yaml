@@ -1,0 +1,95 @@
+# See docs/KUBERNETES.md. Install one release per namespace, and nothing else there.
+
+# Required: the image built from deploy/Dockerfile, of the same version as this chart.
+image: ""
+# Names of the secrets with which to pull images.
+imagePullSecrets: []
+# Required: three to five values of the label topology.kubernetes.io/zone. Never reorder them: the first is zone a for good.
+zones: []
+clusterDomain: cluster.local
+# These two apply only when the cluster is formed.
+partitions: 24
+replicationFactor: 3
+
+tls:
+  # Without TLS, anyone who can reach a port can read and write all data.
+  enabled: true
+  # Secrets with the files of `ringkeep certs`, for the cluster and for etcd. If both are empty, cert-manager issues the certificates.
+  existingSecret: ""
+  existingEtcdSecret: ""
+  # The lifetime of the certificates from cert-manager, which renews them after two thirds of it.
+  duration: 2160h
+
+# No container has a CPU limit, because a throttled process looks dead.
+node:
+  # Drain a node before you lower this number.
+  perZone: 1
+  # The size and class of the volumes cannot be changed by an upgrade. An empty class is the default one.
+  storage: 20Gi
+  storageClass: ""
+  extraArgs: []
+  resources:
+    requests: { cpu: "1", memory: 1Gi }
+    limits: { memory: 2Gi }
+
+router:
+  extraArgs: []
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
+    limits: { memory: 1Gi }
+
+etcd:
+  image: quay.io/coreos/etcd:v3.5.21
+  storage: 4Gi
+  storageClass: ""
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+gateway:
+  enabled: true
+  replicas: 2
+  # Further names under which HTTP clients reach the gateway.
+  hosts: []
+  extraArgs: []
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+backup:
+  enabled: false
+  # The target: either s3://BUCKET/PREFIX, or the name of a PersistentVolumeClaim.
+  to: ""
+  existingClaim: ""
+  # Required: a secret whose entry backup.key is the encryption key.
+  keySecret: ""
+  # A secret whose entries become environment variables, such as AWS_ACCESS_KEY_ID.
+  envSecret: ""
+  # A service account with a web identity for S3.
+  serviceAccountName: ""
+  every: 6h
+  keep: 7d,4w
+  extraArgs: []
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+# Needs the Prometheus operator.
+monitoring:
+  enabled: false
+  # The rules cover all clusters that a Prometheus scrapes, so one release is enough to install them.
+  rules: true
+  # The labels by which your Prometheus selects PodMonitors and PrometheusRules.
+  labels: {}
+  interval: 15s
+
+networkPolicies:
+  enabled: true
+
+# The Job that replaces outdated routers and nodes after `helm upgrade` and `helm rollback`.
+upgrade:
+  enabled: true
+  timeoutSeconds: 3600
+  resources:
+    requests: { cpu: 100m, memory: 128Mi }
+    limits: { memory: 512Mi }

@@ -1,0 +1,226 @@
+/** The Helm chart and the plain manifests, with real `helm`, a real API server and controllers, and containers run as processes. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { parse } from 'yaml';
+import { eventually } from '../../lab/chaos/cluster/process.ts';
+import { runProgram } from '../support/command.ts';
+import { issueCertificates } from './cert-manager.ts';
+import { ControlPlane, ROOT, send } from './control-plane.ts';
+import { Kubelet } from './kubelet.ts';
+
+const CHART = 'deploy/helm/ringkeep';
+const REQUIRED = '--set image=ringkeep:1 --set zones={west-1,west-2,west-3}';
+const BACKUP = '--set backup.enabled=true,backup.keySecret=backup-key';
+const SERVERS = ['node-a-0', 'node-b-0', 'node-c-0', 'router-a-0', 'router-b-0', 'router-c-0'];
+const PODS = ['etcd-0', 'etcd-1', 'etcd-2', 'gateway', ...SERVERS];
+
+let plane: ControlPlane;
+beforeAll(async () => {
+  plane = await ControlPlane.start();
+}, 120_000);
+afterAll(() => plane?.stop());
+
+function whenReady(kubelet: Kubelet, pods: readonly string[]): Promise<unknown> {
+  const areReady = (notYet: (text: string) => null) =>
+    pods.every((pod) => kubelet.readyPods.includes(pod)) || notYet(kubelet.describe());
+  return eventually(`${pods} to be ready`, areReady, 90_000);
+}
+
+describe('the chart', () => {
+  it.each([
+    '',
+    `${BACKUP},backup.to=s3://bucket/prefix,backup.envSecret=aws,monitoring.enabled=true`,
+    '--set tls.enabled=false',
+  ])('passes helm lint with %j', async (values) => {
+    expect(await plane.run(`helm lint --strict ${CHART} ${REQUIRED} ${values}`.trim())).toContain(
+      '0 chart(s) failed',
+    );
+  });
+
+  it.each([
+    ['image=', /set image to/],
+    ['zones={a,b}', /at least three/],
+    ['node.perzone=2', /perzone/],
+    ['tls.existingSecret=certs', /set both/],
+    ['backup.enabled=true', /set either backup.to or/],
+    ['backup.enabled=true,backup.to=s3://bucket', /set backup.keySecret/],
+  ])('refuses %s', async (values, reason) => {
+    await expect(plane.run(`helm template ${CHART} ${REQUIRED} --set ${values}`)).rejects.toThrow(reason);
+  });
+
+  it('gets all pods of a larger, open cluster admitted as restricted', async () => {
+    await plane.createNamespace('open');
+    const values = `${BACKUP},backup.to=s3://bucket,backup.envSecret=aws,tls.enabled=false,node.perZone=2`;
+    await plane.run(`helm install db ${CHART} -n open ${REQUIRED} ${values} --set zones={a,b,c,d}`);
+    // etcd, routers, nodes, gateways and the backup service.
+    await expect.poll(() => plane.list('open', 'pods'), { timeout: 30_000 }).toHaveLength(3 + 4 + 8 + 2 + 1);
+    const root = 'kubectl run root -n open --image=ringkeep:1';
+    await expect(plane.run(root)).rejects.toThrow(/violates PodSecurity "restricted/);
+  });
+});
+
+describe('the plain manifests', () => {
+  it('are those that the chart generates', async () => {
+    await expect(plane.run('node scripts/make-manifests.mjs --check')).resolves.toBe('');
+  });
+
+  it.each(['151c5b3', '4898abc4'])(
+    'can be applied over those of commit %s, without restarting etcd',
+    async (commit) => {
+      const listed = await plane.run(`git ls-tree --name-only ${commit} deploy/kubernetes/`);
+      const files = await Promise.all(
+        listed.match(/.*\.yaml/g)!.map((path) => plane.run(`git show ${commit}:${path}`)),
+      );
+      const kinds = 'statefulsets,services,poddisruptionbudgets,networkpolicies -n ringkeep';
+      const objects = (): Promise<string> =>
+        plane.run(`kubectl get ${kinds} -o jsonpath={.items[*].metadata.uid}`);
+      await plane.run('kubectl apply --validate=strict -f -', files.join('---\n'));
+      onTestFinished(async () => void (await plane.run(`kubectl delete ${kinds} --all --wait=false`)));
+      const before = await objects();
+      await plane.run('kubectl apply --validate=strict -f deploy/kubernetes');
+      expect(await objects()).toBe(before);
+      const [etcd, node] = await plane.list<IStatefulSet>('ringkeep', 'statefulsets', 'apis/apps/v1');
+      expect(etcd!.metadata).toMatchObject({ name: 'etcd', generation: 1 });
+      expect(node!.spec!.template.spec!.containers[0]!.readinessProbe!.httpGet!.path).toBe('/readyz');
+    },
+  );
+});
+
+describe('a secure release with cert-manager', () => {
+  const release = `db ${CHART} -n secure ${REQUIRED} ${BACKUP},backup.existingClaim=backups,monitoring.enabled=true,gateway.replicas=1`;
+  let kubelet: Kubelet;
+  let secrets: Awaited<ReturnType<typeof issueCertificates>>;
+  let notes: string;
+
+  beforeAll(async () => {
+    await plane.createNamespace('secure');
+    await plane.createSecret('secure', 'backup-key', { 'backup.key': 'the key of the test backups' });
+    notes = await plane.run(`helm install ${release}`);
+    kubelet = new Kubelet(plane, 'secure');
+    secrets = await issueCertificates(plane, 'secure', (host) => kubelet.addressOf(host));
+    await whenReady(kubelet, PODS);
+  }, 120_000);
+  afterAll(() => kubelet?.stop());
+
+  const credentialsIn = (secret: string) => {
+    const { 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key } = secrets.get(secret)!;
+    return { ca, cert, key };
+  };
+
+  it('passes its probes, which learn only the verdict', async () => {
+    expect(kubelet.events.filter((event) => event.includes('liveness'))).toEqual([]);
+    const { ca } = credentialsIn('ringkeep-user-admin');
+    const url = `https://${kubelet.addressOf('node-a-0')}:9400`;
+    expect(await send(`${url}/readyz`, { ca })).toEqual({ status: 200, body: '{"ready":true}\n' });
+    expect((await send(`${url}/metrics`, { ca })).status).toBe(401);
+  });
+
+  it('runs the commands of its notes, after which an application and Prometheus get in', async () => {
+    let token = '';
+    for (const [, pod, args] of notes.matchAll(/exec (\S+) -- ringkeep (.*)/g)) {
+      const output = await kubelet.exec(pod!, args!);
+      if (args!.startsWith('token create')) token = output.trim();
+    }
+    const prometheus = credentialsIn('ringkeep-user-prometheus');
+    for (const pod of SERVERS)
+      expect((await send(`https://${kubelet.addressOf(pod)}:9400/metrics`, prometheus)).status, pod).toBe(
+        200,
+      );
+    const url = `https://${kubelet.addressOf('gateway')}:7480/v1/whoami`;
+    const reply = await send(url, { ca: prometheus.ca, headers: { authorization: `Bearer ${token}` } });
+    expect(reply).toEqual({ status: 200, body: expect.stringContaining('"shop"') });
+  });
+
+  it('lets routers into etcd, but no user of the cluster', async () => {
+    const url = `https://${kubelet.addressOf('etcd-0')}:2379/version`;
+    const router = credentialsIn('etcd-router-client');
+    expect((await send(url, router)).status).toBe(200);
+    expect((await send(url, { ...credentialsIn('ringkeep-user-admin'), ca: router.ca })).status).toBe(0);
+  });
+
+  it('installs the rules of deploy/monitoring', async () => {
+    const rules = await plane.list<{ spec: object }>(
+      'secure',
+      'prometheusrules',
+      'apis/monitoring.coreos.com/v1',
+    );
+    const folder = join(ROOT, 'deploy/monitoring/rules');
+    const originals = readdirSync(folder).map((name) => parse(readFileSync(join(folder, name), 'utf8')));
+    expect(rules.map(({ spec }) => spec)).toEqual(originals);
+  });
+
+  it('takes a backup', async () => {
+    const list = (): Promise<string> => kubelet.exec('backup', 'backup list');
+    await expect.poll(list, { timeout: 60_000, interval: 2_000 }).toMatch(/\bfull\b/);
+  });
+
+  it('replaces one pod at a time in helm upgrade, and keeps the data', { timeout: 360_000 }, async () => {
+    await kubelet.exec('router-a-0', 'put colour blue');
+    const from = kubelet.events.length;
+    const change =
+      '--set node.extraArgs={--slow-request-ms=200} --set router.extraArgs={--slow-request-ms=200}';
+    await plane.run(`helm upgrade ${release} ${change} --timeout 4m`).catch((cause: unknown) => {
+      throw new Error(kubelet.describe(), { cause });
+    });
+    // Other pods may be unready for a moment, while a leader or the controller changes.
+    const events = kubelet.events.slice(from);
+    const deletions = SERVERS.map((pod) => events.indexOf(`${pod} deleted`));
+    expect(events.filter((event) => event.endsWith('deleted'))).toEqual(
+      SERVERS.map((pod) => `${pod} deleted`),
+    );
+    for (const [at, pod] of SERVERS.entries())
+      expect(events.slice(deletions[at], deletions[at + 1])).toContain(`${pod} ready`);
+    expect(await kubelet.exec('router-a-0', 'get colour')).toContain('blue');
+  });
+
+  it('rolls back an upgrade whose first pod does not start, without touching the others', {
+    timeout: 360_000,
+  }, async () => {
+    const from = kubelet.events.length;
+    const deleted = (): string[] => kubelet.events.slice(from).filter((event) => /-0 deleted/.test(event));
+    const change = '--set node.extraArgs={--no-such-flag} --set router.extraArgs={--slow-request-ms=200}';
+    await expect(plane.run(`helm upgrade ${release} ${change} --timeout 1s`)).rejects.toThrow();
+    await expect.poll(() => kubelet.describe(), { timeout: 60_000 }).toContain('unknown option');
+    // Kubernetes would remove the Job's pod with the Job, but this control plane has no garbage collector.
+    await plane.run('kubectl delete job,pod -n secure -l app.kubernetes.io/name=ringkeep-upgrade');
+    await plane.run('helm rollback db 2 -n secure --timeout 4m');
+    expect(deleted()).toEqual(['node-a-0 deleted', 'node-a-0 deleted']);
+    expect(kubelet.readyPods).toEqual(expect.arrayContaining(SERVERS));
+  });
+
+  it.each(['delete pod/etcd-0', 'list pods', 'get secrets', 'patch statefulset/node-a'])(
+    'does not let the hook %s',
+    async (action) => {
+      const question = `kubectl auth can-i ${action} -n secure --as system:serviceaccount:secure:upgrade`;
+      await expect(plane.run(question)).rejects.toThrow(/^no$/m);
+    },
+  );
+});
+
+it("becomes ready with certificates from the manual's commands", { timeout: 240_000 }, async () => {
+  await plane.createNamespace('given');
+  const kubelet = new Kubelet(plane, 'given');
+  onTestFinished(() => kubelet.stop());
+  const manual = readFileSync(join(ROOT, 'docs/KUBERNETES.md'), 'utf8');
+  const script = /```sh\n(domain=.*?)```/s.exec(manual)![1]!.replaceAll('-n ringkeep', '-n given');
+  const hosts = [...PODS, 'processes'].map((pod) => `s/^${pod}(\\..*)?$/${kubelet.addressOf(pod)}/`);
+  // This function passes each value of --host as the address that stands for it.
+  const ringkeep = `ringkeep() { local args=() last; for arg; do
+    [ "$last" = --host ] && arg=$(sed -E '${hosts.join(';')}' <<< "$arg"); args+=("$arg"); last=$arg
+  done; '${process.execPath}' '${ROOT}bin/ringkeep.js' "\${args[@]}"; }`;
+  const env = {
+    PATH: process.env.PATH,
+    HOME: plane.directory,
+    KUBECONFIG: join(plane.directory, 'kubeconfig'),
+  };
+  const made = await runProgram('bash', ['-ec', `${ringkeep}\n${script}`], { cwd: plane.directory, env });
+  expect(made.status, made.stderr).toBe(0);
+  const values =
+    '--set tls.existingSecret=ringkeep-certs,tls.existingEtcdSecret=etcd-certs,gateway.replicas=1';
+  await plane.run(`helm install db ${CHART} -n given ${REQUIRED} ${values}`);
+  await whenReady(kubelet, PODS);
+  expect(await plane.list('given', 'certificates', 'apis/cert-manager.io/v1')).toEqual([]);
+  expect(await kubelet.exec('router-a-0', 'upgrade check node-a-0 --wait')).toContain('may be stopped');
+});

@@ -1,0 +1,230 @@
+/**
+ * Stands in for the kubelet in one namespace: runs each pod's container as a process with its arguments, variables and secrets,
+ * runs its probes, and reports its status. Each pod gets a loopback address, which replaces `0.0.0.0` and its DNS names, and
+ * directories replace its mount paths. There are no images, resource limits or network policies.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { IContainer } from 'kubernetes-models/v1/Container';
+import type { IPod } from 'kubernetes-models/v1/Pod';
+import type { IProbe } from 'kubernetes-models/v1/Probe';
+import type { IVolumeProjection } from 'kubernetes-models/v1/VolumeProjection';
+import { runCommand } from '../support/command.ts';
+import { type ControlPlane, endProcess, ROOT, send } from './control-plane.ts';
+
+const POLL_MS = 500;
+/** The entry point of deploy/Dockerfile. */
+const ENTRY_POINT = ['node', '/opt/ringkeep/bin/ringkeep.js'];
+
+interface RunningPod {
+  readonly pod: IPod;
+  readonly name: string;
+  readonly container: IContainer;
+  readonly commandLine: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+  child?: ChildProcess;
+  hasStarted: boolean;
+  isReady: boolean;
+  reportedStatus: string;
+  log: string;
+}
+
+/** The pods of a Deployment or Job have random suffixes. The tests run one pod of each, under the name of its container. */
+function nameOf({ metadata, spec }: IPod): string {
+  return metadata!.ownerReferences![0]!.kind === 'StatefulSet' ? metadata!.name! : spec!.containers[0]!.name;
+}
+
+/** Whoever creates it stops it. */
+export class Kubelet {
+  /** What has happened, such as `node-a-0 ready`, `node-a-0 deleted` or `node-a-0 failed its liveness probe`. */
+  readonly events: string[] = [];
+  readonly #plane: ControlPlane;
+  readonly #namespace: string;
+  readonly #network = `127.${randomInt(1, 255)}.${randomInt(1, 255)}`;
+  readonly #hosts: string[] = [];
+  /** By the pod's uid. */
+  readonly #running = new Map<string, RunningPod>();
+  readonly #loop: Promise<void>;
+  #lastError = '';
+  #isStopped = false;
+
+  constructor(plane: ControlPlane, namespace: string) {
+    this.#plane = plane;
+    this.#namespace = namespace;
+    this.#loop = this.#run();
+  }
+
+  /** Returns the address that stands for a pod or a DNS name. The service of a zone's router leads to its only pod. */
+  addressOf(host: string): string {
+    const name = host.split('.')[0]!.replace(/^router-[a-e]$/, '$&-0');
+    if (!this.#hosts.includes(name)) this.#hosts.push(name);
+    return `${this.#network}.${this.#hosts.indexOf(name) + 1}`;
+  }
+
+  /** The names of the pods that are ready, in order. */
+  get readyPods(): string[] {
+    return [...this.#running.values()].flatMap(({ name, isReady }) => (isReady ? name : [])).sort();
+  }
+
+  /** Describes the pods, for the message of a failed test. */
+  describe(): string {
+    const pods = [...this.#running.values()].map(({ name, log }) => `--- ${name}\n${log}`);
+    return [`ready: ${this.readyPods}`, this.#lastError, ...pods].join('\n');
+  }
+
+  /** Runs `ringkeep ARGS` as `kubectl exec` does. Resolves with its output, or rejects. */
+  async exec(name: string, args: string): Promise<string> {
+    const { env } = [...this.#running.values()].find((each) => each.name === name)!;
+    const { status, stdout, stderr } = await runCommand(args.split(' '), { env });
+    if (status !== 0) throw new Error(`ringkeep ${args} exited with ${status}:\n${stdout}${stderr}`);
+    return stdout;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#loop;
+    await Promise.all([...this.#running.values()].map(({ child }) => endProcess(child, 'SIGKILL')));
+  }
+
+  async #run(): Promise<void> {
+    // Like the real kubelet, it tries again if a secret is missing or a pod has just been deleted.
+    const remember = ({ message }: Error): void => {
+      this.#lastError = message;
+    };
+    while (!this.#isStopped) {
+      const pods = await this.#plane.list<IPod>(this.#namespace, 'pods');
+      for (const [uid, { name, child }] of this.#running) {
+        if (pods.some(({ metadata }) => metadata!.uid === uid)) continue;
+        this.#running.delete(uid);
+        this.events.push(`${name} deleted`);
+        await endProcess(child, 'SIGTERM');
+      }
+      await Promise.all(pods.map((pod) => this.#sync(pod).catch(remember)));
+      await delay(POLL_MS);
+    }
+  }
+
+  async #sync(pod: IPod): Promise<void> {
+    const running = this.#running.get(pod.metadata!.uid!) ?? (await this.#prepare(pod));
+    this.#running.set(pod.metadata!.uid!, running);
+    const { name, container, child } = running;
+    if (child?.exitCode != null && pod.spec!.restartPolicy === 'Never') {
+      running.isReady = false;
+      return this.#report(running, child.exitCode === 0 ? 'Succeeded' : 'Failed');
+    }
+    if (child === undefined || child.exitCode !== null) {
+      this.#spawn(running);
+      return this.#report(running, 'Running');
+    }
+    running.hasStarted ||= await this.#passes(running, container.startupProbe);
+    const isReady = running.hasStarted && (await this.#passes(running, container.readinessProbe));
+    if (isReady !== running.isReady) this.events.push(`${name} ${isReady ? 'ready' : 'not ready'}`);
+    if (isReady && !running.isReady && !(await this.#passes(running, container.livenessProbe)))
+      this.events.push(`${name} failed its liveness probe`);
+    running.isReady = isReady;
+    await this.#report(running, 'Running');
+  }
+
+  #spawn(running: RunningPod): void {
+    const [program, ...args] = running.commandLine;
+    const child = spawn(program === 'node' ? process.execPath : basename(program!), args, {
+      env: running.env,
+    });
+    for (const stream of [child.stdout, child.stderr])
+      stream.on('data', (chunk) => {
+        running.log = (running.log + chunk).slice(-1_000);
+      });
+    Object.assign(running, { child, hasStarted: false, isReady: false });
+  }
+
+  async #passes({ name, container }: RunningPod, probe: IProbe | undefined): Promise<boolean> {
+    if (probe === undefined) return true;
+    const { scheme, port, path, httpHeaders = [] } = probe.httpGet!;
+    const { containerPort } = container.ports!.find((each) => each.name === port)!;
+    const headers = Object.fromEntries(httpHeaders.map((header) => [header.name, header.value]));
+    const url = `${scheme!.toLowerCase()}://${this.addressOf(name)}:${containerPort}${path}`;
+    // The real kubelet verifies no certificate either, and presents none.
+    return (await send(url, { headers, rejectUnauthorized: false, agent: false })).status === 200;
+  }
+
+  async #report(running: RunningPod, phase: string): Promise<void> {
+    const { pod, container, hasStarted: started, isReady: ready } = running;
+    const status = {
+      phase,
+      conditions: [{ type: 'Ready', status: ready ? 'True' : 'False' }],
+      containerStatuses: [{ name: container.name, started, ready }],
+    };
+    if (JSON.stringify(status) === running.reportedStatus) return;
+    const { name, uid } = pod.metadata!;
+    const path = `/api/v1/namespaces/${this.#namespace}/pods/${name}/status`;
+    await this.#plane.call('PATCH', path, { metadata: { uid }, status });
+    running.reportedStatus = JSON.stringify(status);
+  }
+
+  async #prepare(pod: IPod): Promise<RunningPod> {
+    const [name, container] = [nameOf(pod), pod.spec!.containers[0]!];
+    const home = join(this.#plane.directory, this.#namespace, name);
+    const paths = new Map([['/opt/ringkeep/', ROOT]]);
+    for (const mount of container.volumeMounts ?? []) {
+      const directory = join(home, mount.name);
+      mkdirSync(directory, { recursive: true });
+      paths.set(mount.mountPath, directory);
+      for (const source of pod.spec!.volumes!.find((each) => each.name === mount.name)!.projected?.sources ??
+        [])
+        for (const [path, contents] of await this.#filesOf(pod, source))
+          writeFileSync(join(directory, path), contents, { mode: 0o640 });
+    }
+    const env: NodeJS.ProcessEnv = {
+      ...{ PATH: process.env.PATH, HOME: home },
+      ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: `${this.#plane.port}` },
+    };
+    const translate = (text: string): string =>
+      text
+        .replace(/\$\((\w+)\)/g, (written, variable) => env[variable] ?? written)
+        .replaceAll('0.0.0.0', this.addressOf(name))
+        .replace(/[a-z][a-z\d.-]*(?=:\d{4})/g, (host) => this.addressOf(host))
+        .replace(new RegExp(`(?<=^|=)(${[...paths.keys()].join('|')})`), (path) => paths.get(path)!);
+    const fields: Record<string, string> = {
+      'metadata.name': pod.metadata!.name!,
+      'status.podIP': this.addressOf(name),
+    };
+    for (const { name: variable, value, valueFrom } of container.env ?? [])
+      env[variable] = value === undefined ? fields[valueFrom!.fieldRef!.fieldPath] : translate(value);
+    const commandLine = [...(container.command ?? ENTRY_POINT), ...container.args!].map(translate);
+    return {
+      pod,
+      name,
+      container,
+      commandLine,
+      env,
+      hasStarted: false,
+      isReady: false,
+      reportedStatus: '',
+      log: '',
+    };
+  }
+
+  /** Resolves with the paths and contents of the files of one source. Only a service account's volume has other sources than secrets. */
+  async #filesOf(pod: IPod, source: IVolumeProjection): Promise<[string, string | Buffer][]> {
+    const api = `/api/v1/namespaces/${this.#namespace}`;
+    if (source.configMap) return [['ca.crt', this.#plane.ca]];
+    if (source.downwardAPI) return [['namespace', this.#namespace]];
+    if (source.serviceAccountToken) {
+      const path = `${api}/serviceaccounts/${pod.spec!.serviceAccountName}/token`;
+      const { status } = await this.#plane.call<{ status: { token: string } }>('POST', path, { spec: {} });
+      return [['token', status.token]];
+    }
+    const { name, items } = source.secret!;
+    const { data } = await this.#plane.call<{ data: Record<string, string> }>(
+      'GET',
+      `${api}/secrets/${name}`,
+    );
+    return items!.map(({ key, path }) => {
+      if (data[key] === undefined) throw new Error(`the secret ${name} has no entry ${key}`);
+      return [path, Buffer.from(data[key], 'base64')];
+    });
+  }
+}
