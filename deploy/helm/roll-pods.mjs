@@ -78,6 +78,9 @@ async function readPods(setName) {
  * first: after a failed upgrade, the check of any other pod would wait for them forever.
  */
 function nextStep(pods) {
+  // After a failed install, no replacement can become ready until all the pods that never started are replaced.
+  const unstarted = pods.find(({ isOutdated, hasStarted }) => isOutdated && !hasStarted);
+  if (unstarted !== undefined) return { replaced: unstarted };
   const awaited = pods.find(({ isOutdated, isReady }) => !isOutdated && !isReady);
   if (awaited !== undefined) return { awaited };
   const outdated = pods.filter(({ isOutdated }) => isOutdated);

@@ -208,12 +208,11 @@ function list(flags: CertsFlags): Promise<void> {
       basename(one.file),
       one.expiresAt === null ? '-' : formatTime(one.expiresAt),
       one.hasKey ? 'here' : '-',
-      one.fingerprint ?? '-',
     ],
-    ...[stateOf(one), one.hosts.join(' ') || '-'],
+    ...[stateOf(one), one.hosts.join(' ') || '-', one.fingerprint ?? '-'],
   ]);
   const text = formatTable([
-    ['FILE', 'EXPIRES', 'KEY', 'FINGERPRINT', 'STATE', 'HOSTS'],
+    ['FILE', 'EXPIRES', 'KEY', 'STATE', 'HOSTS', 'FINGERPRINT'],
     ...rows.map((row) => row.map(escapeText)),
   ]);
   return printResult(flags, { certificates }, text);

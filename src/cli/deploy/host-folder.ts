@@ -38,6 +38,13 @@ put() {
   chown "root:$2" "$4"
   chmod "$1" "$4"
 }
+# put_crl MODE GROUP FROM TO: installs a revocation list as DER, because recent versions of etcd do not read PEM.
+put_crl() {
+  der=$(mktemp)
+  sed '/^-----/d' "$3" | base64 -d >"$der"
+  put "$1" "$2" "$der" "$4"
+  rm -f "$der"
+}
 outdate() { if [ -f "$started/$1" ]; then echo outdated >"$started/$1"; fi; }
 
 add_role() {
@@ -49,14 +56,17 @@ add_role() {
 # own_directory DIR USER: never takes over a directory that has somebody else's files.
 own_directory() {
   mkdir -p "$1"
-  if [ -z "$(ls -A "$1" | grep -vxF lost+found)" ]; then chown "$2:$2" "$1"; fi
+  [ "$(stat -c %U "$1")" != "$2" ] || return 0
+  if [ -z "$(ls -A "$1" | grep -vxF lost+found)" ]; then
+    chown "$2:$2" "$1" || fail "cannot give $1 to $2: on NFS, make the user id $(id -u "$2") its owner on the server"
+  fi
   [ "$(stat -c %U "$1")" = "$2" ] || fail "$1 has files and does not belong to $2: use an empty directory, or run chown -R $2: $1"
 }
 
 remove_unit() {
   [ -f "$units/$1.service" ] || return 0
   systemctl disable --now --quiet "$1"
-  rm -f "$units/$1.service" "$started/$1"
+  rm -f "$units/$1.service" "$started/$1" "$started/$1.ready"
   echo "$host: removed $1, and kept its data"
 }
 
@@ -66,15 +76,17 @@ answers() {
     .then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))' "$1"
 }
 
-# activate UNIT DIGEST READY_CHECK...: the first hosts of a new cluster cannot become ready alone, so they do not wait.
+# activate UNIT DIGEST READY_CHECK...: the first hosts of a new cluster cannot become ready alone, so they wait only
+# for a unit that has been seen ready.
 activate() {
   unit=$1 digest=$2
   shift 2
   systemctl enable --quiet "$unit"
   before=$(cat "$started/$unit" 2>/dev/null || true)
+  if [ -n "$before" ] && [ ! -f "$started/$unit.ready" ] && "$@" >/dev/null 2>&1; then : >"$started/$unit.ready"; fi
   if [ "$before" = "$digest" ] && [ $restart = no ] && systemctl is-active --quiet "$unit"; then return; fi
   systemctl restart "$unit"
-  if [ -n "$before" ] || [ $founder = no ]; then
+  if [ -f "$started/$unit.ready" ] || [ $founder = no ]; then
     deadline=$(($(date +%s) + ${DEPLOY_READY_SECONDS}))
     until "$@" >/dev/null 2>&1; do
       [ "$(date +%s)" -lt $deadline ] || fail "$unit is not ready: read journalctl -u $unit before you go on to another host"
@@ -108,7 +120,8 @@ function installScript({ description, history, keys, host }: Site, services: rea
   ];
   const copies = services.flatMap(({ name, role, files, writesTo }) => [
     ...Object.keys(files).map(
-      (file) => `put 640 ringkeep-${role} ${role}/${file} ${SETTINGS}/${role}/${file}`,
+      (file) =>
+        `${file.endsWith('.crl') ? 'put_crl' : 'put'} 640 ringkeep-${role} ${role}/${file} ${SETTINGS}/${role}/${file}`,
     ),
     ...(writesTo === undefined ? [] : [`own_directory ${writesTo} ringkeep-${role}`]),
     `put 644 root units/ringkeep-${name}.service $units/ringkeep-${name}.service`,

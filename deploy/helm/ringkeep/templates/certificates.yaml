@@ -13,7 +13,8 @@ spec:
   subject:
     organizationalUnits: [ringkeep-{{ .role }}]
   duration: {{ .root.Values.tls.duration }}
-  privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
+  # Certificates are revoked by their keys, so a renewal keeps the key.
+  privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Never }
   {{- if .hosts }}
   usages: [digital signature, server auth, client auth]
   dnsNames: {{ toJson .hosts }}
