@@ -208,11 +208,12 @@ function list(flags: CertsFlags): Promise<void> {
       basename(one.file),
       one.expiresAt === null ? '-' : formatTime(one.expiresAt),
       one.hasKey ? 'here' : '-',
+      one.fingerprint ?? '-',
     ],
-    ...[stateOf(one), one.hosts.join(' ') || '-', one.fingerprint ?? '-'],
+    ...[stateOf(one), one.hosts.join(' ') || '-'],
   ]);
   const text = formatTable([
-    ['FILE', 'EXPIRES', 'KEY', 'STATE', 'HOSTS', 'FINGERPRINT'],
+    ['FILE', 'EXPIRES', 'KEY', 'FINGERPRINT', 'STATE', 'HOSTS'],
     ...rows.map((row) => row.map(escapeText)),
   ]);
   return printResult(flags, { certificates }, text);
