@@ -20,7 +20,7 @@ const UNFINISHED = 'the last attempt did not finish; its process may have crashe
 export interface ReaderScope {
   readonly settings: ConsumerSettings;
   readonly slots: HandlerSlots;
-  /** Changes that were running during a crash take turns here, so that its cause does not end the others again. */
+  /** Retries the changes that were running during a crash one at a time, so that a further crash costs only its cause an attempt. */
   readonly crashSlot: HandlerSlots;
   /** The id of this process in the group. */
   readonly member: string;
@@ -211,15 +211,13 @@ export class PartitionReader {
     const { key, version, expiresAt, transaction = '' } = change;
     const id = newId();
     const row = {
-      ...{
-        id,
-        attempts: count,
-        time: ownership.clock.earliest(),
-        body: change.value.length,
-        group: '',
-        sequence: 0,
-        error,
-      },
+      id,
+      attempts: count,
+      time: ownership.clock.earliest(),
+      body: change.value.length,
+      group: '',
+      sequence: 0,
+      error,
       change: { type, key, version, partition, expiresAt, initial, transaction },
     };
     await ownership.store({ ...ownership.offset, position, attempts: null }, (rows) => {

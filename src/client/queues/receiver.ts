@@ -206,7 +206,7 @@ export class Receiver {
     } catch (error) {
       this.release(candidate);
       this.#onClaimError(shard, error);
-      // A due row would not show that the last attempt has crashed, so a takeover is left to expire.
+      // A takeover is not undone: as a due row, the message would lose the record that its last worker crashed.
       if (!isClaim(candidate)) this.#undoClaim({ shard, key, row: { ...row, attempts: row.attempts + 1 } });
     }
     this.release({ shard, key });

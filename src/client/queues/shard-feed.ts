@@ -2,8 +2,8 @@
  * Keeps the window of one shard up to date, with scans that extend it and one long poll that follows it.
  * The first scans begin at the shard's head, because the rows of finished messages leave tombstones that a scan from
  * the beginning would have to cross. The head is only a hint, so a sweep later checks that nothing lies before it.
- * INVARIANT: the watch's position is never ahead of a scan, and no scan runs during a long poll. Replaying changes
- * that a scan has already seen ends in the same window.
+ * INVARIANT: scans add rows to the window only between long polls, and never from before the watch's position.
+ * Replaying changes that a scan has already seen therefore ends in the same window.
  */
 
 import { asBuffer } from '../../common/bytes.ts';
@@ -33,9 +33,10 @@ import { PAGE_ROWS, ShardWindow } from './shard-window.ts';
 
 /** The duration of a long poll. */
 const WAIT_MS = 15_000;
+/** The head of a shard that has none stored, from which all rows are read. */
 const BEGINNING: Head = [0, 0];
 
-/** Receives the news of a feed. */
+/** Receives the events of a feed. */
 export interface FeedListener {
   /** The window or the feed's state has changed. */
   onChange(): void;
