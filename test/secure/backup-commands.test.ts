@@ -2,9 +2,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { issue } from '../../src/cli/certs/index.ts';
 import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
 import { copyGoldenBackup, GOLDEN_BACKUP } from '../support/backup-command.ts';
 import { expectRestored } from '../support/golden.ts';
+import { soon } from '../support/in-process-cluster.ts';
+import { ManualReader } from '../support/manual-examples.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 import { ShellUser } from '../support/shell-user.ts';
 
@@ -50,6 +53,28 @@ it('restores the users of the golden backup, and replaces existing ones only on 
   expect(await readAs({ username: 'ada', password: 'a later password' })).toBe('allowed');
   await admin.ok(`${restore} --overwrite-settings`);
   expect(await readAs({ username: 'ada', password })).toBe('allowed');
+});
+
+it('goes on archiving with a new certificate after the one that it started with is revoked', async () => {
+  const cluster = await SecureCluster.start();
+  await cluster.accessCommand({ order: 'addUser', name: 'backup', password: null, roles: ['admin'] });
+  const newKey = () => issue(cluster.certs, { role: 'user', name: 'backup' });
+  await newKey();
+  const { ca, cert, key: keyFile } = certificateFiles(cluster.certs, 'user', 'backup');
+  const host = new ManualReader();
+  host.start(
+    `ringkeep backup run --to bk --url ${cluster.url('r1')} --tls-ca ${ca} --tls-cert ${cert} --tls-key ${keyFile}`,
+  );
+  const waitForArchive = (time = Date.now()) =>
+    soon(async () =>
+      expect(Date.parse((await host.json('backup list --from bk')).periods[0].until)).toBeGreaterThan(time),
+    );
+  await waitForArchive();
+  const old = cluster.fingerprint('user', 'backup');
+  await newKey();
+  await cluster.revoke(old);
+  await cluster.client('r1').put('k', 1);
+  await waitForArchive();
 });
 
 it('warns about unencrypted users, and refuses a user who is not an administrator', async () => {

@@ -7,7 +7,7 @@
  * addresses stored with them.
  * INVARIANT: The URL of a resolved endpoint contains no credentials.
  */
-import { type AccessOptions, credentialsOf } from '../../client/api/index.ts';
+import { type AccessOptions, credentialsOf, followingSources } from '../../client/api/index.ts';
 import { checkValidity, loadTls, pemSource } from '../../common/credentials/index.ts';
 import { createConnector, formatAddress, parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
@@ -172,7 +172,7 @@ export function secureEndpoint(
   // The files are checked here, so that an error names the file instead of an option of the SDK.
   const { pems, anchors } = loadTls(sources);
   checkValidity(sources.ca, anchors);
-  const tls = { ...pems, ...omitUndefined({ servername }) };
+  const tls = followingSources({ ...pems, ...omitUndefined({ servername }) }, sources);
   const access = { tls, ...omitUndefined({ token, username, password }) };
   return { url: secureUrl(url), access, connector: createConnector(credentialsOf(undefined, access)) };
 }

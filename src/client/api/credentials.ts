@@ -53,6 +53,17 @@ export interface AccessOptions {
   readonly tls?: boolean | TlsOptions;
 }
 
+const SOURCES = Symbol('TLS sources');
+type FollowedTlsOptions = TlsOptions & { readonly [SOURCES]?: TlsSources };
+
+/**
+ * Returns TLS options with which each new connection reads `sources` again, so that a long-running command uses
+ * renewed certificates. Their present contents are in `options`, which is all that a serialized copy keeps.
+ */
+export function followingSources(options: TlsOptions, sources: TlsSources): TlsOptions {
+  return Object.assign({ [SOURCES]: sources }, options);
+}
+
 type LoginOptions = {
   readonly [Name in 'token' | 'username' | 'password']?: AccessOptions[Name] | undefined;
 };
@@ -130,15 +141,15 @@ function resolveSource(
  * Returns a function that provides the TLS context. Files named by environment variables are read again for
  * each connection, so that renewed certificates are picked up. Unusable files cause a process warning.
  */
-function createContextProvider(tls: TlsOptions, hasOtherLogin: boolean): () => SecureContext {
+function createContextProvider(tls: FollowedTlsOptions, hasOtherLogin: boolean): () => SecureContext {
   const { minVersion } = tls;
   if (minVersion !== undefined && minVersion !== 'TLSv1.2' && minVersion !== 'TLSv1.3')
     throw invalid('tls.minVersion must be TLSv1.2 or TLSv1.3');
   const usesEnvironmentCert = !hasOtherLogin && (tls.cert ?? tls.key) === undefined;
   const sources = {
-    ca: resolveSource('ca', tls.ca, true),
-    cert: resolveSource('cert', tls.cert, usesEnvironmentCert),
-    key: resolveSource('key', tls.key, usesEnvironmentCert),
+    ca: tls[SOURCES]?.ca ?? resolveSource('ca', tls.ca, true),
+    cert: tls[SOURCES]?.cert ?? resolveSource('cert', tls.cert, usesEnvironmentCert),
+    key: tls[SOURCES]?.key ?? resolveSource('key', tls.key, usesEnvironmentCert),
   };
   const reload = followTls(sources, protocolOptions(minVersion), (error) =>
     process.emitWarning(

@@ -22,6 +22,6 @@ export type {
 } from './admin-sample.ts';
 export { connectClient, createClient, RingkeepClient } from './client.ts';
 export type { ConnectOptions } from './connect-options.ts';
-export { type AccessOptions, credentialsOf, type TlsOptions } from './credentials.ts';
+export { type AccessOptions, credentialsOf, followingSources, type TlsOptions } from './credentials.ts';
 export { Keyspace, type KeyspaceOptions } from './keyspace.ts';
 export { type Figures, type Frame, Monitor, processesWithRates } from './monitor.ts';
