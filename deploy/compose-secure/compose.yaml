@@ -82,6 +82,7 @@ services:
       - --cert-file=/certs/etcd-etcd1.crt
       - --key-file=/certs/etcd-etcd1.key
       - --peer-client-cert-auth
+      - --peer-cert-allowed-hostname=etcd-member.invalid
       - --peer-trusted-ca-file=/certs/ca.crt
       - --peer-cert-file=/certs/etcd-etcd1.crt
       - --peer-key-file=/certs/etcd-etcd1.key
@@ -110,6 +111,7 @@ services:
       - --cert-file=/certs/etcd-etcd2.crt
       - --key-file=/certs/etcd-etcd2.key
       - --peer-client-cert-auth
+      - --peer-cert-allowed-hostname=etcd-member.invalid
       - --peer-trusted-ca-file=/certs/ca.crt
       - --peer-cert-file=/certs/etcd-etcd2.crt
       - --peer-key-file=/certs/etcd-etcd2.key
@@ -138,6 +140,7 @@ services:
       - --cert-file=/certs/etcd-etcd3.crt
       - --key-file=/certs/etcd-etcd3.key
       - --peer-client-cert-auth
+      - --peer-cert-allowed-hostname=etcd-member.invalid
       - --peer-trusted-ca-file=/certs/ca.crt
       - --peer-cert-file=/certs/etcd-etcd3.crt
       - --peer-key-file=/certs/etcd-etcd3.key

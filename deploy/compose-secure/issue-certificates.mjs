@@ -7,7 +7,7 @@
  */
 import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { initCa, issue, LOOPBACK_HOSTS, renew } from '#src/cli/certs/index.ts';
+import { ETCD_MEMBER_NAME, initCa, issue, LOOPBACK_HOSTS, renew } from '#src/cli/certs/index.ts';
 import { PRIVATE_MODE, replaceFile } from '#src/cli/shared/index.ts';
 import { certificateFiles } from '#src/common/disk/certificate-files.ts';
 
@@ -29,7 +29,8 @@ async function deliver(ca, role, name, destination) {
   const files = certificateFiles(ca, role, name);
   if (!existsSync(files.cert) || !existsSync(files.key)) {
     // Containers reach a server by the name of its service, and the host reaches it on loopback.
-    await issue(ca, { role, name, hosts: role === 'user' ? [] : [name, ...LOOPBACK_HOSTS] });
+    const hosts = [name, ...LOOPBACK_HOSTS, ...(role === 'etcd' ? [ETCD_MEMBER_NAME] : [])];
+    await issue(ca, { role, name, hosts: role === 'user' ? [] : hosts });
     console.log(`issued ${files.cert}`);
   }
   mkdirSync(destination, { recursive: true });

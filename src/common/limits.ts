@@ -1094,6 +1094,8 @@ export const HOST_PROBE_TIMEOUT_MS = 2_000;
 export const DEPLOY_DESCRIPTION_BYTES_MAX = 1024 * 1024;
 /** How long an install script waits for a restarted service. It allows for a node to replay its log and catch up. */
 export const DEPLOY_READY_SECONDS = 300;
+/** How long a push waits for the other hosts. It allows for a failover, but not for a host that is down. */
+export const DEPLOY_STOP_WAIT_SECONDS = 30;
 
 // ---------------------------------------------------------------- the value log
 

@@ -178,7 +178,7 @@ describe('deploy render', () => {
     const certificate = read('hosts/db1/node/node-db1.crt');
     expect(new X509Certificate(certificate).subjectAltName).toBe('IP Address:10.0.0.11');
     const renewed = await render('--renew');
-    expect(renewed.hosts).toMatchObject([{ restart: [] }, { restart: [] }, { restart: ['ringkeep-backup'] }]);
+    expect(renewed.hosts).toMatchObject([{ restart: [] }, { restart: [] }, { restart: [] }]);
     expect(read('hosts/db1/node/node-db1.crt')).not.toBe(certificate);
     expect(filesIn('.', /\.key$/)).toEqual(keys);
   });
@@ -204,7 +204,12 @@ describe('deploy render', () => {
     expect(existsSync(path('hosts/db3'))).toBe(false);
     expect(filesIn('.', /db3.*\.key$/)).toEqual({});
     expect(read('hosts/db4/units/ringkeep-etcd.service')).toContain('join.sh');
-    expect((await render()).hosts).toEqual([]);
+    expect(await render()).toMatchObject({
+      hosts: [],
+      warnings: [expect.stringContaining('retired/db3/node-db3.crt')],
+    });
+    rmSync(path('private/retired/db3'), { recursive: true });
+    expect((await render()).warnings).toEqual([]);
     edit('db4:', 'db3:');
     await expect(render()).rejects.toThrow('ringkeep.yaml:11: db3 was removed from the cluster');
   });

@@ -15,6 +15,7 @@ import { Hosts } from './hosts.ts';
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../docs/PRODUCTION.md'), 'utf8');
 const [DB1, DB2, DB3, DB4, DB5] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4', '10.0.0.5'] as const;
+const BY_HAND = '10.0.0.6';
 const WRITE_PAUSE_MS = 50;
 
 let hosts: Hosts;
@@ -115,11 +116,31 @@ function etcdctl(stem: string, command: string): Promise<string> {
 
 const restartsIn = (output: string): string[] => output.match(/^db\d: restarted \S+/gm) ?? [];
 
+/** Pushes to db1 with a backup directory that cannot be changed, and then twice while db1 is alone and cannot become ready. */
+async function pushWithSetbacks(): Promise<void> {
+  await hosts.on(DB1, 'mkdir /mnt/backups && mount --bind -o ro /mnt/backups /mnt/backups');
+  await expect(type('sh hosts/push.sh db1')).rejects.toThrow(
+    'cannot give /mnt/backups to ringkeep-backup: on NFS',
+  );
+  await hosts.on(DB1, 'umount /mnt/backups');
+  expect(await type('sh hosts/push.sh db1')).toContain('db1: started ringkeep-node');
+  expect(await type('sh hosts/push.sh --restart db1')).toContain('db1: restarted ringkeep-node');
+}
+
 beforeAll(async () => {
   requireFault(Namespaces.unsupportedReason());
-  requirePackages('etcd-server', 'etcd-client', 'prometheus', 'systemd', 'passwd', 'procps', 'util-linux');
+  requirePackages(
+    'etcd-server',
+    'etcd-client',
+    'prometheus',
+    'systemd',
+    'passwd',
+    'procps',
+    'util-linux',
+    'curl',
+  );
   hosts = new Hosts();
-  await hosts.start([DB1, DB2, DB3, DB4, DB5]);
+  await hosts.start([DB1, DB2, DB3, DB4, DB5, BY_HAND]);
 });
 
 afterAll(async () => {
@@ -133,12 +154,39 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
     const commands = blocksOf('Set up the cluster').flatMap(({ lines }) => lines);
     expect(commands.length).toBeLessThanOrEqual(5);
     for (const command of commands) {
+      if (command === 'sh hosts/push.sh') await pushWithSetbacks();
       if (command.startsWith('prometheus'))
         prometheus = spawn('sh', ['-c', `exec ${command}`], { cwd: hosts.directory, stdio: 'ignore' });
       else if (command.startsWith('ringkeep doctor')) await soon(() => type(command));
       else await type(command);
     }
     await follow('Connect an application');
+  });
+
+  it.each([
+    ['node', 'without db1, partitions'],
+    ['etcd', 'etcd would lose its quorum without this member'],
+  ])("refuses to restart a host while another host's %s is down", async (role, reason) => {
+    showLogsOnFailure();
+    const services = () =>
+      hosts.on(DB1, 'cat /run/ringkeep-etcd.pid /run/ringkeep-node.pid /run/ringkeep-router.pid');
+    const before = await services();
+    await hosts.on(DB3, `systemctl stop ringkeep-${role}`);
+    await expect(type('sh hosts/push.sh --restart')).rejects.toThrow(reason);
+    expect(await services()).toBe(before);
+    expect(restartsIn(await type('sh hosts/push.sh'))).toEqual([`db3: restarted ringkeep-${role}`]);
+    await soon(() => hosts.sh('ringkeep status --check'));
+  });
+
+  it('repairs a cluster whose etcd is down with --skip-checks, and then restarts a host without it', async () => {
+    showLogsOnFailure();
+    for (const host of [DB1, DB2, DB3]) await hosts.on(host, 'systemctl stop ringkeep-etcd');
+    expect(restartsIn(await type('sh hosts/push.sh --skip-checks'))).toHaveLength(3);
+    await soon(() => hosts.sh('ringkeep status --check'));
+    expect(await type('sh hosts/push.sh --restart db2')).toMatch(
+      /db2 may be stopped now.*db2: restarted ringkeep-etcd\n/s,
+    );
+    await soon(() => hosts.sh('ringkeep status --check'));
   });
 
   it('replaces a lost machine, with its etcd member', async () => {
@@ -166,6 +214,13 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
     const router = 'hosts/db1/router/etcd-router-db1-router';
     expect(await etcdctl(router, 'get --prefix --keys-only /ringkeep/')).toContain('/ringkeep/');
     await expect(etcdctl(router, 'get /other')).rejects.toThrow('permission denied');
+    const askPeerPort = (stem: string) =>
+      hosts.on(
+        DB2,
+        `cd /etc/ringkeep && curl -sS --http1.1 --cacert etcd/ca.crt --cert ${stem}.crt --key ${stem}.key https://${DB1}:2380/members`,
+      );
+    expect(await askPeerPort('etcd/etcd-db2-etcd')).toContain('db1-etcd');
+    await expect(askPeerPort('router/etcd-router-db2-router')).rejects.toThrow('bad certificate');
   });
 
   it('adds a node', async () => {
@@ -187,9 +242,7 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
   it('renews and revokes certificates', async () => {
     const before = read('hosts/db2/node/node-db2.crt');
     await hosts.sh('cp private/certs/user-admin.key private/leaked.key');
-    expect(restartsIn(await underLoad('Rotate and revoke certificates'))).toEqual([
-      'db1: restarted ringkeep-backup',
-    ]);
+    expect(restartsIn(await underLoad('Rotate and revoke certificates'))).toEqual([]);
     expect(await hosts.on(DB2, 'cat /etc/ringkeep/node/node-db2.crt')).not.toBe(before);
     await expect(
       hosts.sh('ringkeep whoami --tls-cert private/leaked.crt --tls-key private/leaked.key'),
@@ -212,4 +265,14 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
     expect(await hosts.sh(`ringkeep backup list ${target}`)).toContain('full');
     await hosts.sh(`ringkeep backup verify ${target}`);
   });
+});
+
+it('runs the unit for a node with the commands of docs/MANUAL-SETUP.md', async () => {
+  showLogsOnFailure();
+  const page = readFileSync(join(import.meta.dirname, '../../docs/MANUAL-SETUP.md'), 'utf8');
+  const flags = `--id n1 --listen ${BY_HAND}:7401 --http-listen ${BY_HAND}:9401 --router ${BY_HAND}:7400 --insecure`;
+  const editor = `edit() { echo 'RINGKEEP_NODE_ARGS=${flags}' >"$1"; }; EDITOR=edit`;
+  await hosts.on(BY_HAND, `set -e; ${editor}\n${/```sh\n(useradd.*?)```/s.exec(page)![1]}`);
+  await soon(() => hosts.sh(`curl -fsS http://${BY_HAND}:9401/livez`));
+  expect(await hosts.on(BY_HAND, 'stat -c %U /var/lib/ringkeep/node/FORMAT')).toBe('ringkeep\n');
 });

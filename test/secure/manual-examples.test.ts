@@ -142,6 +142,10 @@ it('runs the examples of docs/TLS.md', async () => {
         await reader.ok(asAda);
         expect(await reader.shell(code)).toMatch(/user ada .* lost laptop/);
         expect(await reader.refused(asAda)).toContain('has been revoked');
+        const warningOf = async (file: string) =>
+          /warning: .*/.exec((await reader.run(`certs revoke ${file}`)).stderr)?.[0];
+        expect(await warningOf('certs/user-ada.crt')).toBeUndefined();
+        expect(await warningOf('etcd-certs/router-r1.crt')).toContain("not signed by this cluster's CA");
       },
     },
     {

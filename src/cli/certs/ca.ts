@@ -35,6 +35,12 @@ export interface CertificateRequest {
   readonly keepKey?: boolean;
 }
 
+/**
+ * A name that only the certificates of etcd's members have, and that resolves nowhere. Routers have certificates of the
+ * same CA, and `--peer-cert-allowed-hostname` keeps them from acting as members.
+ */
+export const ETCD_MEMBER_NAME = 'etcd-member.invalid';
+
 const DAY_MS = 24 * 3_600_000;
 const CA_DAYS = 3_650;
 const LEAF_DAYS = 365;

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { FINGERPRINT, type Revocation } from '../../common/access/index.ts';
-import { keyFingerprint } from '../../common/credentials/index.ts';
+import { isSignedBy, keyFingerprint, parseCertificates } from '../../common/credentials/index.ts';
 import { parseIdentity } from '../../wire/dial/index.ts';
 import {
   changePolicy,
@@ -11,7 +11,7 @@ import {
   type RequestFlags,
   sendPolicyRequest,
 } from '../access/requests.ts';
-import { escapeText, formatTime, invalidArgument, printNote } from '../shared/index.ts';
+import { escapeText, formatTime, invalidArgument, printNote, resolveCluster } from '../shared/index.ts';
 import { CERTS_DEFAULT, listCertificates, readCertificates } from './listing.ts';
 
 interface RevokeFlags extends RequestFlags {
@@ -49,6 +49,14 @@ function resolveKey(argument: string, directory?: string): Key {
 
 const describe = ({ fingerprint, holder }: Key): string => `key ${fingerprint}${holder && ` of ${holder}`}`;
 
+/** Returns whether a file's certificates lead to no CA that the command trusts, as those of etcd's CA do not. */
+function isOfAnotherCa(file: string, flags: RequestFlags): boolean {
+  const { tls } = resolveCluster(flags).access;
+  if (typeof tls !== 'object' || typeof tls.ca !== 'string') return false;
+  const authorities = parseCertificates('the CA certificate', Buffer.from(tls.ca));
+  return !readCertificates(file).some((one) => authorities.some(({ x509 }) => isSignedBy(one, x509)));
+}
+
 async function revoke(argument: string, flags: RevokeFlags): Promise<void> {
   const { dir, note = '', force = false } = flags;
   const key = resolveKey(argument, dir);
@@ -57,6 +65,10 @@ async function revoke(argument: string, flags: RevokeFlags): Promise<void> {
     { order: 'revokeCertificate', ...key, note, force },
     `Revoked the ${describe(key)}, with all its certificates.`,
   );
+  if (existsSync(argument) && isOfAnotherCa(argument, flags))
+    printNote(
+      `warning: ${escapeText(argument)} is not signed by this cluster's CA. etcd and other clusters still accept it.`,
+    );
   if (flags.json) return;
   if (key.holder === '')
     printNote(

@@ -81,7 +81,9 @@ function retirementSteps({ description, retired }: Rendered, context: string): s
     ...gone.map((host) => `  # Shut ${host} down, if it still runs.`),
     ...ids('node', 'router').map((id) => `  ringkeep forget ${id} ${context}`),
     ...retired.flatMap((one) =>
-      one.certificates.map((file) => `  ringkeep certs revoke ${shown(file)} ${context}`),
+      one.certificates.map(
+        (file) => `  ringkeep certs revoke ${shown(file)} ${context} && rm ${shown(file)}`,
+      ),
     ),
   ];
 }
@@ -114,7 +116,7 @@ function nextSteps(root: string, rendered: Rendered): string {
 
 async function renderAndReport(flags: Flags & RenderOptions): Promise<void> {
   const rendered = await render(flags);
-  const { description, isNew, changes, retired } = rendered;
+  const { description, isNew, changes, retired, retiredEarlier } = rendered;
   const { name, backup } = description;
   const [root, url] = [dirname(flags.file), clusterUrl(description)];
   const hasContext = saveContext(root, description);
@@ -127,6 +129,9 @@ async function renderAndReport(flags: Flags & RenderOptions): Promise<void> {
     isNew &&
       backup?.to.startsWith('s3:') === true &&
       `put the credentials for S3 into ${shown(join(root, 'private', 'backup.env'))}, and render again`,
+    retiredEarlier.length > 0 &&
+      'the cluster accepts the certificates of retired processes until you run `ringkeep certs revoke`: ' +
+        `revoke these, and then delete them: ${retiredEarlier.map(shown).join(' ')}`,
   ].filter((warning) => warning !== false);
   const result = { name, url, context: hasContext ? name : null, isNew, hosts: changes, retired, warnings };
   await printResult(flags, result, nextSteps(root, rendered));

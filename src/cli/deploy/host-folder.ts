@@ -1,13 +1,15 @@
 /**
- * Assembles the folder of one host, with its install script, and the script that installs all hosts over SSH.
+ * Assembles the folder of one host, with its install script.
  * INVARIANT: The install script records a service's digest only after it has restarted the service, so running it
  * again completes an interrupted run.
  */
 import { createHash } from 'node:crypto';
-import { DEPLOY_READY_SECONDS } from '../../common/limits.ts';
-import { type Description, ROLES } from './description.ts';
-import { clusterUrl, DATA, listenAddressOf, SETTINGS } from './names.ts';
+import { DEPLOY_READY_SECONDS, DEPLOY_STOP_WAIT_SECONDS } from '../../common/limits.ts';
+import { TOPOLOGY_NAME } from '../../node/meta/index.ts';
+import { ROLES } from './description.ts';
+import { clusterUrl, DATA, idOf, listenAddressOf, SETTINGS } from './names.ts';
 import { ROUTERS_FILE, SERVICE_NAMES, type Service, type Site, servicesOf, unitOf } from './services.ts';
+import { etcdctl } from './setup-scripts.ts';
 
 /** What is rendered for one host. */
 export interface HostFolder {
@@ -76,25 +78,63 @@ answers() {
     .then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))' "$1"
 }
 
+is_current() {
+  [ "$(cat "$started/$1" 2>/dev/null)" = "$2" ] && [ $restart = no ] && cmp -s "units/$1.service" "$units/$1.service"
+}
+
+# will_stop UNIT DIGEST: succeeds if this run restarts or removes a running unit.
+will_stop() { [ -f "$units/$1.service" ] && systemctl is-active --quiet "$1" && ! is_current "$1" "$2"; }
+
+# was_ready UNIT DIGEST READY_CHECK...: succeeds if a unit has ever been seen ready, and remembers that.
+was_ready() {
+  mark=$started/$1.ready
+  shift 2
+  [ -f "$mark" ] || { "$@" >/dev/null 2>&1 && : >"$mark"; }
+}
+
+# await_other_members ETCDCTL...: waits until etcd has a quorum without this member. A member that stays unhealthy
+# is not needed.
+await_other_members() {
+  set -- "$@" "--endpoints=$(sed -n 's/.*--advertise-client-urls=\\([^ ]*\\).*/\\1/p' "$units/ringkeep-etcd.service")"
+  deadline=$(($(date +%s) + ${DEPLOY_STOP_WAIT_SECONDS}))
+  while "$@" endpoint health >/dev/null 2>&1 || { sleep 2 && "$@" endpoint health >/dev/null 2>&1; }; do
+    members=$("$@" member list | wc -l)
+    healthy=$("$@" endpoint health --cluster 2>&1 | grep -c ' is healthy' || true)
+    if [ "$members" -gt 0 ] && [ $((2 * (healthy - 1))) -gt "$members" ]; then return; fi
+    [ "$(date +%s)" -lt $deadline ] ||
+      fail "etcd would lose its quorum without this member, because only $healthy of $members are healthy: repair or replace the others first, or pass --skip-checks"
+    sleep 1
+  done
+}
+
+# await_ready UNIT DIGEST READY_CHECK...: with --skip-checks it gives up sooner, and lets the script go on, because the
+# hosts of a cluster that is down cannot become ready alone.
+await_ready() {
+  if [ $checks = yes ]; then seconds=${DEPLOY_READY_SECONDS}; else seconds=${DEPLOY_STOP_WAIT_SECONDS}; fi
+  unit=$1 deadline=$(($(date +%s) + seconds))
+  shift 2
+  until "$@" >/dev/null 2>&1; do
+    if [ "$(date +%s)" -ge $deadline ]; then
+      [ $checks = no ] || fail "$unit is not ready: read journalctl -u $unit before you go on to another host"
+      echo "warning: $host: $unit is not ready" >&2
+      return
+    fi
+    sleep 1
+  done
+  : >"$started/$unit.ready"
+}
+
 # activate UNIT DIGEST READY_CHECK...: the first hosts of a new cluster cannot become ready alone, so they wait only
 # for a unit that has been seen ready.
 activate() {
-  unit=$1 digest=$2
-  shift 2
-  systemctl enable --quiet "$unit"
-  before=$(cat "$started/$unit" 2>/dev/null || true)
-  if [ -n "$before" ] && [ ! -f "$started/$unit.ready" ] && "$@" >/dev/null 2>&1; then : >"$started/$unit.ready"; fi
-  if [ "$before" = "$digest" ] && [ $restart = no ] && systemctl is-active --quiet "$unit"; then return; fi
-  systemctl restart "$unit"
-  if [ -f "$started/$unit.ready" ] || [ $founder = no ]; then
-    deadline=$(($(date +%s) + ${DEPLOY_READY_SECONDS}))
-    until "$@" >/dev/null 2>&1; do
-      [ "$(date +%s)" -lt $deadline ] || fail "$unit is not ready: read journalctl -u $unit before you go on to another host"
-      sleep 1
-    done
-  fi
-  echo "$digest" >"$started/$unit"
-  echo "$host: \${before:+re}started $unit"
+  systemctl enable --quiet "$1"
+  before=$(cat "$started/$1" 2>/dev/null || true)
+  if [ $founder = no ] || { [ -n "$before" ] && was_ready "$@"; }; then waits=yes; else waits=no; fi
+  if is_current "$1" "$2" && systemctl is-active --quiet "$1"; then return; fi
+  systemctl restart "$1"
+  if [ $waits = yes ]; then await_ready "$@"; fi
+  echo "$2" >"$started/$1"
+  echo "$host: \${before:+re}started $1"
 }`;
 
 const ETCD_CHECKS = `need etcd 'install etcd 3.4 or later'
@@ -102,6 +142,14 @@ need etcdctl 'install the client of etcd'
 etcd_version=$(etcd --version | sed -n 's/^etcd Version: //p')
 case $etcd_version in [012].* | 3.[0-3].*) fail "etcd $etcd_version is too old: install 3.4 or later" ;; esac
 `;
+
+/** Returns the arguments of the shell functions for a service, which the host may not have: UNIT DIGEST READY_CHECK. */
+function unitArguments(name: Service['name'], services: readonly Service[]): string {
+  const service = services.find((one) => one.name === name);
+  if (service === undefined) return `ringkeep-${name} removed true`;
+  const version = service.program === null ? '' : ` $${service.program}_version`;
+  return `ringkeep-${name} "${startDigest(service)}${version}" ${service.readyCheck ?? 'true'}`;
+}
 
 function installScript({ description, history, keys, host }: Site, services: readonly Service[]): string {
   const roles = ROLES.filter((role) => host.roles.includes(role));
@@ -126,10 +174,7 @@ function installScript({ description, history, keys, host }: Site, services: rea
     ...(writesTo === undefined ? [] : [`own_directory ${writesTo} ringkeep-${role}`]),
     `put 644 root units/ringkeep-${name}.service $units/ringkeep-${name}.service`,
   ]);
-  const starts = services.map((service) => {
-    const version = service.program === null ? '' : ` $${service.program}_version`;
-    return `activate ringkeep-${service.name} "${startDigest(service)}${version}" ${service.readyCheck ?? 'true'}`;
-  });
+  const starts = services.map(({ name }) => `activate ${unitArguments(name, services)}`);
   return `#!/bin/sh
 # Installs or updates the host ${host.name} of the Ringkeep cluster ${description.name}. Run it as root, as often as you like.
 # It restarts only the services whose settings or program have changed. Made by \`ringkeep deploy render\`.
@@ -146,12 +191,13 @@ started=${SETTINGS}/started
 
 ${FUNCTIONS}
 
-restart=no checks=yes
+restart=no checks=yes list=no
 for option; do
   case $option in
     --restart) restart=yes ;;
     --skip-checks) checks=no ;;
-    *) fail "$option is not an option: use --restart or --skip-checks" ;;
+    --list-stops) list=yes ;;
+    *) fail "$option is not an option: use --restart, --skip-checks or --list-stops" ;;
   esac
 done
 
@@ -171,6 +217,18 @@ else
     [ ! -f $units/ringkeep-$name.service ] || fail "ringkeep-$name.service was installed by hand: use a machine without Ringkeep services"
   done
 fi
+
+# A host may have no certificate with which to ask the cluster, so push.sh checks its node and its router.
+# Before the cluster has formed, nothing depends on them.
+if [ $list = yes ]; then
+  set -- ${unitArguments('node', services)}
+  if will_stop "$@" && [ -f ${DATA}/node/${TOPOLOGY_NAME} ]; then echo ${idOf(host.name, 'node')}; fi
+  set -- ${unitArguments('router', services)}
+  if will_stop "$@" && was_ready "$@"; then echo ${idOf(host.name, 'router')}; fi
+  exit
+fi
+set -- ${unitArguments('etcd', services)}
+if [ $checks = yes ] && will_stop "$@"; then await_other_members ${etcdctl(description, host, [])}; fi
 
 mkdir -p ${DATA}
 set --
@@ -209,38 +267,4 @@ export function hostFolder(site: Site): HostFolder {
       services.map((service) => [`ringkeep-${service.name}`, startDigest(service)]),
     ),
   };
-}
-
-/** Returns the script that copies each host's folder to it and runs its install script, one host at a time. */
-export function pushScript({ hosts }: Description, order: readonly string[]): string {
-  return `#!/bin/sh
-# Installs or updates hosts over SSH, one at a time, and stops at the first failure. Made by \`ringkeep deploy render\`.
-# Usage: push.sh [--restart] [--skip-checks] [HOST...]
-# It logs in as root, or as RINGKEEP_SSH_USER, who must be allowed to use sudo without a password.
-set -euf
-cd "$(dirname "$0")"
-user=\${RINGKEEP_SSH_USER:-root}
-if [ "$user" = root ]; then sudo=''; else sudo='sudo -n'; fi
-
-address_of() {
-  case $1 in
-${hosts.map(({ name, address }) => `    ${name}) echo '${address}' ;;`).join('\n')}
-    *) echo "error: $1 is not a host or an option: the hosts are ${order.join(', ')}" >&2; return 1 ;;
-  esac
-}
-
-hosts='' options=''
-for word; do
-  case $word in
-    --restart | --skip-checks) options="$options $word" ;;
-    *) address_of "$word" >/dev/null; hosts="$hosts $word" ;;
-  esac
-done
-
-# The copy on the host has keys, so it is private, and is removed afterwards.
-unpack='dir=$(mktemp -d) && trap "rm -rf $dir" EXIT && tar -C "$dir" -xof -'
-for host in \${hosts:-${order.join(' ')}}; do
-  tar -cf - "$host" | ssh "$user@$(address_of "$host")" "$unpack && $sudo sh \\"\\$dir/$host/install.sh\\"$options"
-done
-`;
 }

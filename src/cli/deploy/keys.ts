@@ -4,13 +4,13 @@
  * INVARIANT: Every certificate that a retired process ever had for etcd is on etcd's revocation list.
  */
 import { createHash, randomBytes, X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { basename, join } from 'node:path';
 import { ADMIN } from '../../common/access/index.ts';
 import { type CertificateRole, certificateFiles } from '../../common/disk/certificate-files.ts';
-import { initCa, issue, renew, writeRevocationList } from '../certs/index.ts';
-import { invalidArgument, PRIVATE_MODE } from '../shared/index.ts';
+import { ETCD_MEMBER_NAME, initCa, issue, renew, writeRevocationList } from '../certs/index.ts';
+import { invalidArgument, nullIfMissing, PRIVATE_MODE } from '../shared/index.ts';
 import type { Description, Role } from './description.ts';
 import type { Placement } from './history.ts';
 import { BACKUP_USER, idOf, PROMETHEUS_USER } from './names.ts';
@@ -113,6 +113,16 @@ export class Keys {
     });
   }
 
+  /** Returns the files that `retire` has kept and the operator has not deleted yet. */
+  retiredCertificates(): string[] {
+    const folder = join(this.#folder, 'retired');
+    const names = nullIfMissing(() => readdirSync(folder, { recursive: true, encoding: 'utf8' })) ?? [];
+    return names
+      .filter((name) => name.endsWith('.crt'))
+      .sort()
+      .map((name) => join(folder, name));
+  }
+
   /** Renews all certificates, and keeps their keys. */
   async renewAll(): Promise<void> {
     for (const authority of ['certs', 'etcd-certs']) await renew(join(this.#folder, authority));
@@ -131,6 +141,7 @@ export class Keys {
       for (const holder of roles.flatMap((role) => holdersOf({ host: name, role }))) {
         const hasAliases = holder.authority === 'certs' && /^(router|gateway)$/.test(holder.role);
         const hosts = new Set([address, ...(hasAliases ? description.aliases : [])]);
+        if (holder.role === 'etcd') hosts.add(ETCD_MEMBER_NAME);
         const serial = await this.#provide(holder, holder.role === 'user' ? [] : [...hosts]);
         if (holder.authority === 'etcd-certs')
           issued[holder.name] = [...new Set([...(earlier.issued[holder.name] ?? []), serial])];

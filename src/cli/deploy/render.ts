@@ -11,9 +11,10 @@ import { DEPLOY_DESCRIPTION_BYTES_MAX } from '../../common/limits.ts';
 import { invalidArgument, nullIfMissing, PRIVATE_MODE, readTextFile, replaceFile } from '../shared/index.ts';
 import { type Description, type Mistake, parseDescription } from './description.ts';
 import { advance, type History, impossibleChanges, type Placement, without } from './history.ts';
-import { digestOf, hostFolder, pushScript } from './host-folder.ts';
+import { digestOf, hostFolder } from './host-folder.ts';
 import { type EtcdSerials, Keys } from './keys.ts';
 import { monitoringFiles } from './monitoring.ts';
+import { pushScript } from './push-script.ts';
 
 /** The options of `ringkeep deploy render`. */
 export interface RenderOptions {
@@ -40,6 +41,8 @@ export interface Rendered {
   readonly changes: readonly HostChange[];
   /** The roles that have left their hosts, each with the certificates to revoke. */
   readonly retired: readonly (Placement & { readonly certificates: readonly string[] })[];
+  /** The certificates in `private/retired` that earlier renders put there. */
+  readonly retiredEarlier: readonly string[];
 }
 
 /** The contents of `private/state.json`. */
@@ -140,6 +143,7 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
   const history = advance(earlier?.history, description);
   const keys = new Keys(join(root, 'private'));
   await keys.prepare(saved === undefined);
+  const retiredEarlier = keys.retiredCertificates();
   const retired = without(saved?.history.placements ?? [], history.placements).map((placement) => ({
     ...placement,
     certificates: keys.retire(placement),
@@ -175,5 +179,6 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
     isNew: earlier === undefined,
     changes,
     retired: earlier === undefined ? [] : retired,
+    retiredEarlier,
   };
 }

@@ -2,6 +2,7 @@
  * Defines the systemd services of a host: their command lines, files and units.
  * INVARIANT: Each role has a Unix user of its own, which can read only that role's keys.
  */
+import { ETCD_MEMBER_NAME } from '../certs/index.ts';
 import { type Description, type Host, hostsWith, type Role } from './description.ts';
 import type { History } from './history.ts';
 import type { Keys } from './keys.ts';
@@ -78,6 +79,7 @@ function etcdService({ description, history, keys, host }: Site): Service {
       ...(isFounder ? [`--initial-cluster=${history.founders.etcd.join(',')}`] : []),
       ...tls(''),
       ...tls('peer-'),
+      `--peer-cert-allowed-hostname=${ETCD_MEMBER_NAME}`,
       `--client-crl-file=${folder}/revoked.crl --peer-crl-file=${folder}/revoked.crl`,
       '--enable-grpc-gateway=false --auto-compaction-retention=1h --logger=zap',
     ],
@@ -176,7 +178,7 @@ function backupService({ description, keys, host }: Site): Service {
       `--tls-cert ${folder}/user-${BACKUP_USER}.crt --tls-key ${folder}/user-${BACKUP_USER}.key`,
     ],
     files,
-    readAtStart: Object.keys(files),
+    readAtStart: Object.keys(files).filter((name) => name.startsWith('backup.')),
     program: 'ringkeep',
     ports: [],
     ...(to.startsWith('/') && { writesTo: to }),

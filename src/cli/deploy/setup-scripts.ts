@@ -7,11 +7,11 @@ import { type Description, type Host, hostsWith } from './description.ts';
 import type { History } from './history.ts';
 import { addressOf, BACKUP_USER, DATA, ETCD_PREFIX, idOf, PROMETHEUS_USER, SETTINGS } from './names.ts';
 
-/** Returns the start of an `etcdctl` command that reaches `members` as the etcd member of `host`. */
+/** Returns the start of an `etcdctl` command that reaches `members` as the etcd member of `host`. Without members, the caller adds `--endpoints`. */
 export function etcdctl({ ports }: Description, host: Host, members: readonly Host[] = [host]): string {
   const endpoints = members.map((member) => `https://${addressOf(member, ports.etcd)}`).join(',');
   const stem = `${SETTINGS}/etcd/etcd-${idOf(host.name, 'etcd')}`;
-  return `etcdctl '--endpoints=${endpoints}' --cacert=${SETTINGS}/etcd/ca.crt --cert=${stem}.crt --key=${stem}.key`;
+  return `etcdctl${endpoints && ` '--endpoints=${endpoints}'`} --cacert=${SETTINGS}/etcd/ca.crt --cert=${stem}.crt --key=${stem}.key`;
 }
 
 /** Returns the file in which a setup service keeps the last version of its script that succeeded. */
