@@ -8,46 +8,10 @@
  * INVARIANT: a running pod is deleted only after its check has passed, and while every updated pod is ready.
  */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { request } from 'node:https';
-import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
+import { callApi, RINGKEEP, runHook } from './hook.mjs';
 
-const RINGKEEP = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const POLL_MS = 1_000;
-const REQUEST_TIMEOUT_MS = 30_000;
-
-const [accountDirectory, ...setNames] = process.argv.slice(2);
-const readAccountFile = (name) => readFileSync(join(accountDirectory, name), 'utf8').trim();
-
-/** Calls the Kubernetes API for an object of this namespace. Resolves with null if the object does not exist. */
-async function callApi(method, group, path, body = '') {
-  const options = {
-    method,
-    host: process.env.KUBERNETES_SERVICE_HOST,
-    port: process.env.KUBERNETES_SERVICE_PORT,
-    path: `/${group}/namespaces/${readAccountFile('namespace')}/${path}`,
-    ca: readAccountFile('ca.crt'),
-    headers: {
-      // Kubernetes replaces the token while the pod runs.
-      authorization: `Bearer ${readAccountFile('token')}`,
-      'content-type': 'application/json',
-      'content-length': Buffer.byteLength(body),
-    },
-    agent: false,
-    signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-  };
-  const response = await new Promise((resolve, reject) =>
-    request(options, resolve).on('error', reject).end(body),
-  );
-  const reply = await text(response);
-  if (response.statusCode === 404) return null;
-  if (response.statusCode >= 300)
-    throw new Error(`${method} ${path} failed with ${response.statusCode}: ${reply}`);
-  return JSON.parse(reply);
-}
 
 /** Resolves with the state of each pod that a StatefulSet should have. */
 async function readPods(setName) {
@@ -99,7 +63,7 @@ async function replace({ name, uid, hasStarted }) {
   console.log(`Deleted ${name}.`);
 }
 
-async function rollPods() {
+async function rollPods(setNames) {
   let reported = '';
   for (;;) {
     const { awaited, replaced } = nextStep((await Promise.all(setNames.map(readPods))).flat());
@@ -111,11 +75,4 @@ async function rollPods() {
   }
 }
 
-try {
-  if (setNames.length === 0)
-    throw new Error('usage: node roll-pods.mjs SERVICE_ACCOUNT_DIRECTORY STATEFUL_SET...');
-  await rollPods();
-} catch (error) {
-  console.error(error.message);
-  process.exitCode = 1;
-}
+await runHook('STATEFUL_SET...', rollPods);

@@ -65,6 +65,10 @@ export const SUITES: readonly Suite[] = [
       'passwd',
       'systemd',
       'prometheus',
+      'curl',
+      'jq',
+      'minio-server',
+      'perl-base',
       ...ETCD,
     ],
     needsRoot: true,
@@ -78,7 +82,14 @@ export const SUITES: readonly Suite[] = [
   {
     name: 'kubernetes',
     command: vitest('--project kubernetes'),
-    packages: [...ETCD, 'kubernetes-server', 'kubernetes-client', 'kubernetes-helm'],
+    packages: [
+      ...ETCD,
+      'kubernetes-server',
+      'kubernetes-client',
+      'kubernetes-helm',
+      'minio-server',
+      'perl-base',
+    ],
   },
   {
     name: 'docker',

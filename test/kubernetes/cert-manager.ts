@@ -18,29 +18,41 @@ interface Issuer {
   readonly spec: { readonly ca?: { readonly secretName: string } };
 }
 
-/** Resolves with the entries of the secrets, by name. A certificate has the addresses that stand for its DNS names. */
-export async function issueCertificates(
-  plane: ControlPlane,
-  namespace: string,
-  addressOf: (host: string) => string,
-): Promise<Map<string, Record<string, string>>> {
-  const specs = (await plane.list<Certificate>(namespace, 'certificates', 'apis/cert-manager.io/v1')).map(
-    ({ spec }) => spec,
-  );
-  const issuers = await plane.list<Issuer>(namespace, 'issuers', 'apis/cert-manager.io/v1');
-  const authorities = new Map<string, TestCertificate>();
-  for (const { isCA, secretName, commonName } of specs)
-    if (isCA) authorities.set(secretName, await TestCertificate.root(commonName));
-  const secrets = new Map<string, Record<string, string>>();
-  for (const { isCA, secretName, issuerRef, commonName, subject, dnsNames = [] } of specs) {
-    if (isCA) continue;
-    const issuer = issuers.find(({ metadata }) => metadata.name === issuerRef.name)!;
-    const ca = authorities.get(issuer.spec.ca!.secretName)!;
-    const role = /^ringkeep-(.*)/.exec(subject!.organizationalUnits[0])![1]!;
-    // etcd compares a peer's certificate with the source of its connection, which on loopback is 127.0.0.1.
-    const { cert, key } = await ca.issue(role, commonName, 1, ['127.0.0.1', ...dnsNames.map(addressOf)]);
-    secrets.set(secretName, { 'ca.crt': ca.cert, 'tls.crt': cert, 'tls.key': key });
-    await plane.createSecret(namespace, secretName, secrets.get(secretName)!);
+/** The stand-in of one namespace. A certificate has the addresses that stand for its DNS names. */
+export class CertManager {
+  /** The entries of the secrets that it has created, by name. */
+  readonly secrets = new Map<string, Record<string, string>>();
+  readonly #authorities = new Map<string, TestCertificate>();
+  readonly #plane: ControlPlane;
+  readonly #namespace: string;
+  readonly #addressOf: (host: string) => string;
+
+  constructor(plane: ControlPlane, namespace: string, addressOf: (host: string) => string) {
+    this.#plane = plane;
+    this.#namespace = namespace;
+    this.#addressOf = addressOf;
   }
-  return secrets;
+
+  /** Creates the missing secrets whose issuers exist. */
+  async issueMissing(): Promise<void> {
+    const list = <Item>(plural: string) =>
+      this.#plane.list<Item>(this.#namespace, plural, 'apis/cert-manager.io/v1');
+    const issuers = await list<Issuer>('issuers');
+    for (const { spec } of await list<Certificate>('certificates')) {
+      const { isCA, secretName, issuerRef, commonName, subject, dnsNames = [] } = spec;
+      if (isCA && !this.#authorities.has(secretName))
+        this.#authorities.set(secretName, await TestCertificate.root(commonName));
+      const issuer = issuers.find(({ metadata }) => metadata.name === issuerRef.name);
+      const ca = this.#authorities.get(issuer?.spec.ca?.secretName ?? '');
+      if (ca === undefined || this.secrets.has(secretName)) continue;
+      const role = /^ringkeep-(.*)/.exec(subject!.organizationalUnits[0])![1]!;
+      // etcd compares a peer's certificate with the source of its connection, which on loopback is 127.0.0.1.
+      const { cert, key } = await ca.issue(role, commonName, 1, [
+        '127.0.0.1',
+        ...dnsNames.map(this.#addressOf),
+      ]);
+      this.secrets.set(secretName, { 'ca.crt': ca.cert, 'tls.crt': cert, 'tls.key': key });
+      await this.#plane.createSecret(this.#namespace, secretName, this.secrets.get(secretName)!);
+    }
+  }
 }

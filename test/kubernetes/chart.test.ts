@@ -4,9 +4,7 @@ import { join } from 'node:path';
 import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
-import { eventually } from '../../lab/chaos/cluster/process.ts';
 import { runProgram } from '../support/command.ts';
-import { issueCertificates } from './cert-manager.ts';
 import { ControlPlane, ROOT, send } from './control-plane.ts';
 import { Kubelet } from './kubelet.ts';
 
@@ -21,12 +19,6 @@ beforeAll(async () => {
   plane = await ControlPlane.start();
 }, 120_000);
 afterAll(() => plane?.stop());
-
-function whenReady(kubelet: Kubelet, pods: readonly string[]): Promise<unknown> {
-  const areReady = (notYet: (text: string) => null) =>
-    pods.every((pod) => kubelet.readyPods.includes(pod)) || notYet(kubelet.describe());
-  return eventually(`${pods} to be ready`, areReady, 90_000);
-}
 
 describe('the chart', () => {
   it.each([
@@ -91,7 +83,6 @@ describe('the plain manifests', () => {
 describe('a secure release with cert-manager', () => {
   const release = `db ${CHART} -n secure ${REQUIRED} ${BACKUP},backup.existingClaim=backups,monitoring.enabled=true,gateway.replicas=1`;
   let kubelet: Kubelet;
-  let secrets: Awaited<ReturnType<typeof issueCertificates>>;
   let notes: string;
 
   beforeAll(async () => {
@@ -99,13 +90,12 @@ describe('a secure release with cert-manager', () => {
     await plane.createSecret('secure', 'backup-key', { 'backup.key': 'the key of the test backups' });
     notes = await plane.run(`helm install ${release}`);
     kubelet = new Kubelet(plane, 'secure');
-    secrets = await issueCertificates(plane, 'secure', (host) => kubelet.addressOf(host));
-    await whenReady(kubelet, PODS);
+    await kubelet.whenReady(PODS);
   }, 120_000);
   afterAll(() => kubelet?.stop());
 
   const credentialsIn = (secret: string) => {
-    const { 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key } = secrets.get(secret)!;
+    const { 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key } = kubelet.certManager.secrets.get(secret)!;
     return { ca, cert, key };
   };
 
@@ -167,7 +157,7 @@ describe('a secure release with cert-manager', () => {
     // Other pods may be unready for a moment, while a leader or the controller changes.
     const events = kubelet.events.slice(from);
     const deletions = SERVERS.map((pod) => events.indexOf(`${pod} deleted`));
-    expect(events.filter((event) => event.endsWith('deleted'))).toEqual(
+    expect(events.filter((event) => /-\d deleted/.test(event))).toEqual(
       SERVERS.map((pod) => `${pod} deleted`),
     );
     for (const [at, pod] of SERVERS.entries())
@@ -181,13 +171,15 @@ describe('a secure release with cert-manager', () => {
     const from = kubelet.events.length;
     const deleted = (): string[] => kubelet.events.slice(from).filter((event) => /-0 deleted/.test(event));
     const change = '--set node.extraArgs={--no-such-flag} --set router.extraArgs={--slow-request-ms=200}';
-    await expect(plane.run(`helm upgrade ${release} ${change} --timeout 1s`)).rejects.toThrow();
-    await expect.poll(() => kubelet.describe(), { timeout: 60_000 }).toContain('unknown option');
-    // Kubernetes would remove the Job's pod with the Job, but this control plane has no garbage collector.
-    await plane.run('kubectl delete job,pod -n secure -l app.kubernetes.io/name=ringkeep-upgrade');
+    const failure = expect(plane.run(`helm upgrade ${release} ${change} --timeout 4m`)).rejects.toThrow(
+      'post-upgrade',
+    );
+    await expect.poll(() => kubelet.describe(), { timeout: 120_000 }).toContain('unknown option');
+    await plane.run('kubectl patch job upgrade -n secure -p {"spec":{"activeDeadlineSeconds":1}}');
+    await failure;
     await plane.run('helm rollback db 2 -n secure --timeout 4m');
     expect(deleted()).toEqual(['node-a-0 deleted', 'node-a-0 deleted']);
-    expect(kubelet.readyPods).toEqual(expect.arrayContaining(SERVERS));
+    await kubelet.whenReady(SERVERS);
   });
 
   it.each(['delete pod/etcd-0', 'list pods', 'get secrets', 'patch statefulset/node-a'])(
@@ -197,6 +189,21 @@ describe('a secure release with cert-manager', () => {
       await expect(plane.run(question)).rejects.toThrow(/^no$/m);
     },
   );
+});
+
+it('repairs an install whose pods never started with helm upgrade', { timeout: 240_000 }, async () => {
+  await plane.createNamespace('mistyped');
+  const kubelet = new Kubelet(plane, 'mistyped');
+  onTestFinished(() => kubelet.stop());
+  const release = `db ${CHART} -n mistyped ${REQUIRED} --set gateway.enabled=false`;
+  await plane.run(`helm install ${release} --set tls.existingSecret=missing,tls.existingEtcdSecret=missing`);
+  await expect.poll(() => kubelet.describe(), { timeout: 60_000 }).toContain('missing');
+  const deleteEtcdPods = async (): Promise<void> => {
+    await expect.poll(() => kubelet.describe(), { timeout: 60_000 }).toContain('--- upgrade');
+    await plane.run('kubectl -n mistyped delete pod -l app.kubernetes.io/name=etcd');
+  };
+  await Promise.all([plane.run(`helm upgrade ${release} --timeout 3m`), deleteEtcdPods()]);
+  await kubelet.whenReady(SERVERS);
 });
 
 it("becomes ready with certificates from the manual's commands", { timeout: 240_000 }, async () => {
@@ -210,17 +217,15 @@ it("becomes ready with certificates from the manual's commands", { timeout: 240_
   const ringkeep = `ringkeep() { local args=() last; for arg; do
     [ "$last" = --host ] && arg=$(sed -E '${hosts.join(';')}' <<< "$arg"); args+=("$arg"); last=$arg
   done; '${process.execPath}' '${ROOT}bin/ringkeep.js' "\${args[@]}"; }`;
-  const env = {
-    PATH: process.env.PATH,
-    HOME: plane.directory,
-    KUBECONFIG: join(plane.directory, 'kubeconfig'),
-  };
-  const made = await runProgram('bash', ['-ec', `${ringkeep}\n${script}`], { cwd: plane.directory, env });
+  const made = await runProgram('bash', ['-ec', `${ringkeep}\n${script}`], {
+    cwd: plane.directory,
+    env: plane.env,
+  });
   expect(made.status, made.stderr).toBe(0);
   const values =
     '--set tls.existingSecret=ringkeep-certs,tls.existingEtcdSecret=etcd-certs,gateway.replicas=1';
   await plane.run(`helm install db ${CHART} -n given ${REQUIRED} ${values}`);
-  await whenReady(kubelet, PODS);
+  await kubelet.whenReady(PODS);
   expect(await plane.list('given', 'certificates', 'apis/cert-manager.io/v1')).toEqual([]);
   expect(await kubelet.exec('router-a-0', 'upgrade check node-a-0 --wait')).toContain('may be stopped');
 });

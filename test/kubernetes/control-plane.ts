@@ -21,7 +21,7 @@ import { TestCertificate } from '../support/test-ca.ts';
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
 const TOKEN = 'administrator-of-the-test';
-const CONTROLLERS = 'statefulset,deployment,replicaset,job,serviceaccount';
+const CONTROLLERS = 'statefulset,deployment,replicaset,job,serviceaccount,pvc-protection,garbagecollector';
 /** The kinds of cert-manager and of the Prometheus operator. Their stand-in definitions accept any fields. */
 const CUSTOM_KINDS = {
   'cert-manager.io': ['Certificate', 'Issuer'],
@@ -67,6 +67,11 @@ export class ControlPlane {
   /** A temporary directory, which `stop` removes. */
   get directory(): string {
     return this.#etcd.directory;
+  }
+
+  /** The variables with which `kubectl` and `helm` use this server. */
+  get env(): NodeJS.ProcessEnv {
+    return { PATH: process.env.PATH, HOME: this.directory, KUBECONFIG: join(this.directory, 'kubeconfig') };
   }
 
   static async start(): Promise<ControlPlane> {
@@ -177,14 +182,9 @@ export class ControlPlane {
   /** Runs a command line such as `helm lint`, split at spaces, in the repository. Resolves with its output, or rejects. */
   async run(commandLine: string, input = ''): Promise<string> {
     const [program, ...args] = commandLine.split(' ');
-    const env = {
-      PATH: process.env.PATH,
-      HOME: this.directory,
-      KUBECONFIG: join(this.directory, 'kubeconfig'),
-    };
     const { status, stdout, stderr } = await runProgram(program!, args, {
       cwd: ROOT,
-      env,
+      env: this.env,
       input,
       timeoutMs: 300_000,
     });

@@ -1,7 +1,8 @@
 /**
  * Stands in for the kubelet in one namespace: runs each pod's container as a process with its arguments, variables and secrets,
  * runs its probes, and reports its status. Each pod gets a loopback address, which replaces `0.0.0.0` and its DNS names, and
- * directories replace its mount paths. There are no images, resource limits or network policies.
+ * directories replace its mount paths. There are no images, resource limits or network policies. It also drives the stand-in
+ * for cert-manager.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -11,8 +12,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { IContainer } from 'kubernetes-models/v1/Container';
 import type { IPod } from 'kubernetes-models/v1/Pod';
 import type { IProbe } from 'kubernetes-models/v1/Probe';
+import type { ISecret } from 'kubernetes-models/v1/Secret';
 import type { IVolumeProjection } from 'kubernetes-models/v1/VolumeProjection';
+import { eventually } from '../../lab/chaos/cluster/process.ts';
+import { shellQuote } from '../../src/cli/shared/index.ts';
 import { runCommand } from '../support/command.ts';
+import { CertManager } from './cert-manager.ts';
 import { type ControlPlane, endProcess, ROOT, send } from './control-plane.ts';
 
 const POLL_MS = 500;
@@ -32,21 +37,19 @@ interface RunningPod {
   log: string;
 }
 
-/** The pods of a Deployment or Job have random suffixes. The tests run one pod of each, under the name of its container. */
-function nameOf({ metadata, spec }: IPod): string {
-  return metadata!.ownerReferences![0]!.kind === 'StatefulSet' ? metadata!.name! : spec!.containers[0]!.name;
-}
-
 /** Whoever creates it stops it. */
 export class Kubelet {
   /** What has happened, such as `node-a-0 ready`, `node-a-0 deleted` or `node-a-0 failed its liveness probe`. */
   readonly events: string[] = [];
+  readonly certManager: CertManager;
   readonly #plane: ControlPlane;
   readonly #namespace: string;
   readonly #network = `127.${randomInt(1, 255)}.${randomInt(1, 255)}`;
   readonly #hosts: string[] = [];
   /** By the pod's uid. */
   readonly #running = new Map<string, RunningPod>();
+  /** The names of the pods of Deployments and Jobs, by uid. */
+  readonly #shortNames = new Map<string, string>();
   readonly #loop: Promise<void>;
   #lastError = '';
   #isStopped = false;
@@ -54,6 +57,7 @@ export class Kubelet {
   constructor(plane: ControlPlane, namespace: string) {
     this.#plane = plane;
     this.#namespace = namespace;
+    this.certManager = new CertManager(plane, namespace, (host) => this.addressOf(host));
     this.#loop = this.#run();
   }
 
@@ -67,6 +71,13 @@ export class Kubelet {
   /** The names of the pods that are ready, in order. */
   get readyPods(): string[] {
     return [...this.#running.values()].flatMap(({ name, isReady }) => (isReady ? name : [])).sort();
+  }
+
+  /** Resolves when these pods are ready. */
+  async whenReady(pods: readonly string[]): Promise<void> {
+    const areReady = (notYet: (text: string) => null) =>
+      pods.every((pod) => this.readyPods.includes(pod)) || notYet(this.describe());
+    await eventually(`${pods} to be ready`, areReady, 90_000);
   }
 
   /** Describes the pods, for the message of a failed test. */
@@ -95,10 +106,12 @@ export class Kubelet {
       this.#lastError = message;
     };
     while (!this.#isStopped) {
+      await this.certManager.issueMissing();
       const pods = await this.#plane.list<IPod>(this.#namespace, 'pods');
       for (const [uid, { name, child }] of this.#running) {
         if (pods.some(({ metadata }) => metadata!.uid === uid)) continue;
         this.#running.delete(uid);
+        this.#shortNames.delete(uid);
         this.events.push(`${name} deleted`);
         await endProcess(child, 'SIGTERM');
       }
@@ -164,8 +177,22 @@ export class Kubelet {
     running.reportedStatus = JSON.stringify(status);
   }
 
+  /** The pods of a Deployment or Job have random suffixes, so the first of each gets the name of its container. */
+  #nameOf({ metadata, spec }: IPod): string {
+    const { uid, name, ownerReferences } = metadata!;
+    if (ownerReferences![0]!.kind === 'StatefulSet') return name!;
+    const short = spec!.containers[0]!.name;
+    if (![...this.#shortNames.values()].includes(short)) this.#shortNames.set(uid!, short);
+    return this.#shortNames.get(uid!) ?? name!;
+  }
+
+  async #secret(name: string): Promise<Record<string, string>> {
+    const path = `/api/v1/namespaces/${this.#namespace}/secrets/${name}`;
+    return (await this.#plane.call<{ data: Record<string, string> }>('GET', path)).data;
+  }
+
   async #prepare(pod: IPod): Promise<RunningPod> {
-    const [name, container] = [nameOf(pod), pod.spec!.containers[0]!];
+    const [name, container] = [this.#nameOf(pod), pod.spec!.containers[0]!];
     const home = join(this.#plane.directory, this.#namespace, name);
     const paths = new Map([['/opt/ringkeep/', ROOT]]);
     for (const mount of container.volumeMounts ?? []) {
@@ -193,6 +220,16 @@ export class Kubelet {
     };
     for (const { name: variable, value, valueFrom } of container.env ?? [])
       env[variable] = value === undefined ? fields[valueFrom!.fieldRef!.fieldPath] : translate(value);
+    for (const { secretRef } of container.envFrom ?? [])
+      for (const [variable, value] of Object.entries(await this.#secret(secretRef!.name!)))
+        env[variable] ??= Buffer.from(value, 'base64').toString();
+    // For the stand-in for `kubectl exec`, which has a PATH with `ringkeep`.
+    const { PATH: _, ...variables } = env;
+    const lines = Object.entries(variables).map(
+      ([variable, value]) => `export ${variable}=${shellQuote(value!)}\n`,
+    );
+    mkdirSync(home, { recursive: true });
+    writeFileSync(join(home, 'environment'), lines.join(''));
     const commandLine = [...(container.command ?? ENTRY_POINT), ...container.args!].map(translate);
     return {
       pod,
@@ -217,11 +254,10 @@ export class Kubelet {
       const { status } = await this.#plane.call<{ status: { token: string } }>('POST', path, { spec: {} });
       return [['token', status.token]];
     }
-    const { name, items } = source.secret!;
-    const { data } = await this.#plane.call<{ data: Record<string, string> }>(
-      'GET',
-      `${api}/secrets/${name}`,
-    );
+    const { name, items, optional } = source.secret!;
+    const exists = ({ metadata }: ISecret) => metadata!.name === name;
+    if (optional && !(await this.#plane.list<ISecret>(this.#namespace, 'secrets')).some(exists)) return [];
+    const data = await this.#secret(name!);
     return items!.map(({ key, path }) => {
       if (data[key] === undefined) throw new Error(`the secret ${name} has no entry ${key}`);
       return [path, Buffer.from(data[key], 'base64')];

@@ -1,7 +1,7 @@
 /**
  * Runs the fenced examples of a manual page as they are written, with the page's addresses and system paths replaced
  * by loopback addresses and temporary folders.
- * INVARIANT: every block of the page is either run or listed with the reason why it cannot be.
+ * INVARIANT: every block of the page is run, or is listed with the test that runs it or the reason why it cannot be.
  * INVARIANT: an example is refused if it still has another IPv4 address than loopback, or a system path.
  */
 import { spawn } from 'node:child_process';
@@ -17,12 +17,23 @@ import { ROOT } from './user-project.ts';
 /** What a test does with one block, whose text begins with `begins`. */
 export type ExampleStep = { readonly begins: string } & (
   | { run(code: string): Promise<unknown> }
+  | { readonly runBy: string }
   | { readonly cannotRun: string }
 );
+
+/** A command that runs until it is stopped. */
+export interface StartedExample {
+  /** Returns what it has written to stdout and stderr. */
+  output(): string;
+  /** Sends a signal, and resolves when it has exited. */
+  end(signal: NodeJS.Signals): Promise<void>;
+}
 
 /** Maps texts of a page to what replaces them. Where several match, the longest one is used. */
 export type Replacements = Readonly<Record<string, string>>;
 
+/** Only detects a hang. */
+const EXAMPLE_TIMEOUT_MS = 400_000;
 const FENCED_BLOCK = /^( *)(`{3,}|~{3,}).*\n([\s\S]*?)^\1\2$/gm;
 const FOREIGN_ADDRESS = /\b(?!127\.)\d{1,3}(?:\.\d{1,3}){3}\b/;
 const SYSTEM_PATH = /(?<![\w./])\/(?:etc|var|run|dev|opt|srv|usr|mnt)\/[\w./-]*/;
@@ -79,7 +90,7 @@ export class ManualReader extends ShellUser {
   }
 
   /** Starts a command that runs until it is stopped, such as a server. It is killed after the test. */
-  start(command: string, replacements?: Replacements): void {
+  start(command: string, replacements?: Replacements): StartedExample {
     const child = spawn('sh', ['-c', `exec ${this.#localize(command, replacements)}`], {
       cwd: this.home,
       env: this.env,
@@ -91,10 +102,12 @@ export class ManualReader extends ShellUser {
       });
     const exited = once(child, 'exit');
     onTestFailed(() => console.log(`--- ${command}\n${output}`));
-    onTestFinished(async () => {
-      child.kill('SIGKILL');
+    const end = async (signal: NodeJS.Signals): Promise<void> => {
+      child.kill(signal);
       await exited;
-    });
+    };
+    onTestFinished(() => end('SIGKILL'));
+    return { output: () => output, end };
   }
 
   #localize(code: string, more: Replacements = {}): string {
@@ -114,6 +127,7 @@ export class ManualReader extends ShellUser {
       cwd: this.home,
       env: this.env,
       input,
+      timeoutMs: EXAMPLE_TIMEOUT_MS,
     });
     expect(status, `${args.join(' ')}\n${stdout}\n${stderr}`).toBe(0);
     return stdout;

@@ -7,6 +7,7 @@ const PACKAGES = {
   'etcd-client': ['etcdctl'],
   openssl: ['openssl'],
   curl: ['curl'],
+  jq: ['jq'],
   python3: ['python3'],
   strace: ['strace'],
   faketime: ['faketime'],

@@ -86,7 +86,7 @@ monitoring:
 networkPolicies:
   enabled: true
 
-# The Job that replaces outdated routers and nodes after `helm upgrade` and `helm rollback`.
+# The Jobs of `helm upgrade` and `helm rollback`: one refuses to remove undrained nodes, and one replaces outdated pods.
 upgrade:
   enabled: true
   timeoutSeconds: 3600

@@ -95,6 +95,9 @@ A subPath could select one pod's files, but Kubernetes would not update them whe
       {{- range $at, $stem := .stems }}
       - secret:
           name: {{ $given | default (print $.ca "-" $stem) | quote }}
+          {{- if $.optional }}
+          optional: true
+          {{- end }}
           items:
             {{- if not $at }}
             - { key: ca.crt, path: ca.crt }
@@ -109,4 +112,37 @@ A subPath could select one pod's files, but Kubernetes would not update them whe
 - { name: RINGKEEP_CA, value: /etc/ringkeep/certs/ca.crt }
 - { name: RINGKEEP_CERT, value: "/etc/ringkeep/certs/{{ . }}.crt" }
 - { name: RINGKEEP_KEY, value: "/etc/ringkeep/certs/{{ . }}.key" }
+{{- end }}
+
+{{/* The pod template of a hook's Job. It runs `script` of deploy/helm with `args`, as the service account `name`.
+With `optionalSecret`, the pod starts even if the administrator's certificate does not exist yet. */}}
+{{- define "ringkeep.hookPod" -}}
+{{- $values := .root.Values -}}
+metadata:
+  labels:
+    app.kubernetes.io/name: ringkeep-{{ .name }}
+    ringkeep/client: "true"
+spec:
+  restartPolicy: Never
+  # As process 1 it ignores SIGTERM, and it must not go on beside the Job of a later upgrade.
+  terminationGracePeriodSeconds: 1
+  serviceAccountName: {{ .name }}
+  {{- include "ringkeep.podSettings" .root | nindent 2 }}
+  containers:
+    - name: {{ .name }}
+      image: {{ include "ringkeep.image" .root }}
+      command: [node, /opt/ringkeep/deploy/helm/{{ .script }}, /var/run/secrets/kubernetes.io/serviceaccount]
+      args: {{ toJson .args }}
+      env:
+        - { name: RINGKEEP_URL, value: "{{ include "ringkeep.url" .root }}" }
+        {{- if $values.tls.enabled }}
+        {{- include "ringkeep.credentials" "user-admin" | nindent 8 }}
+        {{- end }}
+      {{- include "ringkeep.containerSettings" $values.upgrade | nindent 6 }}
+      {{- if $values.tls.enabled }}
+      volumeMounts:
+        - { name: ringkeep-certs, mountPath: /etc/ringkeep/certs, readOnly: true }
+  volumes:
+    {{- include "ringkeep.certsVolume" (dict "root" .root "ca" "ringkeep" "stems" (list "user-admin") "optional" .optionalSecret) | nindent 4 }}
+  {{- end }}
 {{- end }}

@@ -42,31 +42,5 @@ spec:
   activeDeadlineSeconds: {{ int .Values.upgrade.timeoutSeconds }}
   backoffLimit: 4
   template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: ringkeep-upgrade
-        ringkeep/client: "true"
-    spec:
-      restartPolicy: Never
-      # As process 1 it ignores SIGTERM, and it must not go on beside the Job of a later upgrade.
-      terminationGracePeriodSeconds: 1
-      serviceAccountName: upgrade
-      {{- include "ringkeep.podSettings" . | nindent 6 }}
-      containers:
-        - name: upgrade
-          image: {{ include "ringkeep.image" . }}
-          command: [node, /opt/ringkeep/deploy/helm/roll-pods.mjs, /var/run/secrets/kubernetes.io/serviceaccount]
-          args: {{ toJson $sets }}
-          env:
-            - { name: RINGKEEP_URL, value: "{{ include "ringkeep.url" . }}" }
-            {{- if .Values.tls.enabled }}
-            {{- include "ringkeep.credentials" "user-admin" | nindent 12 }}
-            {{- end }}
-          {{- include "ringkeep.containerSettings" .Values.upgrade | nindent 10 }}
-          {{- if .Values.tls.enabled }}
-          volumeMounts:
-            - { name: ringkeep-certs, mountPath: /etc/ringkeep/certs, readOnly: true }
-      volumes:
-        {{- include "ringkeep.certsVolume" (dict "root" . "ca" "ringkeep" "stems" (list "user-admin")) | nindent 8 }}
-      {{- end }}
+    {{- include "ringkeep.hookPod" (dict "root" . "name" "upgrade" "script" "roll-pods.mjs" "args" $sets) | nindent 4 }}
 {{- end }}

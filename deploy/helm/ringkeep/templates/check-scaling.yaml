@@ -1,0 +1,43 @@
+{{- /* The account is a hook too, because the installed release may lack it. Helm creates hooks in the order of their weights. */}}
+{{- define "ringkeep.checkScalingMetadata" -}}
+metadata:
+  name: check-scaling
+  namespace: {{ (index . 0).Release.Namespace }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-weight: {{ index . 1 | quote }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end }}
+
+{{- if .Values.upgrade.enabled }}
+{{- $sizes := include "ringkeep.sets" . | fromJson }}
+{{- $sets := list "node-a" "node-b" "node-c" "node-d" "node-e" }}
+{{- $args := list }}
+{{- range $sets }}{{ $args = append $args (printf "%s=%d" . (get $sizes . | default 0 | int)) }}{{ end }}
+apiVersion: v1
+kind: ServiceAccount
+{{ include "ringkeep.checkScalingMetadata" (list . 0) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "ringkeep.checkScalingMetadata" (list . 0) }}
+rules:
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: {{ toJson $sets }} }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+{{ include "ringkeep.checkScalingMetadata" (list . 1) }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: check-scaling }
+subjects:
+  - { kind: ServiceAccount, name: check-scaling, namespace: {{ .Release.Namespace }} }
+---
+# Refuses a change that would remove nodes which are not drained. After a refusal, the Job and its log stay.
+apiVersion: batch/v1
+kind: Job
+{{ include "ringkeep.checkScalingMetadata" (list . 2) }}
+spec:
+  activeDeadlineSeconds: 600
+  backoffLimit: 0
+  template:
+    {{- include "ringkeep.hookPod" (dict "root" . "name" "check-scaling" "script" "check-scaling.mjs" "args" $args "optionalSecret" true) | nindent 4 }}
+{{- end }}
