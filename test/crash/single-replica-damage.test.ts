@@ -8,6 +8,7 @@ import { recover } from '../../src/node/wal/recovery.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits, makeValues } from '../support/damage.ts';
+import { commandsOf, followPage, ManualReader } from '../support/manual-examples.ts';
 import { ClusterProcess, eventually, startCluster } from '../support/processes.ts';
 
 const SHORT_LOG = ['checkpoint', 'wal-retention', 'wal-segment'].flatMap((name) => [
@@ -96,6 +97,38 @@ it('serves what is whole, names the rest, never calls it absent, and gives it up
   expect(await db.get(HIT)).toBeUndefined();
   expect(await db.put(HIT, 'anew', { ifAbsent: true })).toMatchObject({ applied: true });
   expect(await run('damage')).toMatchObject({ status: 0 });
+});
+
+it('runs the examples of docs/DAMAGE.md', { timeout: 400_000 }, async () => {
+  const { db, node, flip, router } = await setUp(SHORT_LOG);
+  const reader = new ManualReader();
+  reader.env.RINGKEEP_URL = `ringkeep://${router}`;
+  await followPage('docs/DAMAGE.md', [
+    {
+      begins: 'ringkeep damage\n',
+      run: async (code) => expect(await reader.shell(code)).toMatch(/no damage/i),
+    },
+    {
+      begins: 'ringkeep damage    ',
+      async run(code) {
+        await node.kill('SIGTERM');
+        await flip();
+        await node.start();
+        await expect(db.get(HIT)).rejects.toMatchObject({ code: 'DAMAGED' });
+        const [list, giveUp] = commandsOf(code);
+        await expect(reader.shell(list!)).rejects.toThrow('after "bulk-');
+        // This cluster has only partition 0.
+        await reader.terminal(giveUp!.replace('7', '0'), ['y']);
+        expect(await db.get(HIT)).toBeUndefined();
+      },
+    },
+    {
+      begins: 'ringkeep chaos',
+      async run(code) {
+        expect(await new ManualReader().shell(code)).toContain('damage');
+      },
+    },
+  ]);
 });
 
 it('names what an acknowledged batch has written, if it cannot be decided again', async () => {
