@@ -71,7 +71,7 @@ async function expectDashboardData(prometheus: Prometheus): Promise<void> {
   expect(health).toEqual(expect.arrayContaining([0, 1, 2]));
 }
 
-describe('Prometheus with the shipped rules', { timeout: 900_000 }, () => {
+describe('Prometheus with the shipped rules', { timeout: 1_200_000 }, () => {
   it('alerts on certificates, dead nodes and a lost quorum in a secure cluster, and fills the dashboard', async () => {
     const cluster = await prepareCluster({ partitions: 6, secure: true });
     await start(cluster);

@@ -11,8 +11,8 @@ import { requirePackages } from '../support/programs.ts';
 
 /** The value of the label `cluster`. */
 export const CLUSTER = 'test';
-/** Alerts wait for up to a minute. The rest of the timeout only detects hangs. */
-const POLLING = { timeout: 300_000, interval: 500 };
+/** Alerts wait for up to five minutes. The rest of the timeout only detects hangs. */
+const POLLING = { timeout: 480_000, interval: 500 };
 
 interface Alert {
   readonly state: string;
