@@ -204,9 +204,10 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
     expect(
       await hosts.on(DB1, 'systemd-analyze verify /etc/systemd/system/ringkeep-*.service 2>&1'),
     ).not.toContain('ringkeep');
+    // A test host does not reap the children that a stopped setup script leaves behind.
     const users = await hosts.on(
       DB1,
-      "ps -eo user:20,comm | awk '$2 ~ /^(node|etcd|MainThread)/ { print $1 }' | sort",
+      "ps -eo user:20,comm,stat | awk '$2 ~ /^(node|etcd|MainThread)/ && $NF !~ /^Z/ { print $1 }' | sort",
     );
     expect(users.trim().split('\n')).toEqual(
       ['backup', 'etcd', 'gateway', 'node', 'router'].map((role) => `ringkeep-${role}`),
