@@ -86,14 +86,19 @@ describe('containers of deploy/compose.yaml', () => {
       expect(State.Running).toBe(true);
     }
     const script =
-      "const { readFileSync, statSync, writeFileSync } = require('node:fs');" +
+      "const { readFileSync, readlinkSync, statSync, writeFileSync } = require('node:fs');" +
       'let wrote = true; try { writeFileSync("/opt/ringkeep/x", ""); } catch { wrote = false; }' +
       "const first = readFileSync('/proc/1/status', 'utf8');" +
-      'console.log(JSON.stringify({ uid: /^Uid:\\s+(\\d+)/m.exec(first)[1], name: /^Name:\\s+(.*)$/m.exec(first)[1],' +
+      'console.log(JSON.stringify({ uid: /^Uid:\\s+(\\d+)/m.exec(first)[1], program: readlinkSync("/proc/1/exe"),' +
       " mode: (statSync('/var/lib/ringkeep').mode & 0o777).toString(8), wrote }));";
     const { status, output } = await cluster.container('n1').run('node', '-e', script);
     expect(status, output).toBe(0);
-    expect(JSON.parse(output)).toEqual({ uid: '10001', name: 'node', mode: '750', wrote: false });
+    expect(JSON.parse(output)).toEqual({
+      uid: '10001',
+      program: '/usr/local/bin/node',
+      mode: '750',
+      wrote: false,
+    });
   });
 
   it('has the command line inside', async () => {

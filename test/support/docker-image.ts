@@ -81,7 +81,8 @@ function layOutBase(root: string): void {
 
 /** Sends a folder as a tar file to `take`. */
 async function asTar<T>(folder: string, consume: (tar: Readable) => Promise<T>): Promise<T> {
-  const tar = spawn('tar', ['--owner=0', '--group=0', '-C', folder, '-c', '.'], {
+  // Without the names of owners, the files are the same as those that `docker build` sends, so both share the cache.
+  const tar = spawn('tar', ['--owner=0', '--group=0', '--numeric-owner', '-C', folder, '-c', '.'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   return consume(tar.stdout);
@@ -163,9 +164,9 @@ async function ensureBase(engine: Engine, image: string): Promise<string> {
   }
 }
 
-/** Copies what Dockerfile.dockerignore lets through into `folder`. */
+/** Copies what .dockerignore lets through into `folder`. */
 function layOutContext(folder: string): void {
-  const lines = readFileSync(join(ROOT, `${DOCKERFILE}.dockerignore`), 'utf8').split('\n');
+  const lines = readFileSync(join(ROOT, '.dockerignore'), 'utf8').split('\n');
   const tests = lines.includes('**/*.test.ts');
   for (const line of lines) {
     if (!line.startsWith('!')) continue;
