@@ -1,11 +1,9 @@
 /** Likely mistakes on the command line are told before anything is started. */
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
-import { afterEach, expect, it, vi } from 'vitest';
-import { rowsFor } from './commands.ts';
+import { expect, it } from 'vitest';
+import { runCommand } from '../../test/support/command.ts';
 import { addNodeCommand } from './services/commands.ts';
-
-afterEach(() => void vi.restoreAllMocks());
 
 it.each([
   [['chaos', '--html', 'absent/report.html'], 'there is no directory absent'],
@@ -14,12 +12,10 @@ it.each([
   [['check-history', 'absent.jsonl'], 'ENOENT there is no file absent.jsonl'],
   [['check-history', '-', '--html', 'absent/report.html'], 'there is no directory absent'],
 ])('refuses %j', async (args, text) => {
-  const written = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  const [program, done] = [new Command(), vi.fn()];
-  for (const { load } of rowsFor(args)) await (await load())(program, done);
-  await program.parseAsync(args, { from: 'user' });
-  expect(written.mock.calls).toEqual([[expect.stringContaining(text)]]);
-  expect(done).toHaveBeenCalledWith(2);
+  // The exit status of errors is state of the process, which other tests' commands change in a shared one.
+  const { status, stderr } = await runCommand(args);
+  expect(stderr.trimEnd().split('\n')).toEqual([expect.stringContaining(text)]);
+  expect(status).toBe(2);
 });
 
 it('takes the URL of a cluster for --router', () => {
