@@ -1,10 +1,9 @@
 /** Runs the examples of docs/DEPLOYING.md with Docker and Docker Compose, on free ports. */
-import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { getContainerRuntimeClient } from 'testcontainers';
 import { expect, it, onTestFinished } from 'vitest';
 import { readCompose } from '../support/compose.ts';
-import { buildImage, ensureEtcd } from '../support/docker-image.ts';
+import { ensureEtcd, provideBase } from '../support/docker-image.ts';
 import { soon } from '../support/in-process-cluster.ts';
 import { commandsOf, followPage, ManualReader } from '../support/manual-examples.ts';
 import { freePort } from '../support/processes.ts';
@@ -15,7 +14,7 @@ import './use-engine.ts';
 it('runs the examples of docs/DEPLOYING.md', { timeout: 1_200_000 }, async () => {
   requirePackages('docker-compose');
   const { dockerode } = (await getContainerRuntimeClient()).container;
-  await buildImage(dockerode, 'ringkeep:test');
+  await provideBase(dockerode);
   onTestFinished(
     await ensureEtcd(
       dockerode,
@@ -27,10 +26,10 @@ it('runs the examples of docs/DEPLOYING.md', { timeout: 1_200_000 }, async () =>
     // Compose is installed as a program of its own, and the engine of the tests has no default network for builds.
     'docker compose': 'docker-compose',
     'docker build': `cd '${ROOT}' && docker build --network host`,
+    'deploy/': join(ROOT, 'deploy/'),
     ':7400': `:${first}`,
     ':7410': `:${second}`,
   });
-  symlinkSync(join(ROOT, 'deploy'), join(reader.home, 'deploy'));
   Object.assign(reader.env, {
     DOCKER_HOST: process.env.DOCKER_HOST,
     COMPOSE_PROJECT_NAME: `ringkeep-manual-${process.pid}`,

@@ -177,12 +177,17 @@ function layOutContext(folder: string): void {
   }
 }
 
-/** Builds deploy/Dockerfile as `tag`. Rejects with the end of the build's output. */
-export async function buildImage(engine: Engine, tag: string): Promise<void> {
+/** Pulls or makes the base image that deploy/Dockerfile names. */
+export async function provideBase(engine: Engine): Promise<void> {
   const text = readFileSync(join(ROOT, DOCKERFILE), 'utf8');
   const base = /^ARG BASE=(\S+)$/m.exec(text)?.[1];
   if (base === undefined) throw new Error(`${DOCKERFILE} names no base image`);
   console.log(`base image ${base}: ${await ensureBase(engine, base)}`);
+}
+
+/** Builds deploy/Dockerfile as `tag`. Rejects with the end of the build's output. */
+export async function buildImage(engine: Engine, tag: string): Promise<void> {
+  await provideBase(engine);
   const context = mkdtempSync(join(tmpdir(), 'ringkeep-context-'));
   try {
     layOutContext(context);
