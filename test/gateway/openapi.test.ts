@@ -13,6 +13,8 @@ import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 
 /** `npm run test:all` sets a fresh seed, and has time for more requests. */
 const SCALE = process.env.RINGKEEP_SEED === undefined ? 1 : 8;
+/** Only detects a hang, so it grows with the number of requests. */
+const LIMIT = { timeout: 180_000 * SCALE };
 
 /** Checks responses against the document. A field that the document does not name is an error too. */
 class ResponseChecker {
@@ -136,7 +138,7 @@ async function fuzz(
   return neverSucceeded;
 }
 
-it('answers as documented in an open cluster', async () => {
+it('answers as documented in an open cluster', LIMIT, async () => {
   const cluster = await openCluster({ partitions: 4 });
   const [gateway, db] = [await openGateway(cluster.url), cluster.connect()];
   const fillPath: PathFiller = (template) => fillWithExisting(gateway, db, template);
@@ -145,7 +147,7 @@ it('answers as documented in an open cluster', async () => {
   expect(neverSucceeded.filter((path) => !/^\/v1\/(login|logout|whoami|playground)/.test(path))).toEqual([]);
 });
 
-it('answers as documented in a secure cluster, whoever asks', async () => {
+it('answers as documented in a secure cluster, whoever asks', LIMIT, async () => {
   const cluster = await SecureCluster.start();
   await issue(cluster.certs, { role: 'gateway', name: 'gateway', hosts: LOOPBACK });
   const gateway = await openGateway(cluster.url('r1'), { certs: cluster.certs }, cluster.ca);
