@@ -106,7 +106,7 @@ it('runs the examples of docs/DAMAGE.md', { timeout: 400_000 }, async () => {
   await followPage('docs/DAMAGE.md', [
     {
       begins: 'ringkeep damage\n',
-      run: async (code) => expect(await reader.shell(code)).toMatch(/no damage/i),
+      run: async (code) => expect(await reader.shell(code)).toBe('No node reports damage.\n'),
     },
     {
       begins: 'ringkeep damage    ',
