@@ -3,11 +3,12 @@
  * INVARIANT: A key is created once, and is removed only when its role leaves its host.
  * INVARIANT: Every certificate that a retired process ever had for etcd is on etcd's revocation list.
  */
-import { createHash, randomBytes, X509Certificate } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { basename, join } from 'node:path';
 import { ADMIN } from '../../common/access/index.ts';
+import { keyFingerprint } from '../../common/credentials/index.ts';
 import { type CertificateRole, certificateFiles } from '../../common/disk/certificate-files.ts';
 import { ETCD_MEMBER_NAME, initCa, issue, renew, writeRevocationList } from '../certs/index.ts';
 import { invalidArgument, nullIfMissing, PRIVATE_MODE } from '../shared/index.ts';
@@ -157,11 +158,7 @@ export class Keys {
 
   /** Returns a short text that differs between clusters, and outlasts renewals. */
   fingerprint(): string {
-    const key = new X509Certificate(this.#read('certs', 'ca.crt')).publicKey.export({
-      type: 'spki',
-      format: 'der',
-    });
-    return createHash('sha256').update(key).digest('hex').slice(0, 16);
+    return keyFingerprint(new X509Certificate(this.#read('certs', 'ca.crt'))).slice(0, 16);
   }
 
   #filesOf(holder: Holder, prefix = ''): Record<string, string> {
