@@ -95,7 +95,7 @@ export function queryRouters(
 }
 
 /** The status of a cluster, with the replies from which it was built. */
-export interface ClusterSurvey {
+export interface StatusSurvey {
   /** The command's flags, pinned to the address that sent `reply`. */
   readonly flags: ClusterOptions;
   readonly reply: StatusReply;
@@ -105,7 +105,7 @@ export interface ClusterSurvey {
 }
 
 /** Requests the status of the cluster and of each process. Rejects with RingkeepError if the cluster gives none. */
-export async function surveyCluster(givenFlags: ClusterOptions): Promise<ClusterSurvey> {
+export async function surveyStatus(givenFlags: ClusterOptions): Promise<StatusSurvey> {
   const { connector } = resolveCluster(givenFlags);
   const [address, firstReply] = await callCluster(
     givenFlags,

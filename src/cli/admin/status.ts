@@ -29,7 +29,7 @@ import { saltsTable, summarizeSalts } from './format-salts.ts';
 import { statusText } from './format-status.ts';
 import { summarizeTransactions, transactionLines } from './format-transactions.ts';
 import { requestMoves } from './moves.ts';
-import { fetchMoves, fetchSalts, fetchTransactions, surveyCluster } from './query-processes.ts';
+import { fetchMoves, fetchSalts, fetchTransactions, surveyStatus } from './query-processes.ts';
 
 /** The maximum number of cases of detected damage, and of lost key ranges, that `status` prints per node. */
 const DAMAGE_LINES_MAX = 3;
@@ -59,7 +59,7 @@ interface StatusFlags extends ClusterOptions {
 
 /** Prints the status, and resolves with the cluster's health. Rejects with RingkeepError if nothing answers. */
 async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
-  const { flags, reply, replies, status } = await surveyCluster(givenFlags);
+  const { flags, reply, replies, status } = await surveyStatus(givenFlags);
   const nodes = status.nodes.map((node) => {
     const nodeReply = replies.get(node.id);
     return { ...node, damage: nodeReply === undefined ? null : damageIn(nodeReply) };

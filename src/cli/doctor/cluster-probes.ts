@@ -15,7 +15,7 @@ import {
   type StatusReply,
 } from '../../wire/protocol/index.ts';
 import { isRouterStatus } from '../admin/format-routers.ts';
-import { surveyCluster } from '../admin/query-processes.ts';
+import { surveyStatus } from '../admin/query-processes.ts';
 import { type ClusterOptions, resolveCluster, statsFromStatus } from '../shared/index.ts';
 import type { ClusterObservations } from './cluster-checks.ts';
 import type { Failure, ProcessFacts } from './process-checks.ts';
@@ -87,7 +87,7 @@ async function probePeerAddress(
 /** Observes the cluster that `flags` select. Rejects with RingkeepError if it gives no status. */
 export async function probeCluster(flags: ClusterOptions): Promise<ClusterObservations> {
   const { connector, access } = resolveCluster(flags);
-  const { reply, status } = await surveyCluster(flags);
+  const { reply, status } = await surveyStatus(flags);
   const timeoutMs = flags.connectTimeout ?? Math.min(flags.timeout, CONNECT_TIMEOUT_MS);
   const servername = typeof access.tls === 'object' ? access.tls.servername : undefined;
   const caller = connector.createPollingCaller();
