@@ -62,21 +62,16 @@ async function comparePartition(
   timeoutMs: number,
   keys: readonly string[],
 ): Promise<Difference[]> {
-  try {
-    const { nodes, hashes } = await fetchAlignedHashes(cluster, partition, timeoutMs);
-    const distinct = new Set(hashes.map(({ hash, rows }) => `${hash} of ${rows} rows`));
-    if (distinct.size <= 1) return [];
-    const differing = await findDifferingKeys(cluster, nodes, keys);
-    const text = `the replicas of partition ${partition} differ: ${[...distinct].join(', ')}`;
-    const [first] = differing;
-    if (first === undefined) return [{ key: null, text }];
-    return [
-      { key: first.key, text: `${text}; in ${differing.length} known keys; for this key, ${first.text}` },
-    ];
-  } catch (error) {
-    if (!(error instanceof RingkeepError)) throw error;
-    return [{ key: null, text: error.message }];
-  }
+  const { nodes, hashes } = await fetchAlignedHashes(cluster, partition, timeoutMs);
+  const distinct = new Set(hashes.map(({ hash, rows }) => `${hash} of ${rows} rows`));
+  if (distinct.size <= 1) return [];
+  const differing = await findDifferingKeys(cluster, nodes, keys);
+  const text = `the replicas of partition ${partition} differ: ${[...distinct].join(', ')}`;
+  const [first] = differing;
+  if (first === undefined) return [{ key: null, text }];
+  return [
+    { key: first.key, text: `${text}; in ${differing.length} known keys; for this key, ${first.text}` },
+  ];
 }
 
 /**
@@ -92,7 +87,16 @@ export async function compareReplicas(
   const keysByPartition: string[][] = Array.from({ length: partitions }, () => []);
   for (const key of new Set(keys)) keysByPartition[partitionOf(Buffer.from(key), partitions)]!.push(key);
   const differences: Difference[] = [];
-  for (const [partition, partitionKeys] of keysByPartition.entries())
-    differences.push(...(await comparePartition(cluster, partition, timeoutMs, partitionKeys)));
+  let waitMs = timeoutMs;
+  for (const [partition, partitionKeys] of keysByPartition.entries()) {
+    try {
+      differences.push(...(await comparePartition(cluster, partition, waitMs, partitionKeys)));
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      differences.push({ key: null, text: error.message });
+      // The remaining partitions have had the same time to converge.
+      if (error.code === 'NOT_READY') waitMs = 0;
+    }
+  }
   return differences;
 }

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { Monitor } from './monitor.ts';
 import { Rounds, type RoundsContext } from './rounds.ts';
+import { Supervisor } from './supervision.ts';
 
 /** Runs one round per step. In every round, a write that was acknowledged at `leader` is lost. */
 async function violationsOf(steps: readonly { planned: boolean; failsOver: boolean }[]): Promise<string[]> {
@@ -17,14 +18,16 @@ async function violationsOf(steps: readonly { planned: boolean; failsOver: boole
     const drivers = [{ kind: 'fault', family: 'process', planned, inject }];
     const timing = { idleMs: [0, 0], holdMs: [0, 0] };
     const recovery = { onFault: () => {}, waitUntilHealthy: async () => 0, takeUnexplainedExits: () => [] };
+    const harness = {
+      markExercised: () => {},
+      addViolation: (guarantee: string, key: string | null) => violations.push(`${guarantee} ${key}`),
+    };
     await new Rounds({
       options: { seed: 1, seconds: 600, rounds: 1, mixed: 0, drivers, timing },
       target: { cluster, size: { partitions: 1 }, recovery, heal: () => {} },
-      harness: {
-        markExercised: () => {},
-        addViolation: (guarantee: string, key: string) => violations.push(`${guarantee} ${key}`),
-      },
+      harness,
       monitor,
+      supervisor: new Supervisor(recovery as never, harness),
       leaderAckWrites: { findLost: async () => [`round ${round}`] },
     } as unknown as RoundsContext<never>).run();
   }

@@ -19,13 +19,9 @@ import type { Monitor } from './monitor.ts';
 import { planRounds, type Round } from './plan.ts';
 import type { ChaosOptions } from './run-options.ts';
 import type { ChaosEvent, FaultRecord } from './run-result.ts';
+import { RECOVERY_TIMEOUT_MS, type Supervisor } from './supervision.ts';
 import { type LeaderAckWrites, MinorityProbes, nowUs, type WorkloadHarness } from './workload/index.ts';
 
-/**
- * The cluster must be healthy again within this time after a round's faults are undone, in ms. Otherwise the
- * chaos run reports a violation.
- */
-const RECOVERY_TIMEOUT_MS = 60_000;
 /**
  * How long to wait for evidence of a fault's effect once the fault has been active for its planned duration,
  * in ms. Another fault may block that evidence forever, in which case the fault is reported as unconfirmed.
@@ -84,23 +80,6 @@ async function waitForProof({
 }
 
 /**
- * Runs `act`. If it throws a RingkeepError, records that as a violation of the `recovery` guarantee instead
- * of rethrowing it, so that the chaos run still ends with a verdict.
- */
-export async function reportIfFails(
-  harness: WorkloadHarness,
-  description: string,
-  act: () => Promise<void>,
-): Promise<void> {
-  try {
-    await act();
-  } catch (error) {
-    if (!(error instanceof RingkeepError)) throw error;
-    harness.addViolation('recovery', null, `${description}: ${error.code}: ${error.message}`);
-  }
-}
-
-/**
  * The objects of a chaos run that the class `Rounds` needs in order to inject faults and to check their
  * effects.
  */
@@ -109,6 +88,7 @@ export interface RoundsContext<C extends ChaosCluster> {
   readonly target: Target<C>;
   readonly harness: WorkloadHarness;
   readonly monitor: Monitor;
+  readonly supervisor: Supervisor;
   readonly leaderAckWrites: LeaderAckWrites;
 }
 
@@ -120,6 +100,7 @@ export class Rounds<C extends ChaosCluster> {
   readonly #target: Target<C>;
   readonly #harness: WorkloadHarness;
   readonly #monitor: Monitor;
+  readonly #supervisor: Supervisor;
   readonly #leaderAckWrites: LeaderAckWrites;
   readonly faults: FaultRecord[] = [];
   readonly faultRequirements: FaultRequirements[] = [];
@@ -135,11 +116,12 @@ export class Rounds<C extends ChaosCluster> {
   readonly refusedKeys: string[] = [];
   #injected: InjectedFault[] = [];
 
-  constructor({ options, target, harness, monitor, leaderAckWrites }: RoundsContext<C>) {
+  constructor({ options, target, harness, monitor, supervisor, leaderAckWrites }: RoundsContext<C>) {
     this.#options = options;
     this.#target = target;
     this.#harness = harness;
     this.#monitor = monitor;
+    this.#supervisor = supervisor;
     this.#leaderAckWrites = leaderAckWrites;
   }
 
@@ -169,7 +151,7 @@ export class Rounds<C extends ChaosCluster> {
       if (this.#aborted) return;
       // Every round must start in a healthy cluster, so also recover from any process exit since the last
       // round.
-      if ((await this.#recover('the fault-free phase')) === null) return;
+      if ((await this.#supervisor.recover('the fault-free phase')) === null) return;
       if (!(await this.#runRound(number, round))) return;
     }
   }
@@ -218,13 +200,15 @@ export class Rounds<C extends ChaosCluster> {
     this.#target.recovery.onFault(active.target, driver);
     const isolated = this.#target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
     if (isolated.length === 0) return;
+    // Connect now, because an isolated leader refuses all requests after QUORUM_LOST_MS, even if it has a bug.
+    injected.probes = new MinorityProbes(this.#harness, isolated);
     // Start probing the isolated nodes only once there is evidence that they are cut off, because messages
     // sent before the cut may still arrive.
     const isCut = await active.confirmed.then(
       () => true,
       () => false,
     );
-    if (isCut) injected.probes = new MinorityProbes(this.#harness, isolated);
+    if (isCut) injected.probes.start();
   }
 
   /**
@@ -249,12 +233,13 @@ export class Rounds<C extends ChaosCluster> {
     this.#target.heal();
     const to = nowUs();
     const after = injected.map(({ driver }) => driver.kind).join(', ');
-    const recoveryMs = await this.#recover(after);
+    const recoveryMs = await this.#supervisor.recover(after);
     const scrubbed = recoveryMs === null ? NOT_SCRUBBED : await this.#scrub(injected, after);
     if (recoveryMs !== null)
-      await reportIfFails(this.#harness, 'the check of writes acknowledged at leader', () =>
-        this.#checkLeaderAckWrites(injected),
-      );
+      await this.#supervisor.check({
+        name: 'the check of writes acknowledged at leader',
+        run: () => this.#checkLeaderAckWrites(injected),
+      });
     for (const [at, { driver, active, from }] of injected.entries()) {
       const { proof, problem } = proofs[at]!;
       const fault: FaultRecord = {
@@ -281,25 +266,6 @@ export class Rounds<C extends ChaosCluster> {
   }
 
   /**
-   * Waits until every replica is healthy, and resolves with the time taken, in ms. On timeout, records a
-   * violation and resolves with null.
-   */
-  async #recover(after: string): Promise<number | null> {
-    try {
-      const ms = await this.#target.recovery.waitUntilHealthy(RECOVERY_TIMEOUT_MS);
-      for (const finding of this.#target.recovery.takeUnexplainedExits())
-        this.#harness.addViolation('recovery', null, finding);
-      this.#harness.markExercised('recovery');
-      return ms;
-    } catch (error) {
-      if (!(error instanceof RingkeepError)) throw error;
-      const text = `not recovered ${RECOVERY_TIMEOUT_MS / 1_000} s after ${after}: ${error.message}`;
-      this.#harness.addViolation('recovery', null, text);
-      return null;
-    }
-  }
-
-  /**
    * Undoes a fault. A failure to restart a process is ignored here, because the following wait for a healthy
    * cluster reports it.
    */
@@ -318,11 +284,12 @@ export class Rounds<C extends ChaosCluster> {
   async #scrub(injected: readonly InjectedFault[], after: string): Promise<ScrubResult> {
     if (!injected.some(({ driver }) => driver.destroys === true)) return NOT_SCRUBBED;
     let found = NOT_SCRUBBED;
-    await reportIfFails(this.#harness, `scrub after ${after}`, async () => {
+    const run = async (): Promise<void> => {
       const bad = await this.#target.recovery.scrub();
       const text = bad === 0 ? 'no further damage' : `${bad} bad replicas, which are replaced`;
       found = { bad, text: `; the scrub finds ${text}` };
-    });
+    };
+    await this.#supervisor.check({ name: `scrub after ${after}`, run });
     return found;
   }
 

@@ -12,7 +12,7 @@ import { checkHistory } from '../check/index.ts';
 import type { ChaosCluster, Target } from './cluster/index.ts';
 import { LARGE_VALUE_KEY } from './faults/index.ts';
 import { Monitor } from './monitor.ts';
-import { Rounds, reportIfFails } from './rounds.ts';
+import { Rounds } from './rounds.ts';
 import type { ChaosOptions } from './run-options.ts';
 import type { ChaosRun, FaultRecord } from './run-result.ts';
 import {
@@ -23,6 +23,7 @@ import {
   type Window,
 } from './stats.ts';
 import { hasFailed } from './summary.ts';
+import { Supervisor } from './supervision.ts';
 import {
   AvailabilityProbes,
   Bank,
@@ -61,6 +62,7 @@ class Run<C extends ChaosCluster> {
   readonly target: Target<C>;
   readonly harness: WorkloadHarness;
   readonly monitor: Monitor;
+  readonly supervisor: Supervisor;
   readonly leaderAckWrites = new LeaderAckWrites();
   readonly transactionClients: TransactionClients;
   readonly #transfers: Transfers;
@@ -88,6 +90,7 @@ class Run<C extends ChaosCluster> {
       timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
+    this.supervisor = new Supervisor(target.recovery, this.harness);
     this.transactionClients = new TransactionClients(this.harness);
     this.#transfers = new Transfers(this.harness, this.transactionClients);
     this.workloads = [
@@ -125,17 +128,22 @@ class Run<C extends ChaosCluster> {
     await this.#transfers.openAccounts();
   }
 
+  async #compareReplicas(): Promise<void> {
+    const { problems, uncompared } = await this.target.compare(this.harness.history.map(({ key }) => key));
+    for (const { key, text } of problems) this.harness.addViolation('recovery', key, text);
+    this.uncompared = uncompared;
+  }
+
   async verify(): Promise<void> {
     await this.harness.stop();
-    for (const workload of this.workloads)
-      await reportIfFails(this.harness, workload.name, () => workload.verify(this.harness));
-    await reportIfFails(this.harness, 'the check of rejected flood writes', () => this.#verifyRefused());
-    const keys = this.harness.history.map(({ key }) => key);
-    await reportIfFails(this.harness, 'the comparison of all replicas', async () => {
-      const { problems, uncompared: uncomparedCount } = await this.target.compare(keys);
-      for (const { key, text } of problems) this.harness.addViolation('recovery', key, text);
-      this.uncompared = uncomparedCount;
-    });
+    await this.supervisor.runFinalChecks([
+      ...this.workloads.map((workload) => ({
+        name: workload.name,
+        run: () => workload.verify(this.harness),
+      })),
+      { name: 'the check of rejected flood writes', run: () => this.#verifyRefused() },
+      { name: 'the comparison of all replicas', run: () => this.#compareReplicas() },
+    ]);
   }
 }
 

@@ -2,6 +2,7 @@
  * `ringkeep chaos` as people run it: what it says, what it leaves behind, how it ends. That every fault takes effect is
  * drivers.test.ts, that a broken build is found is mutants.test.ts.
  */
+import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -98,6 +99,24 @@ it('ends in good order when it is interrupted, and leaves no process and no dire
   expect(JSON.parse(output.stdout.trim())).toMatchObject({ verdict: 'held' });
   expect(await processesIn(directory)).toEqual([]);
   await expect(readFile(join(directory, 'n1.log'))).rejects.toThrow('ENOENT');
+});
+
+it('reports and restarts nodes that exit after the last round', { timeout: TIMEOUT_MS }, async () => {
+  const { child, output } = await startChaos('--faults', 'delay', '--rounds', '1');
+  const [started] = eventsOf(output.stderr);
+  const directory = started?.event === 'started' ? started.directory : expect.unreachable(output.stderr);
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+  const quorum = (await processesIn(directory)).filter((line) => / --id n[23] /.test(line));
+  expect(quorum).toHaveLength(2);
+  const ended = once(child, 'close');
+  while (!output.stderr.includes('"event":"over"')) await once(child.stderr!, 'data');
+  for (const line of quorum) process.kill(Number.parseInt(line, 10), 'SIGKILL');
+  expect(await ended, output.stderr).toEqual([1, null]);
+  const { rulings } = JSON.parse(output.stdout) as ChaosSummary;
+  const texts = rulings.find(({ guarantee }) => guarantee === 'recovery')!.breaches.map(({ text }) => text);
+  for (const node of ['n2', 'n3']) expect(texts.join('\n')).toContain(`${node} exited unexpectedly`);
+  expect(texts.join('\n')).not.toMatch(/not recovered|equal applied indexes/);
+  expect(rulings.find(({ guarantee }) => guarantee === 'G1')!.result).toBe('held');
 });
 
 it('ends its processes also when it is killed', { timeout: TIMEOUT_MS }, async () => {

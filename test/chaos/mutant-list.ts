@@ -106,10 +106,19 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
     key: /^seen-\d+-\d+$/,
   },
   recovery: {
-    bug: named('a follower leaves out one entry in a hundred'),
+    // Only inserts are left out. A missing step of a transaction would crash the node before any comparison.
+    bug: {
+      name: 'a follower leaves out one insert in five',
+      edits: [
+        {
+          in: 'Follower.appendEntries',
+          call: 'decodeEntry',
+          to: "index % 5 === 0 && Buffer.from(bytes).includes('insert-') ? { ...$, command: { kind: 'tick' } } : $",
+        },
+      ],
+    },
     faults: 'jitter',
     rounds: 1,
-    // The entries that are left out can be of any workload.
-    key: /./,
+    key: /^insert-\d+$/,
   },
 };

@@ -20,16 +20,17 @@ interface IsolatedNode {
 }
 
 /**
- * Sends requests to nodes that are cut off from a quorum, until `stop` is called. Any successful response
- * before that call violates guarantee G6 (splits).
+ * Sends requests to nodes that are cut off from a quorum, from `start` until `stop`. Any successful response
+ * in that time violates guarantee G6 (splits).
  */
 export class MinorityProbes {
   sentCount = 0;
   readonly #nodes: readonly IsolatedNode[];
   readonly #harness: WorkloadHarness;
   #stopped = false;
-  readonly #task: Promise<void>;
+  #task: Promise<void> | undefined;
 
+  /** Connects to the nodes. */
   constructor(
     harness: WorkloadHarness,
     nodes: readonly { readonly name: string; readonly address: string }[],
@@ -39,6 +40,9 @@ export class MinorityProbes {
       node: name,
       client: new NodeClient(address, harness.nodeClientOptions),
     }));
+  }
+
+  start(): void {
     this.#task = this.#run();
   }
 
