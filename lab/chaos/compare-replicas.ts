@@ -20,7 +20,8 @@ async function fetchAlignedHashes(
   return eventually(
     `equal applied indexes of partition ${partition}`,
     async (notYet) => {
-      const topology = await cluster.topology();
+      const topology = await cluster.topology().catch((error: unknown) => notYet(String(error)));
+      if (topology === null) return null;
       const record = topology.records.find((each) => each.partition === partition);
       const nodes = record?.voters.map(({ node }) => node) ?? [];
       const replies = await Promise.all(
@@ -95,7 +96,7 @@ export async function compareReplicas(
       if (!(error instanceof RingkeepError)) throw error;
       differences.push({ key: null, text: error.message });
       // The remaining partitions have had the same time to converge.
-      if (error.code === 'NOT_READY') waitMs = 0;
+      waitMs = 0;
     }
   }
   return differences;

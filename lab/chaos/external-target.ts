@@ -149,8 +149,8 @@ class ExternalTarget implements Target<ExternalCluster> {
       await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      // Unavailable replicas cannot be compared. Their unavailability has already been reported.
-      return { problems: [], uncompared: this.size.partitions };
+      const text = `the cluster is not healthy at the end: ${error.message}`;
+      return { problems: [{ key: null, text }], uncompared: this.size.partitions };
     }
     return compareAll(this.cluster);
   }
@@ -168,7 +168,7 @@ class ExternalTarget implements Target<ExternalCluster> {
       return '';
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      return `keys of this run are left in the keyspace ${this.keyspace}: ${error.code}: ${error.message}`;
+      return `keys of this run are left in the keyspace ${this.keyspace}: ${error.message}`;
     }
   }
 }

@@ -217,7 +217,8 @@ export class Rounds<C extends ChaosCluster> {
    */
   async #endRound(number: number): Promise<boolean> {
     const injected = this.#injected.splice(0);
-    if (injected.length === 0) return true;
+    // A failed injection may have stopped a process.
+    if (injected.length === 0) return (await this.#supervisor.recover('a skipped fault')) !== null;
     for (const { probes } of injected) {
       await probes?.stop();
       this.minorityProbes += probes?.sentCount ?? 0;

@@ -54,6 +54,14 @@ it('runs the checks in order until one fails, and the rest concurrently', async 
   expect(violations).toEqual(['b: UNAVAILABLE: no quorum']);
 });
 
+it('compares the replicas once the router responds again', async () => {
+  const topology = vi
+    .fn(async () => ({ records: [{ partition: 0, voters: [{ node: 'n1' }] }] }))
+    .mockRejectedValueOnce(new RingkeepError('UNAVAILABLE', 'the router is down'));
+  const cluster = { topology, node: () => ({}), hash: async () => ({ appliedIndex: 1, hash: 'a', rows: 1 }) };
+  expect(await compareReplicas(cluster as never, 1, 10_000)).toEqual([]);
+});
+
 it('waits for an unavailable replica once, and not for each partition', async () => {
   const records = [0, 1, 2].map((partition) => ({ partition, voters: [{ node: 'n1' }] }));
   const hash = (): Promise<never> => Promise.reject(new Error('down'));

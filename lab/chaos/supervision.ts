@@ -33,7 +33,7 @@ export class Supervisor {
       return true;
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      this.#reporter.addViolation('recovery', null, `${name}: ${error.code}: ${error.message}`);
+      this.#reporter.addViolation('recovery', null, `${name}: ${error.message}`);
       return false;
     }
   }

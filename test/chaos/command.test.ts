@@ -2,7 +2,6 @@
  * `ringkeep chaos` as people run it: what it says, what it leaves behind, how it ends. That every fault takes effect is
  * drivers.test.ts, that a broken build is found is mutants.test.ts.
  */
-import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -102,16 +101,16 @@ it('ends in good order when it is interrupted, and leaves no process and no dire
 });
 
 it('reports and restarts nodes that exit after the last round', { timeout: TIMEOUT_MS }, async () => {
-  const { child, output } = await startChaos('--faults', 'delay', '--rounds', '1');
+  const { output, afterFirstRound } = await startChaos('--faults', 'delay', '--rounds', '1');
   const [started] = eventsOf(output.stderr);
   const directory = started?.event === 'started' ? started.directory : expect.unreachable(output.stderr);
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const quorum = (await processesIn(directory)).filter((line) => / --id n[23] /.test(line));
   expect(quorum).toHaveLength(2);
-  const ended = once(child, 'close');
-  while (!output.stderr.includes('"event":"over"')) await once(child.stderr!, 'data');
-  for (const line of quorum) process.kill(Number.parseInt(line, 10), 'SIGKILL');
-  expect(await ended, output.stderr).toEqual([1, null]);
+  const status = await afterFirstRound(() => {
+    for (const line of quorum) process.kill(Number.parseInt(line, 10), 'SIGKILL');
+  });
+  expect(status, output.stderr).toBe(1);
   const { rulings } = JSON.parse(output.stdout) as ChaosSummary;
   const texts = rulings.find(({ guarantee }) => guarantee === 'recovery')!.breaches.map(({ text }) => text);
   for (const node of ['n2', 'n3']) expect(texts.join('\n')).toContain(`${node} exited unexpectedly`);

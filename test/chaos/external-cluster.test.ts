@@ -179,6 +179,16 @@ describe('a cluster of others', () => {
     await client.close();
   });
 
+  it('is ruled broken if a node dies after the last round', { timeout: TIMEOUT_MS }, async () => {
+    const cluster = await startCluster({ partitions: 4 });
+    const args = ['--url', cluster.url, '--faults', 'pause', '--rounds', '1'];
+    const { output, afterFirstRound } = await startChaos(...args);
+    expect(await afterFirstRound(() => cluster.node('n2').kill()), output.stderr).toBe(1);
+    const { rulings } = JSON.parse(output.stdout) as ChaosSummary;
+    const { breaches } = rulings.find(({ guarantee }) => guarantee === 'recovery')!;
+    expect(breaches.map(({ text }) => text).join('\n')).toContain('the cluster is not healthy at the end');
+  });
+
   it('is worked on through the router alone where its nodes are not reached', {
     timeout: TIMEOUT_MS,
   }, async () => {

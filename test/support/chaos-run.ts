@@ -21,6 +21,8 @@ export interface BackgroundRun {
   readonly child: ChildProcess;
   /** What it has written so far. */
   readonly output: { stdout: string; stderr: string };
+  /** Calls `act` as soon as the first round is over. Resolves with the exit status of the run. */
+  afterFirstRound(act: () => unknown): Promise<number | null>;
   /** Sends a signal; resolves with the exit status, null if the signal has ended it. */
   end(signal: NodeJS.Signals): Promise<number | null>;
 }
@@ -45,5 +47,11 @@ export async function startChaos(...args: string[]): Promise<BackgroundRun> {
     const [status] = (await ended) as [number | null];
     return status;
   };
-  return { child, output, end };
+  const afterFirstRound = async (act: () => unknown): Promise<number | null> => {
+    const closed = once(child, 'close');
+    while (!output.stderr.includes('"event":"over"')) await once(child.stderr, 'data');
+    await act();
+    return (await closed)[0] as number | null;
+  };
+  return { child, output, afterFirstRound, end };
 }
