@@ -65,7 +65,9 @@ describe('search', () => {
   describe.each(Object.entries(RECIPES))('on small histories (%s)', (_, recipe) => {
     it('agrees with trying every order, and proves what it calls legal', () => {
       const seen = { ok: 0, illegal: 0 };
-      for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {
+      const hasSeenEnough = (): boolean => COUNT <= 100 || Math.min(seen.ok, seen.illegal) > COUNT / 20;
+      // Damage rarely makes a history with expiry illegal, so some ranges of seeds need more histories.
+      for (let seed = FIRST_SEED; seed < FIRST_SEED + (hasSeenEnough() ? COUNT : 2 * COUNT); seed++) {
         const random = createRandom(seed);
         const legal = makeHistory(random, recipe);
         const events = seed % 2 === 0 ? legal : damage(random, legal, recipe.values);
@@ -85,7 +87,7 @@ describe('search', () => {
         }
         seen[expected]++;
       }
-      if (COUNT > 100) expect(Math.min(seen.ok, seen.illegal)).toBeGreaterThan(COUNT / 20);
+      expect(hasSeenEnough(), JSON.stringify(seen)).toBe(true);
     });
   });
 });
