@@ -50,7 +50,8 @@ function withOwnPrefix() {
   const cwd = mkdtempSync(join(tmpdir(), 'ringkeep-global-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }), INSTALL_MS);
   const prefix = join(cwd, 'prefix');
-  const env = { ...process.env, npm_config_prefer_offline: 'true' };
+  // `npm run --silent` passes its log level on, which would hide npm's error messages.
+  const env = { ...process.env, npm_config_prefer_offline: 'true', npm_config_loglevel: 'notice' };
   return {
     install: (command: string) =>
       runProgram('sh', ['-c', `${command} --prefix '${prefix}'`], { cwd, env, timeoutMs: INSTALL_MS }),
