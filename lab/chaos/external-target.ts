@@ -11,19 +11,18 @@ import { badReplicas, type PartitionScrub } from '#src/wire/protocol/index.ts';
 import {
   type ClusterSize,
   type Comparison,
+  type Difference,
   type ExternalCluster,
   type ExternalMember,
   eventually,
   type Recovery,
   type Target,
 } from './cluster/index.ts';
+import { RECOVERY_TIMEOUT_MS } from './supervision.ts';
 import { emptyKeyspace } from './workload/index.ts';
 
-/**
- * How long to wait for a healthy cluster, in ms. If the wait times out at the start of the chaos run, no
- * fault is injected. If it times out at the end, the replicas are not compared.
- */
-const HEALTHY_TIMEOUT_MS = 15_000;
+/** How long to wait for a healthy cluster at the start, in ms. If the wait times out, no fault is injected. */
+const START_TIMEOUT_MS = 15_000;
 /** The time limit for comparing replicas, in ms. The cluster may hold a lot of other users' data. */
 const COMPARE_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
@@ -132,7 +131,7 @@ class ExternalTarget implements Target<ExternalCluster> {
 
   async start(): Promise<void> {
     try {
-      await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
+      await this.recovery.waitUntilHealthy(START_TIMEOUT_MS);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       const text = `the cluster is not healthy, so no fault was injected: ${error.message}`;
@@ -145,14 +144,22 @@ class ExternalTarget implements Target<ExternalCluster> {
   heal(): void {}
 
   async compare(): Promise<Comparison> {
+    const before = await this.#findHealthProblems();
+    if (before.length > 0) return { problems: before, uncompared: this.size.partitions };
+    const { problems, uncompared } = await compareAll(this.cluster);
+    // Only a health check reveals a process that has exited or was restarted during the scrub.
+    return { problems: [...problems, ...(await this.#findHealthProblems())], uncompared };
+  }
+
+  /** Waits until the cluster is healthy. Resolves with the reason if it is not healthy in time. */
+  async #findHealthProblems(): Promise<Difference[]> {
     try {
-      await this.recovery.waitUntilHealthy(HEALTHY_TIMEOUT_MS);
+      await this.recovery.waitUntilHealthy(RECOVERY_TIMEOUT_MS);
+      return [];
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      const text = `the cluster is not healthy at the end: ${error.message}`;
-      return { problems: [{ key: null, text }], uncompared: this.size.partitions };
+      return [{ key: null, text: `the cluster is not healthy at the end: ${error.message}` }];
     }
-    return compareAll(this.cluster);
   }
 
   tearDown(): Promise<string> {

@@ -1,5 +1,6 @@
-/** Which rounds are checked for guarantee G7 (planned changes lose no write). */
-import { expect, it } from 'vitest';
+/** Which rounds are checked for guarantee G7 (planned changes lose no write), and the recovery after a skipped fault. */
+import { expect, it, vi } from 'vitest';
+import { RingkeepError } from '#src/common/errors.ts';
 import { Monitor } from './monitor.ts';
 import { Rounds, type RoundsContext } from './rounds.ts';
 import { Supervisor } from './supervision.ts';
@@ -44,4 +45,30 @@ it('does not excuse a loss with the failover of an earlier round', async () => {
     { planned: true, failsOver: false },
   ];
   expect(await violationsOf(steps)).toEqual(['G7 round 1']);
+});
+
+it('reports a cluster that does not recover from a failed injection in the last round', async () => {
+  let isDown = false;
+  const inject = async () => {
+    isDown = true;
+    throw new RingkeepError('NOT_READY', 'n1 did not start again');
+  };
+  const waitUntilHealthy = async () => {
+    if (isDown) throw new RingkeepError('NOT_READY', 'n1 is dead');
+    return 0;
+  };
+  const recovery = { onFault: () => {}, waitUntilHealthy, takeUnexplainedExits: () => [] };
+  const harness = { markExercised: () => {}, addViolation: vi.fn() };
+  const drivers = [{ kind: 'fault', family: 'process', inject }];
+  const timing = { idleMs: [0, 0], holdMs: [0, 0] };
+  const rounds = new Rounds({
+    options: { seed: 1, seconds: 600, rounds: 1, mixed: 0, drivers, timing },
+    target: { cluster: { nodes: [] }, size: { partitions: 1 }, recovery },
+    supervisor: new Supervisor(recovery as never, harness),
+  } as unknown as RoundsContext<never>);
+  await rounds.run();
+  expect(rounds.skipped).toEqual({ fault: 1 });
+  expect(harness.addViolation.mock.calls).toEqual([
+    ['recovery', null, 'not recovered 60 s after a skipped fault: NOT_READY: n1 is dead'],
+  ]);
 });
