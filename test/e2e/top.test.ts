@@ -22,13 +22,18 @@ async function openTop(url: string, variables = '') {
     await tmux('kill-server');
     rmSync(folder, { recursive: true });
   });
-  const type = (line: string) => tmux('send-keys', '-l', line, ';', 'send-keys', 'Enter');
   const shows = (pattern: RegExp, ...flags: string[]) =>
     eventually(`a screen that matches ${pattern}`, async (missing) => {
       const screen = await tmux('capture-pane', '-p', '-J', ...flags);
       return pattern.test(screen) ? screen : missing(screen);
     });
-  await tmux('new-session', '-d', '-x', '80', '-y', '24', '-c', folder, 'HISTFILE= bash --norc --noediting');
+  const type = async (line: string) => {
+    // A line that is typed before the prompt appears would have its output on the prompt's line.
+    await shows(/prompt>\s*$/);
+    await tmux('send-keys', '-l', line, ';', 'send-keys', 'Enter');
+  };
+  const shell = "HISTFILE= PS1='prompt> ' bash --norc --noediting";
+  await tmux('new-session', '-d', '-x', '80', '-y', '24', '-c', folder, shell);
   const program = [process.execPath, join(ROOT, 'bin/ringkeep.js')].map(shellQuote).join(' ');
   const top = `${variables} sh -c 'echo $$ > pid; exec "$@"' - ${program} top --interval 200ms --url ${url}`;
   await type(`unset NO_COLOR FORCE_COLOR; stty -g > before; echo EARLIER""OUTPUT; ${top}`);
