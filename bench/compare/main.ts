@@ -41,11 +41,8 @@ interface Flags {
 }
 
 const ALL: readonly SystemUnderTest[] = [etcdSystem, redisSystem, ringkeepSystem];
-/**
- * The settings of `--smoke`: a run that checks that everything works and is too short to measure speed. It has no
- * warm-up, because on a busy machine the operations of a warm-up can outlast the window, and none would be measured.
- */
-const SMOKE: CompareOptions = { rounds: 1, seconds: 1, warmUpSeconds: 0, records: 1_000 };
+/** The settings of `--smoke`: a run that checks that everything works and is too short to measure speed. */
+const SMOKE: CompareOptions = { rounds: 1, seconds: 1, warmUpSeconds: 0.2, records: 1_000 };
 const MINUTES_MAX = 30;
 
 const command = new Command()

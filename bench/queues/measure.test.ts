@@ -1,5 +1,4 @@
 /** The bookkeeping and the arithmetic of the queues study, on a queue in memory. */
-import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Channel } from './broker.ts';
 import { summarizePace } from './depth.ts';
@@ -69,14 +68,6 @@ it('counts only the messages that are handled during the window', async () => {
   expect(values.messages).toBeGreaterThan(0);
   expect(values.messages).toBeLessThan(sent);
   expect(values.throughput).toBeLessThanOrEqual((values.messages! * 1_000) / (WINDOW.durationMs - 2));
-});
-
-it('extends a window in which no message is handled', async () => {
-  const channel = createChannel();
-  const ready = delay(200);
-  const send: Channel['send'] = (...args) => ready.then(() => channel.send(...args));
-  const { values } = await measureThroughput({ ...channel, send }, LOAD, WINDOW);
-  expect(values.throughput).toBeGreaterThan(0);
 });
 
 it('fails if a handled message stays in the queue, or lacks its write', async () => {

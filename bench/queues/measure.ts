@@ -6,8 +6,6 @@ import type { Measurement } from '../study/index.ts';
 import type { Channel } from './broker.ts';
 import { type Senders, Traffic } from './traffic.ts';
 
-const POLL_MS = 10;
-
 /** The length of a measurement. */
 export interface Window {
   readonly warmUpMs: number;
@@ -35,8 +33,6 @@ export async function measureThroughput(
     await delay(warmUpMs);
     const from = sample();
     await delay(durationMs);
-    // On a busy machine, a short window can end before any message has been handled.
-    while (isRunning && sample().handled === from.handled) await delay(POLL_MS);
     const { at, handled } = sample();
     isRunning = false;
     return {
@@ -44,9 +40,7 @@ export async function measureThroughput(
       messages: handled - from.handled,
     };
   };
-  const [values] = await Promise.all([measure(), traffic.sendWhile(load, () => isRunning)]).finally(() => {
-    isRunning = false;
-  });
+  const [values] = await Promise.all([measure(), traffic.sendWhile(load, () => isRunning)]);
   await traffic.drain();
   await worker.close();
   await traffic.verify();
