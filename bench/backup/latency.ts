@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseSegmentName } from '#src/backup/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { BackgroundTask } from '../experiment.ts';
-import { percentileMs } from '../load/histogram.ts';
+import { measuredLatencyOf } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { spreadOf } from '../report/spread.ts';
 import {
@@ -51,7 +51,8 @@ const METRICS: readonly Metric[] = [
 async function measurePuts(testbed: Testbed, background: BackgroundTask | null): Promise<Measurement> {
   const { all, failures, throughput } = await testbed.run(SIZE, 1, { rate: PUTS_PER_SECOND }, background);
   if (failures.length > 0) throw new RingkeepError('UNAVAILABLE', `a put failed with ${failures[0]!.code}`);
-  return { values: { throughput, p50Ms: percentileMs(all, 50), p99Ms: percentileMs(all, 99) } };
+  const { p50: p50Ms, p99: p99Ms } = measuredLatencyOf(all);
+  return { values: { throughput, p50Ms, p99Ms } };
 }
 
 /** Returns the age of the archive's end. It reads file names, because asking the cluster would add load. */

@@ -75,6 +75,20 @@ describe('createDocument', () => {
     expect(text).toMatch(/idle CPU, % of a core +not measured/);
   });
 
+  it('leaves a stalled round out of the latencies, counts its throughput, and warns of it', () => {
+    const stall = { count: 0, throughput: 0, mean: null, p50: null, p99: null };
+    const withStalls = (...rounds: number[]) => {
+      const measured = measureAll()
+        .filter(({ system, name }) => system === 'ringkeep' && name === 'put_1')
+        .map((one) => (rounds.includes(one.round) ? { ...one, figures: { ...one.figures, ...stall } } : one));
+      return createDocument({ measured, idle: [], failures: [] }, PACE, ENVIRONMENT);
+    };
+    const { medians, warnings } = withStalls(2);
+    expect(medians).toMatchObject([{ throughput: { min: 0 }, p99: { min: 1 / 9, max: 1 / 3 } }]);
+    expect(warnings[0]).toContain('ringkeep put_1 in round 2 has no latency');
+    expect(formatDocument(withStalls(1, 2, 3))).toMatch(/^ringkeep put_1 +0 +– +– +– +0$/m);
+  });
+
   it('judges the idle cluster by the median of the rounds that have it', () => {
     const of = (...percents: number[]) => {
       const idle = percents.map((cpuPercent, at) => ({ round: at + 2, cpuPercent }));

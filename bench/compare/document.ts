@@ -4,7 +4,7 @@
  * Latencies are in ms.
  */
 
-import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
+import { formatSpread, type Spread, spreadIfAny, spreadOf } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
 import { machineWarnings } from '../report/warnings.ts';
 import type { Environment, Machine } from '../servers/machine.ts';
@@ -68,9 +68,10 @@ export interface MedianSummary {
   readonly system: SystemName;
   readonly name: string;
   readonly throughput: Spread;
-  readonly mean: Spread;
-  readonly p50: Spread;
-  readonly p99: Spread;
+  /** The latencies cover the rounds in which an operation succeeded, and are null if there was no such round. */
+  readonly mean: Spread | null;
+  readonly p50: Spread | null;
+  readonly p99: Spread | null;
   /** Total errors of all rounds. Null if the load generator does not report errors. */
   readonly errors: number | null;
 }
@@ -112,15 +113,13 @@ function mediansOf(measured: readonly RoundResult[]): MedianSummary[] {
     MEASUREMENTS[system].flatMap(({ name }) => {
       const results = measured.filter((item) => item.system === system && item.name === name);
       if (results.length === 0) return [];
-      const spreadBy = (pick: (item: MeasurementResult) => number) =>
-        spreadOf(results.map((item) => pick(item.figures)));
+      const latency = (key: 'mean' | 'p50' | 'p99') =>
+        spreadIfAny(results.map(({ figures }) => figures[key]));
       const errors = results.map((item) => item.figures.errors);
       return {
         ...{ system, name },
-        throughput: spreadBy(({ throughput }) => throughput),
-        mean: spreadBy(({ mean }) => mean),
-        p50: spreadBy(({ p50 }) => p50),
-        p99: spreadBy(({ p99 }) => p99),
+        throughput: spreadOf(results.map(({ figures }) => figures.throughput)),
+        ...{ mean: latency('mean'), p50: latency('p50'), p99: latency('p99') },
         errors: errors.every((item) => item !== null) ? errors.reduce((sum, item) => sum + item, 0) : null,
       };
     }),
@@ -134,6 +133,9 @@ function warningsOf(measured: readonly RoundResult[], environment: CompareEnviro
     const rate = MEASUREMENTS[system].find((item) => item.name === name)?.rate ?? null;
     return [
       ...(failed > 0 ? [`${label} had ${failed} errors, which do not count towards its throughput`] : []),
+      ...(figures.p50 === null
+        ? [`${label} has no latency, because no operation of its measured period succeeded`]
+        : []),
       ...(rate !== null && figures.throughput < ACHIEVED_MIN * rate
         ? [`${label} achieved only ${figures.throughput.toFixed(0)} of ${rate} operations per second`]
         : []),

@@ -35,7 +35,10 @@ export interface Comparison {
 /** Formats the result of a measurement as one line of progress output. */
 function formatResult({ throughput, p50, p99, errors }: MeasurementResult): string {
   const failed = errors === null || errors === 0 ? '' : `, ${errors} errors`;
-  const latency = `p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms`;
+  const latency =
+    p50 === null || p99 === null
+      ? 'no latency measured'
+      : `p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms`;
   return `${Math.round(throughput)} operations per second, ${latency}${failed}`;
 }
 

@@ -6,7 +6,7 @@
  * per-round ratios.
  */
 import type { DependentWrite } from '../load/messages.ts';
-import { type Spread, spreadOf } from '../report/spread.ts';
+import { type Spread, spreadIfAny } from '../report/spread.ts';
 
 /** The systems, in the order in which the first round starts them. */
 export const SYSTEMS = ['etcd', 'redis', 'ringkeep'] as const;
@@ -44,7 +44,7 @@ export interface DiskUse {
   readonly storeOverLiveData?: number;
 }
 
-/** The result of one measurement. Latencies are in ms and cover successful operations only. */
+/** The result of one measurement. Latencies are in ms, cover successful operations, and are null if there were none. */
 export interface MeasurementResult extends DiskUse {
   /** The number of successful operations in the measured period. */
   readonly count: number;
@@ -53,9 +53,9 @@ export interface MeasurementResult extends DiskUse {
   readonly seconds: number;
   /** Successful operations per second. */
   readonly throughput: number;
-  readonly mean: number;
-  readonly p50: number;
-  readonly p99: number;
+  readonly mean: number | null;
+  readonly p50: number | null;
+  readonly p99: number | null;
 }
 
 /** The result of one measurement of one system in one round. Rounds are numbered from 1. */
@@ -357,10 +357,8 @@ export function computeRatio(
     const [numerator, denominator] = [find(plan.numerator, at + 1), find(plan.denominator, at + 1)];
     return numerator > 0 && denominator > 0 ? numerator / denominator : null;
   });
-  const known = byRound.filter((value) => value !== null);
-  if (known.length === 0) return null;
-  const spread = spreadOf(known);
-  return { ...spread, byRound, met: isMet(plan, spread.median) };
+  const spread = spreadIfAny(byRound);
+  return spread === null ? null : { ...spread, byRound, met: isMet(plan, spread.median) };
 }
 
 /** The options of a comparison: the number of rounds, the durations and the number of records. */

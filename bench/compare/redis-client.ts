@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { createConnection, type Socket } from 'node:net';
 import { assert } from '#src/common/errors.ts';
 import { createRandom } from '#src/common/random.ts';
-import { createHistogram, latencyOf, recordMs } from '../load/histogram.ts';
+import { createHistogram, measuredLatencyOf, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { type MeasurementResult, VALUE_BYTES } from './measurements.ts';
 import { encodeCommand, isWritten, type Reply, RespParser } from './resp.ts';
@@ -152,6 +152,6 @@ export async function measureSetWait(
     for (const connection of connections) connection.close();
   }
   const seconds = durationMs / 1_000;
-  const { mean, p50, p99 } = latencyOf(histogram);
+  const { mean, p50, p99 } = measuredLatencyOf(histogram);
   return { count, errors, seconds, throughput: count / seconds, mean, p50, p99 };
 }

@@ -9,7 +9,7 @@ import { isRouter } from '#src/cli/up/routers.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type BackgroundTask, createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
-import { latencyOf } from '../load/histogram.ts';
+import { measuredLatencyOf } from '../load/histogram.ts';
 import { SILENT } from '../progress.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
 import { measureIdle } from '../servers/idle.ts';
@@ -122,7 +122,7 @@ class Ringkeep implements RunningSystem {
   async #run(settings: Settings, background: BackgroundTask | null = null): Promise<MeasurementResult> {
     const { steps } = await runExperiment(settings, SILENT, this.#context.stopped, this.#clients, background);
     const { counts, elapsedMs, throughput, all } = steps[0]!.runs[0]!;
-    const { mean, p50, p99 } = latencyOf(all);
+    const { mean, p50, p99 } = measuredLatencyOf(all);
     return {
       count: counts.succeeded - counts.late,
       errors: counts.failed + counts.abandoned,

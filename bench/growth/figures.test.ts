@@ -45,5 +45,7 @@ describe('the figures of a run', () => {
     expect(computeRunStats(run(1_000, []))).toMatchObject({ serverCpuUs: null, nodeRssAnonBytes: null });
     const nothing = computeRunStats(run(0, [sample('n1', 0, 50, null)]));
     expect(nothing).toMatchObject({ serverCpuUs: null, clientCpuUs: null, nodeRssAnonBytes: null });
+    const stalled = computeRunStats({ ...run(0, []), all: createHistogram() });
+    expect(stalled).toMatchObject({ p50Ms: null, p99Ms: null });
   });
 });

@@ -2,7 +2,7 @@
  * Computes the statistics that the growth study reports for one benchmark run: CPU cost, latency and peak
  * node memory. All functions are pure.
  */
-import { latencyOf } from '../load/histogram.ts';
+import { measuredLatencyOf } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
 import type { ServerSample } from '../servers/sample.ts';
 
@@ -13,8 +13,8 @@ import type { ServerSample } from '../servers/sample.ts';
 export interface RunStats {
   /** Successful operations per second. */
   readonly throughput: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
+  readonly p50Ms: number | null;
+  readonly p99Ms: number | null;
   readonly errors: number;
   /** CPU µs per operation, summed over all nodes and the router. `clientCpuUs` sums the client processes. */
   readonly serverCpuUs: number | null;
@@ -79,7 +79,7 @@ export function serversCpuPercent(samples: readonly ServerSample[]): number | nu
 
 /** Computes throughput, latency, CPU cost and peak memory from a run. */
 export function computeRunStats({ throughput, all, counts, clients, servers }: RunResult): RunStats {
-  const { p50: p50Ms, p99: p99Ms } = latencyOf(all);
+  const { p50: p50Ms, p99: p99Ms } = measuredLatencyOf(all);
   const perOperation = (percent: number | null) =>
     percent === null || throughput === 0 ? null : (percent * US_PER_PERCENT) / throughput;
   const memory = servers.filter(isNode).flatMap(({ rssAnonBytes }) => rssAnonBytes ?? []);

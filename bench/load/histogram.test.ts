@@ -6,6 +6,7 @@ import {
   curveOf,
   encodeHistogram,
   latencyOf,
+  measuredLatencyOf,
   mergeHistograms,
   percentileFile,
   recordMs,
@@ -39,6 +40,13 @@ describe('histograms', () => {
     expect(p50).toBeCloseTo(1.234, 2);
     expect(max / 3_600_000).toBeCloseTo(1, 2);
     expect(latencyOf(createHistogram())).toMatchObject({ count: 0, mean: 0, p99: 0, max: 0 });
+  });
+
+  it('have no measured latency if they are empty', () => {
+    const { count, ...statistics } = measuredLatencyOf(createHistogram());
+    expect(count).toBe(0);
+    expect(new Set(Object.values(statistics))).toEqual(new Set([null]));
+    expect(measuredLatencyOf(histogramOf([1, 2]))).toEqual(latencyOf(histogramOf([1, 2])));
   });
 
   it('have a curve that rises, and a file that the plotter reads', () => {

@@ -79,6 +79,17 @@ export function latencyOf(histogram: Histogram): Latency {
   };
 }
 
+/** Like `Latency`, but the percentiles and the mean are null if nothing was recorded. */
+export type MeasuredLatency = Pick<Latency, 'count'> & {
+  readonly [Statistic in Exclude<keyof Latency, 'count'>]: number | null;
+};
+
+/** Like `latencyOf`, for results that are summarized over rounds, where a stall must not count as a latency of 0. */
+export function measuredLatencyOf(histogram: Histogram): MeasuredLatency {
+  if (histogram.totalCount > 0) return latencyOf(histogram);
+  return { count: 0, mean: null, p50: null, p90: null, p99: null, p999: null, p9999: null, max: null };
+}
+
 /**
  * Returns the percentile curve as [percentile, ms] points. The curve ends at the highest percentile that the
  * number of recorded values can resolve, such as p99.9 for 1,000 values.

@@ -33,3 +33,8 @@ it('takes percentiles over all windows of a phase, and reports failed operations
   expect(notes).toEqual(['2 READ: TIMEOUT, unknown']);
   expect(curves).toMatchObject([{ name: 'growing' }]);
 });
+
+it('reports no latency for a phase in which no operation succeeded', () => {
+  const { values } = combineWindows('growing', [{ ...window(12), all: createHistogram() }]);
+  expect(values).toMatchObject({ p50Ms: null, p99Ms: null, p999Ms: null, maxMs: null });
+});

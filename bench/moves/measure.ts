@@ -11,7 +11,7 @@ import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { MovesSummary } from '#src/wire/protocol/index.ts';
-import { curveOf, latencyOf, percentileMs } from '../load/histogram.ts';
+import { curveOf, measuredLatencyOf, percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { findKnee, nextRate, type SweepPlan, type SweepPoint } from '../report/knee.ts';
 import { errorsOf, mergeRuns } from '../report/merge.ts';
@@ -86,7 +86,7 @@ export function sizeOf({ records, valueBytes, partitions }: MovesOptions): Size 
  */
 export function combineWindows(name: string, windows: readonly RunResult[]): Measurement {
   const { throughput, all } = mergeRuns(windows);
-  const { p50: p50Ms, p99: p99Ms, p999: p999Ms, max: maxMs } = latencyOf(all);
+  const { p50: p50Ms, p99: p99Ms, p999: p999Ms, max: maxMs } = measuredLatencyOf(all);
   const { errors, failures } = errorsOf(windows);
   return {
     values: { windows: windows.length, throughput, p50Ms, p99Ms, p999Ms, maxMs, errors },

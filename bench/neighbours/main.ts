@@ -14,7 +14,7 @@ import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createConnector } from '#src/wire/dial/index.ts';
 import { Clients } from '../load/clients.ts';
-import { percentileMs } from '../load/histogram.ts';
+import { measuredLatencyOf } from '../load/histogram.ts';
 import { decimal } from '../options.ts';
 import type { RunResult } from '../report/run-result.ts';
 import { changeAccess, createUser } from '../servers/user.ts';
@@ -140,8 +140,8 @@ async function measure(setup: Setup, neighbour: Neighbour): Promise<Measurement>
     testbed.run(SIZE, PUT_SHARE, { mode: 'routed', rate: MEASURED_USER_RATE }).then(requireNoFailures),
     runNeighbour(setup, neighbour),
   ]);
-  const latency = { p50Ms: percentileMs(all, 50), p99Ms: percentileMs(all, 99) };
-  return { ...other, values: { ...other.values, ...latency } };
+  const { p50: p50Ms, p99: p99Ms } = measuredLatencyOf(all);
+  return { ...other, values: { ...other.values, p50Ms, p99Ms } };
 }
 
 const command = new Command()

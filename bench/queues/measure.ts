@@ -1,6 +1,6 @@
 /** Measures one window of throughput or latency on a new queue. Senders and the worker run in this process. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { createHistogram, latencyOf, recordMs } from '../load/histogram.ts';
+import { createHistogram, measuredLatencyOf, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import type { Measurement } from '../study/index.ts';
 import type { Channel } from './broker.ts';
@@ -83,6 +83,6 @@ export async function measureLatency(
   await runFor(durationMs);
   await worker.close();
   await traffic.verify();
-  const { count, p50, p99 } = latencyOf(latency);
+  const { count, p50, p99 } = measuredLatencyOf(latency);
   return traffic.report({ p50Ms: p50, p99Ms: p99, messages: count });
 }

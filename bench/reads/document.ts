@@ -95,6 +95,10 @@ export function createDocument(
 
 const percent = (share: number) => `${(100 * share).toFixed(0)} %`;
 
+function formatLatency(ms: number | null): string {
+  return ms === null ? '–' : formatNumber(ms);
+}
+
 function formatGap(ms: number): string {
   return ms < GAP_MS_MIN ? `<${GAP_MS_MIN}` : formatNumber(ms);
 }
@@ -181,7 +185,7 @@ export function pendingLines({
  */
 export function formatVerdict({ of, p99Ms, gapMs, met }: Verdict): string {
   const rest = of === 'paused' ? 'no writes before the pause' : 'other keys written until the pause';
-  const measuredText = `p99 ${formatNumber(p99Ms)} ms, longest gap ${formatGap(gapMs)} ms`;
+  const measuredText = `p99 ${formatLatency(p99Ms)} ms, longest gap ${formatGap(gapMs)} ms`;
   const bounds = `limits ${PAUSED_LEADER_LIMITS.p99MsMax} ms and ${PAUSED_LEADER_LIMITS.gapMsMax} ms`;
   return `quorum reads of keys without a pending write, leader paused, ${rest}: ${measuredText}; ${bounds}: ${met ? 'met' : 'not met'}`;
 }
@@ -200,7 +204,7 @@ export function formatProgress(item: RoundResult | PendingReads | null): string 
   if (item === null) return row(['condition', ...COLUMNS]);
   const isPending = 'others' in item;
   const { throughput, p50Ms, p99Ms, p999Ms, gapMs, errors } = isPending ? item.others : item.figures;
-  const values = [throughput, p50Ms, p99Ms, p999Ms].map(formatNumber);
+  const values = [formatNumber(throughput), ...[p50Ms, p99Ms, p999Ms].map(formatLatency)];
   const [condition, level] = isPending ? ['pending', 'quorum'] : [item.condition, item.level];
   return row([condition, level, ...values, formatGap(gapMs), `${errors}`]);
 }

@@ -119,6 +119,15 @@ describe('judge', () => {
     ]);
     expect(checkRequirements([], null)).toEqual([]);
   });
+
+  it('does not count a round without a successful read as a latency of 0', () => {
+    const counts = { started: 0, succeeded: 0, failed: 0, abandoned: 0, backlog: 0, late: 0, absent: 0 };
+    const run = { throughput: 0, all: createHistogram(), counts, gaps: new Map() };
+    const stalled = computeReadStats(run, { from: 0, to: 100 });
+    expect(checkRequirements(cells(stalled), null)).toMatchObject([{ p99Ms: null, met: false }]);
+    const rounds = [measured(1, {}, stalled), measured(2, {}, { p99Ms: 80 })];
+    expect(checkRequirements(cellsOf(rounds, ['quorum']), null)).toMatchObject([{ p99Ms: 80, met: false }]);
+  });
 });
 
 describe('describeCondition', () => {

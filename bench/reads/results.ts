@@ -6,22 +6,22 @@
  */
 import type { ReadLevel } from '#src/client/index.ts';
 import { type Gap, longestGapMs } from '../load/gaps.ts';
-import { curveOf, type Histogram, latencyOf, mergeHistograms } from '../load/histogram.ts';
+import { curveOf, type Histogram, measuredLatencyOf, mergeHistograms } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
-import { type Spread, spreadOf } from '../report/spread.ts';
+import { type Spread, spreadIfAny, spreadOf } from '../report/spread.ts';
 import { CONDITIONS, type Condition, PAUSED_LEADER_LIMITS, WAITED_MS_MIN } from './conditions.ts';
 
 /**
  * The read statistics of one run. Latencies cover successful reads, and are measured from the scheduled start
- * in an open loop or the actual start in a closed loop.
+ * in an open loop or the actual start in a closed loop. They are null if no read succeeded.
  */
 export interface ReadStats {
   /** Successful reads per second. */
   readonly throughput: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  readonly p999Ms: number;
-  readonly maxMs: number;
+  readonly p50Ms: number | null;
+  readonly p99Ms: number | null;
+  readonly p999Ms: number | null;
+  readonly maxMs: number | null;
   /** The longest period without a successful read. Periods below 50 ms are reported as 0. */
   readonly gapMs: number;
   readonly errors: number;
@@ -68,10 +68,10 @@ export interface ConditionSummary {
   readonly level: ReadLevel;
   readonly condition: Condition;
   readonly throughput: Spread;
-  readonly p50Ms: Spread;
-  readonly p99Ms: Spread;
-  readonly p999Ms: Spread;
-  readonly maxMs: Spread;
+  readonly p50Ms: Spread | null;
+  readonly p99Ms: Spread | null;
+  readonly p999Ms: Spread | null;
+  readonly maxMs: Spread | null;
   readonly gapMs: Spread;
   /** The total number of errors in all rounds. */
   readonly errors: number;
@@ -112,7 +112,7 @@ export interface PendingSummary {
  */
 export interface Verdict {
   readonly of: 'paused' | 'pending';
-  readonly p99Ms: number;
+  readonly p99Ms: number | null;
   readonly gapMs: number;
   readonly met: boolean;
 }
@@ -129,21 +129,17 @@ export function computeReadStats(
   },
   run: { readonly from: number; readonly to: number },
 ): ReadStats {
-  const { p50: p50Ms, p99: p99Ms, p999: p999Ms, max: maxMs } = latencyOf(all);
+  const { p50: p50Ms, p99: p99Ms, p999: p999Ms, max: maxMs } = measuredLatencyOf(all);
   const gapMs = longestGapMs(gaps, run);
   return { throughput, p50Ms, p99Ms, p999Ms, maxMs, gapMs, errors: counts.failed + counts.abandoned };
 }
 
-function spreadIfAny(values: readonly (number | null)[]): Spread | null {
-  const known = values.filter((value) => value !== null);
-  return known.length === 0 ? null : spreadOf(known);
-}
-
 function summarizeRounds(rounds: readonly ReadStats[]): PendingSummary['others'] {
-  const of = (name: keyof ReadStats) => spreadOf(rounds.map((figures) => figures[name]));
+  const of = (name: keyof ReadStats) => spreadIfAny(rounds.map((figures) => figures[name]));
   return {
-    ...{ throughput: of('throughput'), p50Ms: of('p50Ms'), p99Ms: of('p99Ms'), p999Ms: of('p999Ms') },
-    ...{ maxMs: of('maxMs'), gapMs: of('gapMs') },
+    throughput: spreadOf(rounds.map(({ throughput }) => throughput)),
+    ...{ p50Ms: of('p50Ms'), p99Ms: of('p99Ms'), p999Ms: of('p999Ms'), maxMs: of('maxMs') },
+    gapMs: spreadOf(rounds.map(({ gapMs }) => gapMs)),
     errors: rounds.reduce((sum, { errors }) => sum + errors, 0),
   };
 }
@@ -200,8 +196,9 @@ export function checkRequirements(
   const paused = cells.find(({ level, condition }) => level === 'quorum' && condition === 'paused');
   const verdict = (of: Verdict['of'], figures: PendingSummary['others'] | undefined): Verdict[] => {
     if (figures === undefined) return [];
-    const [p99Ms, gapMs] = [figures.p99Ms.median, figures.gapMs.median];
+    const [p99Ms, gapMs] = [figures.p99Ms?.median ?? null, figures.gapMs.median];
     const met =
+      p99Ms !== null &&
       p99Ms <= PAUSED_LEADER_LIMITS.p99MsMax &&
       gapMs <= PAUSED_LEADER_LIMITS.gapMsMax &&
       figures.errors === 0;

@@ -21,8 +21,18 @@ export function spreadOf(values: readonly number[]): Spread {
   };
 }
 
-/** Formats a summary of several runs as its median, followed by the minimum and maximum if they differ. */
-export function formatSpread({ median, min, max }: Spread, format: (value: number) => string): string {
-  const [middle, lowest, highest] = [median, min, max].map(format);
+/** Returns the spread of the values that are not null, or null if there are none. */
+export function spreadIfAny(values: readonly (number | null)[]): Spread | null {
+  const known = values.filter((value) => value !== null);
+  return known.length === 0 ? null : spreadOf(known);
+}
+
+/**
+ * Formats a summary of several runs as its median, followed by the minimum and maximum if they differ. Returns
+ * a dash if nothing was measured.
+ */
+export function formatSpread(spread: Spread | null, format: (value: number) => string): string {
+  if (spread === null) return '–';
+  const [middle, lowest, highest] = [spread.median, spread.min, spread.max].map(format);
   return lowest === highest ? middle! : `${middle} (${lowest}–${highest})`;
 }

@@ -24,3 +24,7 @@ it('computes the throughput that the busiest node would allow, if its CPU is kno
   expect(valuesOf([1_000, 800], [0, 50]).computedThroughput).toBeCloseTo(1_000 / 0.8, 5);
   expect(valuesOf([1_000, 0]).computedThroughput).toBeNull();
 });
+
+it('reports no latency if no get succeeded', () => {
+  expect(valuesOf([0, 50])).toMatchObject({ p50Ms: null, p99Ms: null, maxMs: null });
+});

@@ -8,7 +8,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { createHistogram, curveOf, latencyOf, recordMs } from '../load/histogram.ts';
+import { createHistogram, curveOf, measuredLatencyOf, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { errorsOf } from '../report/merge.ts';
 import type { RunResult } from '../report/run-result.ts';
@@ -69,7 +69,7 @@ export function variationOf(values: readonly number[]): number {
 
 /** Summarizes one run of gets: throughput, latency, and how evenly the nodes shared the work. */
 export function summarizeWindow(name: string, run: RunResult, byNode: readonly NodeUsage[]): Measurement {
-  const { p50: p50Ms, p99: p99Ms, max: maxMs } = latencyOf(run.all);
+  const { p50: p50Ms, p99: p99Ms, max: maxMs } = measuredLatencyOf(run.all);
   const { errors, failures } = errorsOf([run]);
   const busiestMs = Math.max(0, ...byNode.map(({ cpuMs }) => cpuMs));
   return {
@@ -189,7 +189,7 @@ export class HotKeyLoads {
       await table.put(key, `${at}`);
       recordMs(latency, monotonicMs() - from);
     }
-    const { count: writes, p50: p50Ms, p99: p99Ms } = latencyOf(latency);
+    const { count: writes, p50: p50Ms, p99: p99Ms } = measuredLatencyOf(latency);
     return { values: { writes, p50Ms, p99Ms } };
   }
 }

@@ -14,7 +14,7 @@ function formatDifference(value: number): string {
 }
 
 function formatCell(spread: Spread | undefined, format: (value: number) => string): string {
-  return spread === undefined ? '–' : formatSpread(spread, format);
+  return formatSpread(spread ?? null, format);
 }
 
 function cellsOf({ summary, comparison }: CaseResult, { key, compare }: Metric): string[] {

@@ -35,7 +35,7 @@ describe('the comparison', () => {
     for (const { system, name, p50, p99 } of document.measurements) {
       measured.set(system, [...(measured.get(system) ?? []), name]);
       expect(p50, `${system} ${name}`).toBeGreaterThan(0);
-      expect(p99).toBeGreaterThanOrEqual(p50);
+      expect(p99).toBeGreaterThanOrEqual(p50!);
     }
     const first = ['get_256', 'put_256', 'put_1024'];
     const shared = ['routed_put_256_32_clients', 'routed_put_64_32_clients', 'put_1', 'put_at_2000'];

@@ -45,11 +45,12 @@ describe('the measurement of reads', () => {
     expect(cells.map(({ condition, level }) => [condition, level])).toEqual(expected);
     for (const { level, condition, throughput, p50Ms, p999Ms, stoppedShare, errors } of cells) {
       const what = `${level}, ${condition}`;
-      expect(p999Ms.median, what).toBeGreaterThanOrEqual(p50Ms.median);
+      expect(p999Ms?.median ?? 0, what).toBeGreaterThanOrEqual(p50Ms?.median ?? 0);
       if (condition === 'slow') expect(stoppedShare?.median, what).toBeGreaterThan(0);
       // Without a leader, only these reads may fail; all others go on.
       if (condition === 'paused' && level === 'linearizable') continue;
       expect(throughput.median, what).toBeGreaterThan(0);
+      expect(p50Ms?.median, what).toBeGreaterThan(0);
       expect(errors, what).toBe(0);
     }
     expect(pending).toMatchObject({ errors: 0 });
