@@ -117,7 +117,7 @@ export async function measureLatency(
   });
   const { comparison, summary } = results!.cases[1]!;
   return [
-    { label: 'p99 with / without backup run', limit: 1.5, measured: comparison.p99Ms!.median },
+    { label: 'p99 with / without backup run', limit: 1.5, measured: comparison.p99Ms?.median ?? null },
     { label: 'largest lag of the archive, s', limit: 10, measured: summary.lagSecondsMax!.max },
   ];
 }

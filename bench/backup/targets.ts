@@ -5,14 +5,17 @@ import { textTable } from '../report/table.ts';
 export interface Judged {
   readonly label: string;
   readonly limit: number;
-  readonly measured: number;
+  /** Null if the figure could not be measured. */
+  readonly measured: number | null;
 }
 
 /** Formats a table that says for each target whether it is met. */
 export function formatTargets(judged: readonly Judged[]): string {
   const rows = judged.map(({ label, limit, measured }) => [
     ...[label, `at most ${limit}`],
-    ...[measured.toFixed(2), measured <= limit ? 'met' : 'MISSED'],
+    ...(measured === null
+      ? ['–', 'not measured']
+      : [measured.toFixed(2), measured <= limit ? 'met' : 'MISSED']),
   ]);
   return textTable([['target', 'limit', 'measured', 'result'], ...rows]);
 }

@@ -70,10 +70,12 @@ export function drawRatios({ spread, options }: CompareDocument): string {
       limitOf(required),
       limitOf(goal ?? required),
     ])
+    .filter((value) => value > 0)
     .map(Math.log2);
   const [low, high] = [Math.floor(Math.min(-1, ...exponents)), Math.ceil(Math.max(1, ...exponents))];
+  // A logarithmic axis has no 0, so the ratio of a stalled round is drawn at its left end.
   const xOf = (value: number) =>
-    Math.round(PLOT.left + ((PLOT.right - PLOT.left) * (Math.log2(value) - low)) / (high - low));
+    Math.round(PLOT.left + ((PLOT.right - PLOT.left) * Math.max(0, Math.log2(value) - low)) / (high - low));
   const bottom = PLOT.top + rows.length * ROW_HEIGHT;
   const height = bottom + FOOTER_HEIGHT;
   const stride = Math.ceil((high - low + 1) / TICKS_MAX);

@@ -151,6 +151,15 @@ describe('the chart and the page', () => {
       expect(svg).toContain(mark);
   });
 
+  it('draws a ratio of 0 at the left end of the axis', () => {
+    const stalled = measured.map((one) =>
+      one.system === 'etcd' ? one : { ...one, figures: { ...one.figures, throughput: 0 } },
+    );
+    const svg = drawRatios(createDocument({ measured: stalled, idle: [], failures }, PACE, ENVIRONMENT));
+    expect(svg).toContain('cx="370"');
+    expect(svg).not.toMatch(/NaN|Infinity/);
+  });
+
   it('shows the chart on the page, and escapes error messages', () => {
     const page = renderComparison(document);
     expect(page).toContain(drawRatios(document));

@@ -134,7 +134,7 @@ function warningsOf(measured: readonly RoundResult[], environment: CompareEnviro
     return [
       ...(failed > 0 ? [`${label} had ${failed} errors, which do not count towards its throughput`] : []),
       ...(figures.p50 === null
-        ? [`${label} has no latency, because no operation of its measured period succeeded`]
+        ? [`${label} has no latency, because no operation succeeded in its measured period`]
         : []),
       ...(rate !== null && figures.throughput < ACHIEVED_MIN * rate
         ? [`${label} achieved only ${figures.throughput.toFixed(0)} of ${rate} operations per second`]

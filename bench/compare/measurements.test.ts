@@ -49,6 +49,11 @@ describe('ratioOver', () => {
     expect(computeRatio(PUT, [], 3)).toBeNull();
   });
 
+  it('counts a round in which Ringkeep stalled as a ratio of 0', () => {
+    const result = computeRatio(PUT, puts([0, 100], [0, 100], [300, 100]), 3);
+    expect(result).toMatchObject({ median: 0, byRound: [0, 0, 3], met: false });
+  });
+
   it('takes the percentile that it names', () => {
     const figures = [
       measured(1, 'ringkeep', 'put_1', { p50: 3, p99: 70 }),

@@ -330,7 +330,7 @@ export const RATIOS: readonly RatioPlan[] = [
 
 /** A ratio summarized over all rounds in which both its numerator and its denominator were measured. */
 export interface RatioResult extends Spread {
-  /** The ratio in each round. An entry is null if the numerator or denominator is missing or zero. */
+  /** The ratio in each round. An entry is null if the numerator or denominator is missing, or the denominator is 0. */
   readonly byRound: readonly (number | null)[];
   readonly met: boolean;
 }
@@ -352,10 +352,10 @@ export function computeRatio(
   const find = ({ system, name }: Operand, round: number) =>
     measured.find((item) => item.system === system && item.name === name && item.round === round)?.figures[
       plan.figure
-    ] ?? 0;
+    ] ?? null;
   const byRound = Array.from({ length: rounds }, (_, at) => {
     const [numerator, denominator] = [find(plan.numerator, at + 1), find(plan.denominator, at + 1)];
-    return numerator > 0 && denominator > 0 ? numerator / denominator : null;
+    return numerator === null || denominator === null || denominator === 0 ? null : numerator / denominator;
   });
   const spread = spreadIfAny(byRound);
   return spread === null ? null : { ...spread, byRound, met: isMet(plan, spread.median) };

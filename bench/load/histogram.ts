@@ -79,7 +79,7 @@ export function latencyOf(histogram: Histogram): Latency {
   };
 }
 
-/** Like `Latency`, but the percentiles and the mean are null if nothing was recorded. */
+/** Like `Latency`, but the mean, the percentiles and the maximum are null if nothing was recorded. */
 export type MeasuredLatency = Pick<Latency, 'count'> & {
   readonly [Statistic in Exclude<keyof Latency, 'count'>]: number | null;
 };

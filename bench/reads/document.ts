@@ -185,7 +185,7 @@ export function pendingLines({
  */
 export function formatVerdict({ of, p99Ms, gapMs, met }: Verdict): string {
   const rest = of === 'paused' ? 'no writes before the pause' : 'other keys written until the pause';
-  const measuredText = `p99 ${formatLatency(p99Ms)} ms, longest gap ${formatGap(gapMs)} ms`;
+  const measuredText = `p99 ${p99Ms === null ? 'not measured' : `${formatNumber(p99Ms)} ms`}, longest gap ${formatGap(gapMs)} ms`;
   const bounds = `limits ${PAUSED_LEADER_LIMITS.p99MsMax} ms and ${PAUSED_LEADER_LIMITS.gapMsMax} ms`;
   return `quorum reads of keys without a pending write, leader paused, ${rest}: ${measuredText}; ${bounds}: ${met ? 'met' : 'not met'}`;
 }

@@ -26,5 +26,10 @@ it('computes the throughput that the busiest node would allow, if its CPU is kno
 });
 
 it('reports no latency if no get succeeded', () => {
-  expect(valuesOf([0, 50])).toMatchObject({ p50Ms: null, p99Ms: null, maxMs: null });
+  const stalled = { ...RUN, throughput: 0, all: createHistogram(), counts: { ...RUN.counts, succeeded: 0 } };
+  expect(summarizeWindow('case', stalled, []).values).toMatchObject({
+    p50Ms: null,
+    p99Ms: null,
+    maxMs: null,
+  });
 });

@@ -34,11 +34,26 @@ function tablesOf({ tables, cases }: Section): { head: string[]; rows: string[][
   });
 }
 
-function notesOf({ cases, warnings }: Section): string[] {
+/** Names the metrics that other rounds of a case measured, and a round with these `values` did not. */
+function missingOf(
+  tables: Section['tables'],
+  { summary }: CaseResult,
+  values: Measurement['values'],
+): string[] {
+  const missing = tables
+    .flatMap(({ metrics }) => metrics)
+    .filter(({ key }) => values[key] === null && key in summary);
+  if (missing.length === 0) return [];
+  return [`not measured, and left out of the medians: ${missing.map(({ label }) => label).join(', ')}`];
+}
+
+function notesOf({ tables, cases, warnings }: Section): string[] {
   const rounds = Math.max(0, ...cases.map(({ samples }) => samples.length));
-  const notes = cases.flatMap(({ name, samples }) =>
-    samples.flatMap(({ round, notes = [] }) =>
-      notes.map((note) => `${name}${rounds > 1 ? `, round ${round}` : ''}: ${note}`),
+  const notes = cases.flatMap((result) =>
+    result.samples.flatMap(({ round, values, notes = [] }) =>
+      [...notes, ...missingOf(tables, result, values)].map(
+        (note) => `${result.name}${rounds > 1 ? `, round ${round}` : ''}: ${note}`,
+      ),
     ),
   );
   const legend = rounds > 1 ? [`cells show the median and the range of ${rounds} rounds`] : [];

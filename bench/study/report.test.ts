@@ -89,6 +89,13 @@ describe('formatSection', () => {
     expect(text).not.toContain('p50 ms');
   });
 
+  it('names a round that is left out of a median', () => {
+    const text = formatSection(section(cpu(10, null, 40), cpu(null, null, null)));
+    expect(text.match(/.*not measured.*/g)).toEqual([
+      'open, round 2: not measured, and left out of the medians: CPU',
+    ]);
+  });
+
   it('prints differences, notes, warnings and failures', () => {
     const changes = { warnings: ['busy'], failures: [{ name: 'large', message: 'disk full' }] };
     const secure = { values: { p50: 4.5 }, notes: ['2 timeouts'] };

@@ -3,7 +3,7 @@
  * closed loop in this process, so Ringkeep and etcd have the same load generator.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { createHistogram, latencyOf, recordMs } from '../load/histogram.ts';
+import { createHistogram, measuredLatencyOf, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { describeFailure } from '../load/target.ts';
 import { spreadOf } from '../report/spread.ts';
@@ -61,11 +61,11 @@ async function measureLoop(
     }
   };
   await Promise.all(Array.from({ length: inFlight }, work));
-  const { count, p50, p99 } = latencyOf(latency);
+  const { count, p50: p50Ms, p99: p99Ms } = measuredLatencyOf(latency);
   return {
     values: {
       throughput: (count * 1_000) / durationMs,
-      ...(count > 0 && { p50Ms: p50, p99Ms: p99 }),
+      ...{ p50Ms, p99Ms },
       ...(attempts > 0 && { attempts: attempts / count }),
       errors: [...failures.values()].reduce((sum, failed) => sum + failed, 0),
     },
