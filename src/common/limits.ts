@@ -8,7 +8,7 @@
  * each version adds.
  */
 export const PROTOCOL_MIN = 1;
-export const PROTOCOL_MAX = 7;
+export const PROTOCOL_MAX = 8;
 /** The first protocol version that supports on-demand scrubs. */
 export const SCRUB_PROTOCOL = 2;
 /** The first protocol version that supports salted keys. */

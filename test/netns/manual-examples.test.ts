@@ -269,7 +269,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
         run: (code) => soon(async () => expect(await operator.shell(code)).toContain('n2 may be stopped')),
       },
       {
-        begins: 'ringkeep status --json | jq .protocolGate     # 7',
+        begins: 'ringkeep status --json | jq .protocolGate     # 8',
         run: (code) => soon(async () => expect(await operator.shell(code)).toBe(`${PROTOCOL_MAX}\n`)),
       },
     ]);

@@ -4,6 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { planSettings, readSettings } from '../../src/backup/settings.ts';
 import { issue } from '../../src/cli/certs/index.ts';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { readTopology } from '../../src/node/meta/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { openGateway } from '../support/gateway.ts';
@@ -139,7 +140,7 @@ it('refuses to revoke while a server might ignore it, and names a server that ha
   expect(await outcomeOf(cluster.revoke(A))).toMatch(/^VERSION_MISMATCH.*router r1 has protocol 6/);
   await cluster.kill('r1');
   await cluster.router('r1', { security });
-  await soon(async () => expect((await cluster.status('r1')).topology!.protocolGate).toBe(7));
+  await soon(async () => expect((await cluster.status('r1')).topology!.protocolGate).toBe(PROTOCOL_MAX));
   await cluster.kill('n2');
   expect((await cluster.revoke(cluster.fingerprint('node', 'n2'))).behind).toEqual(['n2']);
 });

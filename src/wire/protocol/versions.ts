@@ -27,6 +27,8 @@
  *         Also Admin.Transactions, Admin.Settle and NodeVitals.old_locks
  *         Also Admin.Backups, and Topology.archives, Append.archived_index and ReplicaReport.lacks_archive_log,
  *         which earlier versions ignore
+ *     8   log entries in which a transaction's write replaces the key's row in the expiry index. Leaders append
+ *         them only once all nodes and the controller speak version 8
  *
  * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
  * (docs/UPGRADES.md).
