@@ -69,6 +69,18 @@ describe('a read of a key whose transaction has committed but not finished', () 
     expect(outcomeOf(page())).toBe('[new]');
   });
 
+  it.each([false, true])(
+    'waits instead of sending an empty page before the locked key (reverse: %s)',
+    (reverse) => {
+      const finish = commitWithoutFinish();
+      const scan = { partition: 1, cursor: Buffer.alloc(0), bytesMax: 10_000, allKeyspaces: false, reverse };
+      const page = scene.scan(1, '', { scan });
+      expect(outcomeOf(page())).toBe('unanswered');
+      finish.release();
+      expect(outcomeOf(page())).toBe('[new]');
+    },
+  );
+
   it('is not served by a voter that lacks the prepare entry', () => {
     const entries = scene.delay(appends(1, 'c'));
     commitWithoutFinish();

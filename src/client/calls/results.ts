@@ -109,8 +109,8 @@ export interface ScanRow {
  */
 export interface ScanPage {
   /**
-   * The rows of this page. May be empty before the last page, if the node read only rows that do not match
-   * the scan.
+   * The rows of this page. A short or empty page need not be the last: it may end before a key that a
+   * transaction has locked.
    */
   readonly rows: ScanRow[];
   /**

@@ -9,7 +9,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { Changes, Reply, Change as WireChange } from '../../wire/protocol/index.ts';
+import {
+  type Changes,
+  keyspaceStart,
+  type Reply,
+  type Change as WireChange,
+} from '../../wire/protocol/index.ts';
 import {
   type AnsweredOperation,
   createSpec,
@@ -175,7 +180,9 @@ export class WatchFeed {
       const position = { index: page.index, skip: 0, cursor: isEnd ? null : keyAfter(row.key) };
       return { change: changeOf(row), initial: true, position };
     });
-    const next = isLastPage || last === undefined ? null : keyAfter(last.key);
+    // A page that ends before a locked key may be short, and from a node of 0.2.0 even empty. Only its cursor
+    // shows where the snapshot continues.
+    const next = isLastPage ? null : page.cursor.subarray(keyspaceStart(this.#options.context.name).length);
     this.#position = { index: page.index, skip: 0, cursor: next };
     return items;
   }

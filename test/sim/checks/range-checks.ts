@@ -89,7 +89,7 @@ export class RangeChecks {
     const isCut = !isLastPage && isWriteLocked(ghost, reverse ? cursor.slice(0, -1) : cursor, page.index);
     const isComplete =
       remaining.filter(isCovered).length === count &&
-      (isLastPage || isCut || (count > 0 && remaining.length > count));
+      (isLastPage || (count > 0 && (isCut || remaining.length > count)));
     const names = page.rows.map(nameOf);
     const isExpected =
       content === 'SCAN_COUNT' || names.every((name, position) => name === expected[position]);

@@ -132,10 +132,20 @@ export class RangeModel {
     if (name !== '') this.views.set(name, index);
     const rows = this.stateAt(partition, index).filter(([key]) => isIn(key, from, to));
     if (reverse) rows.reverse();
-    // The cursor of this model is the last key that was told.
-    const last = Buffer.from(cursor).toString();
-    const left = rows.filter(([key]) => cursor.length === 0 || isAfter(key, last, reverse === true));
-    const selected = left.slice(0, Math.min(rowsMax || 100, 1 + this.random.integer(3)));
+    const isLeft = (key: string): boolean => cursorAt(key).compare(cursor) < 0 === (reverse === true);
+    const left = rows.filter(([key]) => cursor.length === 0 || isLeft(key));
+    let selected = left.slice(0, Math.min(rowsMax || 100, 1 + this.random.integer(3)));
+    const cursorAfter = (key: string): Buffer => cursorAt(reverse ? key : `${key}\0`);
+    let next = left.length > selected.length ? cursorAfter(selected.at(-1)![0]) : NO_BYTES;
+    // Like a node of 0.2.0, the model sends an empty page if a transaction has locked the first key.
+    const locked = view + name === '' && this.random.next() < 0.3 ? left[0]?.[0] : undefined;
+    if (
+      locked !== undefined &&
+      !reverse &&
+      !cursorAt(locked).equals(cursor) &&
+      !Buffer.from(locked).equals(from ?? NO_BYTES)
+    )
+      [selected, next] = [[], cursorAt(locked)];
     const page: Row[] = selected.map(([key, { value, version }]) => ({
       ...{ keyspace: '', key: Buffer.from(key), version, expiresAt: 0 },
       ...(content === 'SCAN_KEYS'
@@ -143,7 +153,6 @@ export class RangeModel {
         : { value: Buffer.from(value), codec: STRING_CODEC }),
     }));
     const isCount = content === 'SCAN_COUNT';
-    const next = left.length > selected.length ? Buffer.from(selected.at(-1)![0]) : NO_BYTES;
     const found = { rows: isCount ? [] : page, count: isCount ? page.length : 0 };
     return { id, end: true, result: 'rows', rows: { ...found, cursor: next, index, view: name } };
   }
@@ -188,8 +197,9 @@ export class RangeModel {
   }
 }
 
-function isAfter(key: string, last: string, reverse: boolean): boolean {
-  return reverse ? nameOf(key) < nameOf(last) : nameOf(key) > nameOf(last);
+/** Returns the cursor of a key of the default keyspace, in the form that nodes use. */
+function cursorAt(key: string): Buffer {
+  return Buffer.from(`\0${key}`);
 }
 
 /** Returns a client of some routers in front of a model, which ends with its test. `script`: what they do instead of asking the model. */

@@ -4,6 +4,7 @@
  * page, salted counters are summed over their sub-counters, without requiring the sum to be linearizable. A
  * read view cannot provide such sums, so it is refused if the keyspace has salted counters in the partition.
  * unlocked-range.ts has the rules for the locks of transactions.
+ * INVARIANT: only the last page of a range is empty. The watches of SDK 0.2.0 end their snapshot at an empty page.
  */
 import { bytesEqual, compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../common/disk/disk.ts';
@@ -40,7 +41,7 @@ import { type KeyRange, rangeOf } from './key-range.ts';
 import { type PageCallback, type PageReader, readKeyspacePage } from './keyspace-pages.ts';
 import type { LeaderContext, SaltedReads } from './leader-context.ts';
 import type { ReadViews, StateView } from './read-views.ts';
-import { cutAtWriteLock, toNameRange } from './unlocked-range.ts';
+import { cutAtWriteLock, type UnlockedRange, whenUnlocked } from './unlocked-range.ts';
 
 /** Returns the byte limit of a scan page: the requested size, clamped to between 1 and SCAN_BYTES_MAX. */
 export function pageBytes(requestedBytes: number): number {
@@ -59,27 +60,27 @@ export function scan(
   const { transactions } = replica.machine;
   if (transactions.locks.size === 0 || operation.keyspacesOnly || operation.backup)
     return scanUnlocked(replica, context, views, handle, request);
-  const again = (): void => scan(replica, context, views, handle, request);
+  const serve = (): void => scanUnlocked(replica, context, views, handle, request);
   if (operation.viewUse === 'VIEW_OPEN') {
-    const keyspace = toNameRange(rangeOf(request.keyspace, { allKeyspaces: operation.allKeyspaces }));
-    const locked = transactions.claims.writerIn([keyspace]);
-    if (locked !== null) return context.transactions.waitForUnlock(handle, locked.holder, again, keyspace);
+    const keyspace = rangeOf(request.keyspace, { allKeyspaces: operation.allKeyspaces });
+    return whenUnlocked(transactions, context, handle, keyspace, serve);
   }
+  const again = (): void => scan(replica, context, views, handle, request);
   const remaining = remainingRange(rangeOf(request.keyspace, operation), operation);
   const cut = cutAtWriteLock(transactions, remaining, operation.reverse === true);
   if (cut !== null && bytesEqual(cut.range.from, cut.range.to))
     context.transactions.waitForUnlock(handle, cut.lock, again);
-  else scanUnlocked(replica, context, views, handle, request, cut?.range);
+  else scanUnlocked(replica, context, views, handle, request, cut ?? undefined);
 }
 
-/** Serves a page from the decided state. If `unlocked` is given, the page does not extend beyond it. */
+/** Serves a page from the decided state. If `cut` is given, the page ends before its locked key. */
 function scanUnlocked(
   replica: Replica,
   context: LeaderContext,
   views: ReadViews,
   handle: RequestHandle,
   request: Request,
-  unlocked?: KeyRange,
+  cut?: UnlockedRange,
 ): void {
   const { host, partition, machine } = replica;
   const { keyspace } = request;
@@ -97,7 +98,7 @@ function scanUnlocked(
       return host.fail(handle, readError(partition, error));
     }
     const state = { replica, view, generation: machine.generation, index: mark.index, keyspace };
-    readRequestedPage(host, state, request, unlocked, (failure, rows) => {
+    readRequestedPage(host, state, request, cut?.range, (failure, rows) => {
       if (!retainsView || rows === null) closeView();
       if (rows === null) return host.fail(handle, failure ?? damagedReadError(partition));
       const done = (): void => {
@@ -105,15 +106,19 @@ function scanUnlocked(
         else if (retainsView) closeView();
         host.reply(handle, { result: 'rows', rows: packIfRequested(request, rows) });
       };
-      const retry = (): void => {
+      const again = (): void => scan(replica, context, views, handle, request);
+      const retry = (next = again): void => {
         if (retainsView) closeView();
         if (!context.leader.isCurrent)
           replica.refuse(handle, 'NOT_LEADER', 'this node is no longer the leader');
-        else if (host.isOpen(handle)) scan(replica, context, views, handle, request);
+        else if (host.isOpen(handle)) next();
       };
       // A counter was salted or unsalted since the view was opened, so the view may hold only part of that
       // counter's value. Read the page again.
       if (machine.salts.revision !== revision) retry();
+      // No row precedes the locked key. Each such wait moves the end of the page past one more key.
+      else if (cut !== undefined && rows.rows.length === 0 && !rows.count)
+        retry(() => whenUnlocked(machine.transactions, context, handle, cut.throughLock, again));
       else if (retainsView || request.scan!.keyspacesOnly || request.scan!.content === 'SCAN_KEYS') done();
       else sumSaltedCounters(replica.machine.salts, context.salting, handle, rows.rows, done, retry);
     });

@@ -4,8 +4,10 @@
  */
 
 import { fromLatin1, keyAfter, toLatin1 } from '../../../common/bytes.ts';
+import type { RequestHandle } from '../host/index.ts';
 import type { Lock, NameRange, TransactionState } from '../state/index.ts';
 import type { KeyRange } from './key-range.ts';
+import type { LeaderContext } from './leader-context.ts';
 
 /** Converts a range of user keys to latin1 strings. */
 export function toNameRange({ from, to }: KeyRange): NameRange {
@@ -15,6 +17,8 @@ export function toNameRange({ from, to }: KeyRange): NameRange {
 /** The beginning of a scanned range that has no write locks, and the lock at which it ends. */
 export interface UnlockedRange {
   readonly range: KeyRange;
+  /** `range` and the locked key. */
+  readonly throughLock: KeyRange;
   readonly lock: Lock;
 }
 
@@ -37,6 +41,25 @@ export function cutAtWriteLock(
   const key = fromLatin1(first);
   return {
     range: reverse ? { from: keyAfter(key), to: range.to } : { from: range.from, to: key },
+    throughLock: reverse ? { from: key, to: range.to } : { from: range.from, to: keyAfter(key) },
     lock: claims.writerOf(first)!,
   };
+}
+
+/**
+ * Calls `resume` at a moment when no key of `range` has a write lock. A request that has waited for long claims
+ * the range, so that new locks cannot starve it.
+ */
+export function whenUnlocked(
+  state: TransactionState,
+  context: LeaderContext,
+  handle: RequestHandle,
+  range: KeyRange,
+  resume: () => void,
+): void {
+  const names = toNameRange(range);
+  const locked = state.claims.writerIn([names]);
+  if (locked === null) return resume();
+  const again = (): void => whenUnlocked(state, context, handle, range, resume);
+  context.transactions.waitForUnlock(handle, locked.holder, again, names);
 }
