@@ -1,14 +1,15 @@
 /** The value log of the real store: its space, views, crashes, full disks and draining. */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DiskError } from '../../src/common/disk/disk.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { OpenFile, StoreFiles } from '../../src/common/tables/index.ts';
 import type { Page, StoreView } from '../../src/node/store/index.ts';
 import { putRecord } from '../../src/node/store/values/format.ts';
-import { ValueLog } from '../../src/node/store/values/index.ts';
+import { Collector, ValueLog } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
+import { collectGarbage } from '../support/garbage.ts';
 import {
   ALL,
   eventually,
@@ -48,25 +49,6 @@ describe('the space of the value log', () => {
     }
     expect(largest).toBeGreaterThan(1.5 * keys * RECORD_BYTES);
     expect(fixture.store.stats().valueLogBytesWritten).toBeLessThan(1.6 * written);
-    expect(await fixture.expectIntact()).toEqual([]);
-  });
-
-  it('pauses writes after a large value while collection is behind', async () => {
-    const fixture = await open({ collectPauseMs: NEVER_MS });
-    await fixture.put(span(0, 64));
-    await fixture.delete(span(0, 64));
-    await fixture.close();
-    // Holds the collector at the end of its second step.
-    let resume = (): void => {};
-    const remove = vi.spyOn(ValueLog.prototype, 'delete');
-    remove.mockResolvedValueOnce().mockImplementationOnce(() => new Promise((resolve) => (resume = resolve)));
-    await fixture.open();
-    await eventually(() => expect(remove).toHaveBeenCalledTimes(2));
-    const startedAt = performance.now();
-    // Three quarters of these 2 MiB are garbage at once.
-    await fixture.put([1, 1, 1, 1], () => randomBytes(512 * 1024));
-    await fixture.delete([0]).finally(resume);
-    expect(performance.now() - startedAt).toBeGreaterThan(190);
     expect(await fixture.expectIntact()).toEqual([]);
   });
 
@@ -127,6 +109,77 @@ describe('the space of the value log', () => {
       expect(fixture.diskBytes()).toBeLessThanOrEqual(192 * RECORD_BYTES + 2 * FILE_BYTES),
     );
     expect(await fixture.expectIntact()).toEqual([]);
+  });
+});
+
+describe('while collection is behind', () => {
+  /** Opens a store that holds only garbage, and holds its collector at the end of its second step until `resume`. */
+  async function openBehind(): Promise<{ fixture: ValueLogFixture; resume(): void }> {
+    const fixture = await open({ collectPauseMs: NEVER_MS });
+    await fixture.put(span(0, 64));
+    await fixture.delete(span(0, 64));
+    await fixture.close();
+    let resume = (): void => {};
+    const remove = vi.spyOn(ValueLog.prototype, 'delete');
+    remove.mockResolvedValueOnce().mockImplementationOnce(() => new Promise((resolve) => (resume = resolve)));
+    await fixture.open();
+    await eventually(() => expect(remove).toHaveBeenCalledTimes(2));
+    onTestFinished(() => resume());
+    return { fixture, resume };
+  }
+
+  it('writers pause after a large value', async () => {
+    const { fixture } = await openBehind();
+    const startedAt = performance.now();
+    // Three quarters of these 2 MiB are garbage at once.
+    await fixture.put([1, 1, 1, 1], () => randomBytes(512 * 1024));
+    await fixture.delete([0]);
+    expect(performance.now() - startedAt).toBeGreaterThan(190);
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('a view does not wait for the pause, which ends when collection has caught up', async () => {
+    const { fixture, resume } = await openBehind();
+    vi.spyOn(Collector.prototype, 'writePauseMs').mockReturnValueOnce(NEVER_MS);
+    const values = new Map(span(0, 3).map((index) => [index, randomBytes(VALUE_BYTES)]));
+    const finished: number[] = [];
+    for (const [index, value] of values) {
+      fixture.store.write([{ key: keyOf(index), value }], () => finished.push(index));
+      const view = await openView(fixture);
+      expectRows(await read(view), new Map([...values].slice(0, index + 1)));
+      view.close();
+    }
+    expect(finished).toEqual([]);
+    resume();
+    await eventually(() => expect(finished).toEqual([0, 1, 2]));
+  });
+
+  it('closing the store ends the pause', async () => {
+    const fixture = await open({ collectPauseMs: NEVER_MS });
+    vi.spyOn(Collector.prototype, 'writePauseMs').mockReturnValue(NEVER_MS);
+    await Promise.all([fixture.put([0]), fixture.close()]);
+    await fixture.open();
+    expect(await fixture.get(0)).toEqual(fixture.model.get(0));
+  });
+});
+
+describe('the write queue', () => {
+  it('does not keep finished batches while later ones wait', async () => {
+    const { store } = await open();
+    const write = (index: number, done: () => void): WeakRef<Buffer> => {
+      const value = Buffer.alloc(1024 * 1024, index);
+      store.write([{ key: keyOf(index), value }], done);
+      return new WeakRef(value);
+    };
+    const values: WeakRef<Buffer>[] = [];
+    const kept = await new Promise<number[]>((resolve) => {
+      const check = (): void => {
+        collectGarbage();
+        resolve(span(0, 6).filter((index) => values[index]!.deref() !== undefined));
+      };
+      for (const index of span(0, 12)) values.push(write(index, index === 8 ? check : () => {}));
+    });
+    expect(kept).toEqual([]);
   });
 });
 

@@ -28,6 +28,7 @@ import {
   toDiskError,
 } from '../../common/disk/leveldb.ts';
 import { assert } from '../../common/errors.ts';
+import { Fifo } from '../../common/fifo.ts';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { manifestName, StoreDamage, StoreFiles } from '../../common/tables/index.ts';
 import {
@@ -46,7 +47,7 @@ import { type InspectionResult, inspectStore } from './inspection.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
-import { Collector, openValueLog, type ValueHost, withoutFileRows } from './values/index.ts';
+import { Collector, openValueLog, type ValueHost, WritePause, withoutFileRows } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View, ViewStats } from './views.ts';
 
@@ -105,6 +106,8 @@ interface WriteJob {
   readonly batch: readonly StoreWrite[];
   readonly bytes: number;
   readonly done: Callback;
+  /** False for the store's own writes, which the value log's garbage collection may be waiting for. */
+  readonly mayPause: boolean;
 }
 
 /**
@@ -124,10 +127,6 @@ interface PendingGet {
  * would be that `sync` also compacts the tables that hold it.
  */
 const KEY_ABOVE_ALL = new Uint8Array(64).fill(255);
-/**
- * The number of finished jobs that may accumulate at the front of the write queue before they are removed.
- */
-const QUEUE_TRIM = 4096;
 /** The maximum number of bytes that `clear` reads to find one batch of keys to delete. */
 const SLICE_BYTES = 4 * 1024 * 1024;
 /**
@@ -225,18 +224,13 @@ export class LevelStore implements Store {
   readonly #database: WriteOnlyLevel;
   readonly #reader: StoreReader;
   readonly #options: LevelStoreOptions;
-  /**
-   * The queued writes and barriers, in call order. A barrier is a callback that runs between two writes.
-   * `#first` is the index of the next item to start.
-   */
-  #queue: (WriteJob | Barrier)[] = [];
-  #first = 0;
+  /** The writes and barriers that have not started, in call order. */
+  readonly #queue = new Fifo<WriteJob | Barrier>();
   #queuedBytes = 0;
   readonly #batchTimes = new BatchTimes();
   #writing = false;
   #pumping = false;
-  /** True while writes wait for the value log's garbage collection, whose own writes go ahead of them. */
-  #isPaused = false;
+  readonly #pause = new WritePause();
   #failure: DiskError | null = null;
   #closing = false;
   #flushing = false;
@@ -306,8 +300,13 @@ export class LevelStore implements Store {
   async #collect(): Promise<void> {
     if (!this.#isWritable()) return;
     const reader = this.#reader;
-    if (await this.#collector.step().catch((error: unknown) => reader.fail(error)))
-      reader.views.enforceCaps();
+    try {
+      if (await this.#collector.step()) reader.views.enforceCaps();
+    } catch (error) {
+      reader.fail(error);
+    } finally {
+      if (!this.#collector.isBehind) this.#pause.cancel();
+    }
   }
 
   /** Writes for the value log. No other write may be running. */
@@ -322,7 +321,7 @@ export class LevelStore implements Store {
 
   write(batch: readonly StoreWrite[], done: Callback): void {
     for (const range of this.#clearing) assertOutside(batch, range);
-    this.#enqueueWrite(batch, done);
+    this.#enqueueWrite(batch, done, true);
   }
 
   get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void {
@@ -418,6 +417,7 @@ export class LevelStore implements Store {
     // from the WAL. The flush fails if an earlier write has failed.
     this.#enqueue(() =>
       this.sync((flushError) => {
+        this.#pause.cancel();
         settle(this.#close(), 'close', (error) => done(error ?? flushError));
       }),
     );
@@ -467,7 +467,7 @@ export class LevelStore implements Store {
     return this.#reader.sizeOf({ from, to });
   }
 
-  #enqueueWrite(batch: readonly StoreWrite[], done: Callback): void {
+  #enqueueWrite(batch: readonly StoreWrite[], done: Callback, mayPause: boolean): void {
     if (this.#closing) {
       queueMicrotask(() => done(closedError()));
       return;
@@ -475,11 +475,15 @@ export class LevelStore implements Store {
     let bytes = 0;
     for (const { key, value } of batch) bytes += key.length + (value === null ? 0 : value.length);
     this.#queuedBytes += bytes;
-    this.#enqueue({ batch, bytes, done });
+    this.#enqueue({ batch, bytes, done, mayPause });
   }
 
-  #enqueue(job: WriteJob | Barrier, position = this.#queue.length): void {
-    this.#queue.splice(position, 0, job);
+  #enqueue(job: WriteJob | Barrier): void {
+    this.#queue.push(job);
+    this.#pumpSoon();
+  }
+
+  #pumpSoon(): void {
     if (this.#writing || this.#pumping) return;
     this.#pumping = true;
     // Start writing in a microtask, so that all batches from the current event loop callback are merged into
@@ -492,22 +496,11 @@ export class LevelStore implements Store {
 
   #pump(): void {
     while (!this.#writing) {
-      const job = this.#queue[this.#first];
-      if (job === undefined) {
-        this.#queue = [];
-        this.#first = 0;
-        return;
-      }
-      if (this.#first >= QUEUE_TRIM) {
-        // Under steady load the queue never empties, so remove the finished jobs from its front.
-        this.#queue.splice(0, this.#first);
-        this.#first = 0;
-      }
+      const job = this.#queue.first;
+      if (job === undefined) return;
       if (typeof job === 'function') {
-        this.#first += 1;
+        this.#queue.shift();
         job();
-      } else if (this.#isPaused) {
-        return;
       } else {
         this.#startWrite();
       }
@@ -521,10 +514,9 @@ export class LevelStore implements Store {
   #startWrite(): void {
     const group: WriteJob[] = [];
     let bytes = 0;
-    for (; this.#first < this.#queue.length; this.#first += 1) {
-      const job = this.#queue[this.#first];
-      if (job === undefined || typeof job === 'function') break;
+    for (let job = this.#queue.first; typeof job === 'object'; job = this.#queue.first) {
       if (group.length > 0 && bytes + job.bytes > this.#options.mergeBytesMax) break;
+      this.#queue.shift();
       group.push(job);
       bytes += job.bytes;
     }
@@ -541,19 +533,15 @@ export class LevelStore implements Store {
       this.#failure ??= error;
       this.#writing = false;
       this.#queuedBytes -= bytes;
-      this.#pause(this.#collector.writePauseMs(values.writtenBytes - appendedBefore));
+      let pauseMs = this.#collector.writePauseMs(values.writtenBytes - appendedBefore);
       this.#pump();
-      for (const job of group) job.done(error);
+      for (const { done, mayPause } of group) {
+        if (mayPause) {
+          this.#pause.add(pauseMs, () => done(error));
+          pauseMs = 0;
+        } else done(error);
+      }
     });
-  }
-
-  #pause(ms: number): void {
-    if (ms === 0) return;
-    this.#isPaused = true;
-    setTimeout(() => {
-      this.#isPaused = false;
-      this.#pump();
-    }, ms);
   }
 
   /** Writes batches atomically, with their large values in the value log. */
@@ -621,7 +609,7 @@ export class LevelStore implements Store {
   #remove(keys: readonly Uint8Array[]): Promise<void> {
     const batch = keys.map((key) => ({ key, value: null }));
     return new Promise((resolve, reject) => {
-      this.#enqueueWrite(batch, (error) => (error === null ? resolve() : reject(error)));
+      this.#enqueueWrite(batch, (error) => (error === null ? resolve() : reject(error)), false);
     });
   }
 
@@ -704,7 +692,8 @@ export class LevelStore implements Store {
             this.#pump();
           });
       };
-      this.#enqueue(run, this.#first);
+      this.#queue.unshift(run);
+      this.#pumpSoon();
     });
   }
 }

@@ -9,6 +9,7 @@
 
 import type { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
+import { Fifo } from '../../../common/fifo.ts';
 import type { Page, PageRange, StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 
 /** One operation in the ordered store queue. */
@@ -40,33 +41,9 @@ export type StoreEffect =
 /** A request to read one value from the store. */
 export type StoreRead = Extract<StoreEffect, { kind: 'get' }>;
 
-/** A queue compacts its array once this many already dequeued elements have accumulated at the front. */
-const COMPACT_THRESHOLD = 4_096;
-
 interface QueuedRead {
   readonly read: StoreRead;
   readonly isWanted: () => boolean;
-}
-
-/** A FIFO queue that avoids shifting the whole array on every removal. */
-class Queue {
-  #items: QueuedRead[] = [];
-  #head = 0;
-
-  push(item: QueuedRead): void {
-    this.#items.push(item);
-  }
-
-  shift(): QueuedRead | undefined {
-    const item = this.#items[this.#head];
-    if (item === undefined) return undefined;
-    this.#head++;
-    if (this.#head === this.#items.length || this.#head >= COMPACT_THRESHOLD) {
-      this.#items = this.#items.slice(this.#head);
-      this.#head = 0;
-    }
-    return item;
-  }
 }
 
 /** Queues store reads in order to limit how many run concurrently. */
@@ -74,8 +51,8 @@ export class StoreReadQueue {
   readonly #concurrencyMax: number;
   readonly #start: (read: StoreRead) => void;
   #running = 0;
-  readonly #urgent = new Queue();
-  readonly #normal = new Queue();
+  readonly #urgent = new Fifo<QueuedRead>();
+  readonly #normal = new Fifo<QueuedRead>();
 
   /** Creates the queue. `start` submits a read to the store. */
   constructor(concurrencyMax: number, start: (read: StoreRead) => void) {

@@ -85,12 +85,15 @@ export class Collector {
     return this.#options.collectPauseMs / (isIdle && this.#unchecked?.length === 0 ? 1 : STEPS_PER_PAUSE);
   }
 
-  /** Returns the time in ms for which writes must pause after they have appended these bytes. It is usually 0. */
+  /** True while writers must be slowed down. That helps only a collection that makes progress. */
+  get isBehind(): boolean {
+    return this.#isCollecting && this.#exceeds(usageOf(this.#log.set.byNumber.values()), SPACE.behind);
+  }
+
+  /** Returns the time in ms for which writers must pause after they have appended these bytes. It is usually 0. */
   writePauseMs(appendedBytes: number): number {
-    // Pausing writes helps only a collection that makes progress.
-    if (!this.#isCollecting || appendedBytes === 0) return 0;
+    if (appendedBytes === 0 || !this.isBehind) return 0;
     const usage = usageOf(this.#log.set.byNumber.values());
-    if (!this.#exceeds(usage, SPACE.behind)) return 0;
     const pauseMs =
       this.#pauseOwedMs + appendedBytes * pauseMsPerByte(usage.bytes / usage.liveBytes - SPACE.behind);
     this.#pauseOwedMs = pauseMs < 1 ? pauseMs : 0;

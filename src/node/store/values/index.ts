@@ -6,3 +6,4 @@ export { resolveRows } from './page-values.ts';
 export { openValueLog } from './repair.ts';
 export type { ValueFile, ValueFileSet } from './value-file.ts';
 export { ValueLog } from './value-log.ts';
+export { WritePause } from './write-pause.ts';
