@@ -42,7 +42,7 @@ import {
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
 import { isValueKey, NodeCore } from './core/index.ts';
 import { decideRollback, Findings } from './damage/index.ts';
-import { type Format, TopologyFile } from './meta/index.ts';
+import { type Format, RENEWAL_FORMAT, TopologyFile, VALUE_LOG_FORMAT } from './meta/index.ts';
 import {
   AccessRelay,
   adminService,
@@ -54,6 +54,7 @@ import {
   DamageService,
   drain,
   FormatUpgrader,
+  formatOfStore,
   NodeDirectory,
   NodeLatency,
   NodeMetrics,
@@ -139,7 +140,9 @@ class NodeShell {
       await this.#directory.open(unrepairable, {
         shouldDeferClear: () => this.#shouldDeferRemovals(),
         onDamage: (damage) => this.#onDamage(damage),
-        maySeparate: (key) => isValueKey(key) && this.#mayUseValueLog(),
+        maySeparate: (key) =>
+          isValueKey(key) && this.#mayStoreUse(limits.VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT),
+        mayStoreHeads: () => this.#mayStoreUse(limits.RENEWAL_PROTOCOL, RENEWAL_FORMAT),
         inlinesValues: this.#protocolMax < limits.VALUE_LOG_PROTOCOL,
       });
       this.#createRunner();
@@ -638,10 +641,9 @@ class NodeShell {
     this.#topologyFile.save(full);
   }
 
-  /** Returns whether the store may use its value log. It may not during the repairs at startup. */
-  #mayUseValueLog(): boolean {
-    const isEnabled = (this.#runner?.core.protocolGate ?? 0) >= limits.VALUE_LOG_PROTOCOL;
-    return isEnabled && this.#formatUpgrader?.permitValueLog() === true;
+  /** Returns whether the store may use a data format that needs this protocol gate. It may not during the repairs at startup. */
+  #mayStoreUse(gate: number, format: number): boolean {
+    return (this.#runner?.core.protocolGate ?? 0) >= gate && this.#formatUpgrader?.permit(format) === true;
   }
 
   #noteStateFormat(partition: number): void {
@@ -661,7 +663,7 @@ class NodeShell {
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
       core.archiveRetention.check((floors) => wal.tailBytes(floors));
       for (const partition of core.replicas.byPartition.keys()) this.#noteStateFormat(partition);
-      this.#formatUpgrader.check(wal, core, this.#directory.store.stats().valueLogFiles > 0);
+      this.#formatUpgrader.check(wal, core, formatOfStore(this.#directory.store.stats()));
     });
     this.#vitals.onSpaceChecked(performance.now(), free);
   }

@@ -4,7 +4,12 @@
  * version. So the gate rises and falls during the run, and one log has entries of both kinds. In seeds with transactions, half of the
  * old processes have the last version without transactions instead.
  */
-import { PROTOCOL_MAX, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import {
+  PROTOCOL_MAX,
+  RENEWAL_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+  UNGATED_PROTOCOL,
+} from '../../src/common/limits.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { NodeRecord } from '../../src/common/topology.ts';
 import { type Entry, isTransactionCommand, keyCommands } from '../../src/node/core/state/entry.ts';
@@ -66,7 +71,12 @@ export class Versions {
   }
 
   /** Checks that a committed entry is of the kind that the gate allows, and demands. */
-  onCommitted(where: string, { command, requestId, checksExpiry }: Entry): void {
+  onCommitted(where: string, { command, requestId, checksExpiry, removesExpiryRows }: Entry): void {
+    if (removesExpiryRows === true)
+      this.world.check(
+        this.highestGate >= RENEWAL_PROTOCOL,
+        () => `protocol gate: ${where} removes expiry rows, but the gate never passed ${this.highestGate}`,
+      );
     if (command.kind === 'archiveSessions')
       this.world.check(
         this.highestGate > UNGATED_PROTOCOL,

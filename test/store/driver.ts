@@ -31,8 +31,8 @@ const config = JSON.parse(process.argv[2]!) as DriverConfig;
 const DRAINS = usesValueLog(config.seed) && config.seed % 2 === 1;
 const { openLevelStore } = (await import(config.storeModule)) as typeof StoreModule;
 
-/** Opens the store. With `drains`, it moves the values of its value log back into LevelDB. */
-function open(drains = false): Promise<StoreModule.LevelStore> {
+/** Opens the store. With `drains`, it moves the values of its value log back into LevelDB, and with `merges` it merges heads. */
+function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
   const { root, seed } = config;
   const disk = {
     listSync: (path: string) => readdirSync(join(root, path)),
@@ -46,6 +46,8 @@ function open(drains = false): Promise<StoreModule.LevelStore> {
   const values = {
     maySeparate: () => usesValueLog(seed) && !drains,
     inlinesValues: drains,
+    mayStoreHeads: () => !drains && !merges,
+    mergesHeads: merges,
     valueLogBytesMin: 250,
     valueFileBytesMin: 256 << 10,
     collectPauseMs: 2,
@@ -108,6 +110,7 @@ class Driver {
         'no file of the value log was collected; write more megabytes',
       );
     if (DRAINS) await this.#drain();
+    else if (usesValueLog(config.seed)) await this.#mergeHeads();
     await this.#close();
   }
 
@@ -119,9 +122,17 @@ class Driver {
     await this.#checkEverything();
   }
 
-  async #reopen(drains: boolean): Promise<void> {
+  /** Writes all renewed values again while a view is open. */
+  async #mergeHeads(): Promise<void> {
+    await this.#reopen(false, true);
+    this.#openView();
+    while (this.#store.stats().mayHaveHeads) await delay(10);
+    await this.#checkEverything();
+  }
+
+  async #reopen(drains: boolean, merges = false): Promise<void> {
     await this.#close();
-    this.#store = await open(drains);
+    this.#store = await open(drains, merges);
     this.#isDraining = drains;
     this.#valueLogBytesAtOpen = this.#store.stats().valueLogBytes;
     await this.#checkGets(1);
@@ -154,8 +165,16 @@ class Driver {
       if (this.#random.integer(4) === 0) await Promise.race([cleared, this.#crashSoon()]);
       await cleared;
     }
-    const changes = step.kind === 'batch' ? step.changes : [];
-    const batch = changes.map((change) => ({ key: keyOf(change.index), value: bytesOf(change) }));
+    const { changes, renewals } = step.kind === 'batch' ? step : { changes: [], renewals: [] };
+    const batch: StoreModule.StoreWrite[] = [
+      // Half of these carry a wrong hint.
+      ...changes.map((change) => ({
+        key: keyOf(change.index),
+        value: bytesOf(change),
+        isRenewal: change.offset % 2 === 0,
+      })),
+      ...renewals.map(({ index }) => ({ key: keyOf(index), value: this.#model.get(index), isRenewal: true })),
+    ];
     batch.push({ key: STEP_KEY, value: Buffer.from(`${this.#model.step}`) });
     this.#pending.push(call((done) => store.write(batch, done)));
     if (this.#views.length === 0 || this.#happens('view')) this.#openView();
@@ -195,7 +214,7 @@ class Driver {
       writeFileSync(config.syncedFile, `${step}`);
     }
     if (usesValueLog(config.seed)) this.#noteCollection();
-    if (this.#happens('reopen')) await this.#reopen(false);
+    if (this.#happens('reopen')) await this.#reopen(false, this.#random.integer(4) === 0);
     // Draining starts only after a collection, and lasts until the next crash or reopening.
     else if (DRAINS && this.#happens('drain') && existsSync(config.collectedFile))
       await this.#reopen(!this.#isDraining);

@@ -6,6 +6,7 @@ import { expect, onTestFinished, vi } from 'vitest';
 import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { StoreFiles } from '../../src/common/tables/index.ts';
 import {
+  HEAD_BYTES,
   type LevelStore,
   type LevelStoreOptions,
   openLevelStore,
@@ -73,6 +74,7 @@ export class ValueLogFixture {
       ...{ disk: new NodeDisk(this.#root), path: 'store', repairsDamage: true },
       ...{
         maySeparate: () => true,
+        mayStoreHeads: () => true,
         valueLogBytesMin: 1_024,
         valueFileBytesMin: FILE_BYTES,
         collectPauseMs: 1,
@@ -103,6 +105,17 @@ export class ValueLogFixture {
         if (value === null) this.model.delete(index);
         else this.model.set(index, value);
     }
+  }
+
+  /** Gives keys a new head, and flips the byte of their values at `flipAt` if that is given, which makes the hint wrong. */
+  async renew(indexes: readonly number[], flipAt?: number): Promise<void> {
+    const batch = indexes.map((index) => {
+      const value = Buffer.concat([randomBytes(HEAD_BYTES), this.model.get(index)!.subarray(HEAD_BYTES)]);
+      if (flipAt !== undefined) value[flipAt]! ^= 1;
+      return { index, key: keyOf(index), value, isRenewal: true };
+    });
+    await call((done) => this.store.write(batch, done));
+    for (const { index, value } of batch) this.model.set(index, value);
   }
 
   delete(indexes: readonly number[]): Promise<void> {

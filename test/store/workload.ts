@@ -14,6 +14,8 @@ const LARGE_BYTES_MIN = 20_000;
 const LARGE_BYTES_MAX = 220_000;
 const SMALL_BYTES_MAX = 300;
 const ABSENT = -1;
+/** The part of a value that a renewal replaces. */
+const HEAD_BYTES = 32;
 
 /** Values are slices of this buffer. Its first 3 MiB do not compress, and its last MiB does. */
 const NOISE = Buffer.concat([
@@ -28,9 +30,15 @@ export interface Change {
   readonly length: number;
 }
 
+/** Replaces the head of a key's value, if it has a value, with the slice of the noise at `offset`. */
+export interface Renewal {
+  readonly index: number;
+  readonly offset: number;
+}
+
 /** An atomic batch, or the removal of the keys in `[from, to)`. */
 export type Step =
-  | { readonly kind: 'batch'; readonly changes: readonly Change[] }
+  | { readonly kind: 'batch'; readonly changes: readonly Change[]; readonly renewals: readonly Renewal[] }
   | { readonly kind: 'clear'; readonly from: number; readonly to: number };
 
 /** Returns the key with this index. Keys sort by their index. */
@@ -52,6 +60,10 @@ function changeOf(random: Random, index: number): Change {
   return { index, offset, length: random.integer(5) === 0 ? ABSENT : length };
 }
 
+function largeKeyOf(seed: number, number: number): number {
+  return createRandom(seed * 2 ** 24 + 2 * (number >> 1) + 1).integer(GROUPS) * KEYS_PER_GROUP;
+}
+
 /** Returns step `number` of a seed. Two consecutive steps write the same large key, so that its versions lie together. */
 export function stepOf(seed: number, number: number): Step {
   const random = createRandom(seed * 2 ** 24 + 2 * number);
@@ -59,20 +71,27 @@ export function stepOf(seed: number, number: number): Step {
     const from = random.integer(KEY_COUNT);
     return { kind: 'clear', from, to: Math.min(KEY_COUNT, from + 1 + random.integer(30 * KEYS_PER_GROUP)) };
   }
-  const large = createRandom(seed * 2 ** 24 + 2 * (number >> 1) + 1).integer(GROUPS) * KEYS_PER_GROUP;
+  const large = largeKeyOf(seed, number);
   const small = Array.from({ length: random.integer(40) }, () => random.integer(KEY_COUNT) | 1);
-  return { kind: 'batch', changes: [large, ...small].map((index) => changeOf(random, index)) };
+  const changes = [large, ...small].map((index) => changeOf(random, index));
+  // The key that the neighbouring step writes, any other large one, and a small one.
+  const neighbour = largeKeyOf(seed, number - 1);
+  const renewed = [neighbour, random.integer(GROUPS) * KEYS_PER_GROUP, random.integer(KEY_COUNT) | 1];
+  const renewals = renewed
+    .filter(() => random.integer(3) > 0)
+    .map((index) => ({ index, offset: random.integer(NOISE.length - HEAD_BYTES) }));
+  return { kind: 'batch', changes, renewals };
 }
 
 /** The expected value of every key. */
 export class Model {
-  /** For each key, the offset and the length of its value. */
+  /** For each key, the offset and the length of its value, and the offset of its head if it has been renewed. */
   readonly #slices: Int32Array;
   /** The number of the last applied step, and the bytes of all values written so far. */
   step = 0;
   writtenBytes = 0;
 
-  constructor(slices = new Int32Array(2 * KEY_COUNT).fill(ABSENT)) {
+  constructor(slices = new Int32Array(3 * KEY_COUNT).fill(ABSENT)) {
     this.#slices = slices;
   }
 
@@ -85,16 +104,21 @@ export class Model {
 
   apply(step: Step): void {
     this.step++;
-    if (step.kind === 'clear') this.#slices.fill(ABSENT, 2 * step.from, 2 * step.to);
-    else
+    if (step.kind === 'clear') this.#slices.fill(ABSENT, 3 * step.from, 3 * step.to);
+    else {
       for (const { index, offset, length } of step.changes) {
-        this.#slices.set([offset, length], 2 * index);
+        this.#slices.set([offset, length, ABSENT], 3 * index);
         this.writtenBytes += Math.max(0, length);
       }
+      for (const { index, offset } of step.renewals) this.#slices[3 * index + 2] = offset;
+    }
   }
 
   get(index: number): Buffer | null {
-    return bytesOf({ offset: this.#slices[2 * index]!, length: this.#slices[2 * index + 1]! });
+    const value = bytesOf({ offset: this.#slices[3 * index]!, length: this.#slices[3 * index + 1]! });
+    const head = this.#slices[3 * index + 2]!;
+    if (value === null || head === ABSENT) return value;
+    return Buffer.concat([NOISE.subarray(head, head + HEAD_BYTES), value.subarray(HEAD_BYTES)], value.length);
   }
 
   /** Returns a copy of the values, as a view would keep them. */

@@ -44,6 +44,7 @@ export {
   isBookkeepingKey,
   isLost,
   isTransactionCommand,
+  isTransactionEntry,
   isValueKey,
   keyCommands,
   keyToHex,

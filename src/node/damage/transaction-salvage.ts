@@ -166,7 +166,12 @@ export class TransactionSalvage {
     for (const entry of entries) {
       if (!this.#skipped.has(entry.index)) yield entry;
       else {
-        const empty = { requestId: null, command: { kind: 'tick' }, checksExpiry: false } as const;
+        const empty = {
+          requestId: null,
+          command: { kind: 'tick' },
+          checksExpiry: false,
+          removesExpiryRows: false,
+        } as const;
         yield { ...entry, payload: encodeEntry({ ...decodeEntry(entry.payload), ...empty }) };
       }
     }

@@ -18,7 +18,7 @@ import { LOG_END_LOST } from '../../common/damage.ts';
 import { type Disk, DiskError, TEST_FILE_PREFIX } from '../../common/disk/disk.ts';
 import { LOCK_NAME } from '../../common/disk/node-disk.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/limits.ts';
+import { RENEWAL_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/limits.ts';
 
 /**
  * The data formats, by the protocol version of the newest log entries and state that a directory may contain:
@@ -31,11 +31,14 @@ const EXPIRY_FORMAT = 2;
 export const TRANSACTION_FORMAT = 3;
 /** The format of a directory whose store may have a value log. Older builds would serve its pointers as values. */
 export const VALUE_LOG_FORMAT = 4;
+/** The format of a directory that may contain entries of protocol 8, and pointers with the heads of renewed values. */
+export const RENEWAL_FORMAT = 5;
 /** The highest data format that this build reads. */
-export const FORMAT_VERSION = VALUE_LOG_FORMAT;
+export const FORMAT_VERSION = RENEWAL_FORMAT;
 
 /** Returns the data format of a directory that may contain entries and state of this protocol version. */
 export function formatOfProtocol(protocol: number): number {
+  if (protocol >= RENEWAL_PROTOCOL) return RENEWAL_FORMAT;
   if (protocol >= TRANSACTION_PROTOCOL) return TRANSACTION_FORMAT;
   return protocol > UNGATED_PROTOCOL ? EXPIRY_FORMAT : UNGATED_FORMAT;
 }
@@ -59,7 +62,7 @@ interface FormatFields {
    * start was admitted or has not yet opened its WAL.
    */
   readonly logEnd?: number;
-  /** True if the directory has format 4 for its value log alone, and has held no transaction. Otherwise absent. */
+  /** True if the directory has format 4 or later, but has held no transaction. Otherwise absent. */
   readonly noTransactions?: boolean | undefined;
 }
 
@@ -103,8 +106,8 @@ export interface Format {
   /** False if the directory's logs and replicas cannot contain a transaction. */
   readonly usesTransactions: boolean;
   /**
-   * Durably sets the directory's data format, to at most `FORMAT_VERSION`. `usesTransactions` matters only for the format
-   * of the value log, because the lower numbers imply it.
+   * Durably sets the directory's data format, to at most `FORMAT_VERSION`. `usesTransactions` matters only from format 4
+   * on, because the lower numbers imply it.
    */
   setVersion(version: number, usesTransactions?: boolean): void;
   /**

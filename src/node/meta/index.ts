@@ -6,6 +6,7 @@ export {
   type Format,
   formatOfProtocol,
   openFormat,
+  RENEWAL_FORMAT,
   repairFormat,
   TRANSACTION_FORMAT,
   VALUE_LOG_FORMAT,

@@ -17,7 +17,7 @@ import {
   makeDataDirectory,
   NodeDisk,
 } from '../../common/disk/node-disk.ts';
-import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
+import { DISK_RESERVE_BYTES, PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { catchDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -29,7 +29,14 @@ import {
   OUTCOME_MESSAGES,
   resolveDamage,
 } from '../damage/index.ts';
-import { type Format, openFormat, readTopology, repairFormat, TOPOLOGY_NAME } from '../meta/index.ts';
+import {
+  type Format,
+  openFormat,
+  RENEWAL_FORMAT,
+  readTopology,
+  repairFormat,
+  TOPOLOGY_NAME,
+} from '../meta/index.ts';
 import { type FileRepair, type LevelStoreOptions, type NodeStore, openLevelStore } from '../store/index.ts';
 import { type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
@@ -38,7 +45,7 @@ import type { NodeOptions } from './options.ts';
  * The callbacks with which the store reports damage, and asks whether it should postpone deleting key ranges or use its value log.
  */
 type StoreCallbacks = Required<
-  Pick<LevelStoreOptions, 'shouldDeferClear' | 'onDamage' | 'maySeparate' | 'inlinesValues'>
+  Pick<LevelStoreOptions, 'shouldDeferClear' | 'onDamage' | 'maySeparate' | 'inlinesValues' | 'mayStoreHeads'>
 >;
 /** The listener for the WAL's events and the scheduler for its timers. */
 type WalCallbacks = Pick<OpenWalOptions, 'listener' | 'schedule'>;
@@ -126,6 +133,7 @@ export class NodeDirectory {
         'rewritten when a router sends the topology',
       );
     const checkInterval = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
+    const { protocolMax = PROTOCOL_MAX } = this.#options;
     const openStore = (): Promise<NodeStore> => {
       disk.makeDirectorySync(STORE_DIRECTORY);
       return openLevelStore(join(dataDirectory, STORE_DIRECTORY), {
@@ -134,6 +142,8 @@ export class NodeDirectory {
         repairsDamage: true,
         diskSpace: () => ({ freeBytes: disk.freeBytesSync(), reserveBytes: diskReserveBytes }),
         onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
+        // Below this protocol, `inlinesValues` removes all pointers.
+        mergesHeads: protocolMax === VALUE_LOG_PROTOCOL && this.format.version >= RENEWAL_FORMAT,
         ...callbacks,
         ...checkInterval,
       });

@@ -47,8 +47,8 @@ function open({ version = 1, protocolMax = PROTOCOL_MAX }) {
   const log = createLog({ process: 'test', level: 'silent' });
   const upgrader = new FormatUpgrader(format, [{ partition: 0, lastIndex: 10 }], protocolMax, log);
   /** Returns the format after a check. */
-  const check = (firstIndex: number, durableLsn = 100, hasValueLog = false): number => {
-    upgrader.check({ firstIndex: () => firstIndex }, { appendedLsn: 100, durableLsn }, hasValueLog);
+  const check = (firstIndex: number, durableLsn = 100, storeFormat = 0): number => {
+    upgrader.check({ firstIndex: () => firstIndex }, { appendedLsn: 100, durableLsn }, storeFormat);
     return format.version;
   };
   return { format, upgrader, check };
@@ -87,14 +87,14 @@ describe('FormatUpgrader', () => {
   it('permits the value log only once the format is 4, which a full disk postpones', () => {
     const { format, upgrader, check } = open({ version: 2 });
     format.isFull = true;
-    expect([upgrader.permitValueLog(), check(1), upgrader.permitValueLog()]).toEqual([false, 2, false]);
+    expect([upgrader.permit(4), check(1), upgrader.permit(4)]).toEqual([false, 2, false]);
     format.isFull = false;
-    expect([check(1), upgrader.permitValueLog(), check(11)]).toEqual([4, true, 4]);
+    expect([check(1), upgrader.permit(4), check(11)]).toEqual([4, true, 4]);
   });
 
   it('records the first transaction of a directory with a value log, after a full disk too', () => {
     const { format, upgrader, check } = open({ version: 2 });
-    upgrader.permitValueLog();
+    upgrader.permit(4);
     expect(format).toMatchObject({ version: 4, usesTransactions: false });
     format.isFull = true;
     upgrader.beforeAppend(forgetEntry(11));
@@ -105,13 +105,28 @@ describe('FormatUpgrader', () => {
 
   it('remembers earlier transactions when it permits the value log', () => {
     const { format, upgrader } = open({ version: 3 });
-    upgrader.permitValueLog();
+    upgrader.permit(4);
     expect(format).toMatchObject({ version: 4, usesTransactions: true });
   });
 
   it('permits no value log on a held node, and keeps format 4 while one is left', () => {
     const { upgrader, check } = open({ version: 4, protocolMax: EXPIRY_PROTOCOL });
-    expect([upgrader.permitValueLog(), check(11, 100, true), check(11)]).toEqual([false, 4, 2]);
+    expect([upgrader.permit(4), check(11, 100, 4), check(11)]).toEqual([false, 4, 2]);
+  });
+
+  it('permits no heads on a node held at protocol 7, and keeps format 5 while the store may have one', () => {
+    const { upgrader, check } = open({ version: 5, protocolMax: TRANSACTION_PROTOCOL });
+    expect([upgrader.permit(5), upgrader.permit(4)]).toEqual([false, true]);
+    expect([check(11, 100, 5), check(10, 100, 4), check(11, 100, 4)]).toEqual([5, 5, 4]);
+  });
+
+  it('raises the format for a batch that removes expiry rows, without recording a transaction', () => {
+    const { format, upgrader } = open({ version: 2 });
+    const command = { kind: 'batch', items: [] } as const;
+    const head = { epoch: 1, index: 11, timestamp: 1, ack: 'quorum', requestId: null } as const;
+    const payload = encodeEntry({ ...head, command, removesExpiryRows: true });
+    upgrader.beforeAppend({ type: 'entry', partition: 0, index: 11, epoch: 1, payload });
+    expect(format).toMatchObject({ version: 5, usesTransactions: false });
   });
 
   it('never lowers the format of a node that is not held', () => {

@@ -8,10 +8,11 @@
  * INVARIANT: the format is lowered only after the removal of every newer entry and state is durable.
  */
 import { DiskError } from '../../common/disk/disk.ts';
-import { EXPIRY_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
+import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
-import { protocolOfEntry } from '../core/index.ts';
-import { type Format, formatOfProtocol, TRANSACTION_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
+import { isTransactionEntry, protocolOfEntry } from '../core/index.ts';
+import { type Format, formatOfProtocol, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
+import type { LevelStoreStats } from '../store/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
 
 type VersionedFormat = Pick<Format, 'version' | 'usesTransactions' | 'setVersion'>;
@@ -20,6 +21,12 @@ type VersionedFormat = Pick<Format, 'version' | 'usesTransactions' | 'setVersion
 interface LogPosition {
   readonly appendedLsn: number;
   readonly durableLsn: number;
+}
+
+/** Returns the data format that a store needs for its value log, or 0 if it has none. */
+export function formatOfStore(stats: Pick<LevelStoreStats, 'valueLogFiles' | 'mayHaveHeads'>): number {
+  if (stats.mayHaveHeads) return RENEWAL_FORMAT;
+  return stats.valueLogFiles > 0 ? VALUE_LOG_FORMAT : 0;
 }
 
 /**
@@ -50,7 +57,10 @@ export class FormatUpgrader {
     log: Pick<Log, 'info' | 'warn'>,
   ) {
     this.#format = format;
-    this.#targetFormat = protocolMax >= VALUE_LOG_PROTOCOL ? VALUE_LOG_FORMAT : formatOfProtocol(protocolMax);
+    this.#targetFormat = Math.max(
+      formatOfProtocol(protocolMax),
+      protocolMax >= VALUE_LOG_PROTOCOL ? VALUE_LOG_FORMAT : 0,
+    );
     this.#log = log;
     this.#usesTransactions = format.usesTransactions;
     // Startup does not read the whole log, so assume that any recovered entry may be a newer one.
@@ -67,11 +77,11 @@ export class FormatUpgrader {
     this.#raise(Math.min(formatOfProtocol(EXPIRY_PROTOCOL), this.#targetFormat));
   }
 
-  /** Raises the data format to that of the value log. Returns false if the node must not, or cannot yet, use it. */
-  permitValueLog(): boolean {
-    if (this.#targetFormat < VALUE_LOG_FORMAT) return false;
-    this.#raise(VALUE_LOG_FORMAT);
-    return this.#format.version >= VALUE_LOG_FORMAT;
+  /** Raises the data format to one that the store wants to use. Returns false if the node must not, or cannot yet, use it. */
+  permit(format: number): boolean {
+    if (this.#targetFormat < format) return false;
+    this.#raise(format);
+    return this.#format.version >= format;
   }
 
   /**
@@ -81,16 +91,19 @@ export class FormatUpgrader {
    * that protocol was disabled again.
    */
   beforeAppend(record: WalAppend): void {
-    if (record.type === 'entry') this.#note(record.partition, protocolOfEntry(record.payload), record.index);
+    if (record.type === 'entry') {
+      const { partition, payload, index } = record;
+      this.#note(partition, protocolOfEntry(payload), index, isTransactionEntry(payload));
+    }
     if (record.type !== 'drop') return;
     this.#lastNewer.delete(record.partition);
     this.#partitionsWithNewerState.delete(record.partition);
   }
 
-  #note(partition: number, protocol: number, index: number): void {
+  #note(partition: number, protocol: number, index: number, isTransaction: boolean): void {
     const format = formatOfProtocol(protocol);
     if (format > this.#targetFormat) this.#noteNewer(partition, index);
-    if (format < TRANSACTION_FORMAT || this.#usesTransactions) return this.#raise(format);
+    if (!isTransaction || this.#usesTransactions) return this.#raise(format);
     // The format of the value log is higher, so the first transaction must be recorded even if the number stays.
     this.#usesTransactions = true;
     this.#write(Math.max(format, this.#format.version, this.#postponed ?? 0));
@@ -111,17 +124,17 @@ export class FormatUpgrader {
   noteState(partition: number, protocol: number, lastIndex: number): void {
     if (this.#partitionsWithNewerState.delete(partition)) this.#noteNewer(partition, lastIndex);
     if (formatOfProtocol(protocol) > this.#targetFormat) this.#partitionsWithNewerState.add(partition);
-    this.#note(partition, protocol, lastIndex);
+    this.#note(partition, protocol, lastIndex, protocol >= TRANSACTION_PROTOCOL);
   }
 
   /**
    * Retries raising the data format if that failed on a full disk. Lowers the format to the target format if
-   * no newer entry, no newer state and no value log is left. Call it periodically.
+   * no newer entry and no newer state is left, and the store needs no later format (`formatOfStore`). Call it periodically.
    */
-  check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition, hasValueLog = false): void {
+  check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition, storeFormat = 0): void {
     if (this.#postponed !== null && this.#postponed >= this.#format.version) this.#write(this.#postponed);
-    if (this.#format.version <= this.#targetFormat || this.#partitionsWithNewerState.size > 0 || hasValueLog)
-      return;
+    if (this.#format.version <= this.#targetFormat || storeFormat > this.#targetFormat) return;
+    if (this.#partitionsWithNewerState.size > 0) return;
     for (const [partition, index] of this.#lastNewer) if (wal.firstIndex(partition) <= index) return;
     // The newer entries may have been removed by a snapshot or a replica drop whose WAL record is not yet
     // durable. Wait until that record is durable before lowering the format.

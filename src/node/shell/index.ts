@@ -9,7 +9,7 @@ export { DamageService } from './damage-service.ts';
 export { NodeDirectory, randomId } from './directory.ts';
 export { withDirectoryInAlarms } from './directory-log.ts';
 export { drain } from './drain.ts';
-export { FormatUpgrader } from './format-upgrader.ts';
+export { FormatUpgrader, formatOfStore } from './format-upgrader.ts';
 export { areOnlyOthersCopying } from './move-priority.ts';
 export { NodeLatency } from './node-latency.ts';
 export { NodeMetrics } from './node-metrics.ts';

@@ -15,10 +15,18 @@ import { compareAt } from '../../common/bytes.ts';
 import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
 
+/** The length of a value's head, the first bytes of the value, which a renewal may change (`StoreWrite.isRenewal`). */
+export const HEAD_BYTES = 32;
+
 /** One write in a batch. A null `value` deletes the key. */
 export interface StoreWrite {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
+  /**
+   * A hint that `value` differs from the key's current value only in its head, so that the rest need not be written
+   * again. A wrong hint costs a read, and changes no result.
+   */
+  readonly isRenewal?: boolean;
 }
 
 /** A row returned by the store. Its buffers may be shared with the store and must not be modified. */

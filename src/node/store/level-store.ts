@@ -100,6 +100,8 @@ export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
   readonly valueLogBytesWritten: number;
   /** The number of those files. */
   readonly valueLogFiles: number;
+  /** False if it is certain that no pointer has a head (values/heads.ts). */
+  readonly mayHaveHeads: boolean;
 }
 
 interface WriteJob {
@@ -445,6 +447,7 @@ export class LevelStore implements Store {
       valueLogBytes: set.bytes,
       valueLogBytesWritten: writtenBytes,
       valueLogFiles: set.byNumber.size,
+      mayHaveHeads: this.#collector.mayHaveHeads,
     };
     return { ...readStats(this.#database), ...stats, ...views, ...valueLog, queuedBytes: this.#queuedBytes };
   }
@@ -546,7 +549,8 @@ export class LevelStore implements Store {
 
   /** Writes batches atomically, with their large values in the value log. */
   #writeBatches(batches: readonly (readonly StoreWrite[])[]): Promise<void> {
-    return this.#reader.values.write(batches, (separated) => this.#writeToLevel(separated));
+    const { getStored } = this.#valueHost;
+    return this.#reader.values.write(batches, { getStored, store: (rows) => this.#writeToLevel(rows) });
   }
 
   /**

@@ -81,6 +81,13 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
    * read the value log, so it must first make them refuse the directory.
    */
   readonly maySeparate?: (key: Uint8Array) => boolean;
+  /**
+   * Returns whether a renewal may be stored as a pointer with a head now. Without it, renewals are written in full.
+   * Older builds cannot read such a pointer, so it must first make them refuse the directory.
+   */
+  readonly mayStoreHeads?: () => boolean;
+  /** If true, the store writes every value again whose pointer has a head. `mayStoreHeads` must then return false. */
+  readonly mergesHeads?: boolean;
   /** If true, the store moves the values of its value log back into LevelDB. `maySeparate` must then return false. */
   readonly inlinesValues?: boolean;
   /**

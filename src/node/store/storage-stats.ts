@@ -48,7 +48,7 @@ export interface StorageStats extends BatchStats, ViewStats {
 export function computeStorageStats(
   clientBytes: number,
   walBytesWritten: number,
-  store: Omit<LevelStoreStats, 'queuedBytes' | 'valueLogFiles'>,
+  store: Omit<LevelStoreStats, 'queuedBytes' | 'valueLogFiles' | 'mayHaveHeads'>,
 ): StorageStats {
   const { tableBytesWritten, tableBytes, deepestBytes, level0Files } = store;
   const { valueLogBytes, valueLogBytesWritten } = store;

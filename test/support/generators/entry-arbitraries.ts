@@ -137,6 +137,7 @@ const fields = fc.record({
   ),
   command,
   checksExpiry: fc.boolean(),
+  removesExpiryRows: fc.boolean(),
 });
 /** Only a client's write checks expiry. */
 export const entries: fc.Arbitrary<Entry> = fields.map((entry) => ({

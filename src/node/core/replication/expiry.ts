@@ -129,6 +129,7 @@ export class Expiry {
     this.#machine = replica.machine;
     this.#replica = replica;
     this.#leader = leader;
+    leader.mayHaveExpiryRows = () => Number.isFinite(this.#dueAt);
   }
 
   /** No value expires before this log time. It is 0 until a new leader has read the expiry table. */

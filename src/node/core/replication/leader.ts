@@ -21,6 +21,7 @@ import {
   LOG_COPY_BYTES_MIN,
   QUIESCENCE_PROTOCOL,
   QUORUM_LOST_MS,
+  RENEWAL_PROTOCOL,
 } from '../../../common/limits.ts';
 import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
 import type { AppendReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
@@ -32,7 +33,9 @@ import {
   type Entry,
   encodeEntry,
   involvesExpiry,
+  mayLeaveExpiryRows,
   type RequestId,
+  setsExpiry,
 } from '../state/index.ts';
 import { isMove } from '../transfers/index.ts';
 import { EntryTraces } from './entry-traces.ts';
@@ -112,6 +115,8 @@ export class Leader {
   writeGate: WriteGate | null = null;
   /** Intercepts writes to locked keys. Null while no transaction uses the partition. */
   lockGate: LockGate | null = null;
+  /** Returns false if the partition's expiry table is known to be empty. `Expiry` replaces it. */
+  mayHaveExpiryRows = (): boolean => true;
   /**
    * The number of cluster snapshots that are being taken. While there is one, the commit index does not
    * advance, so that no write of the partition becomes visible.
@@ -175,16 +180,38 @@ export class Leader {
     return this.#host.protocolGate >= EXPIRY_PROTOCOL;
   }
 
+  /** Returns true if the entry of a command should read its keys to remove their expiry rows, and all nodes can do that. */
+  #removesExpiryRows(command: Command): boolean {
+    if (!('items' in command) || this.#host.protocolGate < RENEWAL_PROTOCOL) return false;
+    // A partition without times to live is spared the reads.
+    return (this.mayHaveExpiryRows() || setsExpiry(command)) && mayLeaveExpiryRows(command);
+  }
+
   /**
    * Appends an entry and returns its index. In each epoch, only one replica appends, and only during one run
-   * of its node's process.
+   * of its node's process. `isCoalesced` marks a batch that consists of plain puts and deletes.
    */
-  append(command: Command, requestId: RequestId | null = null, ack: Ack = 'quorum'): number {
+  append(
+    command: Command,
+    requestId: RequestId | null = null,
+    ack: Ack = 'quorum',
+    isCoalesced = false,
+  ): number {
     const { epoch, replica } = this;
     assert(epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
     const index = replica.log.lastIndex + 1;
     const checksExpiry = this.checksExpiry && involvesExpiry(command);
-    const entry: Entry = { epoch, index, timestamp: this.clock, ack, requestId, command, checksExpiry };
+    const removesExpiryRows = !isCoalesced && this.#removesExpiryRows(command);
+    const entry: Entry = {
+      epoch,
+      index,
+      timestamp: this.clock,
+      ack,
+      requestId,
+      command,
+      checksExpiry,
+      removesExpiryRows,
+    };
     replica.log.append(epoch, encodeEntry(entry), entry);
     this.writeGate?.onAppended(command, index);
     this.lockGate?.onAppended(command, index);

@@ -19,6 +19,8 @@ export interface Proposal {
    * `add`). Only such increments are allowed on a salted counter. Null for any other write.
    */
   readonly resultlessIncrementKey: Uint8Array | null;
+  /** True for a batch into which a client has coalesced plain puts and deletes. */
+  readonly isCoalesced?: boolean;
   /** Present for the commit of a transaction. */
   readonly hooks?: ProposalHooks;
 }

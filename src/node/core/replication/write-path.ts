@@ -145,7 +145,14 @@ export class WritePath {
     const resultlessIncrementKey =
       request.increment?.unread === true ? userKey(request.keyspace, request.key) : null;
     const ack = resolveAck(request, command, this.#host);
-    this.enqueue({ handle, id, ack, command, resultlessIncrementKey });
+    this.enqueue({
+      handle,
+      id,
+      ack,
+      command,
+      resultlessIncrementKey,
+      isCoalesced: request.batch?.run === true,
+    });
   }
 
   /** Submits a new write, or queues it behind the throttle. */
@@ -232,7 +239,7 @@ export class WritePath {
       ack === 'leader' &&
       timestamp - id.sessionTime <= this.#host.options.sessionWindowMs &&
       id.sessionTime > 0;
-    const index = this.#leader.append(admitted, id, ack);
+    const index = this.#leader.append(admitted, id, ack, proposal.isCoalesced);
     if (isSampled(handle.traceParent))
       this.#leader.traces.add(index, handle.traceParent, this.#leader.minVoterMatch());
     this.#undecided.set(id, index);

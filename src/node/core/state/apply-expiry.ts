@@ -7,10 +7,12 @@
  *   - treats an expired value as absent;
  *   - removes an expired value, even if the write itself has no effect;
  *   - removes the expiry row of a value that it replaces, so that renewals leave no obsolete rows.
- * A blind write without a time to live reads nothing, because that is the hot path. The expiry row of a value
- * that it replaces stays until it is due.
+ * The steps of transactions, and the blind items of a batch, do only the last of these, and only if their entry says so
+ * (`Entry.removesExpiryRows`). A plain put or delete reads nothing, because that is the hot path. The expiry row of a
+ * value that it replaces stays until it is due.
  * INVARIANT: every value with an expiry time has a row in the expiry table.
- * INVARIANT: an entry that does not check expiry is decided as it was before protocol 6.
+ * INVARIANT: an entry that does not check expiry is decided as it was before protocol 6, and one that does
+ * not remove expiry rows as it was before protocol 8.
  */
 
 import { assert } from '../../../common/errors.ts';
@@ -23,7 +25,7 @@ import {
   type Values,
 } from './apply.ts';
 import { type Command, type Entry, type KeyCommand, keyCommands } from './entry.ts';
-import type { DueKey } from './layout.ts';
+import { type DueKey, INTERNAL_KEY_PREFIX } from './layout.ts';
 import type { WriteResult } from './result.ts';
 
 /**
@@ -34,7 +36,7 @@ export interface ExpiringValues extends Values {
   removeExpiry(row: DueKey): void;
 }
 
-type Write = Pick<Entry, 'command' | 'checksExpiry'>;
+type Write = Pick<Entry, 'command' | 'checksExpiry' | 'removesExpiryRows'>;
 
 /** Returns true if `expiresAt` has been reached at the log time `time`. Both are in ms; 0 never expires. */
 export function isExpired(expiresAt: number, time: number): boolean {
@@ -55,8 +57,29 @@ export function involvesExpiry(command: Command): boolean {
   return command.kind === 'once' || (command.kind === 'batch' && command.items.some(involvesExpiry));
 }
 
-/** Returns the keys whose current values are needed to decide an entry. */
-export function entryDependencies({ command, checksExpiry }: Write): readonly Dependency[] {
+/** Returns true if a command puts a value with an expiry time. */
+export function setsExpiry(command: Command): boolean {
+  return keyCommands(command).some(putsExpiring);
+}
+
+/** Returns true for a batch or a step of a transaction that replaces values without reading their expiry times. */
+export function mayLeaveExpiryRows(command: Command): boolean {
+  if (command.kind === 'finish') return command.vote > 0;
+  if (command.kind === 'commit') return command.items.some(({ kind }) => kind !== 'check');
+  return command.kind === 'batch' && isBlind(command) && !command.items.every(putsExpiring);
+}
+
+/**
+ * Returns the keys whose current values are needed to decide an entry. A `finish` entry may also need the keys of its
+ * lock (`lockedDependencies`).
+ */
+export function entryDependencies({
+  command,
+  checksExpiry,
+  removesExpiryRows,
+}: Write): readonly Dependency[] {
+  if (removesExpiryRows === true && command.kind !== 'finish')
+    return keyCommands(command).map(({ key, kind }) => ({ key, needsBytes: kind === 'touch' }));
   if (checksExpiry !== true) return commandDependencies(command);
   const commands = keyCommands(command);
   // A write that depends on stored values can fail. It reads all its keys, because it must remove the expired
@@ -106,6 +129,18 @@ function hideExpired(values: Values, time: number): Values {
       return stored !== null && isExpired(stored.expiresAt, time) ? null : stored;
     },
     write: (key, stored) => values.write(key, stored),
+  };
+}
+
+/** Returns a view of `values` in which writing a client's key also removes the expiry row of its old value. */
+export function removingExpiryRows(values: ExpiringValues): ExpiringValues {
+  return {
+    ...values,
+    write: (key, stored) => {
+      const expiresAt = key[0] === INTERNAL_KEY_PREFIX ? 0 : (values.current(key)?.expiresAt ?? 0);
+      values.write(key, stored);
+      if (expiresAt > 0 && expiresAt !== stored?.expiresAt) values.removeExpiry({ key, expiresAt });
+    },
   };
 }
 

@@ -4,7 +4,7 @@ import { increment, key, MachineBench, put } from '../../../../test/support/fixt
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { dedupLimits } from './dedup-table.ts';
 import type { Command, KeyCommand, TransactionCommand } from './entry.ts';
-import { preparedRowKey, TABLE_VALUES } from './layout.ts';
+import { preparedRowKey, splitExpiryRow, TABLE_EXPIRIES, TABLE_VALUES } from './layout.ts';
 import { readState } from './recovery.ts';
 import type { WriteResult } from './result.ts';
 
@@ -17,7 +17,7 @@ const ABSENT = { kind: 'absent' } as const;
 class Bench extends MachineBench {
   /** Decides a command, writes its effects to the store, and returns its result. */
   run(command: Command): WriteResult | null | undefined {
-    const isRequest = command.kind === 'commit' || 'key' in command;
+    const isRequest = command.kind === 'commit' || command.kind === 'batch' || 'key' in command;
     this.append(command, isRequest ? {} : null);
     this.advance();
     this.store();
@@ -196,5 +196,66 @@ describe('a commit entry', () => {
     const bench = new Bench();
     expect(bench.commit([put('text', 'new')], fields)?.kind).toBe(kind);
     expect([bench.read('text'), bench.machine.transactions.isEmpty]).toEqual([null, true]);
+  });
+});
+
+describe('the expiry row of a replaced value', () => {
+  const expiring = (expiresAt: number): Command =>
+    ({ ...(put('k', 'v') as KeyCommand), expiresAt }) as Command;
+  const remove: Command = { kind: 'delete', key: key('k'), condition: { kind: 'none' } };
+  const ways: Record<string, (bench: Bench, items: Command[]) => unknown> = {
+    'the home of a transaction': (bench, items) => bench.commit(items),
+    'a participant': (bench, items) => {
+      bench.prepare(items);
+      bench.finish(bench.log.lastIndex);
+    },
+    'a batch': (bench, items) =>
+      bench.run({ kind: 'batch', items: [...items, put('other', '')] as KeyCommand[] }),
+  };
+
+  function withExpiringValue(removesExpiryRows: boolean, first = expiring(1_000)): Bench {
+    const bench = Object.assign(new Bench(), { checksExpiry: true, removesExpiryRows });
+    bench.run(first);
+    return bench;
+  }
+
+  function expiryTimes({ rows, machine }: Bench): number[] {
+    const prefix = toLatin1(machine.keyOf(TABLE_EXPIRIES, NO_BYTES));
+    return [...rows.keys()]
+      .filter((name) => name.startsWith(prefix))
+      .map((name) => splitExpiryRow(Buffer.from(name.slice(prefix.length), 'latin1')).expiresAt);
+  }
+
+  describe.each(Object.entries(ways))('in %s', (_, write) => {
+    it.each([
+      ['is replaced by a put with another time', expiring(2_000), [2_000]],
+      ['is kept by a put with the same time', expiring(1_000), [1_000]],
+      ['is removed by a put without a time', expiring(0), []],
+      ['is removed by a delete', remove, []],
+    ])('%s', (_name, item, times) => {
+      const bench = withExpiringValue(true);
+      write(bench, [item]);
+      expect(expiryTimes(bench)).toEqual(times);
+    });
+
+    it('is kept by an increment', () => {
+      const bench = withExpiringValue(true, { ...increment('k', 1n), expiresAt: 1_000 } as Command);
+      write(bench, [increment('k', 1n)]);
+      expect(expiryTimes(bench)).toEqual([1_000]);
+    });
+
+    it('is kept by an entry from before protocol 8', () => {
+      const bench = withExpiringValue(false);
+      write(bench, [remove]);
+      expect(expiryTimes(bench)).toEqual([1_000]);
+    });
+  });
+
+  it('is kept by a transaction that aborts', () => {
+    const bench = withExpiringValue(true);
+    bench.prepare([expiring(2_000)]);
+    bench.finish(0);
+    bench.commit([remove], { votes: [{ ...VOTE, index: 0 }] });
+    expect(expiryTimes(bench)).toEqual([1_000]);
   });
 });

@@ -6,9 +6,9 @@
  * INVARIANT: a lock that writes keys has a row of future values, and no other such row exists.
  */
 
-import { toLatin1 } from '../../../common/bytes.ts';
+import { fromLatin1, toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
-import { applyBatch, commandDependencies, type Values } from './apply.ts';
+import { applyBatch, commandDependencies, type Dependency, type Values } from './apply.ts';
 import { isExpired } from './apply-expiry.ts';
 import {
   decodeItems,
@@ -39,6 +39,16 @@ export function footprintOfPrepare({ items, reads, ranges }: Step<'prepare'>): F
  */
 export function endsLock({ vote }: Step<'finish'>, lock: Pick<Lock, 'index'>): boolean {
   return vote === 0 || vote === lock.index;
+}
+
+/** Returns the keys that a `finish` entry reads to remove their expiry rows. Only its lock names them. */
+export function lockedDependencies(
+  { command, removesExpiryRows }: Pick<Entry, 'command' | 'removesExpiryRows'>,
+  state: TransactionState,
+): Dependency[] {
+  const lock =
+    command.kind === 'finish' && removesExpiryRows === true ? state.locks.get(command.id) : undefined;
+  return (lock?.footprint.writes ?? []).map((name) => ({ key: fromLatin1(name), needsBytes: false }));
 }
 
 /** Returns true if an entry must apply future values whose row the store has lost. */

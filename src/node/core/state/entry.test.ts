@@ -51,7 +51,7 @@ describe('the entry codec', () => {
       [1, 13],
       [2, 3],
       [3, 8],
-      [3, 16],
+      [3, 32],
     ] as const) {
       const changed = Buffer.from(encoded);
       changed[offset] = value;

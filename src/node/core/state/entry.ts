@@ -13,7 +13,8 @@
  *                  since protocol 7: 18 prepare, 19 commit, 20 finish, 21 forget
  *   2       1      acknowledgement level: 0 leader, 1 quorum, 2 all
  *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists,
- *                  3 version); since protocol 6: bit 3 the write checks expiry (apply-expiry.ts)
+ *                  3 version); since protocol 6: bit 3 the write checks expiry (apply-expiry.ts);
+ *                  since protocol 8: bit 4 the entry removes the expiry rows of all values that it replaces
  *   4       8      epoch
  *   12      8      index
  *   20      8      leader timestamp, ms; never decreases within a log
@@ -47,6 +48,7 @@ import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
 import {
   CLIENT_ID_BYTES,
   EXPIRY_PROTOCOL,
+  RENEWAL_PROTOCOL,
   SESSION_ARCHIVE_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
@@ -61,6 +63,7 @@ const HEADER_BYTES = 28;
 const REQUEST_ID_BYTES = 40;
 const NESTED_HEADER_BYTES = 14;
 const CHECKS_EXPIRY = 8;
+const REMOVES_EXPIRY_ROWS = 16;
 /** The size in bytes of the hash that tells apart different requests with the same idempotency key. */
 export const FINGERPRINT_BYTES = 8;
 const COMMANDS = [
@@ -244,6 +247,11 @@ export interface Entry {
    * entry.
    */
   readonly checksExpiry?: boolean;
+  /**
+   * True if the entry reads every key that it writes, to remove the expiry row of the old value (apply-expiry.ts). Builds
+   * before wire protocol version 8 reject such an entry.
+   */
+  readonly removesExpiryRows?: boolean;
 }
 
 /** The commands that manage salted keys and sub-counters. */
@@ -323,7 +331,8 @@ export function encodeEntry(entry: Entry): Buffer {
   buffer[1] = COMMANDS.indexOf(command.kind);
   buffer[2] = ACKS.indexOf(entry.ack);
   const flags = (requestId === null ? 0 : 1) | (entry.checksExpiry === true ? CHECKS_EXPIRY : 0);
-  buffer[3] = flags | (CONDITIONS.indexOf(condition.kind) << 1);
+  const rowFlag = entry.removesExpiryRows === true ? REMOVES_EXPIRY_ROWS : 0;
+  buffer[3] = flags | rowFlag | (CONDITIONS.indexOf(condition.kind) << 1);
   writeU64(buffer, 4, entry.epoch);
   writeU64(buffer, 12, entry.index);
   writeU64(buffer, 20, entry.timestamp);
@@ -566,6 +575,11 @@ export function isDeferrable(bytes: Uint8Array): boolean {
   return ((bytes[3] ?? 0) & 1) !== 0 || bytes[1] === EXPIRE_KEYS || bytes[1] === PREPARE;
 }
 
+/** Returns true if an encoded entry is a step of a transaction, without decoding it. */
+export function isTransactionEntry(bytes: Uint8Array): boolean {
+  return isStepKind(COMMANDS[bytes[1] ?? 0] ?? '');
+}
+
 /**
  * Returns the protocol version that a build must support to understand an encoded entry, and at least
  * UNGATED_PROTOCOL. A leader may append the entry only once all nodes support that version (see
@@ -573,6 +587,7 @@ export function isDeferrable(bytes: Uint8Array): boolean {
  */
 export function protocolOfEntry(bytes: Uint8Array): number {
   const command = bytes[1] ?? 0;
+  if (((bytes[3] ?? 0) & REMOVES_EXPIRY_ROWS) !== 0) return RENEWAL_PROTOCOL;
   if (command >= PREPARE) return TRANSACTION_PROTOCOL;
   if (command >= ARCHIVE_SESSIONS) return SESSION_ARCHIVE_PROTOCOL;
   return ((bytes[3] ?? 0) & CHECKS_EXPIRY) !== 0 ? EXPIRY_PROTOCOL : UNGATED_PROTOCOL;
@@ -587,7 +602,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   const flags = buffer[3] ?? 0;
   const isKnown = kind !== undefined && kind !== '' && kind !== 'check';
   const checksExpiry = (flags & CHECKS_EXPIRY) !== 0;
-  if (!isKnown || ack === undefined || flags > 15 || (checksExpiry && (flags & 1) === 0)) {
+  if (!isKnown || ack === undefined || flags > 31 || (checksExpiry && (flags & 1) === 0)) {
     throw new UnknownEntryError(`entry with command ${buffer[1]}, level ${buffer[2]}, flags ${flags}`);
   }
   try {
@@ -605,7 +620,9 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     const condition = readCondition(buffer, offset, CONDITIONS[(flags >> 1) & 3]!);
     if (condition.kind === 'version') offset += 8;
     const command = decodeBody(buffer, offset, kind, condition);
-    return { epoch, index, timestamp: readU64(buffer, 20), ack, requestId, command, checksExpiry };
+    const timestamp = readU64(buffer, 20);
+    const removesExpiryRows = (flags & REMOVES_EXPIRY_ROWS) !== 0;
+    return { epoch, index, timestamp, ack, requestId, command, checksExpiry, removesExpiryRows };
   } catch (error) {
     if (error instanceof RangeError) throw new UnknownEntryError(`entry ${index} is truncated`);
     throw error;

@@ -5,7 +5,14 @@
 
 export { type AppliedTrailer, decodeTrailer, encodeTrailer } from './applied-trailer.ts';
 export { commandDependencies, encodeCounter, isBlind, readCounter, touchedKeys } from './apply.ts';
-export { changeableKeys, checkedKeys, involvesExpiry, isExpired } from './apply-expiry.ts';
+export {
+  changeableKeys,
+  checkedKeys,
+  involvesExpiry,
+  isExpired,
+  mayLeaveExpiryRows,
+  setsExpiry,
+} from './apply-expiry.ts';
 export { canBeSalted } from './apply-salts.ts';
 export { endsLock, footprintOfPrepare } from './apply-transactions.ts';
 export { readClientId } from './client-ids.ts';
@@ -21,6 +28,7 @@ export {
   isDeferrable,
   isSaltCommand,
   isTransactionCommand,
+  isTransactionEntry,
   type KeyCommand,
   keyCommands,
   NO_CONDITION,

@@ -46,6 +46,7 @@ export const TABLE_OUTCOMES = 7;
  */
 export const INTERNAL_KEY_PREFIX = 0xff;
 const PREFIX_BYTES = 9;
+/** The store renews a large value without rewriting it only if this is at most its `HEAD_BYTES`. */
 const VALUE_HEADER_BYTES = 32;
 const VALUE_FORMAT = 1;
 const KINDS = ['', 'value', 'counter'] as const;

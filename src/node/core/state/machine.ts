@@ -19,6 +19,7 @@ import {
   SESSION_ARCHIVE_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
+  VALUE_LOG_BYTES_MIN,
 } from '../../../common/limits.ts';
 import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 import { encodeTrailer } from './applied-trailer.ts';
@@ -28,9 +29,10 @@ import {
   applyExpireKeys,
   type ExpiringValues,
   entryDependencies,
+  removingExpiryRows,
 } from './apply-expiry.ts';
 import { applySalt } from './apply-salts.ts';
-import { applyStep, lacksPreparedRow } from './apply-transactions.ts';
+import { applyStep, lacksPreparedRow, lockedDependencies } from './apply-transactions.ts';
 import type { DedupTable } from './dedup-table.ts';
 import {
   type Entry,
@@ -120,10 +122,16 @@ interface ResultRow {
   readonly isStored: boolean;
 }
 
+/** A decided write of a value. */
+interface ValueWrite extends KeyEffect {
+  /** True if only the value's metadata changes (`StoreWrite.isRenewal`). */
+  readonly isRenewal: boolean;
+}
+
 /** The contents of one write batch that was submitted to the store. */
 interface Batch {
   readonly index: number;
-  readonly values: ReadonlyMap<string, KeyEffect>;
+  readonly values: ReadonlyMap<string, ValueWrite>;
   readonly results: ReadonlyMap<string, ResultRow>;
   readonly withDedup: boolean;
 }
@@ -188,7 +196,7 @@ export class Machine {
   #effects: KeyEffect[] | null = null;
   readonly #hooks: MachineHooks;
   readonly #sessions: SessionState;
-  readonly #overlay = new Overlay<KeyEffect>();
+  readonly #overlay = new Overlay<ValueWrite>();
   /**
    * The values that were read from the store because undecided entries depend on them, by key. Their bytes
    * are omitted unless an entry needs them. Null means that the key is absent.
@@ -280,7 +288,7 @@ export class Machine {
   }
 
   /** Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. */
-  prefetch(entry: Pick<Entry, 'command' | 'checksExpiry'>): void {
+  prefetch(entry: Pick<Entry, 'command' | 'checksExpiry' | 'removesExpiryRows'>): void {
     // The row that a `finish` needs was written just before, and is usually still in memory.
     if (entry.command.kind === 'finish') return;
     for (const { key, needsBytes } of entryDependencies(entry)) {
@@ -309,7 +317,7 @@ export class Machine {
       const item = log.at(this.mark.index + 1);
       assert(item !== undefined, 'an undecided entry is in memory');
       const entry = entryOf(item);
-      const dependencies = entryDependencies(entry);
+      const dependencies = this.#dependenciesOf(entry);
       if (dependencies.length > 0 && !this.#ensureAllFetched(dependencies)) {
         this.#waitsForFetch = true;
         return this.#fetchAhead(log, Math.min(limit, entry.index + FETCH_AHEAD_ENTRIES));
@@ -328,6 +336,19 @@ export class Machine {
   }
 
   // ---------------------------------------------------------------- values that decisions depend on
+
+  /** Returns the keys whose values the next entry to be decided needs. */
+  #dependenciesOf(entry: Entry): readonly Dependency[] {
+    const named = entryDependencies(entry);
+    return entry.command.kind === 'finish'
+      ? [...named, ...lockedDependencies(entry, this.transactions)]
+      : named;
+  }
+
+  /** Returns the values as an entry reads and writes them. */
+  #valuesFor(entry: Entry): ExpiringValues {
+    return entry.removesExpiryRows === true ? removingExpiryRows(this.#values) : this.#values;
+  }
 
   /**
    * While the next entry waits for a store read, starts the reads that the entries after it need, up to index
@@ -469,7 +490,8 @@ export class Machine {
     else if (isSaltCommand(command)) applySalt(command, entry, this.#values, this.salts);
     else if (requestId !== null && command.kind !== 'establish' && command.kind !== 'tick')
       return this.#deduplicate(entry, requestId);
-    else if (isTransactionCommand(command)) return applyStep(command, entry, this.#values, this.transactions);
+    else if (isTransactionCommand(command))
+      return applyStep(command, entry, this.#valuesFor(entry), this.transactions);
     return null;
   }
 
@@ -492,20 +514,27 @@ export class Machine {
     const { command } = entry;
     const conditional = !isBlind(command);
     const apply = entry.checksExpiry === true ? applyCheckingExpiry : applyRequest;
+    const values = this.#valuesFor(entry);
     const result =
       command.kind === 'commit'
-        ? applyStep(command, entry, this.#values, this.transactions)!
-        : apply(entry, this.#values);
+        ? applyStep(command, entry, values, this.transactions)!
+        : apply(entry, values);
     const released = this.dedup.record(requestId, entry.index, conditional, entry.timestamp);
     for (const sequence of released) this.#writeResult(requestId.client, sequence, null);
     if (conditional) this.#writeResult(requestId.client, requestId.sequence, result);
     return result;
   }
 
+  /** Returns true if large `bytes` are those of a key's current value, so that writing them changes only its metadata. */
+  #hasBytes(name: string, bytes: Uint8Array): boolean {
+    if (bytes.length < VALUE_LOG_BYTES_MIN) return false;
+    return (this.#overlay.get(name)?.stored ?? this.#fetched.get(name))?.value === bytes;
+  }
+
   #writeValue(key: Uint8Array, stored: StoredValue | null): void {
     const name = toLatin1(key);
     assert(!this.transactions.isLocked(name), 'no entry writes a key that a transaction has locked');
-    const write = { key, stored };
+    const write = { key, stored, isRenewal: stored !== null && this.#hasBytes(name, stored.value) };
     this.#overlay.waiting.set(name, write);
     this.#pendingReads.recordWrite(name, this.mark.index, stored);
     const fetch = this.#fetching.size === 0 ? undefined : this.#fetching.get(name);
@@ -602,9 +631,9 @@ export class Machine {
     const results = this.#results.take();
     this.#dirtyRows = [];
     this.#dirtyBytes = 0;
-    for (const { key: row, stored } of values.values()) {
+    for (const { key: row, stored, isRenewal } of values.values()) {
       const key = this.keyOf(TABLE_VALUES, row);
-      batch.push({ key, value: stored === null ? null : encodeValue(row, stored) });
+      batch.push({ key, value: stored === null ? null : encodeValue(row, stored), isRenewal });
     }
     for (const [name, { result }] of results) {
       const row = resultRow(name.slice(0, CLIENT_ID_BYTES), Number(name.slice(CLIENT_ID_BYTES)));

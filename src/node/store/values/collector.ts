@@ -1,13 +1,15 @@
 /**
  * Collects the garbage of the value log. It rewrites the live values of the emptiest files, and slows writes down
  * while it is behind.
- * INVARIANT: a value is rewritten only if its key still points to it while no other write runs.
+ * INVARIANT: a value is rewritten only if its key still points to it while no other write runs, and with the head that
+ * the pointer has then.
  * INVARIANT: a file is deleted only after the removal of its row, and so every rewrite before that, is durable.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fromLatin1 } from '../../../common/bytes.ts';
 import type { LevelStoreOptions } from '../options.ts';
-import { decodePointer, fileRow } from './format.ts';
+import { applyHead, decodePointer, fileRow, type Pointer } from './format.ts';
+import { HeadMerger } from './heads.ts';
 import type { ValueHost } from './host.ts';
 import type { ValueFile, ValueRecord } from './value-file.ts';
 import type { ValueLog } from './value-log.ts';
@@ -71,16 +73,26 @@ export class Collector {
   #pauseOwedMs = 0;
   /** Resolves when the current step has ended. */
   idle: Promise<unknown> = Promise.resolve();
+  /** Null unless the store prepares for an older build, which cannot read pointers with heads. */
+  readonly #merger: HeadMerger | null;
+  /** True if the last step has merged heads, so that the next one should follow at once. */
+  #isMerging = false;
 
   constructor(log: ValueLog, host: ValueHost, options: LevelStoreOptions) {
     this.#log = log;
     this.#host = host;
     this.#options = options;
+    this.#merger = options.mergesHeads ? new HeadMerger(log, host) : null;
+  }
+
+  /** False if no pointer has a head, and no crash can bring such a pointer back. */
+  get mayHaveHeads(): boolean {
+    return this.#log.set.byNumber.size > 0 && this.#merger?.isDone !== true;
   }
 
   /** Returns the time until `step` should be called again. */
   pauseMs(): number {
-    if (this.#isCollecting) return 0;
+    if (this.#isCollecting || this.#isMerging) return 0;
     const isIdle = performance.now() - this.#log.writtenAt > this.#options.collectPauseMs;
     return this.#options.collectPauseMs / (isIdle && this.#unchecked?.length === 0 ? 1 : STEPS_PER_PAUSE);
   }
@@ -111,6 +123,7 @@ export class Collector {
     let hasDeleted = false;
     try {
       await this.#probe();
+      await this.#mergeHeads();
       const collected = await (this.#options.inlinesValues ? this.#collectOldest() : this.#collectEmptiest());
       if (collected.length > 0) await this.#delete(collected);
       hasDeleted = collected.length > 0;
@@ -118,6 +131,13 @@ export class Collector {
     } finally {
       this.#isCollecting = hasDeleted;
     }
+  }
+
+  async #mergeHeads(): Promise<void> {
+    this.#isMerging = false;
+    if (this.#merger === null || !this.mayHaveHeads || !this.#hasRoomFor(REWRITE_BYTES)) return;
+    await this.#merger.step();
+    this.#isMerging = true;
   }
 
   async #probe(): Promise<void> {
@@ -128,7 +148,7 @@ export class Collector {
         key: fromLatin1(sample.key),
         offset: sample.offset,
       }));
-      const live = new Set(await this.#liveAmong(file, samples));
+      const live = await this.#liveAmong(file, samples);
       for (const each of samples) if (!live.has(each)) this.#log.samples.drop(each.sample);
     }
   }
@@ -137,18 +157,18 @@ export class Collector {
     return bytes > Math.max(factor * liveBytes, liveBytes + 2 * this.#options.valueFileBytesMin);
   }
 
-  /** Resolves with the records of a file to which their keys still point. */
+  /** Resolves with the records of a file to which their keys still point, each with that pointer. */
   async #liveAmong<T extends Pick<ValueRecord, 'key' | 'offset'>>(
     file: ValueFile,
     records: readonly T[],
-  ): Promise<T[]> {
-    const live: T[] = [];
+  ): Promise<Map<T, Pointer>> {
+    const live = new Map<T, Pointer>();
     for (const record of records) {
       if (++this.#lookups % LOOKUPS_PER_TURN === 0) await nextTurn();
       const found = this.#host.getStored(record.key);
       const stored = found instanceof Promise ? await found : found;
       const pointer = stored === undefined ? null : decodePointer(stored);
-      if (pointer?.file === file.number && pointer.offset === record.offset) live.push(record);
+      if (pointer?.file === file.number && pointer.offset === record.offset) live.set(record, pointer);
     }
     return live;
   }
@@ -205,7 +225,7 @@ export class Collector {
     let live: ValueRecord[] = [];
     let liveBytes = 0;
     for await (const records of file.records(file.bytes)) {
-      for (const record of await this.#liveAmong(file, records)) {
+      for (const record of (await this.#liveAmong(file, records)).keys()) {
         live.push(record);
         liveBytes += record.value.length;
       }
@@ -217,7 +237,12 @@ export class Collector {
   }
 
   #rewriteRecords(file: ValueFile, records: readonly ValueRecord[]): Promise<void> {
-    return this.#host.rewrite(() => this.#liveAmong(file, records));
+    return this.#host.rewrite(async () =>
+      Array.from(await this.#liveAmong(file, records), ([{ key, value }, pointer]) => ({
+        key,
+        value: applyHead(value, pointer),
+      })),
+    );
   }
 
   async #delete(files: readonly ValueFile[]): Promise<void> {

@@ -1,7 +1,7 @@
 /** Encodes the records of the value log, the pointers to them, and the rows that list its files (docs/internals/value-log.md). */
 import { asBuffer } from '../../../common/bytes.ts';
 import { crc32cBetween } from '../../../common/crc32c.ts';
-import type { RowRange, StoreRow, StoreWrite } from '../contract.ts';
+import { HEAD_BYTES, type RowRange, type StoreRow, type StoreWrite } from '../contract.ts';
 
 /** The size of a record without its key and value. */
 export const RECORD_HEADER_BYTES = 12;
@@ -23,12 +23,15 @@ export interface Pointer {
   /** Where the value's record begins. */
   readonly offset: number;
   readonly valueBytes: number;
+  /** The checksum of the record, which does not cover `head`. */
   readonly checksum: number;
+  /** The bytes that replace the head of the record's value. Null unless the value has been renewed. */
+  readonly head: Uint8Array | null;
 }
 
 /** Returns the length of the value to which the bytes from `from` to `to` point, or -1 if they are no pointer. */
 export function pointedBytes(bytes: Uint8Array, from = 0, to = bytes.length): number {
-  if (to - from !== POINTER_BYTES) return -1;
+  if (to - from !== POINTER_BYTES && to - from !== POINTER_BYTES + HEAD_BYTES) return -1;
   for (let at = 0; at < POINTER_MAGIC.length; at++) if (bytes[from + at] !== POINTER_MAGIC[at]) return -1;
   return asBuffer(bytes).readUInt32LE(from + 20);
 }
@@ -43,7 +46,19 @@ export function decodePointer(stored: Uint8Array): Pointer | null {
     offset: bytes.readUInt32LE(16),
     valueBytes,
     checksum: bytes.readUInt32LE(24),
+    head: bytes.length === POINTER_BYTES ? null : bytes.subarray(POINTER_BYTES),
   };
+}
+
+/** Returns a pointer to the same record as the pointer `stored`, with the head of `value`. */
+export function pointerWithHead(stored: Uint8Array, value: Uint8Array): Buffer {
+  return Buffer.concat([stored.subarray(0, POINTER_BYTES), value.subarray(0, HEAD_BYTES)]);
+}
+
+/** Turns the verified value of a record into the value that its pointer stands for, in place, and returns it. */
+export function applyHead(value: Buffer, { head }: Pointer): Buffer {
+  if (head !== null) value.set(head);
+  return value;
 }
 
 /** Returns the size of a value's record. */

@@ -8,7 +8,7 @@ import { crc32cBetween } from '../../../common/crc32c.ts';
 import { type OpenFile, StoreDamage } from '../../../common/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import { RefCount } from '../ref-count.ts';
-import { type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';
+import { applyHead, type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';
 import { FileSamples } from './samples.ts';
 
 const READ_BYTES = 1024 * 1024;
@@ -71,13 +71,14 @@ export class ValueFile {
     return new StoreDamage(this.handle.name, `the record at ${offset} fails its checksum`);
   }
 
-  /** Returns the value of a key from its record, which begins at `at` in `bytes`. Throws StoreDamage. */
-  verify(key: Uint8Array, { offset, valueBytes, checksum }: Pointer, bytes: Buffer, at: number): Buffer {
+  /** Returns the value of a key from its record, which begins at `at` in `bytes` and may be changed. Throws StoreDamage. */
+  verify(key: Uint8Array, pointer: Pointer, bytes: Buffer, at: number): Buffer {
+    const { offset, valueBytes, checksum } = pointer;
     const keyAt = at + RECORD_HEADER_BYTES;
     const end = keyAt + key.length + valueBytes;
     if (crc32cBetween(bytes, keyAt, end) !== checksum || compareAt(bytes, keyAt, key.length, key) !== 0)
       throw this.#damageAt(offset);
-    return bytes.subarray(keyAt + key.length, end);
+    return applyHead(bytes.subarray(keyAt + key.length, end), pointer);
   }
 
   /** Reads the value of a key, synchronously if `blocking` is set or the disk has been fast. Throws StoreDamage. */

@@ -17,6 +17,8 @@ import {
   recordBytes,
   valueFileName,
 } from './format.ts';
+import { renewedPointer } from './heads.ts';
+import type { ValueHost } from './host.ts';
 import { SampleIndex } from './samples.ts';
 import { ValueFile, ValueFileSet } from './value-file.ts';
 
@@ -26,6 +28,12 @@ const FILE_FRACTION = 1 / 64;
 const BUFFER_BYTES = 2 * 1024 * 1024;
 
 type Batches = readonly (readonly StoreWrite[])[];
+
+/** What a write of the value log needs from the store below it. */
+export interface WriteTarget extends Pick<ValueHost, 'getStored'> {
+  /** Writes batches atomically. */
+  store(batches: Batches): Promise<void>;
+}
 
 /** The files of an open store's value log. Its methods reject with DiskError. */
 export class ValueLog {
@@ -105,45 +113,63 @@ export class ValueLog {
   }
 
   /**
-   * Passes batches to `store`, which writes them atomically. Their large values are appended first, and replaced by
-   * pointers. Every write of the store must pass here. Only one call may run at a time, and none after one has failed.
+   * Passes batches to `target`. Their large values are appended first, and replaced by pointers. Every write of the store
+   * must pass here. Only one call may run at a time, and none after one has failed.
    */
-  async write(batches: Batches, store: (batches: Batches) => Promise<void>): Promise<void> {
+  async write(batches: Batches, target: WriteTarget): Promise<void> {
     if (batches.some((batch) => batch.some((write) => this.#takes(write))))
-      return this.#separate(batches.flat(), store);
-    await store(batches);
+      return this.#separate(batches.flat(), target);
+    await target.store(batches);
     for (const batch of batches) for (const write of batch) this.samples.onWritten(write);
   }
 
-  async #separate(writes: readonly StoreWrite[], store: (batches: Batches) => Promise<void>): Promise<void> {
+  async #separate(writes: readonly StoreWrite[], target: WriteTarget): Promise<void> {
+    const separated = [...writes];
+    /** The rows that get a record, by their position among the writes. */
+    const taken = new Map<number, StoreRow>();
+    const renewed = new Set<number>();
+    for (const [at, write] of writes.entries()) {
+      const { isRenewal = false } = write;
+      if (!this.#takes(write)) continue;
+      const mayRenew = isRenewal && this.#options.mayStoreHeads?.() === true;
+      const pointer = mayRenew ? await renewedPointer(write, this.set, target) : null;
+      if (pointer === null) taken.set(at, write);
+      else {
+        separated[at] = { key: write.key, value: pointer };
+        renewed.add(at);
+      }
+    }
+    if (taken.size > 0) await this.#append(taken, separated);
+    await target.store([separated]);
+    for (const [at, write] of writes.entries()) {
+      // The record of a renewed value stays live.
+      if (!renewed.has(at)) this.samples.onWritten(write);
+      const row = taken.get(at);
+      if (row !== undefined) this.addRecord(this.#newest!.file, row);
+    }
+  }
+
+  /** Durably appends rows. Puts their pointers at their positions in `writes`, and adds the row of their file. */
+  async #append(rows: ReadonlyMap<number, StoreRow>, writes: StoreWrite[]): Promise<void> {
     if (this.#newest === null || this.#newest.file.bytes >= this.#newest.bytesMax) await this.#beginFile();
     const { file } = this.#newest!;
-    const taken = writes.map((write) => (this.#takes(write) ? write : null));
-    const bytes = taken.reduce(
-      (sum, row) => sum + (row === null ? 0 : recordBytes(row.key, row.value.length)),
-      0,
-    );
+    let bytes = 0;
+    for (const { key, value } of rows.values()) bytes += recordBytes(key, value.length);
     const end = file.bytes + bytes;
     assert(end < 2 ** 32, 'the offsets of a value file fit into 32 bits');
     this.#buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
     const records = bytes <= BUFFER_BYTES ? this.#buffer.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
     let at = 0;
-    const separated = taken.map((row, index) => {
-      if (row === null) return writes[index]!;
+    for (const [position, row] of rows) {
       const pointer = putRecord(records, at, row, { file: file.number, offset: file.bytes + at });
+      writes[position] = { key: row.key, value: pointer };
       at += recordBytes(row.key, row.value.length);
-      return { key: row.key, value: pointer };
-    });
+    }
     await file.handle.write([records], file.bytes);
     await file.handle.sync();
     this.writtenBytes += bytes;
     this.writtenAt = performance.now();
-    if (end > 0) separated.push(fileRow(file.number, end));
-    await store([separated]);
-    for (const [index, row] of taken.entries()) {
-      this.samples.onWritten(writes[index]!);
-      if (row !== null) this.addRecord(file, row);
-    }
+    writes.push(fileRow(file.number, end));
   }
 
   /** Returns the size at which a file would end that began now. */
