@@ -11,13 +11,14 @@ import {
   type ReadOptions,
 } from '../calls/index.ts';
 import { getMany, type KeyspaceContext, type ScannedEntry, type ScanOptions } from '../features/index.ts';
-import { runTransaction, Transaction, type TransactionOptions } from '../transactions/index.ts';
+import { type Attempt, runToCommit, Transaction, type TransactionOptions } from '../transactions/index.ts';
 import { buildIndexes } from './build.ts';
 import { type IndexStatus, readCatalog } from './catalog.ts';
 import { CollectionTransaction } from './collection-transaction.ts';
 import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition } from './definitions.ts';
 import { dropIndex } from './drop.ts';
 import type { IndexValue } from './field-encoding.ts';
+import { identifyUpdate, identifyWrite } from './identity.ts';
 import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
 import { findDocument, findDocuments } from './lookup.ts';
 import { exactLookupOf, type IndexQuery, lookupOf } from './query.ts';
@@ -75,7 +76,8 @@ export class Collection<T = unknown> {
   }
 
   /**
-   * Creates or replaces a document, and updates its index entries.
+   * Creates or replaces a document, and updates its index entries. An `idempotencyKey` is scoped to the document:
+   * a repeat has no effect, and a different write of the same document rejects with IDEMPOTENCY_CONFLICT.
    *
    * Rejects with RingkeepError: UNIQUE_VIOLATION, whose `index` and `key` name the index and the other document;
    * INDEX_MISMATCH if this process lacks a stored index or defines it differently; INVALID_ARGUMENT if an indexed
@@ -92,10 +94,12 @@ export class Collection<T = unknown> {
 
   #write(write: DocumentWrite, options: TransactionOptions): Promise<void> {
     refuseTtl(options);
-    return runTransaction(
+    const identity = options?.idempotencyKey === undefined ? null : identifyWrite(this.#context, write);
+    return runToCommit(
       this.#context,
-      (tx) => deferWrite(this.#storeIn(tx), this.#definitions, write),
+      (attempt) => deferWrite(this.#storeIn(attempt), this.#definitions, write),
       options,
+      identity,
     );
   }
 
@@ -115,7 +119,12 @@ export class Collection<T = unknown> {
   ): Promise<T | undefined> {
     refuseTtl(options);
     const id = encodeId(key);
-    return runTransaction(this.#context, (tx) => this.within(tx).update(id, compute), options);
+    return runToCommit(
+      this.#context,
+      (attempt) => this.#within(attempt).update(id, compute),
+      options,
+      identifyUpdate(this.#context, id),
+    );
   }
 
   /** Yields the documents whose keys begin with `prefix`, with the options and guarantees of `db.scan`. */
@@ -159,7 +168,11 @@ export class Collection<T = unknown> {
   /** Returns the collection's reads and writes as a part of the transaction `tx`. */
   within<V>(tx: Transaction<V>): CollectionTransaction<T> {
     if (!(tx instanceof Transaction)) throw invalid('within takes the `tx` of a transaction');
-    return new CollectionTransaction<T>(this.#storeIn(tx), this.#definitions);
+    return this.#within(tx.attempt);
+  }
+
+  #within(attempt: Attempt): CollectionTransaction<T> {
+    return new CollectionTransaction<T>(this.#storeIn(attempt), this.#definitions);
   }
 
   /**
@@ -209,7 +222,7 @@ export class Collection<T = unknown> {
     return new DirectStore(this.#context, options);
   }
 
-  #storeIn<V>({ attempt }: Transaction<V>): TransactionStore {
+  #storeIn(attempt: Attempt): TransactionStore {
     return new TransactionStore(new DirectStore(this.#context, {}), attempt);
   }
 }

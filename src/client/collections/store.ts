@@ -16,7 +16,7 @@ import {
   scanQuery,
   scanRows,
 } from '../features/index.ts';
-import { type Attempt, runTransaction } from '../transactions/index.ts';
+import { type Attempt, runToCommit } from '../transactions/index.ts';
 
 /** Options of a call that sends many requests: a lookup, or the maintenance of indexes. */
 export interface CollectionCallOptions {
@@ -68,7 +68,7 @@ export class DirectStore implements Reader {
 
   /** Runs `body` as a transaction. */
   transaction<R>(body: (store: TransactionStore) => Promise<R>): Promise<R> {
-    return runTransaction(this.context, (tx) => body(new TransactionStore(this, tx.attempt)), this.options);
+    return runToCommit(this.context, (attempt) => body(new TransactionStore(this, attempt)), this.options);
   }
 }
 

@@ -3,7 +3,8 @@
  * run.ts for a transaction, and at snapshot.ts for a snapshot.
  */
 export type { Attempt } from './attempt.ts';
-export { runAttempts, type TransactionOptions } from './run.ts';
+export type { CallIdentity } from './marker.ts';
+export { runAttempts, runToCommit, type TransactionOptions } from './run.ts';
 export { Snapshot, SnapshotKeyspace } from './snapshot.ts';
 export { type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';
 export {

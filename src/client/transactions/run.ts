@@ -7,12 +7,10 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { IDEMPOTENCY_MS } from '../../common/limits.ts';
 import {
   type AckName,
   conflictError,
   type Receipt,
-  TRANSACTION_MARKER_PREFIX,
   type TransactionConflict,
   type TransactionItem,
 } from '../../wire/protocol/index.ts';
@@ -20,13 +18,9 @@ import {
   type Ack,
   ackName,
   type CallOptions,
-  CODEC_TAGS,
   checkAck,
-  checkIdempotencyKey,
   checkOptionNames,
   checkSignal,
-  decodeValue,
-  encodeItem,
   type Fence,
   invalid,
   lockChecks,
@@ -35,6 +29,7 @@ import {
 } from '../calls/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { Attempt } from './attempt.ts';
+import { type CallIdentity, Marker } from './marker.ts';
 import { TransactionRequests } from './requests.ts';
 
 /** Options of a transaction. `timeoutMs` covers all its attempts. */
@@ -90,8 +85,8 @@ class Run<R> {
   readonly #deadline: CallDeadline;
   readonly #requests: TransactionRequests;
   readonly #ack: AckName;
-  /** The key that records the idempotency key, or null if there is none. */
-  readonly #marker: Uint8Array | null;
+  /** Null if the transaction has no idempotency key. */
+  readonly #marker: Marker | null;
   readonly #fenceChecks: TransactionItem[];
   readonly #marginMs: number;
   #lastConflict: TransactionConflict | null = null;
@@ -101,6 +96,7 @@ class Run<R> {
     context: KeyspaceContext,
     body: (attempt: Attempt) => R | Promise<R>,
     options: TransactionOptions,
+    identity: CallIdentity | null,
   ) {
     checkOptionNames('transaction', options, OPTION_NAMES.batch);
     checkSignal(options.signal);
@@ -111,10 +107,7 @@ class Run<R> {
     this.#context = context;
     this.#body = body;
     this.#ack = ackName(checkAck(ack, context.ack === 'leader' ? 'quorum' : context.ack));
-    this.#marker =
-      idempotencyKey === undefined
-        ? null
-        : Buffer.concat([Buffer.from(TRANSACTION_MARKER_PREFIX), checkIdempotencyKey(idempotencyKey)]);
+    this.#marker = idempotencyKey === undefined ? null : new Marker(context, idempotencyKey, identity);
     this.#fenceChecks =
       fence === undefined ? [] : lockChecks(fence).map((check) => ({ ...check, keyspace: fence.keyspace }));
     if (fence !== undefined && typeof fence.keyspace !== 'string')
@@ -173,16 +166,15 @@ class Run<R> {
   async #runAttempt(attempt: Attempt): Promise<AttemptResult<R>> {
     let value: R;
     try {
-      const marker = this.#marker && (await attempt.get(this.#context.name, this.#marker));
-      if (marker?.found)
-        return { value: this.#decodeMarker(marker), isRepeat: true, receipt: null, isFenced: false };
+      const earlier = this.#marker && (await this.#marker.read(attempt));
+      if (earlier) return { value: earlier.result as R, isRepeat: true, receipt: null, isFenced: false };
       value = await this.#body(attempt);
       // The function may not have awaited all its work, so more steps can be deferred while these run.
       for (let done = null, run = attempt.runDeferred(); run !== done; run = attempt.runDeferred()) {
         await run;
         done = run;
       }
-      if (this.#marker !== null) attempt.write(this.#encodeMarker(value));
+      this.#marker?.write(attempt, value);
     } catch (error) {
       return this.#onBodyError(attempt, error);
     }
@@ -222,37 +214,29 @@ class Run<R> {
       ? conflictError(this.#lastConflict, this.#conflicts)
       : error;
   }
-
-  /** The stored result is a list, which is empty for `undefined`. */
-  #encodeMarker(value: R): TransactionItem {
-    const { name: keyspace } = this.#context;
-    const put = {
-      type: 'put',
-      key: this.#marker!,
-      value: value === undefined ? [] : [value],
-      ttlMs: IDEMPOTENCY_MS,
-    } as const;
-    return {
-      ...encodeItem({ ...this.#context, codec: 'msgpack' }, put, 'the result of the transaction'),
-      keyspace,
-    };
-  }
-
-  #decodeMarker({ codec, value }: { readonly codec: number; readonly value: Uint8Array }): R {
-    const stored = codec === CODEC_TAGS.msgpack ? decodeValue(codec, value) : null;
-    if (Array.isArray(stored)) return stored[0] as R;
-    throw new RingkeepError(
-      'IDEMPOTENCY_CONFLICT',
-      'the marker of this idempotency key holds a value that no transaction has written',
-    );
-  }
 }
 
-/** Runs `body` as a transaction, again after each conflict. */
+/** Runs `body` as a transaction, again after each conflict. `identity` applies only with an idempotency key. */
 export async function runAttempts<R>(
   context: KeyspaceContext,
   body: (attempt: Attempt) => R | Promise<R>,
   options: TransactionOptions,
+  identity: CallIdentity | null = null,
 ): Promise<Outcome<R>> {
-  return new Run(context, body, options).run();
+  return new Run(context, body, options, identity).run();
+}
+
+/** Runs `body` like `runAttempts`, and resolves with its result. Rejects with FENCED if `ifFence` does not hold. */
+export async function runToCommit<R>(
+  context: KeyspaceContext,
+  body: (attempt: Attempt) => R | Promise<R>,
+  options: TransactionOptions,
+  identity: CallIdentity | null = null,
+): Promise<R> {
+  const { value, isFenced } = await runAttempts(context, body, options, identity);
+  if (!isFenced) return value;
+  throw new RingkeepError(
+    'FENCED',
+    'the lock of ifFence is no longer held, so the transaction wrote nothing',
+  );
 }

@@ -1,7 +1,6 @@
 /** Implements `transact`: a transaction that consists only of a list of checks and writes. */
 
 import { createHash } from 'node:crypto';
-import { RingkeepError } from '../../common/errors.ts';
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import type { TransactionItem } from '../../wire/protocol/index.ts';
 import {
@@ -122,12 +121,9 @@ export async function runTransact(
       new TransactionQueue(queueContext(context, queue, {}), attempt).send(value, sendOptions);
     return fingerprint;
   };
-  const { value, isRepeat, receipt, isFenced } = await runAttempts(context, body, options);
-  if (value !== fingerprint)
-    throw new RingkeepError(
-      'IDEMPOTENCY_CONFLICT',
-      'a different transaction has used this idempotency key; give each its own',
-    );
+  // Version 0.2.0 finds the fingerprint in the result.
+  const identity = { fingerprint, hasWritten: (result: unknown) => result === fingerprint };
+  const { isRepeat, receipt, isFenced } = await runAttempts(context, body, options, identity);
   return {
     applied: receipt?.conditionFailed !== true,
     id: receipt?.transaction?.id || null,

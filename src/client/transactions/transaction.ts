@@ -1,6 +1,5 @@
 /** Defines the object through which a transaction's function reads and writes, and runs such a function. */
 
-import { RingkeepError } from '../../common/errors.ts';
 import type { TransactionItem } from '../../wire/protocol/index.ts';
 import {
   type BatchOperation,
@@ -27,7 +26,7 @@ import {
 } from '../features/index.ts';
 import { type QueueOptions, queueContext, TransactionQueue } from '../messages/index.ts';
 import type { Attempt } from './attempt.ts';
-import { runAttempts, type TransactionOptions } from './run.ts';
+import { runToCommit, type TransactionOptions } from './run.ts';
 
 /** Options of a keyspace within a transaction. */
 export interface TransactionKeyspaceOptions {
@@ -198,15 +197,5 @@ export async function runTransaction<T, R>(
   options: TransactionOptions,
 ): Promise<R> {
   if (typeof body !== 'function') throw invalid('transaction takes a function');
-  const { value, isFenced } = await runAttempts(
-    context,
-    (attempt) => body(new Transaction<T>(context, attempt)),
-    options,
-  );
-  if (isFenced)
-    throw new RingkeepError(
-      'FENCED',
-      'the lock of ifFence is no longer held, so the transaction wrote nothing',
-    );
-  return value;
+  return runToCommit(context, (attempt) => body(new Transaction<T>(context, attempt)), options);
 }

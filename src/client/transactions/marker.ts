@@ -1,0 +1,103 @@
+/**
+ * Records the idempotency key of a transaction in a *marker*: a key that the transaction reads first and writes last.
+ * A marker holds a `msgpack` list of the result, and optionally a scope and a fingerprint.
+ *
+ *   @transaction:KEY         the first call with this idempotency key
+ *   @transaction:KEY:SCOPE   a later call with another scope; SCOPE has 64 bytes, so no KEY can produce this name
+ *
+ * INVARIANT: a committed call leaves the first of these keys in place, with a result as its first element. Version
+ * 0.2.0 reads nothing else, and so does not apply a repeat either.
+ */
+
+import { createHash } from 'node:crypto';
+import { RingkeepError } from '../../common/errors.ts';
+import { IDEMPOTENCY_MS } from '../../common/limits.ts';
+import { TRANSACTION_MARKER_PREFIX } from '../../wire/protocol/index.ts';
+import { CODEC_TAGS, checkIdempotencyKey, decodeValue, encodeItem } from '../calls/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import type { Attempt } from './attempt.ts';
+
+/** Tells apart calls with the same idempotency key. A call that consists of a function has no identity. */
+export interface CallIdentity {
+  /** Calls with different scopes are independent. Without one, the idempotency key covers the whole keyspace. */
+  readonly scope?: Uint8Array;
+  /** Describes what the call does. Within a scope, a call with another fingerprint is refused. */
+  readonly fingerprint: string;
+  /** Returns whether this call has written a marker of version 0.2.0, which holds only its `result`. */
+  hasWritten(result: unknown, attempt: Attempt): boolean | Promise<boolean>;
+}
+
+type Content = readonly [result?: unknown, scope?: string, fingerprint?: string];
+
+const USED = 'a different call has used this idempotency key; give each its own';
+
+function idempotencyConflict(text: string): RingkeepError {
+  return new RingkeepError('IDEMPOTENCY_CONFLICT', text);
+}
+
+/** The marker of one call. */
+export class Marker {
+  readonly #context: KeyspaceContext;
+  readonly #identity: CallIdentity | null;
+  /** The hash of the call's scope, or the empty string. */
+  readonly #scope: string;
+  /** The keys that may hold the call's marker. */
+  readonly #keys: Uint8Array[];
+  /** The first of those keys that the current attempt has found absent. */
+  #freeKey: Uint8Array | undefined;
+
+  constructor(context: KeyspaceContext, idempotencyKey: string | Uint8Array, identity: CallIdentity | null) {
+    const shared = Buffer.concat([
+      Buffer.from(TRANSACTION_MARKER_PREFIX),
+      checkIdempotencyKey(idempotencyKey),
+    ]);
+    this.#context = context;
+    this.#identity = identity;
+    this.#scope = identity?.scope ? createHash('sha256').update(identity.scope).digest('hex') : '';
+    this.#keys = this.#scope ? [shared, Buffer.concat([shared, Buffer.from(`:${this.#scope}`)])] : [shared];
+  }
+
+  /**
+   * Resolves with the result of an earlier call that this one repeats, or with null if there is none.
+   * Rejects with IDEMPOTENCY_CONFLICT if a different call has used the key, or may have.
+   */
+  async read(attempt: Attempt): Promise<{ readonly result: unknown } | null> {
+    const contents = await Promise.all(this.#keys.map((key) => this.#readContent(attempt, key)));
+    const own = contents.find((content) => content?.[1] === this.#scope);
+    const [shared] = contents;
+    if (own !== undefined) {
+      if (own[2] === this.#identity?.fingerprint) return { result: own[0] };
+      throw idempotencyConflict(USED);
+    }
+    if (shared !== undefined && shared.length <= 1) {
+      if (await (this.#identity?.hasWritten(shared[0], attempt) ?? true)) return { result: shared[0] };
+      if (this.#scope === '') throw idempotencyConflict(USED);
+      throw idempotencyConflict(
+        'version 0.2.0 has used this idempotency key, either for another document or for this one before it ' +
+          'changed again; check the document, and use a new key if the write is still needed',
+      );
+    }
+    this.#freeKey = this.#keys[contents.indexOf(undefined)];
+    if (this.#freeKey !== undefined) return null;
+    throw idempotencyConflict(USED);
+  }
+
+  async #readContent(attempt: Attempt, key: Uint8Array): Promise<Content | undefined> {
+    const { found, codec, value } = await attempt.get(this.#context.name, key);
+    if (!found) return undefined;
+    const content = codec === CODEC_TAGS.msgpack ? decodeValue(codec, value) : null;
+    if (Array.isArray(content)) return content as unknown as Content;
+    throw idempotencyConflict(
+      'the marker of this idempotency key holds a value that no transaction has written',
+    );
+  }
+
+  /** Buffers the write of the marker, after `read` has found none. */
+  write(attempt: Attempt, result: unknown): void {
+    const alone: Content = result === undefined ? [] : [result];
+    const value: Content = this.#identity ? [result, this.#scope, this.#identity.fingerprint] : alone;
+    const put = { type: 'put', key: this.#freeKey!, value, ttlMs: IDEMPOTENCY_MS } as const;
+    const item = encodeItem({ ...this.#context, codec: 'msgpack' }, put, 'the result of the transaction');
+    attempt.write({ ...item, keyspace: this.#context.name });
+  }
+}
