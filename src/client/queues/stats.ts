@@ -6,7 +6,10 @@ import { decodeOrBytes } from '../calls/index.ts';
 import { countRows, type KeyspaceContext, scanStored } from '../features/index.ts';
 import { keysOf, NEXT_PREFIX, shardClocksOf, unpackRow } from '../messages/index.ts';
 
-/** The numbers of a queue's messages. They are not counted at one moment, so a moving message may be miscounted. */
+/**
+ * The numbers of a queue's messages. They are not counted at one moment, so a message that changes its state meanwhile
+ * may be counted in the wrong state, or twice. It is not missed, except in a queue with many thousands of messages.
+ */
 export interface QueueStats {
   /** Messages that wait only for a worker, or for earlier messages of their group. */
   readonly ready: number;
@@ -18,6 +21,14 @@ export interface QueueStats {
   readonly dead: number;
 }
 
+/** Counts the claims that have not expired at `now`. */
+async function countActive(context: KeyspaceContext, prefix: string, now: number): Promise<number> {
+  let active = 0;
+  for await (const { key, value } of scanStored(context, prefix, {}))
+    if (unpackRow(key, decodeOrBytes(value.codec, value.value)).time > now) active++;
+  return active;
+}
+
 async function countShard(context: KeyspaceContext, shard: number): Promise<Omit<QueueStats, 'dead'>> {
   const clocks = shardClocksOf(context);
   await clocks.refresh(context, shard).catch((error: unknown) => {
@@ -26,23 +37,23 @@ async function countShard(context: KeyspaceContext, shard: number): Promise<Omit
   });
   const keys = keysOf(shard);
   const now = clocks.of(shard).latest();
-  const [due, delayed] = await Promise.all([
-    countRows(context, keys.dues, { lt: keys.due(now + 1) }),
+  // A message moves between due rows and claims, so separate counts of the two could both miss it.
+  const [total, later, claimed] = await Promise.all([
+    countRows(context, keys.schedule, {}),
     countRows(context, keys.dues, { gte: keys.due(now + 1) }),
+    countActive(context, keys.claims, now),
   ]);
-  const counts = { ready: due, delayed, active: 0 };
-  for await (const { key, value } of scanStored(context, keys.claims, {}))
-    counts[unpackRow(key, decodeOrBytes(value.codec, value.value)).time > now ? 'active' : 'ready']++;
-  return counts;
+  const active = Math.min(claimed, total);
+  const delayed = Math.min(later, total - active);
+  return { ready: total - active - delayed, delayed, active };
 }
 
 /** Counts the messages in the first `shards` of a queue. */
 export async function readStats(context: KeyspaceContext, shards: number): Promise<QueueStats> {
-  const [behindOthers, dead, ...parts] = await Promise.all([
-    countRows(context, NEXT_PREFIX, {}),
-    countRows(context, DEAD_PREFIX, {}),
-    ...Array.from({ length: shards }, (_, shard) => countShard(context, shard)),
-  ]);
+  // Count the states in the order in which a message passes through them, so that none slips between two counts.
+  const behindOthers = await countRows(context, NEXT_PREFIX, {});
+  const parts = await Promise.all(Array.from({ length: shards }, (_, shard) => countShard(context, shard)));
+  const dead = await countRows(context, DEAD_PREFIX, {});
   const sum = (name: 'ready' | 'delayed' | 'active'): number =>
     parts.reduce((total, part) => total + part[name], 0);
   return { ready: sum('ready') + behindOthers, delayed: sum('delayed'), active: sum('active'), dead };
