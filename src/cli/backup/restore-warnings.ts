@@ -4,7 +4,7 @@
  */
 import type { ExistingKeys, RestorePlan, SelectionOptions } from '../../backup/index.ts';
 import { MANAGED_KINDS, type ManagedKind, managedIn } from '../../common/managed-keyspaces.ts';
-import { escapeText } from '../shared/index.ts';
+import { describeManaged, MIXED_KEYS_EFFECTS } from '../shared/index.ts';
 
 /** How a restore selects and writes its keys. */
 export interface RestoreScope {
@@ -17,17 +17,11 @@ export interface RestoreScope {
 /** What a restore does to one keyspace. `alone` is a whole keyspace without the others, and `whole` one with them. */
 type Treatment = 'partial' | 'merged' | 'alone' | 'whole';
 
-/** The most names that a warning lists. */
-const NAMES_MAX = 10;
-
 const BROKEN: Readonly<Record<ManagedKind, string>> = {
+  ...MIXED_KEYS_EFFECTS,
   queue:
-    'Messages may be lost or take effect twice, and ordered groups may lose their order or stop for good. It is safer to ' +
+    `${MIXED_KEYS_EFFECTS.queue} It is safer to ` +
     'restore each queue whole, with --keyspace @queue:NAME and either --clean or --as-keyspace @queue:NEW.',
-  group:
-    'Changes may be repeated or skipped without a reported gap. Afterwards, run `ringkeep group reset NAME --snapshot`.',
-  collection:
-    'Indexes may not match the documents. Afterwards, call buildIndexes() and verify({ repair: true }) on each collection.',
 };
 const GAP =
   'Every partition will report a gap. Use the option onGap of the consumers, or run `ringkeep group reset NAME --snapshot`.';
@@ -56,12 +50,6 @@ function treatmentOf(keyspace: string, { occupied }: RestorePlan, scope: Restore
   return (scope.selected.keyspace ?? asKeyspace) === undefined ? 'whole' : 'alone';
 }
 
-function describeNames(kind: ManagedKind, names: readonly string[]): string {
-  const listed = names.slice(0, NAMES_MAX).map((name) => escapeText(JSON.stringify(name)));
-  const rest = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
-  return `the ${kind}${names.length > 1 ? 's' : ''} ${listed.join(', ')}${rest}`;
-}
-
 /** Returns the warnings for a plan, each of which says what can go wrong and what to do. */
 export function managedKeyspaceWarnings(plan: RestorePlan, scope: RestoreScope): string[] {
   const restored = plan.keyspaces.flatMap(({ keyspace }) => {
@@ -77,7 +65,9 @@ export function managedKeyspaceWarnings(plan: RestorePlan, scope: RestoreScope):
       if (names.length === 0 || consequence === undefined) return [];
       const exception =
         treatment === 'merged' ? ' Merging is harmless if it only finishes an interrupted restore.' : '';
-      return [`Warning: this ${CAUSES[treatment]} ${describeNames(kind, names)}. ${consequence}${exception}`];
+      return [
+        `Warning: this ${CAUSES[treatment]} ${describeManaged(kind, names)}. ${consequence}${exception}`,
+      ];
     }),
   );
 }

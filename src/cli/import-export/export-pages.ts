@@ -53,7 +53,7 @@ export interface ExportOptions {
 }
 
 /** What an export reads from: a client, or a snapshot of its cluster. */
-type PageSource = Pick<RingkeepClient, 'partitions' | 'pages'>;
+export type PageSource = Pick<RingkeepClient, 'partitions' | 'pages'>;
 
 /** A non-empty page of scanned rows, and the position from which the export continues after this page. */
 interface Page {

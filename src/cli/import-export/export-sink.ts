@@ -13,8 +13,11 @@ import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition
 /** The options of `ringkeep export` that affect how the output is written. */
 export interface SinkFlags extends ExportOptions {
   readonly resume: boolean;
-  /** If true, the export reads a snapshot, which ends with the command, so that it cannot be resumed. */
-  readonly snapshot: boolean;
+  /**
+   * If true, the export must read a snapshot, which ends with the command, so that it cannot be resumed. If false, it
+   * takes none. If undefined, export-reader.ts decides.
+   */
+  readonly snapshot?: boolean;
   readonly allowEmpty: boolean;
 }
 

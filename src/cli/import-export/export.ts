@@ -1,7 +1,7 @@
 /**
  * Implements `ringkeep export`, which writes every value of one keyspace, or of all keyspaces, as JSON Lines,
  * partition by partition. Each page of the scan is a linearizable read, but the export as a whole shows one
- * moment only with `--snapshot`.
+ * moment only if it reads a snapshot (export-reader.ts).
  */
 import { type Command, Option } from 'commander';
 import { countPartition, listKeyspaces } from '../../client/features/index.ts';
@@ -20,9 +20,9 @@ import {
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
-import { EXPORT_START, type ExportChunk, type ExportPosition, exportChunks } from './export-pages.ts';
+import { EXPORT_START, type ExportChunk, type ExportPosition } from './export-pages.ts';
+import { ExportReader } from './export-reader.ts';
 import { type ExportOutcome, openSink, type Sink, type SinkFlags } from './export-sink.ts';
-import { exportSnapshotChunks } from './export-snapshot.ts';
 
 interface ExportFlags extends KeyspaceFlags, SinkFlags {}
 
@@ -39,6 +39,7 @@ const NAMES_SHOWN = 5;
 const COMPRESSED_NAME = /\.(gz|gzip|tgz|zip|bz2|xz|zst|lz4|br|7z|tar)$/i;
 
 const HELP = `The output is always JSON Lines; --json adds a last line on stderr with the number of rows.
+An export that includes a queue, a group or a collection reads a snapshot, or warns if it cannot.
 Bytes are printed as {"$base64": "..."}. A replaced file keeps its mode, owner and symbolic links.`;
 
 const EXAMPLES = [
@@ -74,12 +75,13 @@ function rightsAdvice({ snapshot, allKeyspaces }: ExportFlags): string | null {
   return allKeyspaces ? '--all-keyspaces needs read on all keyspaces; export your own with --keyspace' : null;
 }
 
-/** Writes the export, and resolves with its outcome and the number of rows written. */
+/** Writes the export, and resolves with its outcome, the number of rows written, and any warning about its content. */
 async function writeExport(
   client: RingkeepClient,
   sink: Sink,
   flags: ExportFlags,
-): Promise<{ readonly outcome: ExportOutcome; readonly rows: number }> {
+): Promise<{ readonly outcome: ExportOutcome; readonly rows: number; readonly warning: string | undefined }> {
+  const reader = new ExportReader(client, flags);
   let position = EXPORT_START;
   let hide = (): void => {};
   async function* chunks(start: ExportPosition, signal?: AbortSignal): AsyncGenerator<ExportChunk> {
@@ -88,17 +90,14 @@ async function writeExport(
     // them.
     if (isProgressVisible() && !(sink.isStdout && process.stdout.isTTY))
       hide = showExportProgress(client, flags, () => position);
-    const source = flags.snapshot
-      ? exportSnapshotChunks(client, flags, signal)
-      : exportChunks(client, flags, start, signal);
-    for await (const chunk of source) {
+    for await (const chunk of reader.chunks(start, signal)) {
       yield chunk;
       position = chunk.position;
     }
   }
   try {
     const outcome = await sink.write(chunks, client.context.cluster.clusterId);
-    return { outcome, rows: position.rows };
+    return { outcome, rows: position.rows, warning: reader.warning };
   } catch (error) {
     const advice = rightsAdvice(flags);
     if (advice === null || !(error instanceof RingkeepError) || error.code !== 'PERMISSION_DENIED')
@@ -142,10 +141,10 @@ function nameWarning(name: string, { gzip }: ExportFlags): string | undefined {
 
 async function runExport(name: string, flags: ExportFlags, command: Command): Promise<number> {
   const sink = openSink(name, flags, command);
-  const warning = nameWarning(name, flags);
-  if (warning !== undefined && !flags.json) printNote(`warning: ${warning}`);
+  const misnamed = nameWarning(name, flags);
+  if (misnamed !== undefined && !flags.json) printNote(`warning: ${misnamed}`);
   return withClient(flags, async (client) => {
-    const { outcome, rows } = await writeExport(client, sink, flags);
+    const { outcome, rows, warning } = await writeExport(client, sink, flags);
     const values = `${rows.toLocaleString('en')} ${rows === 1 ? 'value' : 'values'}`;
     if (outcome === 'interrupted' || outcome === 'discarded') {
       const obstacle = flags.snapshot ? 'its snapshot has ended' : `the directory of ${name} is not writable`;
@@ -168,10 +167,12 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
     if (flags.json) {
       const others = flags.withKeys ? await otherKeyspaces(client, flags) : [];
       const omitted = others.length > 0 ? { otherKeyspaces: others } : {};
-      printNote(JSON.stringify({ event: 'exported', rows, ...omitted, warning }));
+      const warnings = [misnamed, warning].filter(Boolean).join('; ') || undefined;
+      printNote(JSON.stringify({ event: 'exported', rows, ...omitted, warning: warnings }));
       return EXIT.OK;
     }
     if (!sink.isStdout) printNote(`exported ${values} to ${name}`);
+    if (warning !== undefined) printNote(`warning: ${warning}`);
     if (rows === 0 && flags.keyspace !== '') printNote(`warning: ${noKeysText(flags)}`);
     const others = await otherKeyspaces(client, flags);
     if (others.length > 0)
@@ -195,7 +196,8 @@ export function addExportCommand(program: Command, setStatus: SetStatus): void {
         .default(false)
         .conflicts('keyspace'),
     )
-    .option('--snapshot', 'export one moment of the whole cluster; needs the right administer', false)
+    .option('--snapshot', 'export one moment of the whole cluster; needs the right administer')
+    .option('--no-snapshot', 'take no snapshot, not even for queues, groups and collections')
     .option('--gzip', 'compress the output', false)
     .option('--allow-empty', 'replace an existing file even if there are no keys to export', false)
     .option('--resume', 'continue an export to this file that was interrupted by Ctrl-C', false)

@@ -26,6 +26,7 @@ import { EXPORT_MARKER } from './export-row.ts';
 import { FORMATS, type ReaderOptions } from './formats.ts';
 import type { ImporterOptions } from './importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from './input.ts';
+import { withMergeWarnings } from './merge-warnings.ts';
 import { createWarnOnce, ImportRun, type ImportStart, type RunFlags } from './run.ts';
 import { fieldNamesOf, formatNames } from './table.ts';
 
@@ -137,7 +138,10 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   if (headerAt > 1) warn(`line ${headerAt} is the header; the lines above it are skipped`);
   if (flags.dryRun) return dryRun(input, flags);
   const start = await findStart(input, flags);
-  return inKeyspace(flags, (keys) => new ImportRun(createWriter(keys, flags), start, flags).run());
+  return inKeyspace(flags, (keys) => {
+    const put = withMergeWarnings(createWriter(keys, flags), keys.context, flags);
+    return new ImportRun(put, start, flags).run();
+  });
 }
 
 function parseEncoding(text: string): string {

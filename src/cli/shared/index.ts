@@ -20,6 +20,7 @@ export {
   shellQuote,
 } from './format-text.ts';
 export * from './local-clusters.ts';
+export { describeManaged, MIXED_KEYS_EFFECTS } from './managed-text.ts';
 export * from './options.ts';
 export {
   cleanUpBeforeExit,

@@ -1,0 +1,200 @@
+/** Exports and imports of queues, consumer groups and collections, whose keys must come from one moment. */
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { PROGRAM } from '../../src/cli/up/child.ts';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import { TRANSACTION_PROTOCOL } from '../../src/common/limits.ts';
+import type { LocalNode } from '../../src/testing/node.ts';
+import { temporaryFolder } from '../support/backup-command.ts';
+import { type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { type CommandResult, runCommand } from '../support/command.ts';
+import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { SecureCluster } from '../support/secure-cluster.ts';
+
+/** So many values of this size take more pages than an export reads ahead. */
+const [IDS, PADDING] = [numbers(60), 'x'.repeat(100_000)];
+const ONE_NODE = { nodes: 1, partitions: 3 };
+const SAMPLE = join(import.meta.dirname, '../golden/queue-format-1.jsonl');
+
+interface Item {
+  readonly id: number;
+  readonly padding: string;
+}
+
+const itemsOf = (db: RingkeepClient) => db.collection<Item>('items', { indexes: { id: { on: 'id' } } });
+
+async function sendAll(db: RingkeepClient): Promise<void> {
+  await Promise.all(IDS.map((id) => db.queue<Item>('mail').send({ id, padding: PADDING })));
+}
+
+/** Handles all messages, and resolves with their sorted ids. */
+async function drain(db: RingkeepClient): Promise<number[]> {
+  const ids: number[] = [];
+  const worker = db.queue<Item>('mail').consume(({ value }) => void ids.push(value.id), { concurrency: 16 });
+  await statsReach(db.queue('mail'));
+  await worker.close();
+  return ids.sort((a, b) => a - b);
+}
+
+function startExport({ url }: OperatedCluster, ...args: string[]): ChildProcessWithoutNullStreams {
+  const child = spawn(process.execPath, [PROGRAM, 'export', '--url', url, ...args]);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  return child;
+}
+
+/** Runs an export to a pipe, and `meanwhile` while the export waits for the reader of its first rows. */
+async function exportAround(
+  cluster: OperatedCluster,
+  args: string[],
+  meanwhile: () => Promise<unknown>,
+): Promise<CommandResult> {
+  const child = startExport(cluster, ...args);
+  await once(child.stdout, 'readable');
+  await meanwhile();
+  const [stdout, stderr, [status]] = await Promise.all([
+    text(child.stdout),
+    text(child.stderr),
+    once(child, 'exit'),
+  ]);
+  return { status, stdout, stderr };
+}
+
+async function importInto(args: string[], exported: string): Promise<RingkeepClient> {
+  const target = await openCluster(ONE_NODE);
+  expect(await target.run(['import', '-', ...args], exported)).toMatchObject({ status: 0, stderr: '' });
+  return target.connect();
+}
+
+describe('an export shows one moment', () => {
+  it.each([
+    ['all keyspaces', ['--all-keyspaces'], []],
+    ['its keyspace', ['--keyspace', '@queue:mail', '--with-keys'], ['--keyspace', '@queue:mail']],
+  ])('of a queue whose messages move, if it selects %s', async (_, selection, target) => {
+    const cluster = await openCluster(ONE_NODE);
+    const db = cluster.connect();
+    await sendAll(db);
+    const { stdout, ...end } = await exportAround(cluster, selection, () => drain(db));
+    expect(end).toEqual({ status: 0, stderr: '' });
+    expect((cluster.nodes[0] as LocalNode).runner!.core.views.size).toBe(0);
+    expect(await drain(await importInto(target, stdout))).toEqual(IDS);
+  });
+
+  it('of a collection whose documents and index change', async () => {
+    const cluster = await openCluster(ONE_NODE);
+    const items = itemsOf(cluster.connect());
+    const putAll = async (shift: number): Promise<void> => {
+      for (const id of IDS) await items.put(`${id}`, { id: id + shift, padding: PADDING });
+    };
+    await putAll(0);
+    const selection = ['--keyspace', '@collection:items'];
+    const { stdout, ...end } = await exportAround(cluster, [...selection, '--with-keys'], () => putAll(100));
+    expect(end).toEqual({ status: 0, stderr: '' });
+    const found = await collect(itemsOf(await importInto(selection, stdout)).find('id', {}));
+    expect(found.map(({ value }) => value.id)).toEqual(IDS);
+  });
+});
+
+describe('an export without a snapshot completes, and warns', () => {
+  it('if a node restarts meanwhile', async () => {
+    const cluster = await openCluster(ONE_NODE);
+    await sendAll(cluster.connect());
+    const { stdout, ...end } = await exportAround(cluster, ['--all-keyspaces'], () =>
+      cluster.nodes[0]!.restart(),
+    );
+    expect(end).toEqual({
+      status: 0,
+      stderr: expect.stringMatching(/^warning: .*VIEW_GONE.* the queue "mail" may lack messages/),
+    });
+    expect(stdout).toBe((await cluster.run(['export', '--all-keyspaces'])).stdout);
+  });
+
+  it('if the first queue appears meanwhile', async () => {
+    const cluster = await openCluster({ nodes: 1, partitions: 1 });
+    const db = cluster.connect();
+    await db.putMany(IDS.map((id) => [`${id}`, PADDING]));
+    expect(await exportAround(cluster, ['--all-keyspaces'], () => db.queue('new').send(1))).toMatchObject({
+      status: 0,
+      stderr: expect.stringMatching(/^warning: .*it began before .* the queue "new"/),
+    });
+  });
+
+  it('if it is resumed', async () => {
+    const cluster = await openCluster(ONE_NODE);
+    await sendAll(cluster.connect());
+    const file = join(temporaryFolder(), 'backup.jsonl');
+    // Stall the export after its first pages.
+    const { core } = (cluster.nodes[0] as LocalNode).runner!;
+    const serve = core.request.bind(core);
+    let pages = 0;
+    const stall = vi.spyOn(core, 'request').mockImplementation((...args) => {
+      if (!args[1].scan?.view || ++pages <= 4) serve(...args);
+    });
+    const child = startExport(cluster, file, '--all-keyspaces');
+    await soon(() => statSync(`${file}.part`, { throwIfNoEntry: false })?.size ?? 0).toBeGreaterThan(0);
+    child.kill('SIGINT');
+    const [stderr, [status]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+    expect([status, stderr]).toEqual([130, expect.stringContaining('with --resume continues')]);
+    stall.mockRestore();
+    const resumed = await cluster.run(['export', file, '--all-keyspaces', '--resume', '--json']);
+    expect(JSON.parse(resumed.stderr)).toMatchObject({
+      event: 'exported',
+      warning: expect.stringMatching(/it was resumed.* the queue "mail"/),
+    });
+    expect(await drain(await importInto([], readFileSync(file, 'utf8')))).toEqual(IDS);
+  });
+
+  it('if its user may only read', async () => {
+    const site = await SecureCluster.start();
+    await site.client('r1').queue('mail').send('hello');
+    const { token } = await site.user('ada', { rights: ['read'], keyspace: null, prefix: '' });
+    const env = { ...process.env, RINGKEEP_URL: site.url('r1'), RINGKEEP_TOKEN: token, RINGKEEP_CA: site.ca };
+    expect(await runCommand(['export', '--all-keyspaces'], { env })).toEqual({
+      status: 0,
+      stdout: expect.stringContaining('"keyspace":"@queue:mail"'),
+      stderr: expect.stringMatching(
+        /^warning: .*PERMISSION_DENIED.* the queue "mail" .*the right administer/,
+      ),
+    });
+  });
+
+  it('with --no-snapshot, and in a cluster that is too old for snapshots', async () => {
+    const site = new InProcessCluster();
+    await site.router('r1', { initialNodes: 1, replicationFactor: 1, protocolMax: TRANSACTION_PROTOCOL - 1 });
+    await site.startNodes(['r1'], ['n1']);
+    await site.waitUntilSettled('r1');
+    const run = (...args: string[]) => runCommand([...args, '--url', site.url('r1')]);
+    await run('import', SAMPLE, '--no-resume');
+    const risks = 'the queue "sample" may lack messages .* the group "sample" may lack dead letters';
+    expect(await run('export', '--all-keyspaces')).toMatchObject({
+      status: 0,
+      stderr: expect.stringMatching(`^warning: .*VERSION_MISMATCH.*${risks}.*upgrade the cluster`),
+    });
+    expect(await run('export', '--all-keyspaces', '--no-snapshot')).toMatchObject({
+      status: 0,
+      stderr: expect.stringMatching(`^warning: .*because of --no-snapshot.*${risks}`),
+    });
+  });
+});
+
+it('warns of an import into a queue that has keys, and of records for a collection', async () => {
+  const cluster = await openCluster(ONE_NODE);
+  await cluster.connect().queue('sample').send('waiting');
+  const merged = await cluster.run(['import', SAMPLE, '--no-resume']);
+  expect(merged).toMatchObject({
+    status: 0,
+    stderr: expect.stringMatching(
+      /^warning: this merges .* the queue "sample"\. Messages may be lost[^\n]*\n$/,
+    ),
+  });
+  expect(
+    await cluster.run(['import', '-', '--key', 'id', '--keyspace', '@collection:items'], '{"id":1}'),
+  ).toMatchObject({
+    status: 0,
+    stderr: expect.stringContaining('the collection "items" does not recognize'),
+  });
+});
