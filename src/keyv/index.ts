@@ -177,8 +177,7 @@ export class KeyvRingkeep extends EventEmitter {
     return this.#db.keyspace(namespace ? `${keyspace}:${namespace}` : keyspace, options);
   }
 
-  #entries(namespace = this.#namespace): NamespaceEntries {
-    const keyspace = namespace === this.#namespace ? this.#keyspace : this.#keyspaceOf(namespace);
+  #entriesIn(keyspace: Keyspace, namespace: string | undefined): NamespaceEntries {
     return new NamespaceEntries(
       keyspace,
       namespace && this.#servesKeyv6 && !this.#options.bareKeys ? `${namespace}:` : '',
@@ -192,10 +191,9 @@ export class KeyvRingkeep extends EventEmitter {
 
   /** Resolves with values in the order of `keys`. */
   getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    const entries = this.#entries();
     return this.#mapItems(
       keys,
-      async (key) => (await entries.get(key))?.value as Value | undefined,
+      async (entries, key) => (await entries.get(key))?.value as Value | undefined,
       undefined,
     );
   }
@@ -223,8 +221,10 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   #put(writes: readonly KeyvRingkeepEntry[]): Promise<boolean[]> {
-    const entries = this.#entries();
-    const put = async ({ key, value, ttl }: KeyvRingkeepEntry): Promise<boolean> => {
+    const put = async (
+      entries: NamespaceEntries,
+      { key, value, ttl }: KeyvRingkeepEntry,
+    ): Promise<boolean> => {
       await entries.put(key, value, ttlOptions(ttl));
       return true;
     };
@@ -248,8 +248,7 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   #remove(keys: readonly string[]): Promise<boolean[]> {
-    const entries = this.#entries();
-    return this.#mapItems(keys, (key) => entries.delete(key), false);
+    return this.#mapItems(keys, (entries, key) => entries.delete(key), false);
   }
 
   /** Resolves with whether `key` has a value. */
@@ -259,8 +258,7 @@ export class KeyvRingkeep extends EventEmitter {
 
   /** Resolves with whether `keys` have values, in their order. */
   hasMany(keys: readonly string[]): Promise<boolean[]> {
-    const entries = this.#entries();
-    const exists = async (key: string): Promise<boolean> => {
+    const exists = async (entries: NamespaceEntries, key: string): Promise<boolean> => {
       const entry = await entries.get(key);
       // The cluster removes a value slightly after it expires. Keyv checks the expiry of values that it
       // reads, but `has` returns no value, so check it here. Use the global Date as Keyv does, since a test
@@ -274,8 +272,11 @@ export class KeyvRingkeep extends EventEmitter {
    * Deletes all entries of the namespace and nothing else. Entries written during the call may or may not be
    * deleted.
    */
-  async clear(): Promise<void> {
-    const entries = this.#keyspace;
+  clear(): Promise<void> {
+    return this.#keyspace.asOneCall((entries) => this.#clear(entries));
+  }
+
+  async #clear(entries: Keyspace): Promise<void> {
     const keys = entries.keys();
     // All workers consume one shared scan, so the first failure ends the scan for all of them.
     const worker = async (): Promise<void> => {
@@ -295,7 +296,10 @@ export class KeyvRingkeep extends EventEmitter {
   async *iterator<Value>(
     namespace: string | undefined = this.#namespace,
   ): AsyncGenerator<[string, Value], void> {
-    for await (const [key, value] of this.#entries(namespace).list()) yield [key, value as Value];
+    const keyspace = namespace === this.#namespace ? this.#keyspace : this.#keyspaceOf(namespace);
+    const entries = this.#entriesIn(keyspace.admitted, namespace);
+    for await (const [key, value] of keyspace.context.calls.iterate(entries.list()))
+      yield [key, value as Value];
   }
 
   /** Closes the client if this store created it. */
@@ -310,22 +314,26 @@ export class KeyvRingkeep extends EventEmitter {
    */
   async #mapItems<Item, Result>(
     items: readonly Item[],
-    action: (item: Item) => Promise<Result>,
+    action: (entries: NamespaceEntries, item: Item) => Promise<Result>,
     fallback: Result,
   ): Promise<Result[]> {
     const failures: unknown[] = [];
     let isUnavailable = false;
-    const results = await mapBounded(items, async (item) => {
+    const runOne = async (entries: NamespaceEntries, item: Item): Promise<Result> => {
       // Once the cluster is unavailable, skip the remaining items, because each would wait for its full
       // timeout.
       if (isUnavailable) return fallback;
       try {
-        return await action(item);
+        return await action(entries, item);
       } catch (error) {
         failures.push(error);
         isUnavailable ||= error instanceof RingkeepError && retryClass(error.code) !== 'never';
         return fallback;
       }
+    };
+    const results = await this.#keyspace.asOneCall((keyspace) => {
+      const entries = this.#entriesIn(keyspace, this.#namespace);
+      return mapBounded(items, (item) => runOne(entries, item));
     });
     if (failures.length > 0) this.#reportError(failures[0]);
     return results;

@@ -8,7 +8,7 @@
  */
 import { AbstractIterator, type AbstractIteratorOptions } from 'abstract-level';
 import type { ScanRow } from '../client/calls/index.ts';
-import type { PageQuery, Range } from '../client/features/index.ts';
+import type { PageQuery, PendingCalls, Range } from '../client/features/index.ts';
 import { asBuffer } from '../common/bytes.ts';
 import { levelError } from './errors.ts';
 import { type Layout, rangeAfterSeek, userKeyOf } from './layout.ts';
@@ -29,6 +29,7 @@ export interface IteratorPlan {
    * True if the row source belongs to a snapshot that other readers share, so the iterator must not close it.
    */
   readonly isShared: boolean;
+  readonly calls: PendingCalls;
 }
 
 /** An encoded key and value, which abstract-level then decodes. */
@@ -54,8 +55,8 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
     this.#plan = plan;
     this.#query = plan.query;
     this.#range = plan.query.range;
-    this.#source = Promise.resolve().then(() =>
-      this.#isClosed ? NO_ROWS : plan.open(this.#query, this.#access),
+    this.#source = plan.calls.run(() =>
+      Promise.resolve().then(() => (this.#isClosed ? NO_ROWS : plan.open(this.#query, this.#access))),
     );
     // If opening the source fails, the first read reports the error.
     this.#source.catch(() => undefined);
@@ -134,7 +135,7 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
     if (this.#failure === null) {
       try {
         this.#pages ??= (await this.#source).pages(this.#query);
-        const { done, value } = await this.#pages.next();
+        const { done, value } = await this.#plan.calls.track(this.#pages.next());
         this.#rows = value ?? [];
         this.#index = 0;
         return done !== true && (this.#rows.length > 0 || (await this.#load(hasEntries)));

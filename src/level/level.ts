@@ -14,7 +14,13 @@ import {
 } from 'abstract-level';
 import { type Keyspace, RingkeepClient } from '../client/api/index.ts';
 import { checkSignal, invalid, type ScanRow } from '../client/calls/index.ts';
-import { hasOneTag, isEmpty, mapBounded, type PageQuery } from '../client/features/index.ts';
+import {
+  hasOneTag,
+  isEmpty,
+  mapBounded,
+  type PageQuery,
+  type PendingCalls,
+} from '../client/features/index.ts';
 import { connect } from '../client/index.ts';
 import { asBuffer, toLatin1 } from '../common/bytes.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
@@ -144,9 +150,18 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     this.#layout = layout;
   }
 
-  get #keyspace(): Keyspace<Uint8Array> {
+  get #opened(): Keyspace<Uint8Array> {
     assert(this.#openKeyspace !== null, 'the database is open when abstract-level calls a method');
     return this.#openKeyspace;
+  }
+
+  /** The keyspace for the steps of the operations that `#calls` has admitted. */
+  get #keyspace(): Keyspace<Uint8Array> {
+    return this.#opened.admitted;
+  }
+
+  get #calls(): PendingCalls {
+    return this.#opened.context.calls;
   }
 
   /** @internal */
@@ -187,8 +202,9 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     };
   }
 
-  /** Tracks an operation so that `close` waits for it, and translates its error for abstract-level. */
-  async #run<R>(operation: Promise<R>): Promise<R> {
+  /** Runs an operation so that the database and its client wait for it to close, and translates its error. */
+  async #run<R>(steps: () => Promise<R>): Promise<R> {
+    const operation = this.#calls.run(steps);
     this.#running.add(operation);
     try {
       return await operation;
@@ -202,26 +218,26 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   /** @internal */
   async _get(key: Buffer, { snapshot }: ReadOptions): Promise<Buffer | undefined> {
     if (snapshot !== undefined)
-      return (await this.#run(this.#readRows([key], true, snapshot)))[0]?.value as Buffer;
-    return this.#run(this.#getCurrent(key));
+      return (await this.#run(() => this.#readRows([key], true, snapshot)))[0]?.value as Buffer;
+    return this.#run(() => this.#getCurrent(key));
   }
 
   /** @internal */
   async _getMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<(Buffer | undefined)[]> {
-    if (this.#layout.isSpread) return this.#run(mapBounded(keys, (key) => this.#getCurrent(key)));
-    const rows = await this.#run(this.#readRows(keys, true, snapshot));
+    if (this.#layout.isSpread) return this.#run(() => mapBounded(keys, (key) => this.#getCurrent(key)));
+    const rows = await this.#run(() => this.#readRows(keys, true, snapshot));
     return rows.map((row) => row && asBuffer(row.value));
   }
 
   /** @internal */
   async _has(key: Buffer, { snapshot }: ReadOptions): Promise<boolean> {
-    const [row] = await this.#run(this.#readRows([key], false, snapshot));
+    const [row] = await this.#run(() => this.#readRows([key], false, snapshot));
     return row !== undefined;
   }
 
   /** @internal */
   async _hasMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<boolean[]> {
-    const rows = await this.#run(this.#readRows(keys, false, snapshot));
+    const rows = await this.#run(() => this.#readRows(keys, false, snapshot));
     return rows.map((row) => row !== undefined);
   }
 
@@ -270,17 +286,17 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
 
   /** @internal */
   async _put(key: Buffer, value: Buffer): Promise<void> {
-    await this.#run(this.#write([{ type: 'put', key, value }]));
+    await this.#run(() => this.#write([{ type: 'put', key, value }]));
   }
 
   /** @internal */
   async _del(key: Buffer): Promise<void> {
-    await this.#run(this.#write([{ type: 'del', key }]));
+    await this.#run(() => this.#write([{ type: 'del', key }]));
   }
 
   /** @internal */
   async _batch(operations: EncodedOperation[]): Promise<void> {
-    await this.#run(this.#write(operations));
+    await this.#run(() => this.#write(operations));
   }
 
   /** Applies the operations atomically, after the earlier reads that they could affect have finished. */
@@ -309,9 +325,9 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     const query = this.#query(options, false);
     if (isEmpty(query.range)) return;
     const snapshotView = this.#viewOf(options.snapshot);
-    if (!hasOneTag(query.range)) await this.#run(clearSpread(this.#keyspace, query));
-    else if (snapshotView === null) await this.#run(clearCurrent(this.#keyspace, query, this.#gate));
-    else await this.#run(clearSnapshot(this.#keyspace, query, snapshotView, this.#gate));
+    if (!hasOneTag(query.range)) await this.#run(() => clearSpread(this.#keyspace, query));
+    else if (snapshotView === null) await this.#run(() => clearCurrent(this.#keyspace, query, this.#gate));
+    else await this.#run(() => clearSnapshot(this.#keyspace, query, snapshotView, this.#gate));
   }
 
   /** @internal */
@@ -324,7 +340,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     else if (snapshotView !== null) open = () => snapshotView;
     const query = this.#query(options, values);
     const isShared = snapshotView !== null;
-    const plan = { layout: this.#layout, query, keys, values, open, isShared };
+    const plan = { layout: this.#layout, query, keys, values, open, isShared, calls: this.#calls };
     const iterator = new RingkeepIterator<this, K, V>(this, options, plan);
     if (!this.#layout.isSpread && !isShared) void this.#gate.trackRead(iterator.opened);
     return iterator;
@@ -338,7 +354,9 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     }
     const all = this.#query({}, false);
     const query = { ...all, range: emptyRangeOf(all.range) };
-    const view = this.#gate.trackRead(PointInTimeView.open(this.#keyspace.context, query, 'random'));
+    const view = this.#gate.trackRead(
+      this.#calls.run(() => PointInTimeView.open(this.#keyspace.context, query, 'random')),
+    );
     return new RingkeepSnapshot(options, this, view);
   }
 }

@@ -14,6 +14,7 @@ import {
 } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
+import { closedError } from '../features/index.ts';
 
 const SAMPLE_NAMES: ReadonlySet<string> = new Set([
   'hotKeys',
@@ -70,6 +71,7 @@ interface SamplerContext {
   readonly runner: Pick<OperationRunner, 'cluster'>;
   readonly endpoints: readonly string[];
   readonly requestTimeoutMs: number;
+  readonly destroySignal: AbortSignal;
 }
 
 /** Takes the samples of one client, and fetches its events and its report on transactions. */
@@ -134,9 +136,10 @@ export class Sampler {
 
   /** Resolves with the reply of the first router that answers. `subject` names the reply in an error. */
   async askRouter<T>(subject: string, ask: (endpoint: string, hello: Hello) => Promise<T>): Promise<T> {
-    const { endpoints, runner } = this.#context;
+    const { endpoints, runner, destroySignal } = this.#context;
     let failure: RingkeepError | undefined;
     for (const endpoint of new Set([this.#preferred ?? endpoints[0]!, ...endpoints])) {
+      if (destroySignal.aborted) throw closedError();
       try {
         const reply = await ask(endpoint, makeHello({ role: 'client', clusterId: runner.cluster.clusterId }));
         this.#preferred = endpoint;

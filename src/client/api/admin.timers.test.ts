@@ -13,6 +13,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { HotReply, Receipt, Reply, Request, StatusReply } from '../../wire/protocol/messages.ts';
 import { ClusterInfo } from '../engine/cluster-view.ts';
+import { PendingCalls } from '../features/index.ts';
 import { type AdminTransport, ClientAdmin, type SaltOptions } from './admin.ts';
 
 useAutoAdvancingTime();
@@ -56,6 +57,8 @@ function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
   return {
     asked,
     admin: new ClientAdmin({
+      calls: new PendingCalls(),
+      destroySignal: new AbortController().signal,
       discover: true,
       ...{ transport, endpoints: Object.keys(answers), requestTimeoutMs: 700 },
       runner: { cluster: new ClusterInfo(), submit: () => Promise.reject(new Error('nothing is submitted')) },

@@ -53,6 +53,7 @@ import {
   timeoutOf,
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
+import type { PendingCalls } from '../features/index.ts';
 import { type BackupReport, displayText, encodeBackupReport } from './admin-backups.ts';
 import {
   type PartitionRecovery,
@@ -91,6 +92,9 @@ export interface AdminContext {
   /** False if the client must contact no address other than `endpoints`. */
   readonly discover: boolean;
   readonly requestTimeoutMs: number;
+  readonly calls: PendingCalls;
+  /** Aborted when the client is destroyed. */
+  readonly destroySignal: AbortSignal;
 }
 
 /** Options of `admin.health`, `admin.status` and `admin.partitions`. */
@@ -183,10 +187,12 @@ export class ClientAdmin {
    * const { health, problems } = await db.admin.health();
    * for (const { severity, message, action } of problems) console.log(health, severity, message, action);
    */
-  async health(options: HealthOptions = {}): Promise<HealthReport> {
-    checkOptionNames('health', options, HEALTH_NAMES);
-    const survey = await this.#surveyor.survey(timeoutOf(this.#context, options));
-    return survey.status === null ? survey.report : judgeHealth(survey.facts);
+  health(options: HealthOptions = {}): Promise<HealthReport> {
+    return this.#run(async () => {
+      checkOptionNames('health', options, HEALTH_NAMES);
+      const survey = await this.#surveyor.survey(timeoutOf(this.#context, options));
+      return survey.status === null ? survey.report : judgeHealth(survey.facts);
+    });
   }
 
   /**
@@ -198,16 +204,18 @@ export class ClientAdmin {
    * for (const { id, state, leads, disk } of nodes) console.log(health, id, state, leads, disk?.freeBytes);
    * console.log(moves?.done, moves?.total);
    */
-  async status(options: HealthOptions = {}): Promise<ClusterStatus> {
-    checkOptionNames('status', options, HEALTH_NAMES);
-    const timeoutMs = timeoutOf(this.#context, options);
-    const survey = await this.#surveyor.survey(timeoutMs);
-    if (survey.status === null) return unansweredStatus(survey.report);
-    const { status, endpoint, facts } = survey;
-    if (facts.noControllerReason !== null) return toClusterStatus(status, facts, null);
-    const hello = makeHello({ role: 'client', clusterId: this.#context.runner.cluster.clusterId });
-    const moves = this.#context.transport.moves(endpoint, hello, { order: 'MOVES_TELL' }, timeoutMs);
-    return toClusterStatus(status, facts, await moves.catch(nullIfUnanswered));
+  status(options: HealthOptions = {}): Promise<ClusterStatus> {
+    return this.#run(async () => {
+      checkOptionNames('status', options, HEALTH_NAMES);
+      const timeoutMs = timeoutOf(this.#context, options);
+      const survey = await this.#surveyor.survey(timeoutMs);
+      if (survey.status === null) return unansweredStatus(survey.report);
+      const { status, endpoint, facts } = survey;
+      if (facts.noControllerReason !== null) return toClusterStatus(status, facts, null);
+      const hello = makeHello({ role: 'client', clusterId: this.#context.runner.cluster.clusterId });
+      const moves = this.#context.transport.moves(endpoint, hello, { order: 'MOVES_TELL' }, timeoutMs);
+      return toClusterStatus(status, facts, await moves.catch(nullIfUnanswered));
+    });
   }
 
   /**
@@ -220,20 +228,22 @@ export class ClientAdmin {
    * for (const { partition, leader, problem, lag } of await db.admin.partitions())
    *   console.log(partition, leader, problem, lag?.ms);
    */
-  async partitions(options: HealthOptions = {}): Promise<PartitionStatus[]> {
-    checkOptionNames('partitions', options, HEALTH_NAMES);
-    const timeoutMs = timeoutOf(this.#context, options);
-    const survey = await this.#surveyor.survey(timeoutMs);
-    if (survey.status === null) throw survey.error;
-    const { facts } = survey;
-    // Asking every node is needless if their heartbeats say that no follower is behind.
-    if (facts.nodes.every(({ vitals }) => vitals?.followers.every(({ entries }) => entries === 0)))
-      return toPartitionStatuses(
-        facts,
-        facts.nodes.map(({ id }) => ({ id, partitionLags: [] })),
-      );
-    const sample = await this.#sampler.sample({ partitionLags: true, timeoutMs }).catch(nullIfUnanswered);
-    return toPartitionStatuses(facts, sample?.nodes ?? []);
+  partitions(options: HealthOptions = {}): Promise<PartitionStatus[]> {
+    return this.#run(async () => {
+      checkOptionNames('partitions', options, HEALTH_NAMES);
+      const timeoutMs = timeoutOf(this.#context, options);
+      const survey = await this.#surveyor.survey(timeoutMs);
+      if (survey.status === null) throw survey.error;
+      const { facts } = survey;
+      // Asking every node is needless if their heartbeats say that no follower is behind.
+      if (facts.nodes.every(({ vitals }) => vitals?.followers.every(({ entries }) => entries === 0)))
+        return toPartitionStatuses(
+          facts,
+          facts.nodes.map(({ id }) => ({ id, partitionLags: [] })),
+        );
+      const sample = await this.#sampler.sample({ partitionLags: true, timeoutMs }).catch(nullIfUnanswered);
+      return toPartitionStatuses(facts, sample?.nodes ?? []);
+    });
   }
 
   /**
@@ -249,7 +259,7 @@ export class ClientAdmin {
    * console.log(await db.admin.events({ after: events.at(-1)?.id ?? 0 }));
    */
   events(options: EventsOptions = {}): Promise<ClusterEvent[]> {
-    return this.#sampler.events(options);
+    return this.#run(() => this.#sampler.events(options));
   }
 
   /**
@@ -265,40 +275,45 @@ export class ClientAdmin {
    * const { keys } = await db.admin.hot({ limit: 3 });
    * for (const { key, reads, writes, share } of keys) console.log(Buffer.from(key).toString(), reads, writes, share);
    */
-  async hot(options: HotOptions = {}): Promise<HotFigures> {
-    checkOptionsObject('hot', options);
-    const { limit = 0, partition, timeoutMs = this.#context.requestTimeoutMs } = options;
-    if (options.limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= HOT_REPORTED_MAX))
-      throw invalid(`limit must be a whole number from 1 to ${HOT_REPORTED_MAX}`);
-    if (partition !== undefined && !isIntegerIn(partition, 0, PARTITIONS_MAX - 1))
-      throw invalid(`partition must be a whole number from 0 to ${PARTITIONS_MAX - 1}`);
-    // An older process ignores the partition, and reports the hottest keys of all.
-    const figuresOf = ({ keys, ...rest }: HotReply): HotFigures =>
-      toHotFigures({
-        ...rest,
-        keys: keys.filter((key) => partition === undefined || key.partition === partition),
-      });
-    const { cluster } = this.#context.runner;
-    const reports: NodeHotResult[] = [];
-    let failure: unknown;
-    for (const endpoint of this.#context.endpoints) {
-      try {
-        const reply = await this.#context.transport.hot(
-          endpoint,
-          makeHello({ role: 'client', clusterId: cluster.clusterId }),
-          { limit, ...(partition !== undefined && { partition }) },
-          timeoutMs,
-        );
-        if (reply.nodes.length > 0) return figuresOf(reply);
-        reports.push({ node: endpoint, reply, problem: '' });
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-        failure = cluster.explainRefusal(endpoint, error);
-        reports.push({ node: endpoint, reply: null, problem: error.message });
+  hot(options: HotOptions = {}): Promise<HotFigures> {
+    return this.#run(async () => {
+      checkOptionsObject('hot', options);
+      const { limit = 0, partition, timeoutMs = this.#context.requestTimeoutMs } = options;
+      if (
+        options.limit !== undefined &&
+        !(Number.isInteger(limit) && limit >= 1 && limit <= HOT_REPORTED_MAX)
+      )
+        throw invalid(`limit must be a whole number from 1 to ${HOT_REPORTED_MAX}`);
+      if (partition !== undefined && !isIntegerIn(partition, 0, PARTITIONS_MAX - 1))
+        throw invalid(`partition must be a whole number from 0 to ${PARTITIONS_MAX - 1}`);
+      // An older process ignores the partition, and reports the hottest keys of all.
+      const figuresOf = ({ keys, ...rest }: HotReply): HotFigures =>
+        toHotFigures({
+          ...rest,
+          keys: keys.filter((key) => partition === undefined || key.partition === partition),
+        });
+      const { cluster } = this.#context.runner;
+      const reports: NodeHotResult[] = [];
+      let failure: unknown;
+      for (const endpoint of this.#context.endpoints) {
+        try {
+          const reply = await this.#context.transport.hot(
+            endpoint,
+            makeHello({ role: 'client', clusterId: cluster.clusterId }),
+            { limit, ...(partition !== undefined && { partition }) },
+            timeoutMs,
+          );
+          if (reply.nodes.length > 0) return figuresOf(reply);
+          reports.push({ node: endpoint, reply, problem: '' });
+        } catch (error) {
+          if (!(error instanceof RingkeepError)) throw error;
+          failure = cluster.explainRefusal(endpoint, error);
+          reports.push({ node: endpoint, reply: null, problem: error.message });
+        }
       }
-    }
-    if (reports.every(({ reply }) => reply === null)) throw failure;
-    return figuresOf(mergeHot(reports, hotLimit(limit)));
+      if (reports.every(({ reply }) => reply === null)) throw failure;
+      return figuresOf(mergeHot(reports, hotLimit(limit)));
+    });
   }
 
   /**
@@ -313,29 +328,31 @@ export class ClientAdmin {
    * const { requests } = await db.admin.slow({ limit: 5 });
    * for (const { operation, durationMs, stage, causes } of requests) console.log(operation, durationMs, stage, causes);
    */
-  async slow(options: SlowOptions = {}): Promise<SlowRequests> {
-    checkOptionNames('slow', options, SLOW_NAMES);
-    const { limit = 0 } = options;
-    if (options.limit !== undefined && !isIntegerIn(limit, 1, SLOW_REQUESTS_KEPT))
-      throw invalid(`limit must be a whole number from 1 to ${SLOW_REQUESTS_KEPT}`);
-    const timeoutMs = timeoutOf(this.#context, options);
-    const { transport, endpoints, runner } = this.#context;
-    const replies: SlowReply[] = [];
-    const failures: unknown[] = [];
-    for (const endpoint of endpoints) {
-      try {
-        const hello = makeHello({ role: 'client', clusterId: runner.cluster.clusterId });
-        const reply = await transport.slow(endpoint, hello, limit, timeoutMs);
-        if (reply.isClusterWide) return toSlowRequests(reply);
-        replies.push(reply);
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-        failures.push(runner.cluster.explainRefusal(endpoint, error));
-        replies.push(missingSlowReply(endpoint, error.message));
+  slow(options: SlowOptions = {}): Promise<SlowRequests> {
+    return this.#run(async () => {
+      checkOptionNames('slow', options, SLOW_NAMES);
+      const { limit = 0 } = options;
+      if (options.limit !== undefined && !isIntegerIn(limit, 1, SLOW_REQUESTS_KEPT))
+        throw invalid(`limit must be a whole number from 1 to ${SLOW_REQUESTS_KEPT}`);
+      const timeoutMs = timeoutOf(this.#context, options);
+      const { transport, endpoints, runner } = this.#context;
+      const replies: SlowReply[] = [];
+      const failures: unknown[] = [];
+      for (const endpoint of endpoints) {
+        try {
+          const hello = makeHello({ role: 'client', clusterId: runner.cluster.clusterId });
+          const reply = await transport.slow(endpoint, hello, limit, timeoutMs);
+          if (reply.isClusterWide) return toSlowRequests(reply);
+          replies.push(reply);
+        } catch (error) {
+          if (!(error instanceof RingkeepError)) throw error;
+          failures.push(runner.cluster.explainRefusal(endpoint, error));
+          replies.push(missingSlowReply(endpoint, error.message));
+        }
       }
-    }
-    if (failures.length === endpoints.length) throw failures.at(-1);
-    return toSlowRequests(mergeSlowReplies(replies, limit));
+      if (failures.length === endpoints.length) throw failures.at(-1);
+      return toSlowRequests(mergeSlowReplies(replies, limit));
+    });
   }
 
   /**
@@ -353,7 +370,7 @@ export class ClientAdmin {
    * for (const { id, state, leaders, disk } of nodes) console.log(id, state, leaders, disk?.freeBytes);
    */
   sample(options: SampleOptions = {}): Promise<SampleResult> {
-    return this.#sampler.sample(options);
+    return this.#run(() => this.#sampler.sample(options));
   }
 
   /**
@@ -369,7 +386,7 @@ export class ClientAdmin {
    * for (const { id, ageMs, waitsFor } of waiting) console.log(id, ageMs, waitsFor);
    */
   transactions(options: TransactionFiguresOptions = {}): Promise<TransactionFigures> {
-    return this.#sampler.transactions(options);
+    return this.#run(() => this.#sampler.transactions(options));
   }
 
   /**
@@ -383,7 +400,7 @@ export class ClientAdmin {
    * for (const { partition, survivors } of partitions) console.log(partition, survivors[0]?.node, downNodes);
    */
   planRecovery(options: RecoverOptions = {}): Promise<RecoveryPlan> {
-    return this.#recovery.plan(options);
+    return this.#run(() => this.#recovery.plan(options));
   }
 
   /**
@@ -400,7 +417,7 @@ export class ClientAdmin {
    * for (const { partition, isComplete } of await db.admin.recover()) console.log(partition, isComplete);
    */
   recover(options: RecoverOptions = {}): Promise<PartitionRecovery[]> {
-    return this.#recovery.recover(options);
+    return this.#run(() => this.#recovery.recover(options));
   }
 
   /**
@@ -410,7 +427,7 @@ export class ClientAdmin {
    * to two minutes. Rejects with the same errors as `recover`.
    */
   raiseVersions(above: number, options: { readonly timeoutMs?: number } = {}): Promise<void> {
-    return this.#recovery.raiseVersions(above, options);
+    return this.#run(() => this.#recovery.raiseVersions(above, options));
   }
 
   /**
@@ -505,27 +522,44 @@ export class ClientAdmin {
     options: HealthOptions = {},
   ): Promise<T> {
     const timeoutMs = timeoutOf(this.#context, options);
-    return this.#sampler.askRouter(subject, (at, hello) =>
-      call(this.#context.transport, at, hello, timeoutMs),
+    return this.#run(() =>
+      this.#sampler.askRouter(subject, (at, hello) => call(this.#context.transport, at, hello, timeoutMs)),
     );
   }
 
-  async #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {
-    const { keyspace } = options;
-    if (keyspace !== undefined) checkKeyspaceName(keyspace);
-    const timeoutMs = timeoutOf(this.#context, options);
-    const spec = createSpec('salt', asSalts, keyspace ?? '', encodeKey(key), performance.now() + timeoutMs);
-    spec.salt = { counter: false, delta: 0, ...salt };
-    const { home, partitions } = await this.#context.runner.submit(spec);
-    const leaders =
-      partitions.length === 0
-        ? null
-        : await this.#fetchLeaders(Math.min(timeoutMs, LEADER_LOOKUP_TIMEOUT_MS));
-    const nodeOf = (partition: number): string | null => leaders?.get(partition) ?? null;
-    return {
-      partition: home,
-      copies: partitions.map((partition) => ({ partition, node: nodeOf(partition) })),
-    };
+  /** Runs the `steps` of a call. Most of them bypass the runner, so `destroy` has to reject the call here. */
+  #run<R>(steps: () => Promise<R>): Promise<R> {
+    const { calls, destroySignal } = this.#context;
+    return calls.run(
+      () =>
+        new Promise<R>((resolve, reject) => {
+          const fail = (): void => reject(new RingkeepError('CLOSED', 'the client was closed', 'unknown'));
+          steps()
+            .then(resolve, reject)
+            .finally(() => destroySignal.removeEventListener('abort', fail));
+          destroySignal.addEventListener('abort', fail);
+        }),
+    );
+  }
+
+  #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {
+    return this.#run(async () => {
+      const { keyspace } = options;
+      if (keyspace !== undefined) checkKeyspaceName(keyspace);
+      const timeoutMs = timeoutOf(this.#context, options);
+      const spec = createSpec('salt', asSalts, keyspace ?? '', encodeKey(key), performance.now() + timeoutMs);
+      spec.salt = { counter: false, delta: 0, ...salt };
+      const { home, partitions } = await this.#context.runner.submit(spec);
+      const leaders =
+        partitions.length === 0
+          ? null
+          : await this.#fetchLeaders(Math.min(timeoutMs, LEADER_LOOKUP_TIMEOUT_MS));
+      const nodeOf = (partition: number): string | null => leaders?.get(partition) ?? null;
+      return {
+        partition: home,
+        copies: partitions.map((partition) => ({ partition, node: nodeOf(partition) })),
+      };
+    });
   }
 
   /**

@@ -32,6 +32,7 @@ import {
   listKeyspaces,
   NearCache,
   type PageOptions,
+  PendingCalls,
   resolveCacheOptions,
   scanPages,
   WatchSlots,
@@ -64,6 +65,7 @@ export class RingkeepClient extends DefaultKeyspace {
   readonly #runner: OperationRunner;
   readonly #reporter: ClientReporter;
   readonly #closeController: AbortController;
+  readonly #destroyController = new AbortController();
   readonly #caches = new Map<string, NearCache>();
   /** Administrative operations: health, status, events, hot-key statistics and salting. */
   readonly admin: ClientAdmin;
@@ -99,6 +101,7 @@ export class RingkeepClient extends DefaultKeyspace {
       recorder,
       logger: options.logger,
       clock: () => leaseClockFor(endpoints),
+      calls: new PendingCalls(),
       closeSignal: closeController.signal,
       watchSlots: new WatchSlots(),
       invalidate: (keyspace, key) => {
@@ -112,12 +115,15 @@ export class RingkeepClient extends DefaultKeyspace {
     this.#reporter = reporter;
     this.#runner = runner;
     closeController.signal.addEventListener('abort', () => admin.close?.());
+    allowManyListeners(this.#destroyController.signal);
     this.admin = new ClientAdmin({
       transport: admin,
       runner,
       endpoints,
       requestTimeoutMs,
       discover: options.discover,
+      calls: context.calls,
+      destroySignal: this.#destroyController.signal,
     });
   }
 
@@ -167,7 +173,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * for (const name of await db.keyspaces()) console.log(name, await db.keyspace(name).count());
    */
   async keyspaces(options: KeyspacesOptions = {}): Promise<string[]> {
-    return (await listKeyspaces(this.context, options)).filter((name) => name !== '');
+    return (await this.#listKeyspaces(options)).filter((name) => name !== '');
   }
 
   /**
@@ -213,8 +219,12 @@ export class RingkeepClient extends DefaultKeyspace {
     return this.#namesAfter(MANAGED_PREFIXES.group, options);
   }
 
+  #listKeyspaces(options: KeyspacesOptions): Promise<string[]> {
+    return this.context.calls.run(() => listKeyspaces(this.context, options));
+  }
+
   async #namesAfter(prefix: string, options: KeyspacesOptions): Promise<string[]> {
-    const keyspaces = (await listKeyspaces(this.context, options)).filter((name) => name.startsWith(prefix));
+    const keyspaces = (await this.#listKeyspaces(options)).filter((name) => name.startsWith(prefix));
     const names = keyspaces.map((name) => name.slice(prefix.length));
     return names.filter((name) => name !== '' && Buffer.byteLength(name) <= QUEUE_NAME_BYTES_MAX);
   }
@@ -235,7 +245,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * }
    */
   snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
-    return Snapshot.take(this.context, options);
+    return this.context.calls.run(() => Snapshot.take(this.context, options));
   }
 
   /**
@@ -262,7 +272,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * @internal For `ringkeep export`.
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
-    return scanPages(this.context, options);
+    return this.context.calls.iterate(scanPages(this.context, options));
   }
 
   /**
@@ -324,7 +334,7 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   async ready(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkOptionsObject('ready', options);
-    await this.#runner.ready(timeoutOf(this.context, options));
+    await this.context.calls.run(() => this.#runner.ready(timeoutOf(this.context, options)));
   }
 
   /**
@@ -347,12 +357,14 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Closes the client gracefully: refuses new operations, ends watches, waits for pending operations to
-   * finish, then closes all connections. Never rejects.
+   * Closes the client gracefully: refuses new calls with CLOSED, waits for the pending ones to finish, and then
+   * closes all connections. It ends watches, workers, consumers and waits for a lock, and does not wait for handlers.
+   * It waits for the function of a transaction or an update only until that call's timeout. Never rejects.
    */
   close(): Promise<void> {
+    this.context.calls.drain(() => this.#runner.close());
     this.#closeController.abort();
-    return this.#runner.close();
+    return this.#runner.whenClosed();
   }
 
   /**
@@ -360,7 +372,9 @@ export class RingkeepClient extends DefaultKeyspace {
    * that were already sent.
    */
   destroy(): void {
+    this.context.calls.abandon();
     this.#closeController.abort();
+    this.#destroyController.abort();
     this.#runner.destroy();
   }
 

@@ -46,10 +46,12 @@ import {
   writeSpec,
 } from '../calls/index.ts';
 import {
+  admitted,
   type CacheFigures,
   type CacheOptions,
   type CountOptions,
   clearPrefix,
+  closedError,
   countRows,
   deleteMany,
   getMany,
@@ -119,7 +121,8 @@ function rejectInvalid(error: unknown): Promise<never> {
 
 /** Sends a get, or passes it to the near cache. A get with an explicit read level bypasses the cache. */
 function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, options: ReadOptions): Promise<R> {
-  const { runner, cache } = context;
+  const { runner, cache, calls } = context;
+  if (calls.isDraining) return Promise.reject(closedError());
   try {
     const spec = getSpec(context, resultOf, key, options);
     return cache === null || options.read !== undefined ? runner.submit(spec) : cache.read(spec);
@@ -133,7 +136,8 @@ function write<R extends Receipt>(
   context: CachedContext,
   buildSpec: (defaults: CallDefaults) => OperationSpec<R>,
 ): Promise<R> {
-  const { runner, cache } = context;
+  const { runner, cache, calls } = context;
+  if (calls.isDraining) return Promise.reject(closedError());
   try {
     const spec = buildSpec(context);
     return cache === null ? runner.submit(spec) : cache.write(spec);
@@ -152,6 +156,7 @@ function write<R extends Receipt>(
  */
 export class Keyspace<T = unknown> {
   readonly #context: CachedContext;
+  #admitted: Keyspace<T> | null = null;
 
   /** @internal Use `db.keyspace(name)`. */
   constructor(context: CachedContext) {
@@ -174,6 +179,21 @@ export class Keyspace<T = unknown> {
    */
   get context(): CachedContext {
     return this.#context;
+  }
+
+  /** @internal This keyspace for the steps of a call that `close` already waits for. It does not refuse them. */
+  get admitted(): Keyspace<T> {
+    this.#admitted ??= new Keyspace<T>(admitted(this.#context));
+    return this.#admitted;
+  }
+
+  /**
+   * @internal Runs `steps` as one call, for which `close` waits as in `PendingCalls.run`. The keyspace that they
+   * receive stays usable until then. If the client is closed already, that keyspace refuses every step.
+   */
+  asOneCall<R>(steps: (keyspace: Keyspace<T>) => Promise<R>, timeoutMs?: number): Promise<R> {
+    const { calls } = this.#context;
+    return calls.isClosed ? steps(this) : calls.run(() => steps(this.admitted), timeoutMs);
   }
 
   /**
@@ -277,7 +297,10 @@ export class Keyspace<T = unknown> {
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: LivingOptions = NO_OPTIONS,
   ): Promise<UpdateResult<T>> {
-    return runUpdate(this.#context, this, key, compute, options);
+    return this.asOneCall(
+      (keyspace) => runUpdate(this.#context, keyspace, key, compute, options),
+      options?.timeoutMs ?? this.#context.requestTimeoutMs,
+    );
   }
 
   /**
@@ -288,7 +311,7 @@ export class Keyspace<T = unknown> {
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
    */
   getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
-    return getMany(this.#context, keys, options, this.get.bind(this));
+    return this.asOneCall((keyspace) => getMany(this.#context, keys, options, keyspace.get.bind(keyspace)));
   }
 
   /**
@@ -301,7 +324,9 @@ export class Keyspace<T = unknown> {
    * const failed = results.filter((result) => !result.ok);
    */
   putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
-    return putMany(this.#context, entries, options, this.put.bind(this));
+    return this.asOneCall((keyspace) =>
+      putMany(this.#context, entries, options, keyspace.put.bind(keyspace)),
+    );
   }
 
   /**
@@ -314,7 +339,9 @@ export class Keyspace<T = unknown> {
    * const failed = results.filter((result) => !result.ok);
    */
   deleteMany(keys: Iterable<Key>, options: WriteOptions = NO_OPTIONS): Promise<PutResult[]> {
-    return deleteMany(this.#context, keys, options, this.delete.bind(this));
+    return this.asOneCall((keyspace) =>
+      deleteMany(this.#context, keys, options, keyspace.delete.bind(keyspace)),
+    );
   }
 
   /**
@@ -329,7 +356,8 @@ export class Keyspace<T = unknown> {
    * const deleted = await db.clear('draft:');
    */
   clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
-    return clearPrefix(this.#context, prefix, options, this.delete.bind(this));
+    const remove = this.admitted.delete.bind(this.admitted);
+    return this.#context.calls.run(() => clearPrefix(this.#context, prefix, options, remove));
   }
 
   /**
@@ -423,7 +451,10 @@ export class Keyspace<T = unknown> {
     body: (tx: Transaction<T>) => R | Promise<R>,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<R> {
-    return runTransaction(this.#context, body, options);
+    return this.#context.calls.run(
+      () => runTransaction(this.#context, body, options),
+      options?.timeoutMs ?? this.#context.requestTimeoutMs,
+    );
   }
 
   /**
@@ -441,7 +472,7 @@ export class Keyspace<T = unknown> {
     operations: Iterable<TransactOperation<T>>,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<TransactReceipt> {
-    return runTransact(this.#context, operations, options);
+    return this.#context.calls.run(() => runTransact(this.#context, operations, options));
   }
 
   /**
@@ -462,7 +493,7 @@ export class Keyspace<T = unknown> {
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-    return scanMapped(this.#context, query, toScannedEntry<T>);
+    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedEntry<T>));
   }
 
   /**
@@ -473,7 +504,7 @@ export class Keyspace<T = unknown> {
    */
   keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_KEYS', options);
-    return scanMapped(this.#context, query, toScannedKey);
+    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedKey));
   }
 
   /**
@@ -484,7 +515,7 @@ export class Keyspace<T = unknown> {
    * const users = await db.count('user:');
    */
   count(prefix: Key = '', options: CountOptions = {}): Promise<number> {
-    return countRows(this.#context, prefix, options);
+    return this.#context.calls.run(() => countRows(this.#context, prefix, options));
   }
 
   /**
@@ -501,8 +532,8 @@ export class Keyspace<T = unknown> {
    *   await view.close();
    * }
    */
-  async view(key: Key): Promise<ReadView<T>> {
-    return ReadView.open<T>(this.#context, key);
+  view(key: Key): Promise<ReadView<T>> {
+    return this.#context.calls.run(() => ReadView.open<T>(this.#context, key));
   }
 
   /**
@@ -556,7 +587,7 @@ export class Keyspace<T = unknown> {
    * await lease.release();
    */
   lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
-    return takeLease(this.#context, key, value, options);
+    return this.#context.calls.run(() => takeLease(this.#context, key, value, options));
   }
 
   /**
@@ -580,7 +611,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   lock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock> {
-    return takeLock(this.#context, name, options);
+    return this.#context.calls.run(() => takeLock(this.#context, name, options));
   }
 
   /**
@@ -591,7 +622,7 @@ export class Keyspace<T = unknown> {
    * await lock?.release();
    */
   tryLock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock | null> {
-    return tryLock(this.#context, name, options);
+    return this.#context.calls.run(() => tryLock(this.#context, name, options));
   }
 
   /**

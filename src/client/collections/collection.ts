@@ -11,7 +11,13 @@ import {
   type ReadOptions,
 } from '../calls/index.ts';
 import { getMany, type KeyspaceContext, type ScannedEntry, type ScanOptions } from '../features/index.ts';
-import { type Attempt, runToCommit, Transaction, type TransactionOptions } from '../transactions/index.ts';
+import {
+  type Attempt,
+  type CallIdentity,
+  runToCommit,
+  Transaction,
+  type TransactionOptions,
+} from '../transactions/index.ts';
 import { buildIndexes } from './build.ts';
 import { type IndexStatus, readCatalog } from './catalog.ts';
 import { CollectionTransaction } from './collection-transaction.ts';
@@ -64,7 +70,11 @@ export class Collection<T = unknown> {
   }
 
   /** Reads a document, with the options and errors of `db.get`. Resolves with `undefined` if there is none. */
-  async get(key: Key, options: ReadOptions = {}): Promise<T | undefined> {
+  get(key: Key, options: ReadOptions = {}): Promise<T | undefined> {
+    return this.#context.calls.run(() => this.#read(key, options));
+  }
+
+  async #read(key: Key, options: ReadOptions): Promise<T | undefined> {
     return this.#context.runner.submit(
       getSpec(this.#context, asValue<T>, documentKey(encodeId(key)), options),
     );
@@ -72,7 +82,7 @@ export class Collection<T = unknown> {
 
   /** Reads many documents like `db.getMany`, and resolves with them in the order of the keys. */
   getMany(keys: Iterable<Key>, options: ReadOptions = {}): Promise<(T | undefined)[]> {
-    return getMany(this.#context, keys, options, this.get.bind(this));
+    return this.#context.calls.run(() => getMany(this.#context, keys, options, this.#read.bind(this)));
   }
 
   /**
@@ -95,8 +105,7 @@ export class Collection<T = unknown> {
   #write(write: DocumentWrite, options: TransactionOptions): Promise<void> {
     refuseTtl(options);
     const identity = options?.idempotencyKey === undefined ? null : identifyWrite(this.#context, write);
-    return runToCommit(
-      this.#context,
+    return this.#commit(
       (attempt) => deferWrite(this.#storeIn(attempt), this.#definitions, write),
       options,
       identity,
@@ -119,8 +128,7 @@ export class Collection<T = unknown> {
   ): Promise<T | undefined> {
     refuseTtl(options);
     const id = encodeId(key);
-    return runToCommit(
-      this.#context,
+    return this.#commit(
       (attempt) => this.#within(attempt).update(id, compute),
       options,
       identifyUpdate(this.#context, id),
@@ -130,7 +138,7 @@ export class Collection<T = unknown> {
   /** Yields the documents whose keys begin with `prefix`, with the options and guarantees of `db.scan`. */
   async *scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const rows = new DirectStore(this.#context, {}).scan(documentRange(prefix, options), options);
-    for await (const row of rows) yield toDocument<T>(row);
+    for await (const row of this.#context.calls.iterate(rows)) yield toDocument<T>(row);
   }
 
   /**
@@ -142,7 +150,10 @@ export class Collection<T = unknown> {
     value: IndexValue | readonly IndexValue[],
     options: CollectionCallOptions = {},
   ): Promise<ScannedEntry<T> | undefined> {
-    return findDocument<T>(this.#store('findOne', options), exactLookupOf(this.#definitions, index, value));
+    const store = this.#store('findOne', options);
+    return this.#context.calls.run(() =>
+      findDocument<T>(store, exactLookupOf(this.#definitions, index, value)),
+    );
   }
 
   /**
@@ -162,7 +173,8 @@ export class Collection<T = unknown> {
     query: IndexQuery,
     options: CollectionCallOptions = {},
   ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    yield* findDocuments<T>(this.#store('find', options), lookupOf(this.#definitions, index, query));
+    const store = this.#store('find', options);
+    yield* this.#context.calls.iterate(findDocuments<T>(store, lookupOf(this.#definitions, index, query)));
   }
 
   /** Returns the collection's reads and writes as a part of the transaction `tx`. */
@@ -185,7 +197,9 @@ export class Collection<T = unknown> {
    * until it is dropped. Other errors are those of `put`.
    */
   async buildIndexes(options: CollectionCallOptions = {}): Promise<void> {
-    await buildIndexes(this.#store('buildIndexes', options), this.#definitions);
+    await this.#context.calls.run(() =>
+      buildIndexes(this.#store('buildIndexes', options), this.#definitions),
+    );
   }
 
   /**
@@ -194,12 +208,12 @@ export class Collection<T = unknown> {
    */
   async dropIndex(name: string, options: CollectionCallOptions = {}): Promise<boolean> {
     checkIndexName(name);
-    return dropIndex(this.#store('dropIndex', options), name);
+    return this.#context.calls.run(() => dropIndex(this.#store('dropIndex', options), name));
   }
 
   /** Resolves with the indexes that the collection has, whatever this process defines. */
   async indexes(options: CollectionCallOptions = {}): Promise<IndexStatus[]> {
-    const { indexes } = await readCatalog(this.#store('indexes', options));
+    const { indexes } = await this.#context.calls.run(() => readCatalog(this.#store('indexes', options)));
     return indexes.map(({ name, on, unique, each, state }) => ({ name, on, unique, each, state }));
   }
 
@@ -214,7 +228,19 @@ export class Collection<T = unknown> {
     checkOptionNames('verify', options, VERIFY_NAMES);
     const { repair = false, ...callOptions } = options;
     if (typeof repair !== 'boolean') throw invalid('repair must be true or false');
-    return verifyIndexes(this.#store('verify', callOptions), repair);
+    return this.#context.calls.run(() => verifyIndexes(this.#store('verify', callOptions), repair));
+  }
+
+  #commit<R>(
+    body: (attempt: Attempt) => R | Promise<R>,
+    options: TransactionOptions,
+    identity: CallIdentity | null,
+  ): Promise<R> {
+    const { calls, requestTimeoutMs } = this.#context;
+    return calls.run(
+      () => runToCommit(this.#context, body, options, identity),
+      options?.timeoutMs ?? requestTimeoutMs,
+    );
   }
 
   #store(callName: string, options: CollectionCallOptions): DirectStore {

@@ -332,13 +332,15 @@ export class OperationRunner {
     await this.#ready.wait(deadline);
   }
 
-  /**
-   * Refuses new operations, waits for the pending ones to end, then closes all connections. Never rejects.
-   */
-  close(): Promise<void> {
+  /** Refuses new operations, and closes all connections once the pending ones have ended. */
+  close(): void {
     this.#closing = true;
     this.#breaker?.stop();
     if (this.#isIdle) this.destroy();
+  }
+
+  /** Resolves once `close` or `destroy` has closed all connections. */
+  whenClosed(): Promise<void> {
     return this.#dialer.whenClosed();
   }
 

@@ -13,6 +13,7 @@ import type { BatchItem, PutOperation } from '../../wire/protocol/index.ts';
 import { type Ack, coalescedSpec, NO_OPTIONS, type OperationSpec, putSpec } from '../calls/index.ts';
 import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
+import { closedError } from './pending-calls.ts';
 
 /** How long a partially filled batch waits for more values while other requests are in flight, in ms. */
 const LINGER_MS = 50;
@@ -25,6 +26,8 @@ interface PendingBatch {
   readonly items: BatchItem[];
   readonly callbacks: DoneCallback[];
   bytes: number;
+  /** Lets the client close. */
+  release(): void;
 }
 
 /**
@@ -51,13 +54,15 @@ export class BulkLoader {
    * with the same errors as a put.
    */
   put(key: Uint8Array, put: PutOperation, done: DoneCallback): void {
+    const { calls } = this.#context;
+    if (calls.isClosed) return queueMicrotask(() => done(closedError()));
     const item: BatchItem = { key, operation: 'put', put };
     if (!this.#supportsCoalescing || put.value.length >= COALESCED_BYTES_TARGET)
       return void this.#writeAlone(item, done);
     const partition = partitionOf(key, this.#context.cluster.partitions);
     let batch = this.#waiting.get(partition);
     if (batch === undefined) {
-      batch = { items: [], callbacks: [], bytes: 0 };
+      batch = { items: [], callbacks: [], bytes: 0, release: calls.hold() };
       this.#waiting.set(partition, batch);
       this.#scheduleFlush();
     }
@@ -87,11 +92,12 @@ export class BulkLoader {
     for (const [partition, batch] of this.#waiting) void this.#send(partition, batch);
   }
 
-  async #send(partition: number, { items, callbacks }: PendingBatch): Promise<void> {
+  async #send(partition: number, { items, callbacks, release }: PendingBatch): Promise<void> {
     this.#waiting.delete(partition);
     this.#inFlight++;
     const error = await this.#submit(() => coalescedSpec(this.#context, items, this.#options));
     this.#inFlight--;
+    release();
     this.#scheduleFlush();
     const isRefusal =
       error instanceof RingkeepError && (retryClass(error.code) === 'never' || isPermanentDataLoss(error));

@@ -23,6 +23,7 @@ import {
 import { CallDeadline } from './call-deadline.ts';
 import type { KeyspaceContext } from './context.ts';
 import { type HeldRow, ignoreRingkeepError, Lease } from './lease.ts';
+import { closedError, type PendingCalls } from './pending-calls.ts';
 
 /** The storage operations for a lease or lock, which only one holder can have at a time. */
 export interface Claim<F extends Fence | null = Fence | null> {
@@ -92,26 +93,32 @@ export async function acquire<F extends Fence | null>(
   const deadline = new CallDeadline(options, timeoutOf(context, options));
   const ttlMs = checkLeaseTtl(options.ttlMs);
   const claim = claimFor(ttlMs);
+  const { calls } = context;
   const clock = context.clock();
-  for await (const staleVersion of acquireAttempts(claim, deadline, call !== 'tryLock')) {
+  for await (const staleVersion of acquireAttempts(claim, deadline, call !== 'tryLock', calls)) {
     const takenAt = clock.now();
-    const { applied, version } = await tryTake(claim, staleVersion, deadline);
+    const { applied, version } = await tryTake(claim, staleVersion, deadline, calls);
     if (!applied) continue;
     const row = claim.heldRow(version);
-    if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, clock);
+    if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, { clock, calls });
     // The reply took so long that the lease may already have expired, so release it and try again.
     await row.remove(version);
   }
   return null;
 }
 
-async function tryTake(claim: Claim, staleVersion: number, deadline: CallDeadline): Promise<Receipt> {
+async function tryTake(
+  claim: Claim,
+  staleVersion: number,
+  deadline: CallDeadline,
+  calls: PendingCalls,
+): Promise<Receipt> {
   try {
     return await claim.take(staleVersion, deadline.nextOptions);
   } catch (error) {
     // The caller will not receive the lease, so try to remove it rather than make others wait for its expiry.
     if (error instanceof RingkeepError && error.outcome !== 'not_applied')
-      claim.abandon().catch(ignoreRingkeepError);
+      calls.track(claim.abandon()).catch(ignoreRingkeepError);
     throw error;
   }
 }
@@ -121,8 +128,11 @@ async function readHolder(
   claim: Claim,
   deadline: CallDeadline,
   shouldWait: boolean,
+  calls: PendingCalls,
 ): Promise<Entry | undefined> {
   for (;;) {
+    // Another holder may keep the row for any length of time, so `close` ends the wait.
+    if (shouldWait && calls.isClosed) throw closedError();
     try {
       return await claim.read(deadline.nextOptions);
     } catch (error) {
@@ -141,10 +151,11 @@ async function* acquireAttempts(
   claim: Claim,
   deadline: CallDeadline,
   shouldWait: boolean,
+  calls: PendingCalls,
 ): AsyncGenerator<number> {
   yield 0;
   for (let polls = 0; ; ) {
-    const entry = await readHolder(claim, deadline, shouldWait);
+    const entry = await readHolder(claim, deadline, shouldWait, calls);
     if (entry === undefined || claim.isOrphaned(entry)) {
       polls = 0;
       yield entry?.version ?? 0;

@@ -6,6 +6,7 @@ import type { CallDefaults } from '../calls/index.ts';
 import type { ClientLogger, ClusterInfo, OperationRunner } from '../engine/index.ts';
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
+import type { PendingCalls } from './pending-calls.ts';
 import type { WatchSlots } from './watch-slots.ts';
 
 /** The settings and client services shared by all operations of one keyspace. */
@@ -15,6 +16,8 @@ export interface KeyspaceContext extends CallDefaults {
   readonly recorder: HistoryRecorder | null;
   readonly logger?: ClientLogger | undefined;
   readonly clock: () => LeaseClock;
+  /** Admits the calls of the application, and makes `close` wait for them. */
+  readonly calls: PendingCalls;
   /** Aborted when the client is closed, which stops background activity such as watches. */
   readonly closeSignal: AbortSignal;
   /** Limits the number of watch requests that the client has in flight. */

@@ -13,6 +13,7 @@ export { Lease } from './lease.ts';
 export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from './lease-clock.ts';
 export { type Lock, takeLease, takeLock, tryLock } from './lock.ts';
 export { type CacheFigures, type CacheOptions, NearCache, resolveCacheOptions } from './near-cache.ts';
+export { admitted, closedError, PendingCalls } from './pending-calls.ts';
 export {
   hasOneTag,
   isEmpty,

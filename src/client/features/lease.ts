@@ -10,6 +10,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { Fence, Receipt } from '../calls/index.ts';
 import type { LeaseClock } from './lease-clock.ts';
+import type { PendingCalls } from './pending-calls.ts';
 
 /** The stored row of a lease or lock, which exists only as long as it is renewed. */
 export interface HeldRow<F extends Fence | null> {
@@ -58,6 +59,7 @@ export class Lease<F extends Fence | null = null> {
   readonly #row: HeldRow<F>;
   readonly #ttlMs: number;
   readonly #clock: LeaseClock;
+  readonly #calls: PendingCalls;
   readonly #lostController = new AbortController();
   #version = 0;
   /** The earliest time at which the lease's row may expire in the cluster, in ms on the monotonic clock. */
@@ -73,8 +75,15 @@ export class Lease<F extends Fence | null = null> {
    * @internal Use `db.lease` or `db.lock`. `takenAt` is the monotonic time in ms at which the acquiring write
    * was sent.
    */
-  constructor(row: HeldRow<F>, ttlMs: number, version: number, takenAt: number, clock: LeaseClock) {
-    this.#clock = clock;
+  constructor(
+    row: HeldRow<F>,
+    ttlMs: number,
+    version: number,
+    takenAt: number,
+    client: { readonly clock: LeaseClock; readonly calls: PendingCalls },
+  ) {
+    this.#clock = client.clock;
+    this.#calls = client.calls;
     this.#row = row;
     this.#ttlMs = ttlMs;
     this.#extend(version, takenAt);
@@ -111,6 +120,10 @@ export class Lease<F extends Fence | null = null> {
   async release(): Promise<boolean> {
     this.#isReleased = true;
     this.#cancelTimers();
+    return !this.#isRowGone && this.#calls.run(() => this.#remove());
+  }
+
+  async #remove(): Promise<boolean> {
     // Wait for a renewal in flight, because it may change the row's version.
     await this.#renewing;
     if (this.#isRowGone) return false;

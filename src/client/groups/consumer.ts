@@ -4,9 +4,8 @@
  * INVARIANT: a process has at most one reader per partition. A new one starts when the previous one has ended.
  */
 
-import { RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners, decodeOrBytes, type Key } from '../calls/index.ts';
-import { type KeyspaceContext, toChange } from '../features/index.ts';
+import { closedError, type KeyspaceContext, toChange } from '../features/index.ts';
 import { type Delivery, retryTransient, Worker, type WorkerSettings } from '../queues/index.ts';
 import { createGroup, DEAD_LETTER_SHARDS, type Definition } from './group-rows.ts';
 import { HandlerSlots } from './handler-slots.ts';
@@ -41,6 +40,8 @@ export class Consumer {
   readonly #stopController = new AbortController();
   readonly #readings = new Map<number, Reading>();
   readonly #created: Promise<Definition>;
+  /** Resolves before `done` settles, without marking its rejection as handled. */
+  readonly #ended: Promise<void>;
   /** Handles the dead letters that are retried. */
   #worker: Worker | null = null;
   #failure: { readonly error: unknown } | null = null;
@@ -52,7 +53,7 @@ export class Consumer {
     options: ConsumeOptions<T>,
     handler: (change: GroupChange<T>) => unknown,
   ): Consumer {
-    if (source.closeSignal.aborted) throw new RingkeepError('CLOSED', 'the client is closed');
+    if (source.closeSignal.aborted) throw closedError();
     return new Consumer(checkConsumer(source, prefix, options, handler));
   }
 
@@ -60,9 +61,12 @@ export class Consumer {
     this.#settings = settings;
     this.#slots = new HandlerSlots(settings.concurrency);
     allowManyListeners(this.#stopController.signal);
-    settings.context.closeSignal.addEventListener('abort', this.#stop);
+    settings.context.closeSignal.addEventListener('abort', this.#onClientClosed);
     this.#created = this.#retry(() => createGroup(settings));
-    this.done = this.#run();
+    this.#ended = this.#run();
+    this.done = this.#ended.then(() => {
+      if (this.#failure !== null) throw this.#failure.error;
+    });
   }
 
   /**
@@ -96,6 +100,13 @@ export class Consumer {
     this.#assign([], null);
   };
 
+  /** The client waits for the handover of the partitions, unless that would mean waiting for a handler. */
+  readonly #onClientClosed = (): void => {
+    const { calls, requestTimeoutMs } = this.#settings.context;
+    this.#stop();
+    if (this.#slots.isIdle) void this.#ended.then(calls.hold(requestTimeoutMs));
+  };
+
   readonly #fail = (error: unknown): void => {
     if (!this.#stopController.signal.aborted) this.#failure = { error };
     this.#stop();
@@ -124,8 +135,7 @@ export class Consumer {
       this.#fail(error);
     }
     await Promise.all([this.#worker?.close(), this.#readersEnded()]);
-    this.#settings.context.closeSignal.removeEventListener('abort', this.#stop);
-    if (this.#failure !== null) throw this.#failure.error;
+    this.#settings.context.closeSignal.removeEventListener('abort', this.#onClientClosed);
   }
 
   #readersEnded(): Promise<unknown> {

@@ -124,7 +124,7 @@ export async function startPosition(
   snapshot: boolean,
 ): Promise<Position> {
   if (snapshot) return SNAPSHOT_POSITION;
-  const options = { context, range, keysOnly: true, waitMs: 0, signal: context.closeSignal };
+  const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
   return WatchFeed.currentPosition(partition, options);
 }
 

@@ -120,26 +120,28 @@ export class ConsumerGroup {
    * Resolves with the group's members and lag, or with null if it does not exist. Counting the lag needs the right to
    * watch the group's keys.
    */
-  async stats(): Promise<GroupStats | null> {
-    const context = this.#context;
-    const definition = await readDefinition(context);
-    if (definition === null) return null;
-    const members = await listMembers(context);
-    const describe = (partition: number) => this.#describe(definition, partition, members);
-    const [partitions, { ready, delayed, active, dead }] = await Promise.all([
-      mapBounded(definition.partitions, describe, PARTITIONS_AT_A_TIME),
-      readStats(context, DEAD_LETTER_SHARDS),
-    ]);
-    return {
-      keyspace: definition.source.name,
-      prefix: asBuffer(definition.range.prefix).toString(),
-      members,
-      lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
-      isLagExact: partitions.every(({ lag }) => lag !== null && lag < GROUP_LAG_COUNTED_MAX),
-      dead,
-      retried: ready + delayed + active,
-      partitions,
-    };
+  stats(): Promise<GroupStats | null> {
+    return this.#context.calls.run(async () => {
+      const context = this.#context;
+      const definition = await readDefinition(context);
+      if (definition === null) return null;
+      const members = await listMembers(context);
+      const describe = (partition: number) => this.#describe(definition, partition, members);
+      const [partitions, { ready, delayed, active, dead }] = await Promise.all([
+        mapBounded(definition.partitions, describe, PARTITIONS_AT_A_TIME),
+        readStats(context, DEAD_LETTER_SHARDS),
+      ]);
+      return {
+        keyspace: definition.source.name,
+        prefix: asBuffer(definition.range.prefix).toString(),
+        members,
+        lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
+        isLagExact: partitions.every(({ lag }) => lag !== null && lag < GROUP_LAG_COUNTED_MAX),
+        dead,
+        retried: ready + delayed + active,
+        partitions,
+      };
+    });
   }
 
   async #describe(definition: Definition, partition: number, members: string[]): Promise<GroupPartition> {
@@ -164,33 +166,39 @@ export class ConsumerGroup {
    * `snapshot` in the `options`, it delivers the existing entries first. Running members follow within seconds.
    * Resolves with false if the group does not exist.
    */
-  async reset(options: { readonly snapshot?: boolean } = {}): Promise<boolean> {
-    checkOptionNames('reset', options, RESET_NAMES);
-    const context = this.#context;
-    const definition = await readDefinition(context);
-    if (definition === null) return false;
-    await mapBounded(definition.partitions, async (partition) => {
-      const keys = partitionKeys(context, partition);
-      const position = await startPosition(definition, partition, options.snapshot === true);
-      await writeRows(context, (rows) => {
-        rows.delete(keys.owner);
-        rows.put(keys.offset, packOffset({ origin: definition.origin, position, attempts: null, gaps: 0 }));
+  reset(options: { readonly snapshot?: boolean } = {}): Promise<boolean> {
+    return this.#context.calls.run(async () => {
+      checkOptionNames('reset', options, RESET_NAMES);
+      const context = this.#context;
+      const definition = await readDefinition(context);
+      if (definition === null) return false;
+      await mapBounded(definition.partitions, async (partition) => {
+        const keys = partitionKeys(context, partition);
+        const position = await startPosition(definition, partition, options.snapshot === true);
+        await writeRows(context, (rows) => {
+          rows.delete(keys.owner);
+          rows.put(keys.offset, packOffset({ origin: definition.origin, position, attempts: null, gaps: 0 }));
+        });
       });
+      return true;
     });
-    return true;
   }
 
   /**
    * Deletes the group with its offsets and dead letters. Resolves with false if it does not exist. Rejects with
    * INVALID_ARGUMENT while it has members.
    */
-  async delete(): Promise<boolean> {
-    const context = this.#context;
-    const { length } = await listMembers(context);
-    if (length > 0)
-      throw invalid(`the group ${JSON.stringify(this.name)} is in use; close its ${length} consumers first`);
-    const remove = (key: Key, options: WriteOptions) =>
-      context.runner.submit(writeSpec(context, 'delete', key, options));
-    return (await clearPrefix(context, '', {}, remove)) > 0;
+  delete(): Promise<boolean> {
+    return this.#context.calls.run(async () => {
+      const context = this.#context;
+      const { length } = await listMembers(context);
+      if (length > 0)
+        throw invalid(
+          `the group ${JSON.stringify(this.name)} is in use; close its ${length} consumers first`,
+        );
+      const remove = (key: Key, options: WriteOptions) =>
+        context.runner.submit(writeSpec(context, 'delete', key, options));
+      return (await clearPrefix(context, '', {}, remove)) > 0;
+    });
   }
 }

@@ -2,11 +2,18 @@
 
 /** A semaphore that serves its callers in the order of their arrival. */
 export class HandlerSlots {
+  readonly #count: number;
   #free: number;
   readonly #waiting: (() => void)[] = [];
 
   constructor(count: number) {
+    this.#count = count;
     this.#free = count;
+  }
+
+  /** True while no job is running. */
+  get isIdle(): boolean {
+    return this.#free === this.#count;
   }
 
   /** Runs `job` as soon as a slot is free, and resolves with its result. */

@@ -5,9 +5,16 @@
  */
 
 import { hostname } from 'node:os';
-import { RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners } from '../calls/index.ts';
-import { type KeyspaceContext, type Lease, scanStored, takeLease, Watch } from '../features/index.ts';
+import {
+  admitted,
+  closedError,
+  type KeyspaceContext,
+  type Lease,
+  scanStored,
+  takeLease,
+  Watch,
+} from '../features/index.ts';
 import { newId } from '../messages/index.ts';
 import { MEMBER_PREFIX } from './group-rows.ts';
 
@@ -25,10 +32,7 @@ export class Membership {
   readonly #context: KeyspaceContext;
   readonly #lease: Lease;
   readonly #lostController = new AbortController();
-  readonly #onLost = (): void =>
-    this.#lostController.abort(
-      this.#lease.signal.reason ?? new RingkeepError('CLOSED', 'the client is closed'),
-    );
+  readonly #onLost = (): void => this.#lostController.abort(this.#lease.signal.reason ?? closedError());
 
   private constructor(context: KeyspaceContext, id: string, lease: Lease) {
     this.id = id;
@@ -40,11 +44,8 @@ export class Membership {
 
   static async join(context: KeyspaceContext, leaseMs: number): Promise<Membership> {
     const id = `${newId()}/${hostname()}/${process.pid}`;
-    return new Membership(
-      context,
-      id,
-      await takeLease(context, MEMBER_PREFIX + id, true, { ttlMs: leaseMs }),
-    );
+    const lease = await takeLease(admitted(context), MEMBER_PREFIX + id, true, { ttlMs: leaseMs });
+    return new Membership(context, id, lease);
   }
 
   /** Aborted when the lease is lost or the client closes. */

@@ -122,12 +122,14 @@ export class Ownership {
   }
 
   async #writeInBackground(): Promise<void> {
+    const release = this.#context.calls.hold();
     do {
       const changes = this.#unstoredChanges;
       await this.#write(this.offset).catch(() => undefined);
       this.#unstoredChanges -= changes;
     } while (this.#unstoredChanges > 0 && this.#loss === null);
     this.#writing = null;
+    release();
   }
 
   /** Stores an offset, together with the writes of `edit`. */

@@ -157,7 +157,7 @@ export class PartitionReader {
     if (this.#suspects-- > 0 || before.count > 0)
       await ownership.store({ ...ownership.offset, attempts: { ...before, count, error: UNFINISHED } });
     ownership.throwIfLost();
-    const completion = new Completion((body, options) =>
+    const completion = new Completion(settings.context, (body, options) =>
       ownership.complete(settings.source, item.position, body, options),
     );
     const change: GroupChange = {
@@ -169,7 +169,7 @@ export class PartitionReader {
     };
     const failure = await completion.run(() => settings.handler(change));
     if (failure !== null) this.#scope.report(failure.error, change);
-    if (completion.isCompleted) return true;
+    if (completion.isCompleted || completion.isInterrupted) return completion.isCompleted;
     if (failure === null) {
       await ownership.advance(item.position);
       return true;

@@ -79,7 +79,8 @@ export class Claim implements Located {
   }
 
   async #commit(step: Step): Promise<boolean> {
-    return (await this.#writer.commit('settle', this.shard, step)) !== REFUSED;
+    const writer = this.#writer;
+    return (await writer.context.calls.track(writer.commit('settle', this.shard, step))) !== REFUSED;
   }
 }
 

@@ -71,6 +71,9 @@ export interface Failure {
 export class Completion {
   /** True once a call of `complete` is known to have committed. */
   isCompleted = false;
+  /** True if the client closed while the handler ran. It may have returned without doing its work. */
+  isInterrupted = false;
+  readonly #context: KeyspaceContext;
   readonly #commit: (body: Body, options: CompleteOptions) => Promise<unknown>;
   /** The call of `complete` that is in progress. It never rejects. */
   #pending: Promise<void> | null = null;
@@ -78,7 +81,8 @@ export class Completion {
   #failure: Failure | null = null;
   #hasEnded = false;
 
-  constructor(commit: (body: Body, options: CompleteOptions) => Promise<unknown>) {
+  constructor(context: KeyspaceContext, commit: (body: Body, options: CompleteOptions) => Promise<unknown>) {
+    this.#context = context;
     this.#commit = commit;
   }
 
@@ -99,7 +103,8 @@ export class Completion {
   async #checkAndCommit(body: Body, options: CompleteOptions): Promise<unknown> {
     if (typeof body !== 'function') throw invalid('complete takes a function');
     checkOptionNames('complete', options, OPTION_NAMES.write);
-    return this.#commit(body, options);
+    const { calls, requestTimeoutMs } = this.#context;
+    return calls.run(() => this.#commit(body, options), options.timeoutMs ?? requestTimeoutMs);
   }
 
   #record(failure: Failure | null): void {
@@ -117,6 +122,7 @@ export class Completion {
       thrown = { error };
     }
     this.#hasEnded = true;
+    this.isInterrupted = this.#context.calls.isClosed;
     await this.#pending;
     return thrown === null ? this.#failure : { ...thrown, isOutage: this.#failure?.isOutage ?? false };
   }

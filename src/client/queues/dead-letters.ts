@@ -88,7 +88,11 @@ export class DeadLetters<T = unknown> {
   }
 
   /** @internal Yields the dead letters with their values as they are stored, for the command line and the gateway. */
-  async *listStored(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<Body>, void, undefined> {
+  listStored(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<Body>, void, undefined> {
+    return this.#context.calls.iterate(this.#read(options));
+  }
+
+  async *#read(options: DeadLetterListOptions): AsyncGenerator<DeadLetter<Body>, void, undefined> {
     checkOptionNames('list', options, LIST_NAMES);
     const { after, limit } = options;
     // In a key, the id is followed by a colon, which sorts before the semicolon.
@@ -144,17 +148,19 @@ export class DeadLetters<T = unknown> {
       yield { shard: shardOf(keyBytes), key, row: unpackRow(key, decodeOrBytes(value.codec, value.value)) };
   }
 
-  async #apply(prefix: string, stepFor: (letter: Located) => Step): Promise<number> {
-    const letters: Located[] = [];
-    let count = 0;
-    const flush = async (): Promise<void> => {
-      const writer = writerOf(this.#context);
-      const steps = letters.splice(0).map((letter) => writer.commit('send', letter.shard, stepFor(letter)));
-      count += (await Promise.all(steps)).filter((result) => result !== REFUSED).length;
-    };
-    for await (const letter of this.#scan(prefix, {}))
-      if (letters.push(letter) === LETTERS_AT_A_TIME) await flush();
-    await flush();
-    return count;
+  #apply(prefix: string, stepFor: (letter: Located) => Step): Promise<number> {
+    return this.#context.calls.run(async () => {
+      const letters: Located[] = [];
+      let count = 0;
+      const flush = async (): Promise<void> => {
+        const writer = writerOf(this.#context);
+        const steps = letters.splice(0).map((letter) => writer.commit('send', letter.shard, stepFor(letter)));
+        count += (await Promise.all(steps)).filter((result) => result !== REFUSED).length;
+      };
+      for await (const letter of this.#scan(prefix, {}))
+        if (letters.push(letter) === LETTERS_AT_A_TIME) await flush();
+      await flush();
+      return count;
+    });
   }
 }

@@ -86,8 +86,10 @@ export class Queue<T = unknown> {
    * @example
    * await db.queue('reminders').send({ user: 1 }, { delayMs: 60_000, idempotencyKey: 'welcome:1' });
    */
-  async send(value: T, options: SendOptions = {}): Promise<SendReceipt> {
-    return writerOf(this.#context).send(prepareMessage(this.#context, value, options));
+  send(value: T, options: SendOptions = {}): Promise<SendReceipt> {
+    return this.#context.calls.run(() =>
+      writerOf(this.#context).send(prepareMessage(this.#context, value, options)),
+    );
   }
 
   /**
@@ -129,16 +131,16 @@ export class Queue<T = unknown> {
    * const { ready, delayed, active, dead } = await db.queue('invoices').stats();
    */
   stats(): Promise<QueueStats> {
-    return readStats(this.#context, QUEUE_SHARDS);
+    return this.#context.calls.run(() => readStats(this.#context, QUEUE_SHARDS));
   }
 
   /** @internal Claims messages without a worker, for the gateway. Their claims are not extended. */
   receive(options: ReceiveOptions): Promise<Delivery[]> {
-    return receive(this.#context, options);
+    return this.#context.calls.run(() => receive(this.#context, options));
   }
 
   /** @internal Resolves with the claim that has this `receipt`, or with null if it has ended. For the gateway. */
   findClaim(receipt: string): Promise<Claim | null> {
-    return Claim.find(writerOf(this.#context), receipt);
+    return this.#context.calls.run(() => Claim.find(writerOf(this.#context), receipt));
   }
 }

@@ -1,7 +1,7 @@
 /** Takes messages from a queue for a caller that is no worker, such as an HTTP request. */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { type KeyspaceContext, processLeaseClock } from '../features/index.ts';
+import { closedError, type KeyspaceContext, processLeaseClock } from '../features/index.ts';
 import type { Delivery } from './claim.ts';
 import type { ClaimPolicy, Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
@@ -89,7 +89,7 @@ export async function receive(context: KeyspaceContext, options: ReceiveOptions)
   for (const each of [signal, closeSignal]) each.addEventListener('abort', wake);
   try {
     while (!signal.aborted) {
-      if (closeSignal.aborted) throw new RingkeepError('CLOSED', 'the client is closed');
+      if (closeSignal.aborted) throw closedError();
       if (state.fatal !== null) throw state.fatal.error;
       const claiming = receiver.take(count, options, false);
       if (claiming.length > 0) {

@@ -5,7 +5,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners } from '../calls/index.ts';
-import { type KeyspaceContext, processLeaseClock } from '../features/index.ts';
+import { closedError, type KeyspaceContext, processLeaseClock } from '../features/index.ts';
 import { acknowledgeStep, RowEditor, shardClocksOf } from '../messages/index.ts';
 import type { Attempt } from '../transactions/index.ts';
 import { isFatal, retryTransient } from './background.ts';
@@ -80,7 +80,7 @@ export class Worker {
   /** @internal Use `queue.consume`. */
   constructor(settings: WorkerSettings<Completable>) {
     const { context, shards } = settings;
-    if (context.closeSignal.aborted) throw new RingkeepError('CLOSED', 'the client is closed');
+    if (context.closeSignal.aborted) throw closedError();
     this.#settings = settings;
     allowManyListeners(this.#closeController.signal);
     this.#freeSlots = settings.concurrency;
@@ -112,7 +112,10 @@ export class Worker {
   }
 
   readonly #onClientClosed = (): void => {
-    for (const keeper of this.#keepers) keeper.abort(new RingkeepError('CLOSED', 'the client is closed'));
+    for (const keeper of this.#keepers) {
+      keeper.stop();
+      keeper.abort(closedError());
+    }
     this.#stop();
   };
 
@@ -157,6 +160,8 @@ export class Worker {
   #fill(): void {
     const claims = this.#receiver.take(this.#freeSlots, this.#settings, true);
     if (claims.length === 0) return;
+    const release = this.#settings.context.calls.hold();
+    void Promise.all(claims).then(release);
     let pending = claims.length;
     let isSlow = false;
     const cancel = processLeaseClock.after(SLOW_COMMIT_MS, () => {
@@ -205,9 +210,11 @@ export class Worker {
     if (!hasSlot) await this.#takeSlot();
     if (settings.context.closeSignal.aborted) {
       keeper.stop();
-      return this.#freeSlot();
+      this.#freeSlot();
+      // No handler has seen the message. If this fails, it returns when its claim expires.
+      return claim.giveBack(0).catch(() => undefined);
     }
-    const completion = new Completion(async (body, options) => {
+    const completion = new Completion(settings.context, async (body, options) => {
       const finish = (attempt: Attempt): Promise<void> => this.#acknowledgeIn(attempt, claim);
       const value = await commitWith(settings.transactionContext, body, options, finish, CLAIM_LOST);
       keeper.stop();
@@ -220,7 +227,7 @@ export class Worker {
     keeper.stop();
     this.#freeSlot();
     if (failure !== null) this.#report(failure.error, item);
-    if (!completion.isCompleted) await this.#settle(claim, failure, item);
+    if (!completion.isCompleted && !completion.isInterrupted) await this.#settle(claim, failure, item);
   }
 
   /** Ends a claim. It is safe to repeat that after any error, so it is repeated until the worker closes. */

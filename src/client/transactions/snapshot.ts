@@ -43,7 +43,11 @@ export class SnapshotKeyspace<T = unknown> {
    * console.log(await snapshot.get('account:ada'));
    * await snapshot.close();
    */
-  async get<V extends T = T>(key: Key): Promise<V | undefined> {
+  get<V extends T = T>(key: Key): Promise<V | undefined> {
+    return this.#context.calls.run(() => this.#read<V>(key));
+  }
+
+  async #read<V>(key: Key): Promise<V | undefined> {
     const bytes = encodeKey(key);
     const query = scanQuery(this.#context, rangeOfKey(bytes), 'SCAN_ROWS', {});
     const { rows } = await readPage(
@@ -58,7 +62,7 @@ export class SnapshotKeyspace<T = unknown> {
 
   /** Reads many keys like `get`, and resolves with their values in the order of the keys. */
   getMany<V extends T = T>(keys: Iterable<Key>): Promise<(V | undefined)[]> {
-    return getMany(this.#context, keys, {}, (key) => this.get<V>(key));
+    return this.#context.calls.run(() => getMany(this.#context, keys, {}, (key) => this.#read<V>(key)));
   }
 
   /**
@@ -69,11 +73,8 @@ export class SnapshotKeyspace<T = unknown> {
     prefix: Key = '',
     options: ScanOptions = {},
   ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
-    return scanMapped(
-      this.#context,
-      scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options),
-      toScannedEntry<V>,
-    );
+    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedEntry<V>));
   }
 }
 

@@ -1,0 +1,124 @@
+/**
+ * Counts the calls of one client that take several steps, so that `close` can wait for them. Every public method
+ * passes through this gate once. Its steps then go to the runner directly, which stays open until the last call ends.
+ * INVARIANT: a call that was made before `close` finds the runner open, unless its own function outlasts its timeout.
+ * INVARIANT: draining ends, because no call is admitted meanwhile, and none waits for other code without a limit.
+ */
+
+import { RingkeepError } from '../../common/errors.ts';
+
+/** Returns the error of a call that a closed client refuses. */
+export function closedError(): RingkeepError {
+  return new RingkeepError('CLOSED', 'the client is closed');
+}
+
+interface Hold {
+  /** The monotonic time after which `close` no longer waits for the call, in ms. */
+  readonly until: number;
+  timer: NodeJS.Timeout | undefined;
+}
+
+/** The gate through which the calls of one client pass. */
+export class PendingCalls {
+  #state: 'open' | 'draining' | 'drained' = 'open';
+  readonly #holds = new Set<Hold>();
+  #onDrained = (): void => {};
+
+  /** True once `close` or `destroy` has been called. */
+  get isClosed(): boolean {
+    return this.#state !== 'open';
+  }
+
+  /** True while the runner stays open for the pending calls, so that it cannot refuse a new call by itself. */
+  get isDraining(): boolean {
+    return this.#state === 'draining';
+  }
+
+  /**
+   * Runs the `steps` of a new call, or rejects with CLOSED. A call that runs a function of the application must pass
+   * its `timeoutMs`, because that function may never end, or may itself be waiting for `close`.
+   */
+  async run<R>(steps: () => R | Promise<R>, timeoutMs?: number): Promise<R> {
+    if (this.isClosed) throw closedError();
+    const release = this.hold(timeoutMs);
+    try {
+      return await steps();
+    } finally {
+      release();
+    }
+  }
+
+  /** Makes `close` wait for `work` that continues an earlier call, and settles like it. */
+  track<R>(work: Promise<R>, timeoutMs?: number): Promise<R> {
+    return work.finally(this.hold(timeoutMs));
+  }
+
+  /**
+   * Treats the first `next()` of `items` as a new call, and the others as its continuation. Between two of them
+   * nothing is pending, because the loop may have been abandoned.
+   */
+  iterate<G extends AsyncGenerator<unknown, void, undefined>>(items: G): G {
+    const next = items.next.bind(items);
+    let isAdmitted = false;
+    items.next = () => {
+      if (!isAdmitted && this.isClosed) return items.throw(closedError());
+      isAdmitted = true;
+      return this.track(next());
+    };
+    return items;
+  }
+
+  /** Makes `close` wait until the returned function is called, but not beyond `timeoutMs` from now. */
+  hold(timeoutMs = Number.POSITIVE_INFINITY): () => void {
+    // The call itself reports a timeout that is not a number.
+    const isLimited = Number.isFinite(timeoutMs);
+    const hold = { until: isLimited ? performance.now() + timeoutMs : Infinity, timer: undefined };
+    this.#holds.add(hold);
+    if (this.isDraining) this.#limit(hold);
+    return () => this.#release(hold);
+  }
+
+  /** Refuses new calls, and calls `onDrained` once none is pending. Only the first call has an effect. */
+  drain(onDrained: () => void): void {
+    if (this.isClosed) return;
+    this.#state = 'draining';
+    this.#onDrained = onDrained;
+    for (const hold of this.#holds) this.#limit(hold);
+    this.#finishIfIdle();
+  }
+
+  /** Refuses new calls, and stops waiting for the pending ones. */
+  abandon(): void {
+    this.#state = 'drained';
+    for (const { timer } of this.#holds) clearTimeout(timer);
+  }
+
+  #limit(hold: Hold): void {
+    const leftMs = Math.max(0, hold.until - performance.now());
+    if (Number.isFinite(leftMs)) hold.timer = setTimeout(() => this.#release(hold), leftMs);
+  }
+
+  #release(hold: Hold): void {
+    clearTimeout(hold.timer);
+    if (this.#holds.delete(hold) && this.isDraining) this.#finishIfIdle();
+  }
+
+  #finishIfIdle(): void {
+    if (this.#holds.size > 0) return;
+    // The promise callbacks of this turn may continue a call, as when a handler that has returned is acknowledged.
+    queueMicrotask(() =>
+      process.nextTick(() => {
+        if (this.#holds.size > 0 || !this.isDraining) return;
+        this.#state = 'drained';
+        this.#onDrained();
+      }),
+    );
+  }
+}
+
+const NEVER_CLOSED = new PendingCalls();
+
+/** Returns a context for work that `close` already waits for. Its calls are neither refused nor counted. */
+export function admitted<C extends { readonly calls: PendingCalls }>(context: C): C {
+  return { ...context, calls: NEVER_CLOSED };
+}
