@@ -1,9 +1,11 @@
 /** Queues, through the SDK. test/chaos/consumers.test.ts runs them with processes that are killed and paused. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { ConnectOptions, Message, RingkeepClient } from '../../src/client/index.ts';
 import { keysOf, packRow, partitionOfShard } from '../../src/client/messages/index.ts';
+import { RETRY_PAUSE_MS } from '../../src/client/queues/index.ts';
+import { RingkeepError } from '../../src/common/errors.ts';
 import { QUEUE_SHARDS } from '../../src/common/limits.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { collect, gate, numbers, soon, statsReach } from '../support/consumers.ts';
@@ -451,6 +453,23 @@ describe('a worker', () => {
     expect(await collect(db.queue('jobs').deadLetters.list())).toMatchObject([
       { id: 'm0', value: undefined, error: expect.stringContaining('is missing') },
     ]);
+  });
+
+  it('pauses between claims that are refused at once, while other writes succeed', async () => {
+    const db = connect();
+    await connect().queue('jobs').send(1);
+    const { runner } = db.context;
+    const submit = runner.submit.bind(runner);
+    const times: number[] = [];
+    vi.spyOn(runner, 'submit').mockImplementation((spec) => {
+      const isClaim = spec.batch?.some((item) => item.delete && Buffer.from(item.key).includes(':due:'));
+      if (!isClaim || times.length === 3) return submit(spec);
+      times.push(performance.now());
+      return Promise.reject(new RingkeepError('OVERLOADED', 'refused by the test'));
+    });
+    db.queue('jobs').consume(() => {});
+    await statsReach(connect().queue('jobs'));
+    expect(times[2]! - times[0]!).toBeGreaterThan(RETRY_PAUSE_MS);
   });
 
   it('stops with an error at a row of a later format, and quietly when its client closes', async () => {

@@ -23,6 +23,8 @@ import { HistoryLostError, LogFollower } from './log-follower.ts';
 
 /** How long a segment waits for the settings, which cannot be read while there is no controller. */
 const SETTINGS_WAIT_MS = 500;
+/** The pause before a new chain begins, because whatever has ended the last one may end it too. */
+const NEW_CHAIN_PAUSE_MS = 250;
 
 /** The options of an `Archiver`. */
 export interface ArchiverOptions extends RequestOptions {
@@ -86,7 +88,7 @@ export class Archiver {
       await this.#store(follower.take());
       this.#loss = error;
       this.#follower = null;
-      return 0;
+      return NEW_CHAIN_PAUSE_MS;
     }
     if (follower.isFull || performance.now() - this.#storedAt >= intervalMs)
       await this.#store(follower.take());

@@ -34,6 +34,16 @@ describe('Rotation', () => {
     );
   });
 
+  it('pauses between connections that are accepted and dropped at once, until one has lasted', () => {
+    const rotation = new Rotation(['a', 'b']);
+    const isPausedAfterDrop = (now: number): boolean => {
+      rotation.succeeded();
+      rotation.failed(now, 0);
+      return rotation.candidate(now) === null;
+    };
+    expect([0, 1, 2, 3, 100, 5_000].map(isPausedAfterDrop)).toEqual([false, false, false, true, true, false]);
+  });
+
   it('stays at the current address when the list is replaced', () => {
     const rotation = new Rotation(['a', 'b']);
     rotation.advance();

@@ -10,12 +10,21 @@
  */
 export const ROTATION_DEFAULTS = { backoffMs: 50, backoffMsMax: 1_000 };
 
+/**
+ * A connection that has worked is replaced at once, but only so many times in a row if each ends this soon after the
+ * one before. Otherwise servers that accept connections and then drop them would be dialed without a pause.
+ */
+const QUICK_DROPS = { countMax: 3, withinMs: 1_000 };
+
 /** A round-robin list of addresses with backoff. */
 export class Rotation {
   #addresses: readonly string[];
   #index: number;
   #failures = 0;
   #notBefore = 0;
+  #hasSucceeded = false;
+  #quickDrops = 0;
+  #droppedAt = Number.NEGATIVE_INFINITY;
 
   /** Starts at index `start`, modulo the number of addresses. The list must not be empty. */
   constructor(addresses: readonly string[], start = 0) {
@@ -25,10 +34,12 @@ export class Rotation {
 
   /**
    * Returns the address to try at time `now` (ms), or null during the backoff that follows the failure of all
-   * addresses.
+   * addresses, or a series of dropped connections.
    */
   candidate(now: number): string | null {
-    return now < this.#notBefore ? null : this.#addresses[this.#index]!;
+    const isDropping =
+      this.#quickDrops > QUICK_DROPS.countMax && now < this.#droppedAt + ROTATION_DEFAULTS.backoffMs;
+    return isDropping || now < this.#notBefore ? null : this.#addresses[this.#index]!;
   }
 
   /**
@@ -36,6 +47,7 @@ export class Rotation {
    * addresses have failed in a row.
    */
   failed(now: number, random: number): void {
+    this.dropped(now);
     this.#failures += 1;
     this.advance();
     if (this.#failures % this.#addresses.length !== 0) return;
@@ -47,8 +59,17 @@ export class Rotation {
     this.#notBefore = now + bound / 2 + (random * bound) / 2;
   }
 
+  /** Records that a connection has ended at `now`, if it had worked. */
+  dropped(now: number): void {
+    if (!this.#hasSucceeded) return;
+    this.#hasSucceeded = false;
+    this.#quickDrops = now - this.#droppedAt < QUICK_DROPS.withinMs ? this.#quickDrops + 1 : 1;
+    this.#droppedAt = now;
+  }
+
   /** Records that the current address works, which resets the backoff. */
   succeeded(): void {
+    this.#hasSucceeded = true;
     this.#failures = 0;
     this.#notBefore = 0;
   }

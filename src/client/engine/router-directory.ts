@@ -209,6 +209,7 @@ export class RouterDirectory {
   recordDisconnect({ address, since }: Dial, now: number, random: number): void {
     const entry = this.#entries.get(address);
     if (entry === undefined) return;
+    entry.retries.dropped(now);
     entry.failures = now - since > DIAL_TIMES.pauseMsMax ? 1 : entry.failures + 1;
     entry.failedAt = now;
     entry.jitter = (1 + random) / 2;

@@ -6,7 +6,14 @@
 
 import { allowManyListeners, decodeOrBytes, type Key } from '../calls/index.ts';
 import { closedError, type KeyspaceContext, toChange } from '../features/index.ts';
-import { type Delivery, retryTransient, Worker, type WorkerSettings } from '../queues/index.ts';
+import {
+  type Delivery,
+  pause,
+  RETRY_PAUSE_MS,
+  retryTransient,
+  Worker,
+  type WorkerSettings,
+} from '../queues/index.ts';
 import { createGroup, DEAD_LETTER_SHARDS, type Definition } from './group-rows.ts';
 import { HandlerSlots } from './handler-slots.ts';
 import { Membership } from './membership.ts';
@@ -130,7 +137,8 @@ export class Consumer {
       const { partitions } = await this.#created;
       if (!signal.aborted) this.#worker = this.#startWorker();
       this.#worker?.done.catch(this.#fail);
-      while (!signal.aborted) await this.#retry(() => this.#takePart(partitions));
+      for (; !signal.aborted; await pause(RETRY_PAUSE_MS, signal))
+        await this.#retry(() => this.#takePart(partitions));
     } catch (error) {
       this.#fail(error);
     }

@@ -72,7 +72,8 @@ export class Ownership {
     signal: AbortSignal,
   ): Promise<Ownership | null> {
     const key = partitionKeys(context, partition).owner;
-    for (let pauseMs = HANDOVER_PAUSE_MS_MIN; !signal.aborted; pauseMs *= 2) {
+    for (let pauseMs = HANDOVER_PAUSE_MS_MIN / 2; !signal.aborted; await pause(pauseMs, signal)) {
+      pauseMs = Math.min(2 * pauseMs, HANDOVER_PAUSE_MS_MAX);
       const { value: owner, version } = await readRow(context, key);
       const isOther = version !== 0 && owner !== member;
       if (!isOther || (await readRow(context, `${MEMBER_PREFIX}${owner}`)).version === 0) {
@@ -86,7 +87,6 @@ export class Ownership {
         const acquired = { version: receipt.version, clock, followsCrash: isOther, offset };
         return new Ownership(context, partition, acquired);
       }
-      await pause(Math.min(pauseMs, HANDOVER_PAUSE_MS_MAX), signal);
     }
     return null;
   }

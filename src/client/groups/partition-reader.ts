@@ -8,7 +8,15 @@ import { RingkeepError } from '../../common/errors.ts';
 import { decodeOrBytes } from '../calls/index.ts';
 import { type FeedItem, toChange, WatchFeed } from '../features/index.ts';
 import { keysOf, newId, packRow } from '../messages/index.ts';
-import { backoffMsAfter, Completion, errorText, OutageBackoff, retryTransient } from '../queues/index.ts';
+import {
+  backoffMsAfter,
+  Completion,
+  errorText,
+  OutageBackoff,
+  pause,
+  RETRY_PAUSE_MS,
+  retryTransient,
+} from '../queues/index.ts';
 import { type Attempts, requireDefinition, SNAPSHOT_POSITION } from './group-rows.ts';
 import type { HandlerSlots } from './handler-slots.ts';
 import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
@@ -80,7 +88,10 @@ export class PartitionReader {
     if (ownership.followsCrash) this.#suspects = UNSTORED_CHANGES_MAX + 1;
     try {
       if (ownership.offset.origin !== origin) await this.#restart(ownership, origin, 'restored');
-      while (!(await this.#read(ownership))) await this.#restart(ownership, origin, 'too_old');
+      while (!(await this.#read(ownership))) {
+        await this.#restart(ownership, origin, 'too_old');
+        await pause(RETRY_PAUSE_MS, this.#signal);
+      }
     } catch (error) {
       if (!(this.#signal.aborted || error instanceof GapError)) throw error;
       await ownership.release().catch(() => undefined);

@@ -254,7 +254,11 @@ export class Receiver {
     if (isFatal(error)) return this.#fail(error);
     if (this.#suspended.has(shard) || this.isStopped) return;
     this.#report(error);
-    this.#resample(shard);
+    // The shard may accept the write that samples its time, and yet refuse every claim.
+    this.#suspended.add(shard);
+    void pause(RETRY_PAUSE_MS, this.#stopController.signal).then(() => {
+      if (!this.isStopped) this.#resample(shard);
+    });
   }
 
   #wakeForNextRow(): void {

@@ -88,14 +88,17 @@ export class ShardFeed {
         if (this.#controller.signal.aborted) continue;
         this.window = null;
         // The messages are rows, so a watch that has fallen behind the log has lost nothing.
-        if (error instanceof RingkeepError && error.code === 'TOO_OLD') continue;
-        if (isFatal(error)) throw error;
-        this.failure = { error };
-        this.#listener.onError(error);
-        this.#listener.onChange();
+        if (!(error instanceof RingkeepError && error.code === 'TOO_OLD')) this.#recordFailure(error);
         await pause(RETRY_PAUSE_MS, this.#signal);
       }
     }
+  }
+
+  #recordFailure(error: unknown): void {
+    if (isFatal(error)) throw error;
+    this.failure = { error };
+    this.#listener.onError(error);
+    this.#listener.onChange();
   }
 
   /** Looks for rows before the head, which a slow write or a restore may have put there, and reads anew if there are any. */

@@ -1,17 +1,26 @@
 /** Makes gRPC channels resolve host names through host-lookup.ts, instead of the resolver of grpc-js. */
 import { isIP } from 'node:net';
 import { experimental, Metadata, status as Status } from '@grpc/grpc-js';
+import { RECONNECT_MS_MAX } from '../../common/limits.ts';
 import { formatAddress, parseAddress } from './address.ts';
 import { hostLookup } from './host-lookup.ts';
 
 const SCHEME = 'ringkeep-dns';
 
-/** Resolves the HOST:PORT of one channel. grpc-js applies its own backoff to repeated resolutions. */
+/**
+ * Resolves the HOST:PORT of one channel. While its addresses refuse connections, grpc-js answers each result with a
+ * request for another resolution, and leaves the pause to the resolver.
+ * INVARIANT: a lookup begins at least RECONNECT_MS_MAX after the result of the one before.
+ */
 class HostResolver implements experimental.Resolver {
   readonly #address: string;
   readonly #listener: experimental.ResolverListener;
   /** Identifies the lookup whose result the channel waits for. Null if there is none. */
   #pending: symbol | null = null;
+  /** The pause that follows a result. Null if a lookup may begin at once. */
+  #pause: NodeJS.Timeout | null = null;
+  /** True if the channel has asked for a resolution during the pause. */
+  #isRequested = false;
 
   static getDefaultAuthority(target: experimental.GrpcUri): string {
     return target.path;
@@ -23,12 +32,23 @@ class HostResolver implements experimental.Resolver {
   }
 
   updateResolution(): void {
-    if (this.#pending !== null) return;
+    if (this.#pause !== null) this.#isRequested = true;
+    else if (this.#pending === null) this.#lookUp();
+  }
+
+  #endPause(): void {
+    this.#pause = null;
+    if (this.#isRequested) this.#lookUp();
+  }
+
+  #lookUp(): void {
     const lookup = Symbol();
     this.#pending = lookup;
     const report = (result: Parameters<experimental.ResolverListener>[0]): void => {
       if (this.#pending !== lookup) return;
       this.#pending = null;
+      this.#isRequested = false;
+      this.#pause = setTimeout(() => this.#endPause(), RECONNECT_MS_MAX).unref();
       this.#listener(result, {}, null, '');
     };
     const { host, port } = parseAddress(this.#address);
@@ -43,6 +63,8 @@ class HostResolver implements experimental.Resolver {
   }
 
   destroy(): void {
+    clearTimeout(this.#pause ?? undefined);
+    this.#pause = null;
     this.#pending = null;
   }
 }
