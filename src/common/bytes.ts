@@ -47,6 +47,14 @@ export function fromLatin1(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }
 
+/** `detached` leaves bytes in a buffer that is at most this much larger than twice their length. */
+const SHARED_BUFFER_BYTES = 16 * 1024;
+
+/** Returns the bytes, or a copy if they are a small part of a large buffer, which they would keep in memory. */
+export function detached(bytes: Uint8Array): Uint8Array {
+  return bytes.buffer.byteLength > SHARED_BUFFER_BYTES + 2 * bytes.length ? Buffer.from(bytes) : bytes;
+}
+
 /** Compares two byte strings for equality. */
 export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return a.byteLength === b.byteLength && asBuffer(a).equals(b);

@@ -378,6 +378,18 @@ export const NODE_REQUESTS_MAX = 16_384;
 export const NODE_REQUEST_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum number of concurrent value reads from a node's store: enough to keep LevelDB's threads busy. */
 export const STORE_READS_MAX = 64;
+/** Maximum number of pages that a node reads for clients at a time. Even the smallest page can hold a large value. */
+export const PAGE_READS_MAX = 64;
+/** Maximum number of a node's concurrent WAL reads. When a node returns, all its partitions catch up at once. */
+export const WAL_READS_MAX = 32;
+/**
+ * Limits on the values that a node holds besides its log entries: values that were read for entries that are not yet
+ * decided, values that entries have copied and the store has not written yet, and snapshot chunks that wait for the
+ * store. A copied value is in memory up to four times.
+ */
+export const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024;
+export const REWRITTEN_BYTES_MAX = 32 * 1024 * 1024;
+export const SNAPSHOT_WRITE_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * Maximum number and total bytes of unanswered requests on one router, and maximum number that it has open at
  * any one node.

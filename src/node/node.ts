@@ -40,7 +40,7 @@ import {
   type Welcome,
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
-import { isValueKey, NodeCore } from './core/index.ts';
+import { holdsLargeValue, NodeCore } from './core/index.ts';
 import { decideRollback, Findings } from './damage/index.ts';
 import { type Format, RENEWAL_FORMAT, TopologyFile, VALUE_LOG_FORMAT } from './meta/index.ts';
 import {
@@ -140,8 +140,8 @@ class NodeShell {
       await this.#directory.open(unrepairable, {
         shouldDeferClear: () => this.#shouldDeferRemovals(),
         onDamage: (damage) => this.#onDamage(damage),
-        maySeparate: (key) =>
-          isValueKey(key) && this.#mayStoreUse(limits.VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT),
+        maySeparate: (row) =>
+          holdsLargeValue(row) && this.#mayStoreUse(limits.VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT),
         mayStoreHeads: () => this.#mayStoreUse(limits.RENEWAL_PROTOCOL, RENEWAL_FORMAT),
         inlinesValues: this.#protocolMax < limits.VALUE_LOG_PROTOCOL,
       });

@@ -40,12 +40,12 @@ export {
   footprintOfPrepare,
   generationOf,
   hasLostKeys,
+  holdsLargeValue,
   initialState,
   isBookkeepingKey,
   isLost,
   isTransactionCommand,
   isTransactionEntry,
-  isValueKey,
   keyCommands,
   keyToHex,
   LOST_DECISIONS_KEY,
@@ -76,6 +76,7 @@ export {
   type TransactionCommand,
   type TransactionState,
   UnknownEntryError,
+  ValueBudget,
   verifyRow,
 } from './state/index.ts';
 export type { CoreStats } from './stats.ts';

@@ -5,7 +5,12 @@
  * INVARIANT: every output of the node is decided by the core; the shell makes no decisions.
  */
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { IDLE_HEARTBEAT_MS, OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX } from '../../common/limits.ts';
+import {
+  IDLE_HEARTBEAT_MS,
+  OVERLOADED_RETRY_AFTER_MS,
+  STORE_READS_MAX,
+  WAL_READS_MAX,
+} from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
 import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
@@ -37,12 +42,19 @@ import { HotKeyFinder, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
 import { createHandle, OpenRequests } from './open-requests.ts';
-import { ReadViews, scanView, WatchLimiter } from './reads/index.ts';
+import { ReadLimiter, ReadViews, scanView, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { ArchiveRetention, Checkpoints, relayTargetOfReply } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
-import { readClientId, type StoreEffect, type StoreRead, StoreReadQueue, userKey } from './state/index.ts';
+import {
+  readClientId,
+  type StoreEffect,
+  type StoreRead,
+  StoreReadQueue,
+  userKey,
+  ValueBudget,
+} from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { ClusterSnapshots, TransactionInspector, TransactionUsage } from './transactions/index.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
@@ -120,6 +132,8 @@ export class NodeCore implements Host {
   readonly #pressure = new MemoryPressure();
   readonly #requests: OpenRequests;
   readonly #reads = new StoreReadQueue(STORE_READS_MAX, (read) => this.store(read));
+  readonly #walReads = new ReadLimiter(WAL_READS_MAX);
+  readonly valueBudget = new ValueBudget();
   readonly #cache = new TopologyCache();
   readonly #checkpoints: Checkpoints;
 
@@ -576,7 +590,14 @@ export class NodeCore implements Host {
   }
 
   readWal(effect: WalReadEffect): void {
-    this.#effects.walReads.push(effect);
+    const done: WalReadEffect['done'] = (error, result) => {
+      this.#walReads.finish();
+      effect.done(error, result);
+    };
+    this.#walReads.schedule(() => {
+      this.#effects.walReads.push({ ...effect, done });
+      return true;
+    });
   }
 
   store(effect: StoreEffect): void {

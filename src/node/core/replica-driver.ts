@@ -219,6 +219,7 @@ export class ReplicaDriver {
     const { now } = replica.host;
     if (replica.usable && now >= this.#nextStoreFlushAt && replica.machine.flush())
       this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
+    if (replica.machine.isWaiting) replica.markDirty();
     this.leadership?.tick(now);
     this.#quorumReads.tick();
     this.#localReads.tick();

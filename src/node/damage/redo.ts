@@ -4,7 +4,7 @@
  * committed.
  */
 import { promisify } from 'node:util';
-import { DamagedRowError, Machine, type MachineState, ReplicaLog } from '../core/index.ts';
+import { DamagedRowError, Machine, type MachineState, ReplicaLog, ValueBudget } from '../core/index.ts';
 import type { Store, StoreWrite } from '../store/index.ts';
 import type { WalEntry } from '../wal/index.ts';
 
@@ -56,7 +56,9 @@ export async function redo(
   shouldWrite: (row: StoreWrite) => boolean = () => true,
 ): Promise<Machine> {
   let written = Promise.resolve();
+  const budget = new ValueBudget();
   const machine: Machine = new Machine(partition, generation, state, {
+    budget,
     store: (effect) => {
       if (effect.kind === 'write')
         written = writeBatch(store, effect.batch.filter(shouldWrite)).then(() => effect.done(null));
@@ -64,6 +66,7 @@ export async function redo(
     read: ({ key, done }) => done(null, store.getSync(key)),
     onApplied: (index) => machine.outcomes.evict(index),
     onDamaged: (reason) => raise(new DamagedRowError(reason)),
+    onReadError: raise,
     onDecided: () => {},
     countClientBytes: () => {},
     resume: () => {},
@@ -77,9 +80,11 @@ export async function redo(
       [],
     );
     log.load(chunk);
-    while (machine.decidedIndex < lastIndex) machine.advance(log, lastIndex);
-    machine.flush();
-    await written;
+    while (machine.decidedIndex < lastIndex) {
+      while (machine.decidedIndex < lastIndex && budget.mayRewrite) machine.advance(log, lastIndex);
+      machine.flush();
+      await written;
+    }
   }
   return machine;
 }

@@ -2,6 +2,7 @@
 import type { Disk } from '../../common/disk/disk.ts';
 import { VALUE_LOG_BYTES_MIN, VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
 import type { StoreDamage } from '../../common/tables/index.ts';
+import type { StoreRow } from './contract.ts';
 
 /** The default store options, sized for a node with two cores and a few GiB of data. */
 export const LEVEL_STORE_DEFAULTS = {
@@ -77,10 +78,10 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
    */
   readonly repairsDamage?: boolean;
   /**
-   * Returns whether a large value of this key may go to the value log now. Without it, none does. Older builds cannot
+   * Returns whether the large value of this row may go to the value log now. Without it, none does. Older builds cannot
    * read the value log, so it must first make them refuse the directory.
    */
-  readonly maySeparate?: (key: Uint8Array) => boolean;
+  readonly maySeparate?: (row: StoreRow) => boolean;
   /**
    * Returns whether a renewal may be stored as a pointer with a head now. Without it, renewals are written in full.
    * Older builds cannot read such a pointer, so it must first make them refuse the directory.

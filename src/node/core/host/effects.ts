@@ -48,6 +48,7 @@ export const CORE_EVENTS = [
   'lost_keys_given_up',
   'no_room_for_copies',
   'node_admitted',
+  'read_failed',
   'replica_created',
   'replica_damaged',
   'replica_dropped',

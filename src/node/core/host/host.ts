@@ -6,7 +6,7 @@ import type { RingkeepError } from '../../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
-import type { StoreEffect, StoreRead } from '../state/index.ts';
+import type { StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
 import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
@@ -58,6 +58,8 @@ export interface Host {
    * lagging followers without reading the WAL.
    */
   readonly logCacheBytes: number;
+  /** Limits the values that the node's replicas hold besides their log entries. */
+  readonly valueBudget: ValueBudget;
   readonly protocols: PeerProtocols;
   /**
    * The highest protocol version that all nodes support, as last pushed by the controller. A leader may

@@ -3,7 +3,7 @@
  * the same result on every leader, so a watch can resume at the same position after a leader change.
  */
 
-import { NO_BYTES } from '../../../common/bytes.ts';
+import { detached, NO_BYTES } from '../../../common/bytes.ts';
 import type { Change } from '../../../wire/protocol/index.ts';
 import { decodeEffects, type Entry, type KeyEffect, splitUserKey, toClientValue } from '../state/index.ts';
 import { isWithin, type KeyRange } from './key-range.ts';
@@ -40,14 +40,15 @@ export function changesOf(
     const omitsValue = stored === null || touched || keysOnly;
     const { value, codec } = omitsValue ? { value: NO_BYTES, codec: 0 } : toClientValue(stored);
     const expiresAt = stored?.expiresAt ?? 0;
+    // The key and the value are parts of the entry, which an unsent reply must not keep in memory.
     // An object spread would take more time than the rest of this loop.
     const parts = splitUserKey(key);
     changes.push({
       keyspace: parts.keyspace,
-      key: parts.key,
+      key: detached(parts.key),
       version,
       deleted: stored === null,
-      value,
+      value: detached(value),
       codec,
       expiresAt,
       touched,

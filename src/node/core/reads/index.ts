@@ -5,6 +5,7 @@ export { rangeOf } from './key-range.ts';
 export type { LeaderContext, LockedReads } from './leader-context.ts';
 export { LocalReads } from './local-reads.ts';
 export { QuorumReads } from './quorum-reads.ts';
+export { ReadLimiter } from './read-limiter.ts';
 export { ReadViews, type StateView } from './read-views.ts';
 export { pageBytes, scan, scanView, viewGoneError } from './scans.ts';
 export { SharedGets } from './shared-gets.ts';

@@ -10,12 +10,13 @@
  * (common/user-shares.ts).
  */
 import { RingkeepError } from '../../../common/errors.ts';
-import { READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../../common/limits.ts';
+import { PAGE_READS_MAX, READ_VIEW_IDLE_MS, READ_VIEWS_MAX } from '../../../common/limits.ts';
 import { NO_USER, UserUsage } from '../../../common/user-shares.ts';
 import { readViewId } from '../../../wire/protocol/index.ts';
 import type { StoreView } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
+import { ReadLimiter } from './read-limiter.ts';
 
 /** A snapshot of a replica's state as of one log entry. */
 export interface StateView {
@@ -48,6 +49,8 @@ interface RetainedView {
 
 /** Holds the open read views of one node, by id. */
 export class ReadViews {
+  /** Limits the pages that are being read for clients, from these views or from the decided state. */
+  readonly pageReads = new ReadLimiter(PAGE_READS_MAX);
   readonly #host: Host;
   readonly #views = new Map<string, RetainedView>();
   /** The number of read views of each user, including those that are still being opened. */
@@ -98,6 +101,11 @@ export class ReadViews {
     const id = this.newId();
     this.retainAs(id, state.view, () => state, user);
     return id;
+  }
+
+  /** Returns whether the view with this id is still open. */
+  has(id: string): boolean {
+    return this.#views.has(id);
   }
 
   /** Returns an unused id for a view of this node. */

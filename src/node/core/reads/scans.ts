@@ -41,7 +41,7 @@ import { type KeyRange, rangeOf } from './key-range.ts';
 import { type PageCallback, type PageReader, readKeyspacePage } from './keyspace-pages.ts';
 import type { LeaderContext, SaltedReads } from './leader-context.ts';
 import type { ReadViews, StateView } from './read-views.ts';
-import { cutAtWriteLock, type UnlockedRange, whenUnlocked } from './unlocked-range.ts';
+import { cutAtWriteLock, toNameRange, type UnlockedRange, whenUnlocked } from './unlocked-range.ts';
 
 /** Returns the byte limit of a scan page: the requested size, clamped to between 1 and SCAN_BYTES_MAX. */
 export function pageBytes(requestedBytes: number): number {
@@ -56,24 +56,46 @@ export function scan(
   handle: RequestHandle,
   request: Request,
 ): void {
+  views.pageReads.schedule(() => {
+    if (!replica.host.isOpen(handle)) return false;
+    if (context.leader.isCurrent) return startScan(replica, context, views, handle, request);
+    replica.refuse(handle, 'NOT_LEADER', 'this node is no longer the leader');
+    return false;
+  });
+}
+
+/** Starts reading a page, or waits for a lock. Returns whether the read has started. */
+function startScan(
+  replica: Replica,
+  context: LeaderContext,
+  views: ReadViews,
+  handle: RequestHandle,
+  request: Request,
+): boolean {
   const operation = request.scan!;
   const { transactions } = replica.machine;
   if (transactions.locks.size === 0 || operation.keyspacesOnly || operation.backup)
     return scanUnlocked(replica, context, views, handle, request);
-  const serve = (): void => scanUnlocked(replica, context, views, handle, request);
+  const again = (): void => scan(replica, context, views, handle, request);
   if (operation.viewUse === 'VIEW_OPEN') {
     const keyspace = rangeOf(request.keyspace, { allKeyspaces: operation.allKeyspaces });
-    return whenUnlocked(transactions, context, handle, keyspace, serve);
+    if (transactions.claims.writerIn([toNameRange(keyspace)]) === null)
+      return scanUnlocked(replica, context, views, handle, request);
+    whenUnlocked(transactions, context, handle, keyspace, again);
+    return false;
   }
-  const again = (): void => scan(replica, context, views, handle, request);
   const remaining = remainingRange(rangeOf(request.keyspace, operation), operation);
   const cut = cutAtWriteLock(transactions, remaining, operation.reverse === true);
-  if (cut !== null && bytesEqual(cut.range.from, cut.range.to))
-    context.transactions.waitForUnlock(handle, cut.lock, again);
-  else scanUnlocked(replica, context, views, handle, request, cut ?? undefined);
+  if (cut === null || !bytesEqual(cut.range.from, cut.range.to))
+    return scanUnlocked(replica, context, views, handle, request, cut ?? undefined);
+  context.transactions.waitForUnlock(handle, cut.lock, again);
+  return false;
 }
 
-/** Serves a page from the decided state. If `cut` is given, the page ends before its locked key. */
+/**
+ * Serves a page from the decided state. If `cut` is given, the page ends before its locked key. Returns whether the read
+ * has started.
+ */
 function scanUnlocked(
   replica: Replica,
   context: LeaderContext,
@@ -81,13 +103,16 @@ function scanUnlocked(
   handle: RequestHandle,
   request: Request,
   cut?: UnlockedRange,
-): void {
+): boolean {
   const { host, partition, machine } = replica;
   const { keyspace } = request;
   const { revision } = machine.salts;
   const retainsView = request.scan!.viewUse === 'VIEW_OPEN';
   const refusal = retainsView ? reserveView(replica, views, keyspace, handle.user) : null;
-  if (refusal !== null) return host.fail(handle, refusal);
+  if (refusal !== null) {
+    host.fail(handle, refusal);
+    return false;
+  }
   machine.openView(retainsView ? 'readView' : 'page', (error, mark, view) => {
     const closeView = (): void => {
       if (view !== undefined) host.store({ kind: 'closeView', view });
@@ -95,10 +120,12 @@ function scanUnlocked(
     };
     if (error !== null || view === undefined) {
       closeView();
+      views.pageReads.finish();
       return host.fail(handle, readError(partition, error));
     }
     const state = { replica, view, generation: machine.generation, index: mark.index, keyspace };
     readRequestedPage(host, state, request, cut?.range, (failure, rows) => {
+      views.pageReads.finish();
       if (!retainsView || rows === null) closeView();
       if (rows === null) return host.fail(handle, failure ?? damagedReadError(partition));
       const done = (): void => {
@@ -123,6 +150,7 @@ function scanUnlocked(
       else sumSaltedCounters(replica.machine.salts, context.salting, handle, rows.rows, done, retry);
     });
   });
+  return true;
 }
 
 /** Reads a page of keyspace names if the request asks for that, and otherwise a page of rows. */
@@ -167,26 +195,40 @@ function reserveView(
  * Serves a scan page from a read view retained on this node, or closes the view if the request asks for that.
  */
 export function scanView(views: ReadViews, host: Host, handle: RequestHandle, request: Request): void {
-  const { view: id = '', viewUse, partition } = request.scan!;
+  const { view: id = '', viewUse } = request.scan!;
   if (viewUse === 'VIEW_CLOSE') {
     views.close(id, handle.user);
     return host.reply(handle, { result: 'rows', rows: { rows: [], cursor: NO_BYTES } });
   }
+  views.pageReads.schedule(() => {
+    if (!host.isOpen(handle)) return false;
+    const refusal = startViewPage(views, host, handle, request);
+    if (refusal !== null) host.fail(handle, refusal);
+    return refusal === null;
+  });
+}
+
+/** Starts reading a page from a retained view. Returns the error that prevents this, or null. */
+function startViewPage(
+  views: ReadViews,
+  host: Host,
+  handle: RequestHandle,
+  request: Request,
+): RingkeepError | null {
+  const { view: id = '', partition } = request.scan!;
   const state = views.pin(id, partition);
-  if (state === undefined) return host.fail(handle, viewGoneError(partition));
+  if (state === undefined) return viewGoneError(partition);
   // A snapshot of the cluster needs the right `administer`, which its id must not pass on to other users.
   if (state.keyspace === null && !views.belongsTo(id, handle.user)) {
     views.unpin(id);
-    return host.fail(handle, viewGoneError(partition));
+    return viewGoneError(partition);
   }
   if (state.keyspace !== null && state.keyspace !== request.keyspace) {
     views.unpin(id);
-    return host.fail(
-      handle,
-      new RingkeepError('INVALID_ARGUMENT', 'the read view belongs to a different keyspace'),
-    );
+    return new RingkeepError('INVALID_ARGUMENT', 'the read view belongs to a different keyspace');
   }
   readPage(host, state, request, (failure, rows) => {
+    views.pageReads.finish();
     views.unpin(id);
     if (rows !== null) host.reply(handle, { result: 'rows', rows: packIfRequested(request, rows) });
     else
@@ -195,6 +237,7 @@ export function scanView(views: ReadViews, host: Host, handle: RequestHandle, re
         state.view.isRevoked ? viewGoneError(partition) : (failure ?? damagedReadError(partition)),
       );
   });
+  return null;
 }
 
 /** Builds the error for a read view that is no longer open. */

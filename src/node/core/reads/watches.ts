@@ -14,11 +14,10 @@
  * (watch-limiter.ts). Excess watches are answered early, and excess reads are queued.
  */
 
-import { keyAfter } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
 import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
 import type { Change, Changes, Request } from '../../../wire/protocol/index.ts';
-import type { StoreRow, StoreView } from '../../store/index.ts';
+import type { Page, StoreRow } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
@@ -295,7 +294,7 @@ export class Watches {
   /** Queues a read of the watcher's next entries from the WAL. */
   #scheduleRead(watcher: Watcher): void {
     watcher.isReading = true;
-    this.#limiter.scheduleRead(() => {
+    this.#limiter.reads.schedule(() => {
       if (!this.#waiting.has(watcher)) return false;
       this.#readWal(watcher);
       return true;
@@ -327,7 +326,7 @@ export class Watches {
 
   #finishRead(watcher: Watcher): void {
     watcher.isReading = false;
-    this.#limiter.finishRead();
+    this.#limiter.reads.finish();
   }
 
   /**
@@ -344,6 +343,7 @@ export class Watches {
   /**
    * Loads the rows of the outcomes table, which record what each entry changed, for entries that were read
    * from the WAL. The rows come from the store, or from memory if the store has not finished writing them.
+   * Only one page of rows is read, because a row can be far larger than its entry. Later entries are read again.
    */
   #readOutcomes(watcher: Watcher, entries: readonly WalEntry[]): void {
     const [first, last] = [entries[0], entries[entries.length - 1]];
@@ -355,43 +355,41 @@ export class Watches {
     }
     if (first.index > this.#machine.outcomes.evictedIndex) return this.#onEntriesRead(watcher, entries, rows);
     const keyOf = (index: number) => this.#machine.keyOf(TABLE_OUTCOMES, outcomeRow(index));
-    const to = keyOf(last.index + 1);
+    const range = { from: keyOf(first.index), to: keyOf(last.index + 1), bytesMax: SCAN_BYTES_MAX };
     this.#host.store({
       kind: 'openView',
       done: (error, view) => {
         if (error !== null || view === undefined) return this.#onReadError(watcher, error);
-        this.#readRows({ view, from: keyOf(first.index), to }, rows, (failure) => {
+        const done = (failure: DiskError | null, page?: Page): void => {
           this.#host.store({ kind: 'closeView', view });
-          if (failure !== null) this.#onReadError(watcher, failure);
-          else this.#onEntriesRead(watcher, entries, rows);
-        });
+          if (failure !== null || page === undefined) this.#onReadError(watcher, failure);
+          else this.#onOutcomesRead(watcher, entries, rows, page);
+        };
+        this.#host.store({ kind: 'readView', view, ...range, done });
       },
     });
   }
 
-  #readRows(
-    range: { readonly view: StoreView; readonly from: Uint8Array; readonly to: Uint8Array },
-    into: Map<number, Uint8Array>,
-    done: (error: DiskError | null) => void,
+  #onOutcomesRead(
+    watcher: Watcher,
+    entries: readonly WalEntry[],
+    rows: Map<number, Uint8Array>,
+    page: Page,
   ): void {
-    this.#host.store({
-      kind: 'readView',
-      ...range,
-      bytesMax: SCAN_BYTES_MAX,
-      done: (error, page) => {
-        if (error !== null || page === undefined)
-          return done(error ?? new DiskError('EOTHER', 'the store returned neither rows nor an error'));
-        const last = page.rows[page.rows.length - 1];
-        try {
-          for (const row of page.rows) into.set(...decodeOutcomeRow(row));
-        } catch (failure) {
-          if (!(failure instanceof DamagedRowError)) throw failure;
-          return done(new DiskError('EIO', failure.message));
-        }
-        if (!page.more || last === undefined) return done(null);
-        this.#readRows({ ...range, from: keyAfter(last.key) }, into, done);
-      },
-    });
+    let stored: [number, Uint8Array][];
+    try {
+      stored = page.rows.map(decodeOutcomeRow);
+    } catch (failure) {
+      if (!(failure instanceof DamagedRowError)) throw failure;
+      return this.#onReadError(watcher, new DiskError('EIO', failure.message));
+    }
+    for (const [index, row] of stored) rows.set(index, row);
+    const [lastIndex] = stored.at(-1) ?? [0];
+    this.#onEntriesRead(
+      watcher,
+      page.more ? entries.filter(({ index }) => index <= lastIndex) : entries,
+      rows,
+    );
   }
 
   #onEntriesRead(

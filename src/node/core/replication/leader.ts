@@ -616,6 +616,7 @@ export class Leader {
       done: (error, result) => {
         if (!this.isCurrent || progress.state !== 'reading') return;
         progress.state = before;
+        // The follower's reply to the next heartbeat repeats the read.
         if (error !== null) return this.replica.onReadError('the WAL', error);
         assert(result !== undefined, 'a WAL read returns a result or an error');
         // If a reply from the follower has changed the next index to send during the WAL read, discard the

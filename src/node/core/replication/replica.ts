@@ -34,6 +34,9 @@ import {
 } from '../state/index.ts';
 import { Freshness } from './freshness.ts';
 
+/** The minimum interval between two log lines about a replica's failed reads. */
+const READ_WARNING_INTERVAL_MS = 10_000;
+
 /** Callbacks through which a replica notifies its components of state changes. */
 export interface ReplicaEvents {
   /** Called after an entry is decided. `result` is null unless it has a request id or is a `prepare`. */
@@ -112,6 +115,7 @@ export class Replica {
   #oldGeneration: { readonly lsn: number; readonly generation: number } | null = null;
   /** The index of the last log entry that recovery found at startup. */
   readonly #recoveredIndex: number;
+  #nextReadWarningAt = 0;
 
   constructor(host: Host, { meta, log, state }: ReplicaInit, events: ReplicaEvents) {
     this.host = host;
@@ -126,6 +130,7 @@ export class Replica {
   #hooks(): MachineHooks {
     const { host, partition } = this;
     return {
+      budget: host.valueBudget,
       store: (effect) => host.store(effect),
       read: (read, isWanted) => host.read(isWanted ? guardLostKey(this.meta, read) : read, isWanted),
       onDecided: this.#events.onDecided,
@@ -138,12 +143,16 @@ export class Replica {
         // generation. A replica that needs them later is served from the WAL.
         this.log.evict(Math.min(index, this.leaderRole?.evictableIndex() ?? index), 0);
         this.log.evict(index, host.logCacheBytes);
-        this.machine.outcomes.evict(Math.min(index, this.log.firstInMemory - 1));
+        const { outcomes } = this.machine;
+        outcomes.evict(Math.min(index, this.log.firstInMemory - 1));
+        // An outcome can be far larger than its entry.
+        if (outcomes.bytes > host.logCacheBytes) outcomes.evict(index);
         host.markDirty(partition);
       },
       countClientBytes: (bytes) => host.countClientBytes(bytes),
       resume: () => host.markDirty(partition),
       onDamaged: (reason) => this.markDamaged(reason),
+      onReadError: (error) => this.onReadError('the store', error),
     };
   }
 
@@ -319,12 +328,15 @@ export class Replica {
   // ---------------------------------------------------------------- damage
 
   /**
-   * Handles a failed disk read. EIO means corrupt data and marks the replica as damaged. Any other error is
-   * rethrown and terminates the process.
+   * Handles a failed disk read. Corrupt data (EIO) or a missing file marks the replica as damaged. Any other
+   * error, such as a lack of file descriptors, is logged, and the caller must read again later.
    */
   onReadError(subject: string, error: DiskError): void {
-    if (error.code !== 'EIO') throw error;
-    this.markDamaged(`${subject} cannot be read: ${error.message}`);
+    const reason = `${subject} cannot be read: ${error.message}`;
+    if (error.code === 'EIO' || error.code === 'ENOENT') return this.markDamaged(reason);
+    if (this.host.now < this.#nextReadWarningAt) return;
+    this.#nextReadWarningAt = this.host.now + READ_WARNING_INTERVAL_MS;
+    this.event('warn', 'read_failed', { reason });
   }
 
   /**

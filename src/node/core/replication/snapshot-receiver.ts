@@ -154,8 +154,11 @@ export class SnapshotReceiver {
       this.#replica.event('warn', 'snapshot_chunk_damaged');
       return;
     }
-    this.#isWritingToStore = true;
     this.#progressAt = this.#host.now;
+    // The chunks of other partitions fill the store's queue. This one is requested again later.
+    const { valueBudget } = this.#host;
+    if (!valueBudget.mayWriteSnapshot) return;
+    this.#isWritingToStore = true;
     const bytes = rowBytes(chunk.keys, chunk.values);
     this.#replica.snapshotBytes! += bytes;
     this.#host.transfers.receivedBytes += bytes;
@@ -170,10 +173,12 @@ export class SnapshotReceiver {
       if (!(error instanceof DamagedRowError)) throw error;
       return this.#hooks.abort(error.message);
     }
+    valueBudget.snapshotBytes += bytes;
     this.#host.store({
       kind: 'write',
       batch,
       done: (error) => {
+        valueBudget.snapshotBytes -= bytes;
         if (this.#closed) return;
         this.#isWritingToStore = false;
         if (error !== null) return this.#hooks.abort(`store: ${error.message}`);

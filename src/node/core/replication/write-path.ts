@@ -365,8 +365,13 @@ export class WritePath {
       const epoch = this.#replica.log.epochAt(index) ?? 0;
       return this.#finish(waiter, { kind: 'applied', index, epoch, counter: null }, true);
     }
-    this.#replica.machine.readResult(waiter.id, (result) => {
-      if (result === null) {
+    this.#replica.machine.readResult(waiter.id, (result, error) => {
+      if (error !== undefined) {
+        const text = 'the result of this request cannot be read now';
+        this.#fail(waiter.handle, 'UNAVAILABLE', 'unknown', text, {
+          retryAfterMs: OVERLOADED_RETRY_AFTER_MS,
+        });
+      } else if (result === null) {
         this.#fail(
           waiter.handle,
           'SESSION_EXPIRED',

@@ -69,7 +69,6 @@ export {
   INTERNAL_KEY_PREFIX,
   isArchivedSessionKey,
   isBookkeepingKey,
-  isValueKey,
   LOST_DECISIONS_KEY,
   PREPARED_ROWS_RANGE,
   preparedRowKey,
@@ -105,7 +104,7 @@ export {
 } from './lost-keys.ts';
 export { Machine, type MachineHooks, type MachineState } from './machine.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
-export { decodeEffects, type KeyEffect, Outcomes, outcomeRow } from './outcomes.ts';
+export { decodeEffects, holdsLargeValue, type KeyEffect, Outcomes, outcomeRow } from './outcomes.ts';
 export { buildGetReply, damagedReadError, readError, toClientValue } from './read-replies.ts';
 export {
   checkRecoveredState,
@@ -136,3 +135,4 @@ export {
   type TransactionState,
 } from './transaction-state.ts';
 export { parseTransactionId, transactionId } from './transaction-steps.ts';
+export { ValueBudget } from './value-budget.ts';

@@ -110,9 +110,9 @@ export function generationOf(key: Uint8Array): number {
   return asBuffer(key).readUInt32BE(4);
 }
 
-/** Returns whether a store key belongs to the table of values. */
-export function isValueKey(key: Uint8Array): boolean {
-  return key[8] === TABLE_VALUES;
+/** Returns the table that a store key belongs to. */
+export function tableOf(key: Uint8Array): number | undefined {
+  return key[8];
 }
 
 /** Returns the row key of a store key, which is the part after the table number. */
@@ -259,6 +259,8 @@ export function checksumOf(bytes: Uint8Array): number {
   return asBuffer(bytes).readUInt32LE(4);
 }
 
+/** The size of the checksum that `addRowChecksum` puts before a row. */
+export const ROW_CHECKSUM_BYTES = 4;
 const NO_CHECKSUM = Buffer.alloc(4);
 
 /** Computes the CRC of a row key and its encoded value, treating the value's checksum field as zero. */

@@ -29,7 +29,7 @@ export function entryOf(item: LogItem): Entry {
   return item.entry;
 }
 
-/** Entries are evicted from memory in steps of at least this many bytes, unless a step evicts all of them. */
+/** Entries are evicted from memory in steps of at least this many bytes, unless a step evicts half of them. */
 const EVICT_BYTES_MIN = 64 * 1024;
 
 /** The estimated memory overhead of an entry per key, for the item object, buffer header and array slots. */
@@ -245,20 +245,20 @@ export class ReplicaLog {
     return result;
   }
 
-  /** Evicts entries at or below `index` from memory, until the remaining ones use about `keepBytes`. */
+  /** Evicts entries at or below `index` from memory, until the remaining ones use at most `keepBytes`. */
   evict(index: number, keepBytes: number): void {
     const limit = Math.min(index, this.durableIndex);
     const excess = this.memoryBytesBetween(0, this.lastIndex) - keepBytes;
     if (limit < this.firstInMemory || excess <= 0) return;
     let count = 0;
     while (count < this.#items.length && this.#items[count]!.index <= limit) {
-      if (this.#items[count]!.cumulativeBytes - this.#floorBytes > excess) break;
-      count++;
+      if (this.#items[count++]!.cumulativeBytes - this.#floorBytes >= excess) break;
     }
     const last = this.#items[count - 1];
-    // Evict in few large steps, because each eviction shifts the rest of the array.
+    // Avoid a small step that shifts a long rest of the array. Other steps do not wait, because even a small entry
+    // keeps the whole message in memory in which it has arrived.
     const isTooSmall = last === undefined || last.cumulativeBytes - this.#floorBytes < EVICT_BYTES_MIN;
-    if (last === undefined || (isTooSmall && count < this.#items.length)) return;
+    if (last === undefined || (isTooSmall && 2 * count < this.#items.length)) return;
     this.#floorTimestamp = entryOf(last).timestamp;
     this.#floorBytes = last.cumulativeBytes;
     this.#items.splice(0, count);

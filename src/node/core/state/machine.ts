@@ -10,6 +10,7 @@
  * INVARIANT: a value that was fetched from the store and cached is current: it is replaced or discarded when
  * a write of its key reaches the store, and the result of a read that overlapped a write of its key is not
  * cached.
+ * INVARIANT: the bytes of stored values that entries read or copy count towards the node's `ValueBudget`.
  */
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { DiskError } from '../../../common/disk/disk.ts';
@@ -73,9 +74,11 @@ import type { SaltSets } from './salt-sets.ts';
 import { applySessionCommand, deleteExpiredResults, type SessionState } from './session-archive.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
 import type { TransactionState } from './transaction-state.ts';
+import { FetchedValues, type ValueBudget } from './value-budget.ts';
 
 /** The callbacks that the state machine needs from its replica. */
 export interface MachineHooks {
+  readonly budget: ValueBudget;
   store(effect: StoreEffect): void;
   /**
    * Queues a store read. `isWanted` is called when the read reaches the front of the queue, and the read is
@@ -97,6 +100,8 @@ export interface MachineHooks {
    */
   resume(): void;
   onDamaged(reason: string): void;
+  /** Called when a store read that the machine needs has failed. */
+  onReadError(error: DiskError): void;
 }
 
 /** The initial state of a state machine, as of `mark`, the last entry that the store has applied. */
@@ -134,6 +139,8 @@ interface Batch {
   readonly values: ReadonlyMap<string, ValueWrite>;
   readonly results: ReadonlyMap<string, ResultRow>;
   readonly withDedup: boolean;
+  /** The batch's part of `ValueBudget.rewrittenBytes`. */
+  readonly rewrittenBytes: number;
 }
 
 interface Fetch {
@@ -144,6 +151,8 @@ interface Fetch {
   stale: boolean;
   /** True if the value's bytes are needed in addition to its metadata. */
   needsBytes: boolean;
+  /** True if the next entry to be decided needs those bytes. */
+  isAwaited: boolean;
 }
 
 /**
@@ -199,9 +208,9 @@ export class Machine {
   readonly #overlay = new Overlay<ValueWrite>();
   /**
    * The values that were read from the store because undecided entries depend on them, by key. Their bytes
-   * are omitted unless an entry needs them. Null means that the key is absent.
+   * are omitted unless an entry needs them and the budget has room. Null means that the key is absent.
    */
-  readonly #fetched = new Map<string, StoredValue | null>();
+  readonly #fetched: FetchedValues;
   /**
    * The number of undecided entries that depend on each key. It is only a hint: a wrong count can cause an
    * extra store read, but never a wrong value.
@@ -227,6 +236,8 @@ export class Machine {
   #dirtyRows: StoreWrite[] = [];
   /** The bytes of values written since the last batch, including values that were overwritten again. */
   #dirtyBytes = 0;
+  /** The machine's part of `ValueBudget.rewrittenBytes`: in total, and of the entries since the last batch. */
+  readonly #rewritten = { bytes: 0, dirtyBytes: 0 };
   /** The bytes of values submitted to the store since the dedup table was last submitted. */
   #bytesSinceDedup = 0;
   /**
@@ -236,7 +247,7 @@ export class Machine {
   readonly newExpiries = new NewExpiries();
   /** The index of the last entry whose effects have been submitted to the store. */
   #submittedIndex: number;
-  #waitsForFetch = false;
+  #isWaiting = false;
   /** The decided index at which the values for later entries were last requested. */
   #fetchedAheadAt = -1;
   #closed = false;
@@ -260,6 +271,7 @@ export class Machine {
     this.#submittedIndex = state.mark.index;
     this.checkpointIndex = state.checkpointIndex;
     this.#hooks = hooks;
+    this.#fetched = new FetchedValues(hooks.budget);
     this.#sessions = {
       dedup: state.dedup,
       values: this.#values,
@@ -269,6 +281,14 @@ export class Machine {
 
   get decidedIndex(): number {
     return this.mark.index;
+  }
+
+  /**
+   * True if the next entry waits for a store read or for the budget. `advance` must then be called again from time to
+   * time, because only a successful read calls the hook `resume`.
+   */
+  get isWaiting(): boolean {
+    return this.#isWaiting;
   }
 
   /** The protocol version that a build must support to understand this state, and at least UNGATED_PROTOCOL. */
@@ -285,6 +305,8 @@ export class Machine {
   /** Closes the machine. The results of its pending store operations are ignored from now on. */
   close(): void {
     this.#closed = true;
+    this.#fetched.clear();
+    this.#countRewritten(-this.#rewritten.bytes);
   }
 
   /** Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. */
@@ -294,7 +316,7 @@ export class Machine {
     for (const { key, needsBytes } of entryDependencies(entry)) {
       const name = toLatin1(key);
       this.#dependentCounts.set(name, (this.#dependentCounts.get(name) ?? 0) + 1);
-      this.#ensureFetched(name, key, needsBytes);
+      this.#ensureFetched(name, key, needsBytes, false);
     }
   }
 
@@ -309,30 +331,45 @@ export class Machine {
 
   /**
    * Decides the entries up to index `limit`, which must be committed and durable. Stops early if an entry
-   * depends on a value that must first be read from the store.
+   * depends on a value that must first be read from the store, or would exceed the budget.
    */
   advance(log: ReplicaLog, limit: number): void {
-    this.#waitsForFetch = false;
+    this.#isWaiting = false;
     while (this.mark.index < limit) {
       const item = log.at(this.mark.index + 1);
       assert(item !== undefined, 'an undecided entry is in memory');
       const entry = entryOf(item);
       const dependencies = this.#dependenciesOf(entry);
+      const readsBytes = dependencies.length > 0 && dependencies.some(({ needsBytes }) => needsBytes);
+      if (readsBytes && !this.#hooks.budget.mayRewrite) {
+        this.#isWaiting = true;
+        return;
+      }
       if (dependencies.length > 0 && !this.#ensureAllFetched(dependencies)) {
-        this.#waitsForFetch = true;
+        this.#isWaiting = true;
         return this.#fetchAhead(log, Math.min(limit, entry.index + FETCH_AHEAD_ENTRIES));
       }
       if (dependencies.length > 0 && lacksPreparedRow(entry, this.#values, this.transactions))
         return this.#hooks.onDamaged('the store has lost the prepared writes of a transaction');
       if (entry.epoch !== this.mark.epoch) this.#startEpoch(entry);
       this.mark = { index: entry.index, epoch: entry.epoch, logTime: entry.timestamp };
+      const dirtyBefore = this.#dirtyBytes;
       const result = this.#decideAndRecord(entry);
+      if (readsBytes) {
+        this.#rewritten.dirtyBytes += this.#dirtyBytes - dirtyBefore;
+        this.#countRewritten(this.#dirtyBytes - dirtyBefore);
+      }
       for (const { key } of dependencies) this.#release(toLatin1(key));
       this.#hooks.onDecided(entry, result);
       // Release the decoded entry, which for a small entry uses more memory than its encoding. The encoded
       // bytes may stay in memory for followers.
       item.entry = null;
     }
+  }
+
+  #countRewritten(bytes: number): void {
+    this.#rewritten.bytes += bytes;
+    this.#hooks.budget.rewrittenBytes += bytes;
   }
 
   // ---------------------------------------------------------------- values that decisions depend on
@@ -381,36 +418,40 @@ export class Machine {
   #ensureAllFetched(dependencies: readonly Dependency[]): boolean {
     let allFetched = true;
     for (const { key, needsBytes } of dependencies)
-      if (!this.#ensureFetched(toLatin1(key), key, needsBytes)) allFetched = false;
+      if (!this.#ensureFetched(toLatin1(key), key, needsBytes, needsBytes)) allFetched = false;
     return allFetched;
   }
 
-  #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean): boolean {
+  #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): boolean {
     if (this.#overlay.get(name) !== undefined) return true;
     const fetched = this.#fetched.get(name);
     if (fetched !== undefined && (!needsBytes || fetched === null || fetched.value !== NO_BYTES)) return true;
-    this.#fetch(name, key, needsBytes);
+    this.#fetch(name, key, needsBytes, isAwaited);
     return false;
   }
 
-  #fetch(name: string, key: Uint8Array, needsBytes: boolean): void {
+  #fetch(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): void {
     const running = this.#fetching.get(name);
     if (running !== undefined) {
       running.needsBytes ||= needsBytes;
+      running.isAwaited ||= isAwaited;
       return;
     }
-    const fetch: Fetch = { stale: false, needsBytes };
+    const fetch: Fetch = { stale: false, needsBytes, isAwaited };
     this.#fetching.set(name, fetch);
     const done: StoreRead['done'] = (error, bytes) => {
       if (this.#closed) return;
       this.#fetching.delete(name);
-      if (error !== null) return this.#onReadError(error);
+      if (error !== null) return this.#hooks.onReadError(error);
       if (!fetch.stale) {
         const value = this.#decodeOrReportDamage(decodeValue, key, bytes);
         if (value === 'damaged') return;
-        this.#fetched.set(name, fetch.needsBytes ? value : stripValueBytes(value));
+        // Bytes for which the budget has no room are read again when their entry can be decided.
+        const { budget } = this.#hooks;
+        const keepsBytes = fetch.isAwaited ? budget.mayRewrite : fetch.needsBytes && budget.mayPrefetch;
+        this.#fetched.set(name, keepsBytes ? value : stripValueBytes(value));
       }
-      if (this.#waitsForFetch) this.#hooks.resume();
+      if (this.#isWaiting) this.#hooks.resume();
     };
     this.#hooks.read({ kind: 'get', key: this.keyOf(TABLE_VALUES, key), done });
   }
@@ -427,11 +468,6 @@ export class Machine {
     const fetched = this.#fetched.get(name);
     assert(fetched !== undefined, 'a value is fetched before a write that depends on it is decided');
     return fetched;
-  }
-
-  #onReadError(error: DiskError): void {
-    if (error.code !== 'EIO') throw error;
-    this.#hooks.onDamaged(`store read: ${error.message}`);
   }
 
   #decodeOrReportDamage<T>(
@@ -631,6 +667,8 @@ export class Machine {
     const results = this.#results.take();
     this.#dirtyRows = [];
     this.#dirtyBytes = 0;
+    const rewrittenBytes = this.#rewritten.dirtyBytes;
+    this.#rewritten.dirtyBytes = 0;
     for (const { key: row, stored, isRenewal } of values.values()) {
       const key = this.keyOf(TABLE_VALUES, row);
       batch.push({ key, value: stored === null ? null : encodeValue(row, stored), isRenewal });
@@ -644,15 +682,20 @@ export class Machine {
     this.#hooks.store({
       kind: 'write',
       batch,
-      done: (error) => this.#onBatchWritten(error, { index: mark.index, values, results, withDedup }),
+      done: (error) =>
+        this.#onBatchWritten(error, { index: mark.index, values, results, withDedup, rewrittenBytes }),
     });
   }
 
-  #onBatchWritten(error: DiskError | null, { index, values, results, withDedup }: Batch): void {
+  #onBatchWritten(
+    error: DiskError | null,
+    { index, values, results, withDedup, rewrittenBytes }: Batch,
+  ): void {
     if (this.#closed) return;
     if (error !== null) throw error;
     this.#overlay.finish(values);
     this.#results.finish(results);
+    this.#countRewritten(-rewrittenBytes);
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
     if (this.#dependentCounts.size + this.#fetched.size > 0) this.#refreshFetched(values);
@@ -714,9 +757,10 @@ export class Machine {
   }
 
   /**
-   * Reads the stored result of a decided write. `done` receives null if the result is deleted or unreadable.
+   * Reads the stored result of a decided write. `done` receives null if the result is deleted or damaged,
+   * and also the error if the read has failed.
    */
-  readResult(id: RequestId, done: (result: WriteResult | null) => void): void {
+  readResult(id: RequestId, done: (result: WriteResult | null, error?: DiskError) => void): void {
     const row = resultRow(id.client, id.sequence);
     const written = this.#results.get(resultName(id.client, id.sequence));
     if (written !== undefined) return done(written.result);
@@ -725,8 +769,11 @@ export class Machine {
       key: this.keyOf(TABLE_RESULTS, row),
       done: (error, bytes) => {
         if (this.#closed) return done(null);
-        if (error !== null) this.#onReadError(error);
-        const result = error === null ? this.#decodeOrReportDamage(decodeResultRow, row, bytes) : null;
+        if (error !== null) {
+          this.#hooks.onReadError(error);
+          return done(null, error);
+        }
+        const result = this.#decodeOrReportDamage(decodeResultRow, row, bytes);
         done(result === 'damaged' ? null : result);
       },
     });

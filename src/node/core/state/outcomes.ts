@@ -20,6 +20,8 @@
  */
 
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
+import { VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
+import type { StoreRow } from '../../store/index.ts';
 import { decide, hasImplicitOutcome } from './apply.ts';
 import { type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
 import {
@@ -27,7 +29,11 @@ import {
   decodeValue,
   encodeValue,
   INTERNAL_KEY_PREFIX,
+  ROW_CHECKSUM_BYTES,
   type StoredValue,
+  TABLE_OUTCOMES,
+  TABLE_VALUES,
+  tableOf,
 } from './layout.ts';
 
 /** The effect of a log entry on one key. `stored` is the new value, or null if the key was deleted. */
@@ -131,6 +137,24 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
   }));
 }
 
+/**
+ * Returns whether a large row of the store belongs in the value log: a value, or an outcome that contains a large value,
+ * as that of a `finish` entry can. Other rows stay in LevelDB, so that they cost a batch no additional fsync.
+ */
+export function holdsLargeValue({ key, value }: StoreRow): boolean {
+  if (tableOf(key) !== TABLE_OUTCOMES) return tableOf(key) === TABLE_VALUES;
+  const row = asBuffer(value);
+  for (let at = ROW_CHECKSUM_BYTES; at < row.length; ) {
+    at += 2;
+    if (row.readUInt16LE(at - 2) !== EXPLICIT_EFFECT_MARKER) continue;
+    at += 4 + row.readUInt32LE(at);
+    const valueBytes = row.readUInt32LE(at);
+    if (valueBytes >= VALUE_LOG_BYTES_MIN) return true;
+    at += 4 + valueBytes;
+  }
+  return false;
+}
+
 /** Returns the effect of a successful put, delete or touch. */
 function effectOfCommand(command: KeyCommand, { index, epoch }: Entry): KeyEffect {
   const { key } = command;
@@ -158,6 +182,8 @@ export class Outcomes {
    * its changes can be derived from its command.
    */
   readonly #rows = new Map<number, Buffer>();
+  /** The total size of those rows. */
+  bytes = 0;
   /** For entries up to this index, the rows of the outcomes table are only in the store, not in memory. */
   evictedIndex: number;
 
@@ -185,6 +211,7 @@ export class Outcomes {
   /** Keeps the encoded changes of a newly decided entry in memory. */
   set(index: number, row: Buffer): void {
     this.#rows.set(index, row);
+    this.bytes += row.length;
   }
 
   /**
@@ -197,13 +224,14 @@ export class Outcomes {
 
   /**
    * Evicts the encoded changes of the entries up to `index` from memory. Call it once the store has written
-   * them, and watches no longer read those entries from memory.
+   * them. Watches then read those entries from disk.
    */
   evict(index: number): void {
     if (index <= this.evictedIndex) return;
     this.evictedIndex = index;
-    for (const rowIndex of this.#rows.keys()) {
+    for (const [rowIndex, row] of this.#rows) {
       if (rowIndex > index) return;
+      this.bytes -= row.length;
       this.#rows.delete(rowIndex);
     }
   }

@@ -41,6 +41,7 @@ function readRow(
   if (state === undefined) return host.fail(handle, viewGoneError(partition));
   const { replica, view, generation, keyspace } = state;
   const onPage = (error: DiskError | null, page?: Page): void => {
+    views.pageReads.finish();
     views.unpin(id);
     if (view.isRevoked || keyspace !== null) return host.fail(handle, viewGoneError(partition));
     if (error?.code === 'EIO') replica.onReadError('a row of a snapshot', error);
@@ -59,7 +60,13 @@ function readRow(
     done(stored);
   };
   const from = storeKey(partition, generation, TABLE_VALUES, row);
-  host.store({ kind: 'readView', view, from, to: keyAfter(from), bytesMax: 1, done: onPage });
+  views.pageReads.schedule(() => {
+    // The view may have been closed while the read was queued.
+    if (host.isOpen(handle) && views.has(id))
+      host.store({ kind: 'readView', view, from, to: keyAfter(from), bytesMax: 1, done: onPage });
+    else onPage(null);
+    return true;
+  });
 }
 
 /** Replies with the writes that a transaction had prepared in a partition of a snapshot. */

@@ -109,7 +109,9 @@ export class ValueLog {
     const { key, value } = write;
     if (value === null) return false;
     if (pointedBytes(value) >= 0) return true;
-    return value.length >= this.#options.valueLogBytesMin && this.#options.maySeparate?.(key) === true;
+    return (
+      value.length >= this.#options.valueLogBytesMin && this.#options.maySeparate?.({ key, value }) === true
+    );
   }
 
   /**

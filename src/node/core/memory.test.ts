@@ -1,0 +1,230 @@
+/** Small requests and log entries that concern large values: what they make a node hold is bounded (G9). */
+import { describe, expect, it, vi } from 'vitest';
+import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
+import { keysOf, putItem, TransactionBench } from '../../../test/support/fixtures/transaction-bench.ts';
+import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import {
+  PAGE_READS_MAX,
+  PREFETCHED_BYTES_MAX,
+  REWRITTEN_BYTES_MAX,
+  SNAPSHOT_WRITE_BYTES_MAX,
+  WAL_READS_MAX,
+} from '../../common/limits.ts';
+import { createRandom } from '../../common/random.ts';
+import type { Request, WatchOperation } from '../../wire/protocol/index.ts';
+import { TABLE_OUTCOMES, tableOf } from './state/layout.ts';
+import { holdsLargeValue } from './state/outcomes.ts';
+
+const MIB = 1024 * 1024;
+const VALUE = Buffer.alloc(MIB, 7);
+const range = (length: number): number[] => Array.from({ length }, (_, at) => at + 1);
+const WATCH: WatchOperation = {
+  ...{ partition: 0, after: 0, now: false, from: NO_BYTES, to: NO_BYTES },
+  ...{ allKeyspaces: false, keysOnly: false, bytesMax: MIB, waitMs: 0 },
+};
+
+/** Starts nodes whose stores have the large values `k1`, `k2` and so on. */
+function filled(ids: string[], count: number): CoreBench {
+  const bench = new CoreBench(ids, { random: createRandom(1).next });
+  bench.lead('a', 1);
+  for (const sequence of range(count)) {
+    bench.put('a', { sequence }, VALUE);
+    bench.pump();
+  }
+  bench.advance(200);
+  return bench;
+}
+
+describe('renewals of large values', () => {
+  const KEYS = 60;
+  const renew = (bench: CoreBench, keyOf: (at: number) => string): number[] =>
+    range(KEYS).map((at) => {
+      const touch = { operation: 'touch', put: null, touch: { ttlMs: 60_000 } } as const;
+      return bench.put('a', { sequence: KEYS + at, key: Buffer.from(keyOf(at)), ...touch });
+    });
+
+  it('keep few values in memory while they are not committed', () => {
+    const bench = filled(['a', 'b'], KEYS);
+    bench.node('b').fsyncs = false;
+    const ids = renew(bench, (at) => `k${at}`);
+    bench.advance(100);
+    for (const { core } of bench.nodes) expect(core.valueBudget.fetchedBytes).toBe(PREFETCHED_BYTES_MAX);
+    bench.node('b').fsyncs = true;
+    bench.advance(500);
+    expect(ids.map((id) => bench.outcome('a', id))).toEqual(ids.map(() => 'quorum'));
+    for (const { core, rows } of bench.nodes) {
+      expect(core.valueBudget).toMatchObject({ fetchedBytes: 0, rewrittenBytes: 0 });
+      expect([...rows.values()].filter(({ length }) => length > MIB)).toHaveLength(KEYS);
+    }
+  });
+
+  it.each([
+    ['many keys', (at: number) => `k${at}`],
+    ['one key', () => 'k1'],
+  ])('of %s wait for a slow store', (_, keyOf) => {
+    const bench = filled(['a'], KEYS);
+    const node = bench.node('a');
+    node.storeWrites = false;
+    const ids = renew(bench, keyOf);
+    const answered = (): number => ids.filter((id) => bench.outcome('a', id) === 'quorum').length;
+    bench.advance(200);
+    expect(answered()).toBe(REWRITTEN_BYTES_MAX / MIB);
+    node.resumeWrites();
+    bench.advance(200);
+    expect(answered()).toBe(KEYS);
+  });
+
+  it('give their memory back when the replica is dropped', () => {
+    const bench = filled(['a'], KEYS);
+    const node = bench.node('a');
+    node.storeWrites = false;
+    renew(bench, (at) => `k${at}`);
+    bench.advance(200);
+    node.driver.shutDown('in a test');
+    node.resumeWrites();
+    expect(node.core.valueBudget).toMatchObject({ fetchedBytes: 0, rewrittenBytes: 0 });
+  });
+});
+
+describe('pages of one row', () => {
+  const page = (view?: string): Partial<Request> => ({
+    operation: 'scan',
+    put: null,
+    scan: { partition: 0, cursor: NO_BYTES, bytesMax: 1, allKeyspaces: false, ...(view && { view }) },
+  });
+
+  it.each(['the decided state', 'a read view'])(
+    'of %s are read a few at a time, unless cancelled',
+    (source) => {
+      const bench = filled(['a'], 1);
+      const node = bench.node('a');
+      const opening = page();
+      bench.put('a', { sequence: 0, ...opening, scan: { ...opening.scan!, viewUse: 'VIEW_OPEN' } });
+      bench.pump();
+      const view = source === 'a read view' ? node.replies.at(-1)!.rows!.view : undefined;
+      const store = vi.spyOn(node.core, 'store');
+      const count = (kind: string): number =>
+        store.mock.calls.filter(([effect]) => effect.kind === kind).length;
+      node.disk = false;
+      const ids = range(3 * PAGE_READS_MAX).map(() => bench.put('a', { sequence: 0, ...page(view) }));
+      bench.pump();
+      expect(count('openView') + count('readView')).toBe(PAGE_READS_MAX);
+      for (const id of ids.slice(2 * PAGE_READS_MAX)) node.core.cancel(1, id);
+      node.disk = true;
+      bench.pump();
+      expect(count('readView')).toBe(2 * PAGE_READS_MAX);
+      expect(node.replies.filter(({ id, rows }) => ids.includes(id) && rows)).toHaveLength(
+        2 * PAGE_READS_MAX,
+      );
+    },
+  );
+});
+
+describe('the outcome of a transaction’s part', () => {
+  /** Commits transactions whose parts in partition 1 are all prepared before the first one is finished. */
+  function finished(valueBytes: number): TransactionBench {
+    const bench = new TransactionBench();
+    const home = bench.node('c');
+    home.fsyncs = false;
+    for (const [at, key] of keysOf(1).entries())
+      bench.transact([putItem(keysOf(2)[at]!, 'home'), putItem(key, 'v'.repeat(valueBytes))]);
+    home.fsyncs = true;
+    bench.advance(300);
+    return bench;
+  }
+
+  it.each([
+    [MIB, true],
+    [900, false],
+  ])('with a value of %i bytes goes to the value log: %s', (valueBytes, expected) => {
+    const rows = [...finished(valueBytes).node('b').rows]
+      .map(([name, value]) => ({ key: Buffer.from(name, 'latin1'), value }))
+      .filter(({ key, value }) => tableOf(key) === TABLE_OUTCOMES && value.length > valueBytes);
+    expect(rows.map(holdsLargeValue)).toEqual(keysOf(1).map(() => expected));
+  });
+
+  it('leaves the memory although its small entry is kept for a follower', () => {
+    const bench = new TransactionBench();
+    bench.cut.add('a');
+    bench.transact([putItem(keysOf(2)[0], 'home'), putItem(keysOf(1)[0], 'v'.repeat(MIB))]);
+    bench.advance(300);
+    const { log, machine } = bench.node('b').core.replicas.byPartition.get(1)!;
+    expect(log.at(log.lastIndex)).toBeDefined();
+    expect(machine.outcomes.bytes).toBe(0);
+  });
+
+  it('is read for a watch one page at a time, and no change is lost', () => {
+    const bench = finished(MIB);
+    const store = vi.spyOn(bench.node('b').core, 'store');
+    const keys: string[] = [];
+    for (let after = 0, more = true; more; ) {
+      store.mockClear();
+      const id = bench.send(1, { operation: 'watch', watch: { ...WATCH, partition: 1, after } });
+      const { changes } = bench.reply(id)!;
+      expect(store.mock.calls.filter(([{ kind }]) => kind === 'readView')).toHaveLength(1);
+      keys.push(...changes!.changes.map(({ key, value }) => `${toLatin1(key)} ${value.length}`));
+      [after, more] = [changes!.index, changes!.more === true];
+    }
+    expect(keys).toEqual(keysOf(1).map((key) => `${key} ${MIB}`));
+  });
+});
+
+it('a change without its value does not keep the log entry in memory', () => {
+  const bench = filled(['a'], 1);
+  bench.put('a', { sequence: 0, operation: 'watch', put: null, watch: { ...WATCH, keysOnly: true } });
+  bench.pump();
+  const { key } = bench.node('a').replies.at(-1)!.changes!.changes[0]!;
+  expect(toLatin1(key)).toBe('k1');
+  expect(key.buffer.byteLength).toBeLessThan(MIB / 8);
+});
+
+describe('a node that returns to many partitions', () => {
+  /** Lets `c` miss a write of each partition, which `a` no longer has in memory. */
+  function behind(partitions: number): CoreBench {
+    const bench = new CoreBench(['a', 'b', 'c'], { partitions, random: createRandom(1).next });
+    for (const at of range(partitions)) bench.lead('a', 1, bench.nodes, at - 1);
+    bench.cut.add('c');
+    for (const { leader } of bench.node('a').core.leaderships())
+      leader.append(
+        {
+          kind: 'put',
+          key: Buffer.of(0, 1),
+          value: VALUE,
+          codec: 1,
+          expiresAt: 0,
+          condition: { kind: 'none' },
+        },
+        { client: 'c'.repeat(16), sequence: 1, lowWater: 1, sessionTime: leader.clock },
+      );
+    bench.advance(300);
+    return bench;
+  }
+  const appliedIndexes = (bench: CoreBench, id: string): number[] =>
+    [...bench.node(id).core.replicas.byPartition.values()].map(({ machine }) => machine.appliedIndex);
+
+  it('makes the leader read only some of their logs at a time', () => {
+    const bench = behind(WAL_READS_MAX + 4);
+    const leader = bench.node('a');
+    leader.walReads = false;
+    bench.cut.clear();
+    bench.advance(1_000);
+    expect(leader.waitingWalReads).toHaveLength(WAL_READS_MAX);
+    leader.resumeWalReads();
+    bench.advance(1_000);
+    expect(appliedIndexes(bench, 'c')).toEqual(appliedIndexes(bench, 'a'));
+  });
+
+  it('takes only as many snapshot chunks as its store can write', () => {
+    const bench = behind(SNAPSHOT_WRITE_BYTES_MAX / MIB + 4);
+    const node = bench.node('c');
+    bench.node('a').wal.length = 0;
+    node.storeWrites = false;
+    bench.cut.clear();
+    bench.advance(4_000);
+    expect(Math.floor(node.core.valueBudget.snapshotBytes / MIB)).toBe(SNAPSHOT_WRITE_BYTES_MAX / MIB);
+    node.resumeWrites();
+    bench.advance(4_000);
+    expect(appliedIndexes(bench, 'c')).toEqual(appliedIndexes(bench, 'a'));
+    expect(node.core.valueBudget.snapshotBytes).toBe(0);
+  });
+});

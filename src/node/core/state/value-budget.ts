@@ -1,0 +1,73 @@
+/**
+ * Limits the memory of values that a node holds although they are in none of its log entries, so that the limits on
+ * entries do not cover them. For example, a transaction's `finish` entry has a few bytes and writes megabytes.
+ * INVARIANT: work waits only for bytes that the store is about to write, never for prefetched ones. Those belong to
+ * undecided entries, which could in turn be waiting.
+ */
+import {
+  PREFETCHED_BYTES_MAX,
+  REWRITTEN_BYTES_MAX,
+  SNAPSHOT_WRITE_BYTES_MAX,
+} from '../../../common/limits.ts';
+import type { StoredValue } from './layout.ts';
+
+/** Counts such values for all replicas of a node. */
+export class ValueBudget {
+  /** The bytes of values that were read from the store for undecided entries. */
+  fetchedBytes = 0;
+  /** The bytes of values that entries have written after reading stored bytes, until the store has them. */
+  rewrittenBytes = 0;
+  /** The bytes of received snapshot chunks that the store has not written yet. */
+  snapshotBytes = 0;
+
+  /** True if a value may be kept for an entry that is not the next one to be decided. */
+  get mayPrefetch(): boolean {
+    return this.fetchedBytes < PREFETCHED_BYTES_MAX;
+  }
+
+  /** True if an entry that needs stored bytes may be decided. */
+  get mayRewrite(): boolean {
+    return this.rewrittenBytes < REWRITTEN_BYTES_MAX;
+  }
+
+  /** True if another snapshot chunk may be passed to the store. */
+  get mayWriteSnapshot(): boolean {
+    return this.snapshotBytes < SNAPSHOT_WRITE_BYTES_MAX;
+  }
+}
+
+/** A map of the values that one replica has read from the store, which counts their bytes. Null is an absent key. */
+export class FetchedValues {
+  readonly #budget: ValueBudget;
+  readonly #values = new Map<string, StoredValue | null>();
+
+  constructor(budget: ValueBudget) {
+    this.#budget = budget;
+  }
+
+  get size(): number {
+    return this.#values.size;
+  }
+
+  get(name: string): StoredValue | null | undefined {
+    return this.#values.get(name);
+  }
+
+  set(name: string, stored: StoredValue | null): void {
+    this.#budget.fetchedBytes += (stored?.value.length ?? 0) - this.#bytesOf(name);
+    this.#values.set(name, stored);
+  }
+
+  delete(name: string): void {
+    this.#budget.fetchedBytes -= this.#bytesOf(name);
+    this.#values.delete(name);
+  }
+
+  clear(): void {
+    for (const name of this.#values.keys()) this.delete(name);
+  }
+
+  #bytesOf(name: string): number {
+    return this.#values.get(name)?.value.length ?? 0;
+  }
+}
