@@ -57,8 +57,8 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
 
   async 'gets at each level'({ db, direct }) {
     for (const client of [db, direct]) expect((await client.getMany(KEYS)).every(isValue)).toBe(true);
-    for (const consistency of ['quorum', 'session'] as const)
-      await forAllKeys(async (key) => expect(isValue(await direct.get(key, { consistency }))).toBe(true));
+    for (const read of ['quorum', 'session'] as const)
+      await forAllKeys(async (key) => expect(isValue(await direct.get(key, { read }))).toBe(true));
   },
 
   async 'renewals, while a follower is paused'({ cluster, db }) {

@@ -1,7 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
+import { collectGarbage } from '../../../test/support/garbage.ts';
 import type { ForwardedRequest } from './forwarded-request.ts';
 import { UserQueues } from './user-queues.ts';
 
@@ -18,8 +17,7 @@ it('releases sent requests and keeps their order, although the queue never becom
   }
   // A WeakRef keeps its target alive until the end of the current turn.
   await nextTurn();
-  setFlagsFromString('--expose-gc');
-  runInNewContext('gc')();
+  collectGarbage();
   expect(references.filter((one) => one.deref() !== undefined).length).toBeLessThan(3 * backlog);
   const waiting = queues.takeAll().map(({ clientRequestId }) => clientRequestId);
   expect([...sent, ...waiting]).toEqual([...references.keys()]);
