@@ -204,6 +204,29 @@ describe('the reads of a transaction', () => {
     expect(outcomeOf(scene.transact([put(Y, 'new')], [read])())).toBe('conflict: untracked');
   });
 
+  it('stay valid if the same replica leads again, unless their key was written before or after that', () => {
+    const [unchanged, before, after] = [keyIn(1, 'u'), keyIn(1, 'b'), keyIn(1, 'a')];
+    const reads = [unchanged, before, after].map((key) => scene.read(key));
+    scene.put(before, 'other');
+    scene.bench.lead(scene.leaderOf(Y), 2, scene.bench.nodes, 1);
+    scene.put(after, 'other');
+    expect(reads.map((read) => outcomeOf(scene.transact([put(Y, 'new')], [read])()))).toEqual([
+      'ok',
+      'conflict: written',
+      'conflict: written',
+    ]);
+  });
+
+  it('conflict if another replica has led in between', () => {
+    const read = scene.read(Y);
+    const { bench } = scene;
+    bench.lead('c', 2, bench.nodes, 1);
+    const value = { value: Buffer.from('other'), codec: 0, ttlMs: 0 };
+    expect(outcomeOf(scene.send(Y, { operation: 'put', put: value }, 'c')())).toBe('ok');
+    bench.lead(scene.leaderOf(Y), 3, bench.nodes, 1);
+    expect(outcomeOf(scene.transact([put(Y, 'new')], [read])())).toBe('conflict: untracked');
+  });
+
   it('are not validated by a deposed leader', () => {
     const read = scene.read(Y);
     scene.failOver(1);

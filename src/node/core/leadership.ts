@@ -8,7 +8,7 @@ import { Salting } from './hot-keys/index.ts';
 import { type LeaderContext, type ReadViews, Watches, type WatchLimiter } from './reads/index.ts';
 import { CatchUp, Expiry, Leader, ReadIndex, type Replica, WritePath } from './replication/index.ts';
 import { ScrubRound, type ScrubScheduler } from './scrub/index.ts';
-import { Transactions, type TransactionUsage } from './transactions/index.ts';
+import { type KeptWrites, Transactions, type TransactionUsage } from './transactions/index.ts';
 
 /** The interval at which a leader reports its log indexes to the controller if nothing else changes. */
 export const REPORT_INTERVAL_MS = 1_000;
@@ -38,7 +38,12 @@ export class Leadership implements LeaderContext {
   readonly #catchUp: CatchUp;
   #nextReportAt = 0;
 
-  constructor(replica: Replica, record: PartitionRecord, shared: NodeResources) {
+  constructor(
+    replica: Replica,
+    record: PartitionRecord,
+    shared: NodeResources,
+    keptWrites: KeptWrites | null,
+  ) {
     const leader = new Leader(replica, record, (to) => this.readIndex.probe(to));
     this.leader = leader;
     this.#catchUp = new CatchUp(replica, leader);
@@ -53,6 +58,7 @@ export class Leadership implements LeaderContext {
       usage: shared.transactions,
       saltedCounters: () => this.salting.counters.names(),
     });
+    if (keptWrites !== null) this.transactions.control.continueWrites(keptWrites);
     leader.append({ kind: 'establish' });
   }
 

@@ -21,6 +21,7 @@ import {
 } from './replication/index.ts';
 import { ReplicaScrubs } from './scrub/index.ts';
 import { type Entry, isSaltCommand, isTransactionCommand, userKey, type WriteResult } from './state/index.ts';
+import type { KeptWrites } from './transactions/index.ts';
 
 /**
  * An unchanged report to the controller is repeated this many times in case it was lost. After that, it is
@@ -57,6 +58,8 @@ export class ReplicaDriver {
    * until the recovered partition serves, in case the chosen survivor is lost too.
    */
   #isLeftBehind = false;
+  /** The recent writes of the last leadership, for as long as the next one could continue them. */
+  #keptWrites: KeptWrites | null = null;
   #lastReport: { readonly report: ReplicaReport; readonly at: number } | null = null;
   /** The number of times that the latest report to the controller has been repeated unchanged. */
   #repeats = 0;
@@ -221,6 +224,7 @@ export class ReplicaDriver {
       this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
     if (replica.machine.isWaiting) replica.markDirty();
     this.leadership?.tick(now);
+    if (this.#keptWrites?.list === null) this.#keptWrites = null;
     this.#quorumReads.tick();
     this.#localReads.tick();
     this.follower.tick();
@@ -303,7 +307,8 @@ export class ReplicaDriver {
 
   #lead(record: PartitionRecord): void {
     const { replica } = this;
-    this.leadership = new Leadership(replica, record, this.#shared);
+    this.leadership = new Leadership(replica, record, this.#shared, this.#keptWrites);
+    this.#keptWrites = null;
     replica.leaderRole = this.leadership.leader;
     replica.event('info', 'leader_started', { epoch: record.epoch });
   }
@@ -311,12 +316,14 @@ export class ReplicaDriver {
   #onDeposed(): void {
     const { leadership } = this;
     this.leadership = null;
+    this.#keptWrites = leadership?.transactions.control.keepWrites() ?? null;
     leadership?.end();
   }
 
   #onDamaged(reason: string): void {
     this.scrubs.onDamaged();
     this.replica.stepDown(`damaged: ${reason}`);
+    this.#keptWrites = null;
     this.follower.abortInstall('damaged');
     this.#endReads();
   }

@@ -29,7 +29,7 @@ import { LockTable } from './lock-table.ts';
 import { type GiveUpReason, LockWaiters } from './lock-waiters.ts';
 import type { Part, ReadSet } from './parts.ts';
 import { REPLY_MARGIN_MS } from './receipts.ts';
-import { RecentWrites } from './recent-writes.ts';
+import { KeptWrites, RecentWrites } from './recent-writes.ts';
 import { Reservation, Reservations } from './reservations.ts';
 
 /** The longest wait of a plain call for one blocker, after which its client retries. It outlasts a failover. */
@@ -92,6 +92,20 @@ export class ConcurrencyControl implements LockGate {
     for (const { command, index } of replica.log.entriesAbove(decidedIndex)) this.#list(list, command, index);
     this.#recentWrites = list;
     return list;
+  }
+
+  /** Returns the list of recent writes for the replica's next leadership, if there is one. Call it before `end`. */
+  keepWrites(): KeptWrites | null {
+    return this.#recentWrites && new KeptWrites(this.#recentWrites, this.#context.replica.log);
+  }
+
+  /** Continues the list of the replica's previous leadership. Call it before the first entry is appended. */
+  continueWrites({ list }: KeptWrites): void {
+    if (list === null) return;
+    this.#lastReadAt = this.#context.host.now;
+    this.enable();
+    this.#context.usage.recentWriteLists++;
+    this.#recentWrites = list;
   }
 
   #list(list: RecentWrites, command: Command, index: number): void {

@@ -5,4 +5,5 @@
 export { ClusterSnapshots } from './cluster-snapshots.ts';
 export { TransactionUsage } from './context.ts';
 export { TransactionInspector, type TransactionStats } from './inspector.ts';
+export type { KeptWrites } from './recent-writes.ts';
 export { Transactions } from './transactions.ts';

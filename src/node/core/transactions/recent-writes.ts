@@ -7,7 +7,7 @@
 
 import { fromLatin1 } from '../../../common/bytes.ts';
 import { RECENT_WRITES_BYTES_MAX, RECENT_WRITES_MAX } from '../../../common/limits.ts';
-import { type Conflict, findRange, NAME_OVERHEAD_BYTES } from '../state/index.ts';
+import { type Conflict, findRange, NAME_OVERHEAD_BYTES, type ReplicaLog } from '../state/index.ts';
 import type { ReadSet } from './parts.ts';
 
 /** The keys that the entries after one log index write. */
@@ -55,5 +55,29 @@ export class RecentWrites {
         return { key: fromLatin1(name), reason: 'written' };
     }
     return null;
+  }
+}
+
+/**
+ * The list of a leadership that has ended. A leader that stalls is often chosen again, and on a single node always.
+ * It then continues this list, so that the transactions that were open during the stall do not all conflict.
+ */
+export class KeptWrites {
+  readonly #list: RecentWrites;
+  readonly #log: ReplicaLog;
+  readonly #lastIndex: number;
+  readonly #truncations: number;
+
+  constructor(list: RecentWrites, log: ReplicaLog) {
+    this.#list = list;
+    this.#log = log;
+    this.#lastIndex = log.lastIndex;
+    this.#truncations = log.truncations;
+  }
+
+  /** The list, or null once the log has changed, because the list then lacks the writes of another leader. */
+  get list(): RecentWrites | null {
+    const { lastIndex, truncations } = this.#log;
+    return lastIndex === this.#lastIndex && truncations === this.#truncations ? this.#list : null;
   }
 }
