@@ -89,10 +89,10 @@ const DIRECTIONS = {
     engine: ['calls'],
     features: ['engine', 'calls'],
     messages: ['features', 'calls'],
-    transactions: ['messages', 'features', 'calls'],
+    transactions: ['messages', 'features', 'engine', 'calls'],
     queues: ['transactions', 'messages', 'features', 'engine', 'calls'],
     groups: ['queues', 'transactions', 'messages', 'features', 'calls'],
-    collections: ['transactions', 'features', 'calls'],
+    collections: ['transactions', 'features', 'engine', 'calls'],
     api: ['collections', 'groups', 'queues', 'messages', 'transactions', 'features', 'engine', 'calls'],
   },
 

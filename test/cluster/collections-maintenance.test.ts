@@ -191,7 +191,7 @@ describe('dropIndex', () => {
     await storageOf(db, users).put('indexes', { format: 1, nextGeneration: 2, indexes: [], dropped: [1] });
     await users.put('u000', { email: 9 });
     await users.put('u001', { email: 0 });
-    expect(await users.verify()).toMatchObject({ ok: true, entries: 3 });
+    expect(await users.verify()).toMatchObject({ found: 1, problems: [{ kind: 'unbuilt' }], entries: 3 });
     await users.buildIndexes();
     expect(await keysOf(users.find('email', {}))).toEqual(['u001', 'u002', 'u000']);
     expect(await storageOf(db, users).count('index:1:')).toBe(0);

@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { ConnectOptions, Message, RingkeepClient } from '../../src/client/index.ts';
+import type { ConnectOptions, Message, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { keysOf, packRow, partitionOfShard } from '../../src/client/messages/index.ts';
 import { RETRY_PAUSE_MS } from '../../src/client/queues/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
@@ -66,12 +66,15 @@ describe('a message', () => {
     expect(deliveries.map(({ body }) => [...body.value])).toEqual([[2]]);
   });
 
-  it('is sent with the writes of a branch that the transaction has not awaited', async () => {
+  it('is sent by a branch of a transaction only if the transaction awaits that branch', async () => {
     const db = connect();
-    await db.transaction((tx) => {
+    const send = (tx: Transaction): Promise<void> => {
       tx.queue('mail').send(1, { group: 'a', idempotencyKey: 'k' });
-      void tx.get('x').then(() => tx.queue('mail').send(2));
-    });
+      return tx.get('x').then(() => tx.queue('mail').send(2));
+    };
+    await expect(db.transaction((tx) => void send(tx))).rejects.toThrow('its call of get was pending');
+    await statsReach(db.queue('mail'), { ready: 0 });
+    await db.transaction(send);
     await statsReach(db.queue('mail'), { ready: 2 });
   });
 

@@ -1,4 +1,5 @@
 /** The spans and diagnostics events of transactions and snapshots. */
+import { AsyncResource } from 'node:async_hooks';
 import { tracingChannel } from 'node:diagnostics_channel';
 import {
   BasicTracerProvider,
@@ -24,9 +25,10 @@ it('names each step, and gives the reason of a conflict without its key', async 
 
   const shop = db.keyspace('shop');
   let runs = 0;
+  const writeElsewhere = AsyncResource.bind(() => shop.put('secret', runs, { timeoutMs: 30_000 }));
   await shop.transaction(async (tx) => {
     await tx.get('secret');
-    if (++runs <= 2) await shop.put('secret', runs, { timeoutMs: 30_000 });
+    if (++runs <= 2) await writeElsewhere();
     tx.put('a', 1);
     tx.put('b', 1);
   });

@@ -1,4 +1,5 @@
 /** Transactions through the SDK, against a real cluster in this process: what they promise, and what they refuse. */
+import { AsyncResource } from 'node:async_hooks';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Keyspace, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
@@ -196,9 +197,10 @@ describe('a transaction', () => {
   it('ends with CONFLICT, which names the key, when its time is up', async () => {
     const space = fresh();
     // The write waits until the transaction's reservation lapses, so every attempt conflicts.
+    const writeElsewhere = AsyncResource.bind(() => space.put(Y, 'changed'));
     const spoilOwnRead = async (tx: Transaction): Promise<void> => {
       await tx.get(Y);
-      await space.put(Y, 'changed');
+      await writeElsewhere();
       tx.put(X, 'never');
     };
     const error = await space.transaction(spoilOwnRead, { timeoutMs: 2_000 }).catch((caught) => caught);

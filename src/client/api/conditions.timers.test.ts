@@ -1,4 +1,5 @@
 /** Conditions, times to live and `update` as callers see them, over the in-memory wire. */
+import { AsyncResource } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
@@ -143,11 +144,12 @@ describe('update', () => {
 
   it('ends when the others are always faster, with nothing written', async () => {
     const { db } = setUp();
+    const writeElsewhere = AsyncResource.bind(() => db.put('k', 'theirs'));
     const error = await errorOf(
       db.update(
         'k',
         async () => {
-          await db.put('k', 'theirs');
+          await writeElsewhere();
           return 'mine';
         },
         { timeoutMs: 300 },

@@ -92,7 +92,7 @@ export interface ConnectOptions extends AccessOptions {
    * `operationsMax` is set.
    */
   readonly operationBytesMax?: number;
-  /** A logger for connection events. A pino logger is compatible. */
+  /** A logger for connection events and warnings. A pino logger is compatible. */
   readonly logger?: ClientLogger;
   /** A callback that receives every operation and its result. Intended for tests. */
   readonly recorder?: (event: HistoryEvent) => void;

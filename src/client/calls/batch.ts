@@ -170,7 +170,8 @@ export function encodeItem(defaults: CallDefaults, operation: BatchOperation, na
   checkOptionNames(name, operation, FIELD_NAMES[operation.type]);
   const key = encodeKey(operation.key);
   if (operation.type === 'increment') {
-    const increment = { delta: checkDelta(operation.delta ?? 1), ttlMs: checkTtl(operation.ttlMs) };
+    const { delta = 1 } = operation;
+    const increment = { delta: checkDelta(delta), ttlMs: checkTtl(operation.ttlMs) };
     return { key, operation: 'increment', increment };
   }
   const condition = checkCondition(operation);

@@ -23,7 +23,7 @@ import { Packr } from 'msgpackr';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
 import { CODEC_COUNTER, narrowBigInt, parseCounter } from '../../common/text.ts';
-import { invalid } from './invalid.ts';
+import { builtInClassOf, invalid } from './invalid.ts';
 import { copyBytes, isBytesOrDate, isForeign, isPlain, toOwnRealm } from './realms.ts';
 
 /** A key, given as a string or as bytes. Strings are encoded as UTF-8. */
@@ -136,7 +136,7 @@ export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
   }
 }
 
-/** Describes a nested value that msgpack would not preserve, with its path from the top-level value. */
+/** Describes a nested value that a codec would not preserve, with its path from the top-level value. */
 interface Violation {
   readonly description: string;
   readonly path: string;
@@ -157,6 +157,10 @@ export function isWellFormed(text: string): boolean {
  */
 interface WalkState {
   anotherRealm: boolean;
+}
+
+function pathOf(key: string): string {
+  return /^[\p{L}_$][\p{L}\d_$]*$/u.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
 }
 
 function prefixPath(key: string, violation: Violation): Violation {
@@ -202,21 +206,43 @@ function findViolationInObject(value: object, state: WalkState): Violation | nul
     const violation = isWellFormed(key)
       ? findViolation((value as Record<string, unknown>)[key], state)
       : { description: 'a name with a lone surrogate', path: '' };
-    if (violation !== null)
-      return prefixPath(
-        /^[\p{L}_$][\p{L}\d_$]*$/u.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`,
-        violation,
-      );
+    if (violation !== null) return prefixPath(pathOf(key), violation);
   }
   return null;
 }
 
+/** The classes whose objects `JSON.stringify` turns into `{}`, whatever they hold. */
+const EMPTY_IN_JSON: ReadonlySet<string> = new Set([
+  'Promise',
+  'Map',
+  'Set',
+  'RegExp',
+  'ArrayBuffer',
+  'Generator',
+  'AsyncGenerator',
+]);
+
+/** Returns the first part of `value` whose whole content JSON would lose, or null if there is none. */
+function findLossInJson(value: unknown): Violation | null {
+  if (value === null || typeof value !== 'object' || 'toJSON' in value) return null;
+  const name = builtInClassOf(value);
+  if (EMPTY_IN_JSON.has(name) && (value as { size?: number }).size !== 0)
+    return { description: `an object of class ${name}`, path: '' };
+  for (const [key, field] of Object.entries(value)) {
+    const violation = findLossInJson(field);
+    if (violation !== null) return prefixPath(name === 'Array' ? `[${key}]` : pathOf(key), violation);
+  }
+  return null;
+}
+
+function refuseViolation(codec: CodecName, violation: Violation | null): void {
+  if (violation !== null)
+    throw encodeError(codec, `${violation.description} cannot be stored (at value${violation.path})`);
+}
+
 function pack(value: unknown): Uint8Array {
   const state = { anotherRealm: false };
-  const violation = findViolation(value, state);
-  if (violation !== null) {
-    throw encodeError('msgpack', `${violation.description} cannot be stored (at value${violation.path})`);
-  }
+  refuseViolation('msgpack', findViolation(value, state));
   // msgpackr returns a view into a buffer that it shares between calls, so `Buffer.from` makes a copy.
   return Buffer.from(packr.pack(state.anotherRealm ? toOwnRealm(value) : value));
 }
@@ -226,6 +252,7 @@ function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Uint8Array 
   try {
     if (codec === 'msgpack') return pack(value);
     text = value instanceof JsonText ? value.text : JSON.stringify(value);
+    if (text?.includes('{}')) refuseViolation(codec, findLossInJson(value));
   } catch (cause) {
     if (cause instanceof RingkeepError) throw cause;
     throw encodeError(codec, 'the value cannot be encoded', cause);

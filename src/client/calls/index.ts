@@ -29,7 +29,7 @@ export {
 } from './codec.ts';
 export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';
-export { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
+export { checkOptionsObject, invalid, isIntegerIn, isRecord } from './invalid.ts';
 export {
   type AnsweredOperation,
   type OperationSpec,
@@ -58,6 +58,7 @@ export {
   type TouchOptions,
   type WriteOptions,
 } from './options.ts';
+export { isPlain } from './realms.ts';
 export * from './results.ts';
 export { Session } from './session.ts';
 export { allowManyListeners, checkSignal } from './signals.ts';

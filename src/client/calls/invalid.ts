@@ -14,11 +14,28 @@ export function isIntegerIn(value: number, min: number, max = Number.MAX_SAFE_IN
   return Number.isInteger(value) && value >= min && value <= max;
 }
 
+/** Returns the built-in class of a value, such as `Map`. It is `Object` for the application's own classes. */
+export function builtInClassOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+/** Returns whether `value` is an object whose content lies in its properties, unlike a Map, a Date or a Promise. */
+export function isRecord(value: unknown): value is object {
+  if (value === null || typeof value !== 'object') return false;
+  const prototype = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null || builtInClassOf(value) === 'Object';
+}
+
 /**
- * Checks that a call's options can be read. JavaScript callers can pass null, which no default replaces.
+ * Checks that a call's options can be read. JavaScript callers can pass null, which no default replaces, or an object
+ * such as a Map or an AbortSignal, which would look like no options at all.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function checkOptionsObject(callName: string, options: unknown): asserts options is object {
-  if (options === null || typeof options !== 'object')
-    throw invalid(`${callName}: the options must be an object`);
+  if (isRecord(options)) return;
+  const found =
+    options !== null && typeof options === 'object'
+      ? ` with named properties, but have the class ${builtInClassOf(options)}`
+      : '';
+  throw invalid(`${callName}: the options must be an object${found}`);
 }

@@ -117,6 +117,42 @@ export function checkUpToDate({ indexes }: Catalog, definitions: readonly Defini
     );
 }
 
+/** A unique index that does not keep duplicates out. */
+export interface UnenforcedIndex {
+  readonly name: string;
+  /** Says why, and what to do. */
+  readonly message: string;
+}
+
+/** Returns the unique indexes, among the stored and the defined ones, that are not ready. */
+export function findUnenforced({ indexes }: Catalog, definitions: readonly Definition[]): UnenforcedIndex[] {
+  const describe = (name: string, reason: string): UnenforcedIndex => ({
+    name,
+    message: `the unique index "${name}" ${reason}`,
+  });
+  const unenforced = indexes
+    .filter(({ unique, state }) => unique && state !== 'ready')
+    .map(({ name }) =>
+      describe(name, 'is not completely built, so duplicates can be stored; call buildIndexes()'),
+    );
+  for (const definition of definitions.filter(({ unique }) => unique)) {
+    const { name } = definition;
+    const stored = indexes.find((index) => index.name === name);
+    if (stored === undefined)
+      unenforced.push(
+        describe(
+          name,
+          'is not built, so duplicates can be stored; call buildIndexes(), or remove its definition if it was dropped',
+        ),
+      );
+    else if (describeDefinition(stored) !== describeDefinition(definition))
+      unenforced.push(
+        describe(name, `is stored as ${describeDefinition(stored)}; add it under another name`),
+      );
+  }
+  return unenforced;
+}
+
 /** Returns the error for an index that cannot be used. `reason` continues a sentence about the index. */
 export function notReadyError(name: string, reason: string): RingkeepError {
   return new RingkeepError('INDEX_NOT_READY', `the index "${name}" ${reason}`, 'not_applied', {

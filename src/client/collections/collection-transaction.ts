@@ -1,15 +1,26 @@
 /** Defines the reads and writes of a collection within a transaction. */
 
-import { checkOptionNames, decodeEntry, invalid, type Key } from '../calls/index.ts';
-import { getMany, type ScannedEntry, type ScanOptions } from '../features/index.ts';
-import { TRANSACTION_SCAN_NAMES } from '../transactions/index.ts';
+import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
+import { checkOptionNames, decodeValue, invalid, type Key, type StoredEntry } from '../calls/index.ts';
+import {
+  type Compute,
+  computeValue,
+  getMany,
+  type ScannedEntry,
+  type ScanOptions,
+  scanMapped,
+  scanQuery,
+  storedValue,
+} from '../features/index.ts';
+import { checkNoOptions, TRANSACTION_SCAN_NAMES } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
 import type { IndexValue } from './field-encoding.ts';
-import { documentKey, documentRange, encodeId, toDocument } from './layout.ts';
+import { prepareIterator } from './iterators.ts';
+import { documentKey, documentRange, encodeId, quoteId, toDocument } from './layout.ts';
 import { findDocument, findDocuments } from './lookup.ts';
 import { exactLookupOf, type IndexQuery, lookupOf } from './query.ts';
 import type { TransactionStore } from './store.ts';
-import { deferWrite, encodePut, flushWrites, refuseTtl } from './writes.ts';
+import { deferWrite, encodePut, flushWrites, lastWriteOf, refuseTtl } from './writes.ts';
 
 /**
  * A collection within one run of a transaction's function. Its writes commit together with the transaction's other
@@ -34,15 +45,27 @@ export class CollectionTransaction<T = unknown> {
   }
 
   /** Reads a document. Resolves with `undefined` if there is none. */
-  async get(key: Key): Promise<T | undefined> {
-    const stored = documentKey(encodeId(key));
+  get(key: Key): Promise<T | undefined> {
+    return this.#call('get', () => this.#readValue(key));
+  }
+
+  /** Runs a call that the transaction's function has to await. */
+  #call<R>(name: string, steps: () => Promise<R>): Promise<R> {
+    return this.#store.attempt.calls.track(name, (async () => steps())());
+  }
+
+  async #readValue(key: Key): Promise<T | undefined> {
+    return storedValue<T>(await this.#read(encodeId(key)));
+  }
+
+  async #read(id: Uint8Array): Promise<StoredEntry> {
     await flushWrites(this.#store);
-    return decodeEntry<T>(await this.#store.get(stored), 'READ_LINEARIZABLE')?.value;
+    return this.#store.get(documentKey(id));
   }
 
   /** Reads many documents at the same time, and resolves with them in the order of the keys. */
   getMany(keys: Iterable<Key>): Promise<(T | undefined)[]> {
-    return getMany(this.#store.context, keys, {}, (key) => this.get(key));
+    return this.#call('getMany', () => getMany(this.#store.context, keys, {}, (key) => this.#readValue(key)));
   }
 
   /**
@@ -57,54 +80,86 @@ export class CollectionTransaction<T = unknown> {
   }
 
   /** Buffers the deletion of a document. */
-  delete(key: Key): void {
+  delete(key: Key): void;
+  delete(key: Key, options?: unknown): void {
+    checkNoOptions('delete', options);
     deferWrite(this.#store, this.#definitions, { id: encodeId(key), content: null });
   }
 
   /**
    * Reads a document, and buffers a write of what `compute` returns, unless that is `undefined`. Resolves with the
-   * new document, or else with the current one.
+   * new document as it reads back, or else with the current one. If the transaction writes the document meanwhile, as
+   * a concurrent `update` does, `compute` is called again.
    */
-  async update(
+  update(
     key: Key,
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
-  ): Promise<T | undefined> {
-    if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
-    const current = await this.get(key);
-    const value = await compute(current);
-    if (value === undefined) return current;
-    this.put(key, value);
-    return value;
+  ): Promise<T | undefined>;
+  update(key: Key, compute: Compute<T>, options?: unknown): Promise<T | undefined> {
+    return this.#call('update', async () => {
+      if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
+      refuseTtl(options);
+      checkNoOptions('update', options);
+      const id = encodeId(key);
+      for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
+        const lastWrite = lastWriteOf(this.#store, id);
+        const stored = await this.#read(id);
+        const value = await computeValue(stored, compute);
+        if (lastWriteOf(this.#store, id) !== lastWrite) continue;
+        if (value === undefined) return storedValue<T>(stored);
+        const write = encodePut(this.#store.context, id, value);
+        deferWrite(this.#store, this.#definitions, write);
+        return decodeValue(write.content!.codec, write.content!.bytes) as T;
+      }
+      throw invalid(
+        `the document ${quoteId(id)} was written during every run of its update; return the new document instead`,
+      );
+    });
   }
 
   /** Yields the documents whose keys begin with `prefix`, like `tx.scan`. */
-  async *scan(
+  scan(
     prefix: Key = '',
     options: Omit<ScanOptions, 'timeoutMs' | 'signal'> = {},
   ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    checkOptionNames('scan in a transaction', options, TRANSACTION_SCAN_NAMES);
-    const range = documentRange(prefix, options);
-    await flushWrites(this.#store);
-    for await (const row of this.#store.scan(range, options)) yield toDocument<T>(row);
+    return this.#iterate('scan', () => {
+      checkOptionNames('scan in a transaction', options, TRANSACTION_SCAN_NAMES);
+      const range = documentRange(prefix, options);
+      const query = scanQuery(this.#store.context, range, 'SCAN_ROWS', options);
+      return () => scanMapped(this.#store.attempt.scanContext(this.#store.context), query, toDocument<T>);
+    });
+  }
+
+  /** Checks the arguments of a loop with `prepare`. The loop starts after the transaction's writes are applied. */
+  #iterate<R>(name: string, prepare: () => () => AsyncIterable<R>): AsyncGenerator<R, void, undefined> {
+    const store = this.#store;
+    async function* afterWrites(start: () => AsyncIterable<R>): AsyncGenerator<R, void, undefined> {
+      await flushWrites(store);
+      yield* start();
+    }
+    return store.attempt.calls.trackEach(
+      name,
+      prepareIterator(() => afterWrites(prepare())),
+    );
   }
 
   /** Finds a document like `Collection.findOne`. The transaction commits only if the result is still the same. */
-  async findOne(
-    index: string,
-    value: IndexValue | readonly IndexValue[],
-  ): Promise<ScannedEntry<T> | undefined> {
-    const lookup = exactLookupOf(this.#definitions, index, value);
-    await flushWrites(this.#store);
-    return findDocument<T>(this.#store, lookup);
+  findOne(index: string, value: IndexValue | readonly IndexValue[]): Promise<ScannedEntry<T> | undefined> {
+    return this.#call('findOne', async () => {
+      const lookup = exactLookupOf(this.#definitions, index, value);
+      await flushWrites(this.#store);
+      return findDocument<T>(this.#store, lookup);
+    });
   }
 
   /**
    * Finds documents like `Collection.find`. The transaction commits only if the results are still the same. Each
    * document counts as one of its 4,096 reads.
    */
-  async *find(index: string, query: IndexQuery): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    const lookup = lookupOf(this.#definitions, index, query);
-    await flushWrites(this.#store);
-    yield* findDocuments<T>(this.#store, lookup);
+  find(index: string, query: IndexQuery): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    return this.#iterate('find', () => {
+      const lookup = lookupOf(this.#definitions, index, query);
+      return () => findDocuments<T>(this.#store, lookup);
+    });
   }
 }

@@ -10,7 +10,14 @@ import {
   type Key,
   type ReadOptions,
 } from '../calls/index.ts';
-import { getMany, type KeyspaceContext, type ScannedEntry, type ScanOptions } from '../features/index.ts';
+import {
+  getMany,
+  type KeyspaceContext,
+  type ScannedEntry,
+  type ScanOptions,
+  scanMapped,
+  scanQuery,
+} from '../features/index.ts';
 import {
   type Attempt,
   type CallIdentity,
@@ -25,6 +32,7 @@ import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition
 import { dropIndex } from './drop.ts';
 import type { IndexValue } from './field-encoding.ts';
 import { identifyUpdate, identifyWrite } from './identity.ts';
+import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
 import { findDocument, findDocuments } from './lookup.ts';
 import { exactLookupOf, type IndexQuery, lookupOf } from './query.ts';
@@ -114,9 +122,9 @@ export class Collection<T = unknown> {
 
   /**
    * Performs an atomic read-modify-write. Calls `compute` with the `current` document (`undefined` if there is
-   * none) and writes the result, unless that is `undefined`. Resolves with the new document, or else with the
-   * current one. After a conflict, `compute` is called again, so it must be free of side effects. Errors are those
-   * of `put`.
+   * none) and writes the result, unless that is `undefined`. Resolves with the new document as it reads back, or else
+   * with the current one. After a conflict, `compute` is called again, so it must be free of side effects. Rejects with
+   * INVALID_ARGUMENT if `compute` changes its argument and returns no object, or with the errors of `put`.
    *
    * @example
    * await db.collection<{ visits: number }>('pages').update('home', (page) => ({ visits: (page?.visits ?? 0) + 1 }));
@@ -129,16 +137,18 @@ export class Collection<T = unknown> {
     refuseTtl(options);
     const id = encodeId(key);
     return this.#commit(
-      (attempt) => this.#within(attempt).update(id, compute),
+      (attempt) => attempt.runFunction((documents) => documents.update(id, compute), this.#within(attempt)),
       options,
       identifyUpdate(this.#context, id),
     );
   }
 
   /** Yields the documents whose keys begin with `prefix`, with the options and guarantees of `db.scan`. */
-  async *scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    const rows = new DirectStore(this.#context, {}).scan(documentRange(prefix, options), options);
-    for await (const row of this.#context.calls.iterate(rows)) yield toDocument<T>(row);
+  scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    return prepareIterator(() => {
+      const query = scanQuery(this.#context, documentRange(prefix, options), 'SCAN_ROWS', options);
+      return this.#context.calls.iterate(scanMapped(this.#context, query, toDocument<T>));
+    });
   }
 
   /**
@@ -168,13 +178,15 @@ export class Collection<T = unknown> {
    * const people = db.collection('people', { indexes: { age: { on: 'age' } } });
    * for await (const { key, value } of people.find('age', { gte: 18, limit: 10 })) console.log(key, value);
    */
-  async *find(
+  find(
     index: string,
     query: IndexQuery,
     options: CollectionCallOptions = {},
   ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    const store = this.#store('find', options);
-    yield* this.#context.calls.iterate(findDocuments<T>(store, lookupOf(this.#definitions, index, query)));
+    return prepareIterator(() => {
+      const store = this.#store('find', options);
+      return this.#context.calls.iterate(findDocuments<T>(store, lookupOf(this.#definitions, index, query)));
+    });
   }
 
   /** Returns the collection's reads and writes as a part of the transaction `tx`. */
@@ -219,7 +231,8 @@ export class Collection<T = unknown> {
 
   /**
    * Compares the stored indexes with the documents, and with `repair` corrects them. It reads the whole collection,
-   * can run beside writers, and needs no definitions in this process.
+   * can run beside writers, and needs no definitions in this process. It also reports each unique index that is not
+   * enforced, because this process defines it and the collection lacks it, or because its build is unfinished.
    *
    * @example
    * const { ok, problems } = await db.collection('users').verify();
@@ -228,7 +241,9 @@ export class Collection<T = unknown> {
     checkOptionNames('verify', options, VERIFY_NAMES);
     const { repair = false, ...callOptions } = options;
     if (typeof repair !== 'boolean') throw invalid('repair must be true or false');
-    return this.#context.calls.run(() => verifyIndexes(this.#store('verify', callOptions), repair));
+    return this.#context.calls.run(() =>
+      verifyIndexes(this.#store('verify', callOptions), this.#definitions, repair),
+    );
   }
 
   #commit<R>(
@@ -245,7 +260,7 @@ export class Collection<T = unknown> {
 
   #store(callName: string, options: CollectionCallOptions): DirectStore {
     checkOptionNames(callName, options, CALL_NAMES);
-    return new DirectStore(this.#context, options);
+    return new DirectStore(this.#context, { ...options });
   }
 
   #storeIn(attempt: Attempt): TransactionStore {

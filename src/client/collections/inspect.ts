@@ -13,13 +13,13 @@ import type { Reader, TransactionStore } from './store.ts';
 export interface IndexProblem {
   /**
    * `missing`: a document lacks an entry. `extra`: an entry matches no document. `duplicate`: two documents have
-   * the same value in a unique index. `unindexable`: the index cannot hold the document. Only the first two kinds
-   * can be repaired without changing a document.
+   * the same value in a unique index. `unindexable`: the index cannot hold the document. `unbuilt`: a unique index
+   * is not enforced until `buildIndexes` has built it. `repair` corrects only the first two kinds.
    */
-  readonly kind: 'missing' | 'extra' | 'duplicate' | 'unindexable';
+  readonly kind: 'missing' | 'extra' | 'duplicate' | 'unindexable' | 'unbuilt';
   /** The name of the index. Null for an entry of no known index. */
   readonly index: string | null;
-  /** The key of the document. Invalid UTF-8 appears as replacement characters. */
+  /** The key of the document, or empty for `unbuilt`. Invalid UTF-8 appears as replacement characters. */
   readonly key: string;
   /** The exact bytes of that key. */
   readonly keyBytes: Uint8Array;

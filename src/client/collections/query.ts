@@ -1,6 +1,6 @@
 /** Validates the query of a lookup, and converts it to a range of index entries. */
 
-import { checkOptionNames, invalid, isIntegerIn } from '../calls/index.ts';
+import { checkOptionNames, invalid, isIntegerIn, isPlain, isRecord } from '../calls/index.ts';
 import { type Range, rangeOf } from '../features/index.ts';
 import { checkIndexName, type Definition } from './definitions.ts';
 import { encodeField, INDEXABLE, type IndexValue } from './field-encoding.ts';
@@ -67,9 +67,19 @@ function boundOf(exclusive: IndexValue | undefined, inclusive: IndexValue | unde
   return { field: checkValue(exclusive), isInclusive: false };
 }
 
+/** Returns whether an object is meant as a range. One of another class, such as an id, would match the whole index. */
+function isRange(query: object): query is IndexRange {
+  const prototype = Object.getPrototypeOf(query);
+  return isPlain(prototype) || [...RANGE_NAMES].some((name) => name in query);
+}
+
+function listOf(values: unknown): IndexValue[] {
+  return Array.isArray(values) ? Array.from(values) : [values as IndexValue];
+}
+
 function toRange(query: IndexQuery): IndexRange {
-  if (Object.prototype.toString.call(query) === '[object Object]') return query as IndexRange;
-  const prefix = [query].flat() as IndexValue[];
+  if (isRecord(query) && isRange(query)) return query;
+  const prefix = listOf(query);
   if (prefix.length === 0) throw invalid('a list in a lookup must have at least one value');
   return { prefix };
 }
@@ -107,7 +117,7 @@ export function exactLookupOf(
   name: string,
   value: IndexValue | readonly IndexValue[],
 ): Lookup {
-  const lookup = lookupOf(definitions, name, { prefix: [value].flat(), limit: 1 });
+  const lookup = lookupOf(definitions, name, { prefix: listOf(value), limit: 1 });
   const { length } = lookup.definition.on;
   if (lookup.prefix.length < length)
     throw invalid(`findOne needs a value for every field of the index "${name}", which has ${length}`);

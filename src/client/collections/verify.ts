@@ -7,7 +7,8 @@
 import { INDEX_PROBLEMS_LISTED_MAX } from '../../common/limits.ts';
 import { type Range, rangeOf } from '../features/index.ts';
 import { batchesOf, splitOnFailure } from './batches.ts';
-import { type Catalog, readCatalog } from './catalog.ts';
+import { type Catalog, findUnenforced, readCatalog, readOrProposeCatalog } from './catalog.ts';
+import type { Definition } from './definitions.ts';
 import {
   type Finding,
   type IndexProblem,
@@ -43,9 +44,22 @@ export interface VerifyReport {
 type Inspect = (reader: Reader, catalog: Catalog, keys: readonly Uint8Array[]) => Promise<Finding[]>;
 
 /** Implements `Collection.verify`. */
-export async function verifyIndexes(store: DirectStore, repair: boolean): Promise<VerifyReport> {
-  const problems: IndexProblem[] = [];
-  let found = 0;
+export async function verifyIndexes(
+  store: DirectStore,
+  definitions: readonly Definition[],
+  repair: boolean,
+): Promise<VerifyReport> {
+  const { catalog } = await readOrProposeCatalog(store, definitions);
+  const problems = findUnenforced(catalog, definitions).map(
+    ({ name, message }): IndexProblem => ({
+      kind: 'unbuilt',
+      index: name,
+      key: '',
+      keyBytes: Buffer.alloc(0),
+      message,
+    }),
+  );
+  let found = problems.length;
   let repaired = 0;
 
   const confirm = async (inspect: Inspect, keys: readonly Uint8Array[]): Promise<void> => {
@@ -72,8 +86,8 @@ export async function verifyIndexes(store: DirectStore, repair: boolean): Promis
   };
 
   const entries = await runPass(rangeOf(ENTRY_PREFIX, {}), inspectEntries);
-  const documents = await runPass(documentRange(), (reader, catalog, keys) =>
-    inspectDocuments(reader, catalog, keys, ({ state }) => state === 'ready'),
+  const documents = await runPass(documentRange(), (reader, current, keys) =>
+    inspectDocuments(reader, current, keys, ({ state }) => state === 'ready'),
   );
   return { ok: found === repaired, documents, entries, found, repaired, problems };
 }

@@ -6,10 +6,18 @@
  */
 
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { managedIn } from '../../common/managed-keyspaces.ts';
 import { CODEC_TAGS, EncodedValue, encodeItem, invalid } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import type { Attempt } from '../transactions/index.ts';
-import { checkUpToDate, readOrProposeCatalog, writeCatalog } from './catalog.ts';
+import {
+  type Catalog,
+  checkUpToDate,
+  findUnenforced,
+  readOrProposeCatalog,
+  writeCatalog,
+} from './catalog.ts';
 import type { Definition } from './definitions.ts';
 import {
   describeDuplicate,
@@ -42,6 +50,18 @@ interface EntryChange extends IndexEntry {
 
 /** The set that still accepts writes, by attempt and keyspace. All objects for one collection share it. */
 const openSets = new WeakMap<Attempt, Map<string, WriteSet>>();
+
+/** The last write of each document, by attempt, whether or not it has been applied. */
+const lastWrites = new WeakMap<Attempt, Map<string, DocumentWrite>>();
+
+function nameOf({ context }: TransactionStore, id: Uint8Array): string {
+  return `${context.name.length}:${context.name}${toLatin1(id)}`;
+}
+
+/** Returns the transaction's last write of a document, if it has one. */
+export function lastWriteOf(store: TransactionStore, id: Uint8Array): DocumentWrite | undefined {
+  return lastWrites.get(store.attempt)?.get(nameOf(store, id));
+}
 
 /**
  * Encodes a put.
@@ -85,6 +105,21 @@ async function updateEntries(
   }
 }
 
+/** Warns of indexes that do not do for a put what their definitions promise. The put goes on, as a rollout needs. */
+function warnOfIdleIndexes(
+  { context }: TransactionStore,
+  catalog: Catalog,
+  definitions: readonly Definition[],
+): void {
+  const warn = (text: string): void =>
+    warnOnce(context, `in the collection "${managedIn(context.name)!.name}", ${text}`);
+  for (const { message } of findUnenforced(catalog, definitions)) warn(message);
+  if (definitions.length > 0 && (context.codec === 'string' || context.codec === 'bytes'))
+    warn(
+      `documents with the codec ${context.codec} have no fields, so no index holds them; use msgpack or json`,
+    );
+}
+
 async function applyWrites(store: TransactionStore, set: WriteSet): Promise<void> {
   const writes = [...set.writes.values()];
   const [, ...before] = await Promise.all(
@@ -104,8 +139,11 @@ async function applyWrites(store: TransactionStore, set: WriteSet): Promise<void
     if (content === null) store.delete(documentKey(id));
     else store.put(documentKey(id), content);
   }
-  if (!isStored) writeCatalog(store, catalog);
+  const hasPut = writes.some(({ content }) => content !== null);
+  // A clean-up script must not decide that a collection which is still empty has no indexes.
+  if (!isStored && hasPut) writeCatalog(store, catalog);
   await updateEntries(store, removed, added);
+  if (hasPut) for (const definitions of set.definitions) warnOfIdleIndexes(store, catalog, definitions);
 }
 
 /** Adds a write to the transaction. It is applied by `flushWrites`, or before the commit. */
@@ -116,6 +154,8 @@ export function deferWrite(
 ): void {
   const { attempt, context } = store;
   attempt.checkOpen();
+  attempt.calls.noteWrite();
+  lastWrites.set(attempt, (lastWrites.get(attempt) ?? new Map()).set(nameOf(store, write.id), write));
   const sets = openSets.get(attempt) ?? new Map<string, WriteSet>();
   openSets.set(attempt, sets);
   const set: WriteSet = sets.get(context.name) ?? { writes: new Map(), definitions: new Set() };

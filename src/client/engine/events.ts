@@ -45,7 +45,7 @@ export interface ClientLogger {
   debug(fields: object, message: string): void;
   /** Logs established and lost connections, and closed circuits; see {@link ClientLogger} for `fields` and `message`. */
   info(fields: object, message: string): void;
-  /** Logs failed connections, opened circuits and errors of consumers; see {@link ClientLogger} for `fields` and `message`. */
+  /** Logs failed connections, opened circuits, errors of consumers and mistakes of the application; see {@link ClientLogger} for `fields` and `message`. */
   warn(fields: object, message: string): void;
 }
 

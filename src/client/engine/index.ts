@@ -15,6 +15,7 @@ export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter
 export { Operation } from './operation.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';
+export { noteSideWrite, SideWrites, type WrittenKey } from './side-writes.ts';
 export {
   type AttemptTrace,
   type Instrumentation,
@@ -23,3 +24,4 @@ export {
   type RetryTrace,
   setInstrumentation,
 } from './tracing.ts';
+export { warnOnce } from './warnings.ts';

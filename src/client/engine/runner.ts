@@ -45,6 +45,7 @@ import type { RequestPipeline } from './request-pipeline.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost, RoutesOptions } from './routes.ts';
+import { noteOperation } from './side-writes.ts';
 import { startOperation } from './tracing.ts';
 
 /**
@@ -223,6 +224,8 @@ export class OperationRunner {
    * supplies one.
    */
   submit<T>(spec: OperationSpec<T>, timer: CallTimer | null = null, traceParent = ''): Promise<T> {
+    const refusal = noteOperation(this.cluster, spec);
+    if (refusal !== null) return Promise.reject(refusal);
     const operation = new Operation(spec);
     operation.traceParent = traceParent;
     operation.timer = timer;

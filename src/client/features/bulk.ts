@@ -4,7 +4,7 @@
  * INVARIANT: only keys that the caller specified are deleted. A string is not accepted as a list of keys, and
  * a missing prefix is not treated as the empty prefix.
  */
-import { isUint8Array } from 'node:util/types';
+import { isStringObject, isUint8Array } from 'node:util/types';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
   type CallOptions,
@@ -68,6 +68,11 @@ function isKey(value: unknown): boolean {
   return typeof value === 'string' || isUint8Array(value);
 }
 
+function checkKeyList(callName: string, keys: Iterable<Key>): void {
+  if (isKey(keys) || isStringObject(keys) || typeof keys?.[Symbol.iterator] !== 'function')
+    throw invalid(`${callName} takes a list of keys`);
+}
+
 /** Implements `Keyspace.getMany` by calling `get` for each key. */
 export async function getMany<R>(
   context: KeyspaceContext,
@@ -76,7 +81,9 @@ export async function getMany<R>(
   get: (key: Key, options: ReadOptions) => Promise<R>,
 ): Promise<R[]> {
   checkOptionNames('getMany', options, OPTION_NAMES.get);
-  const list = [...keys];
+  checkKeyList('getMany', keys);
+  // Some reads start later, when the caller may have reused a buffer.
+  const list = Array.from(keys, (key) => (isUint8Array(key) ? Uint8Array.from(key) : key));
   const runTimed = withSharedDeadline(context, options);
   return mapBounded(list, (key) => runTimed((callOptions) => get(key, callOptions)));
 }
@@ -110,8 +117,7 @@ export async function deleteMany(
   deleteOne: Delete,
 ): Promise<PutResult[]> {
   checkOptionNames('deleteMany', options, OPTION_NAMES.write);
-  if (isKey(keys) || typeof keys?.[Symbol.iterator] !== 'function')
-    throw invalid('deleteMany takes a list of keys');
+  checkKeyList('deleteMany', keys);
   const list = [...keys];
   const runTimed = withSharedDeadline(context, options);
   return mapBounded(list, (key) =>

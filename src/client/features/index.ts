@@ -43,7 +43,7 @@ export {
   toScannedKey,
 } from './scan.ts';
 export * from './stored-values.ts';
-export { runUpdate, type UpdateResult } from './update.ts';
+export { type Compute, computeValue, runUpdate, storedValue, type UpdateResult } from './update.ts';
 export { type Change, toChange, Watch, type WatchOptions } from './watch.ts';
 export { type FeedItem, WatchFeed } from './watch-feed.ts';
 export type { Position } from './watch-position.ts';

@@ -4,6 +4,7 @@
  * hash tag lies in a single partition.
  */
 
+import { isUint8Array } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { hashTag, partitionOf } from '../../common/hash.ts';
 import { checkOptionsObject, encodeKey, invalid, type Key } from '../calls/index.ts';
@@ -69,7 +70,7 @@ export function rangeOf(prefix: Key, options: RangeOptions): Range {
   const { gt, gte, lt, lte } = options;
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
     throw invalid('gt and gte are mutually exclusive, as are lt and lte');
-  const begin = prefix.length === 0 ? NO_BYTES : encodeKey(prefix);
+  const begin = prefix === '' || (isUint8Array(prefix) && prefix.length === 0) ? NO_BYTES : encodeKey(prefix);
   let from = begin;
   let to = prefixEnd(begin);
   if (gte !== undefined) from = maxKey(from, encodeKey(gte));

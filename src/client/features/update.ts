@@ -1,34 +1,41 @@
 /**
  * Implements the optimistic concurrency loop of `update`: read the key, let the caller compute a new value,
- * write it on the condition that the key is unchanged, and repeat on conflict. The loop keeps no state and
- * needs no lock.
+ * write it on the condition that the key is unchanged, and repeat on conflict. The loop needs no lock.
  * INVARIANT: the computed value is written at most once. After a write with an unknown outcome, the value is
  * not computed again, because the second value could be built on top of the first.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { RingkeepError } from '../../common/errors.ts';
 import {
-  type CallDefaults,
+  asStored,
+  CODEC_TAGS,
   checkAck,
   checkOptionNames,
   checkTtl,
-  type Entry,
+  decodeValue,
+  encodeKey,
+  encodeValue,
+  getSpec,
   invalid,
   type Key,
   type LivingOptions,
   OPTION_NAMES,
   type PutOptions,
-  type ReadOptions,
   type Receipt,
   refuseLeaderAck,
+  type StoredEntry,
   timeoutOf,
 } from '../calls/index.ts';
+import { SideWrites } from '../engine/index.ts';
 import { CallDeadline } from './call-deadline.ts';
+import type { KeyspaceContext } from './context.ts';
 
 /** The result of `update`. */
 export interface UpdateResult<T> {
   /**
-   * The key's latest value known to this update: the value written, or the value read if nothing was written.
+   * The key's latest value known to this update: the value written, as it reads back, or the value read if
+   * nothing was written.
    */
   readonly value: T | undefined;
   /**
@@ -39,10 +46,12 @@ export interface UpdateResult<T> {
   readonly calls: number;
 }
 
-/** The keyspace methods that the update loop uses. */
-export interface UpdateTarget<T> {
-  getEntry(key: Key, options: ReadOptions): Promise<Entry<T> | undefined>;
-  put(key: Key, value: T, options: PutOptions): Promise<Receipt>;
+/** The function of an update. It returns the new value, or `undefined` to write nothing. */
+export type Compute<T> = (current: T | undefined) => T | undefined | Promise<T | undefined>;
+
+/** The keyspace method through which the update loop writes. */
+export interface UpdateTarget {
+  putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions): Promise<Receipt>;
 }
 
 /**
@@ -55,28 +64,61 @@ function pauseMs(calls: number): number {
   return Math.random() * Math.min(PAUSE_MS_MAX, 2 ** calls);
 }
 
+/** Returns a new copy of a stored value, or `undefined` for an absent key. */
+export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefined {
+  return found ? (decodeValue(codec, value) as T) : undefined;
+}
+
+/**
+ * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
+ * value in place but returns no object, like `(user) => { user.visits++; }` or `(user) => user.visits++`.
+ */
+export async function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
+  const current = storedValue<T>(stored);
+  const value = await compute(current);
+  if (typeof value === 'object' || typeof current !== 'object') return value;
+  const original = storedValue(stored);
+  // A value that holds an invalid date differs from every copy of itself.
+  if (isDeepStrictEqual(current, original) || !isDeepStrictEqual(original, storedValue(stored))) return value;
+  throw invalid(
+    `the function of update changed its argument but returned ${value === undefined ? 'nothing' : `a ${typeof value}`}, ` +
+      'so nothing was written; return the new value, or leave the argument unchanged',
+  );
+}
+
 /** Runs the update loop until a write is applied, `compute` returns `undefined`, or the call times out. */
 export async function runUpdate<T>(
-  defaults: CallDefaults,
-  target: UpdateTarget<T>,
-  key: Key,
-  compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
+  context: KeyspaceContext,
+  target: UpdateTarget,
+  given: Key,
+  compute: Compute<T>,
   options: LivingOptions,
 ): Promise<UpdateResult<T>> {
   checkOptionNames('update', options, OPTION_NAMES.writeWithTtl);
   const { ack, ttlMs } = options;
   checkTtl(ttlMs);
   if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
-  refuseLeaderAck(checkAck(ack, defaults.ack));
-  const deadline = new CallDeadline(options, timeoutOf(defaults, options));
+  refuseLeaderAck(checkAck(ack, context.ack));
+  const deadline = new CallDeadline(options, timeoutOf(context, options));
+  const key = encodeKey(given);
+  const codec = CODEC_TAGS[context.codec];
+  const writeOptions = { ...(ack === undefined ? {} : { ack }), ...(ttlMs === undefined ? {} : { ttlMs }) };
+  const sideWrites = new SideWrites(context, 'update');
   for (let calls = 1; ; calls++) {
-    const entry = await target.getEntry(key, { ...deadline.nextOptions, read: 'linearizable' });
-    const value = await compute(entry?.value);
-    if (value === undefined) return { value: entry?.value, receipt: null, calls };
-    const condition = entry === undefined ? { ifAbsent: true } : { ifVersion: entry.version };
-    const writeOptions = { ...(ack === undefined ? {} : { ack }), ...(ttlMs === undefined ? {} : { ttlMs }) };
-    const receipt = await target.put(key, value, { ...deadline.nextOptions, ...writeOptions, ...condition });
-    if (receipt.applied) return { value, receipt, calls };
+    const stored = await context.runner.submit(getSpec(context, asStored, key, deadline.nextOptions));
+    sideWrites.beforeRepeat(
+      (written) => written.keyspace === context.name && Buffer.compare(written.key, key) === 0,
+    );
+    const value = await sideWrites.run(() => computeValue(stored, compute));
+    if (value === undefined) return { value: storedValue<T>(stored), receipt: null, calls };
+    const bytes = encodeValue(context.codec, value);
+    const condition = stored.found ? { ifVersion: stored.version } : { ifAbsent: true };
+    const receipt = await target.putEncoded(key, bytes, codec, {
+      ...deadline.nextOptions,
+      ...writeOptions,
+      ...condition,
+    });
+    if (receipt.applied) return { value: decodeValue(codec, bytes) as T, receipt, calls };
     if (await deadline.pause(pauseMs(calls))) continue;
     const text = `update conflicted with another write in each of ${calls} attempts`;
     throw new RingkeepError('DEADLINE_EXCEEDED', text, 'not_applied');

@@ -5,6 +5,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
+import { noteSideWrite } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { type Outgoing, type SendReceipt, type Step, sendStep } from '../messages/index.ts';
 import { type REFUSED, StepBatcher } from './step-batcher.ts';
@@ -55,6 +56,8 @@ export class QueueWriter {
 
   /** Implements `Queue.send`. */
   async send(message: Outgoing): Promise<SendReceipt> {
+    const refusal = noteSideWrite(this.context.cluster, []);
+    if (refusal !== null) throw refusal;
     const bytes = CLIENT_CALL_BYTES + message.body.value.length;
     if (this.#unsentBytes + bytes > CLIENT_WAITING_BYTES_MAX)
       throw new RingkeepError('OVERLOADED', 'too many messages are waiting to be sent; await some of them');

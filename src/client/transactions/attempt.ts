@@ -4,6 +4,7 @@
  * INVARIANT: every read whose result the transaction's function can have seen is in `reads`.
  */
 
+import { isGeneratorFunction } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { partitionOf } from '../../common/hash.ts';
 import {
@@ -24,7 +25,9 @@ import {
   type StoredEntry,
   type TransactionalFields,
 } from '../calls/index.ts';
-import type { CallDeadline, KeyspaceContext } from '../features/index.ts';
+import type { SideWrites, WrittenKey } from '../engine/index.ts';
+import { type CallDeadline, isWithin, type KeyspaceContext } from '../features/index.ts';
+import { OpenCalls } from './open-calls.ts';
 import { boundsOf, nameOf, type Patch, patchPage, spanOfPage, withPageReader } from './patches.ts';
 import { combineWrites, patchOf } from './write-buffer.ts';
 
@@ -42,6 +45,9 @@ export class Attempt {
   readonly writes = new Map<string, TransactionItem>();
   /** The errors of the attempt's own reads. Unlike other errors, they cannot result from inconsistent reads. */
   readonly readErrors = new Set<unknown>();
+  /** The pending calls of the application's function. */
+  readonly calls = new OpenCalls();
+  readonly #sideWrites: SideWrites;
   readonly #context: KeyspaceContext;
   readonly #deadline: CallDeadline;
   /** The result of every key that was requested, so that it is read only once. */
@@ -56,9 +62,39 @@ export class Attempt {
   #deferredRun: Promise<void> | null = null;
 
   /** Creates an attempt. The client must know the cluster's number of partitions. */
-  constructor(context: KeyspaceContext, deadline: CallDeadline) {
+  constructor(context: KeyspaceContext, deadline: CallDeadline, sideWrites: SideWrites) {
+    this.#sideWrites = sideWrites;
     this.#context = context;
     this.#deadline = deadline;
+  }
+
+  /**
+   * Calls a function of the application, and resolves with its result. Rejects with INVALID_ARGUMENT if it forgets an
+   * `await`, or repeats a write through the client that made it conflict.
+   */
+  runFunction<A, R>(body: (argument: A) => R | Promise<R>, argument: A): Promise<R> {
+    return this.#sideWrites.run(async () => {
+      if (isGeneratorFunction(body))
+        throw invalid(
+          'the function of a transaction is a generator, which would never run; use an async function',
+        );
+      const value = await body(argument);
+      await this.calls.finish(this.#deadline.remainingMs);
+      return value;
+    });
+  }
+
+  /** Returns whether the attempt has read a key, alone or as a part of a range. */
+  hasRead({ keyspace, key }: WrittenKey): boolean {
+    return (
+      this.#results.has(nameOf(keyspace, key)) ||
+      this.reads.some(
+        (read) =>
+          read.isRange &&
+          read.keyspace === keyspace &&
+          isWithin({ from: read.key, to: read.to!, prefix: NO_BYTES }, key),
+      )
+    );
   }
 
   /** Refuses all further reads and writes, and ignores the reads that are still pending. */
@@ -68,8 +104,12 @@ export class Attempt {
 
   /** Throws INVALID_ARGUMENT if the attempt has ended. */
   checkOpen(): void {
-    if (this.#hasEnded)
-      throw invalid('the transaction has ended; await its reads inside its function, and do not keep `tx`');
+    // The caller of a refused attempt has got the error. A second one would be an unhandled rejection.
+    if (this.#hasEnded && !this.calls.isRefused)
+      throw invalid(
+        'the transaction has ended without this call, and may have committed its other writes; await all work ' +
+          'inside its function, and do not keep `tx`',
+      );
   }
 
   /**
@@ -78,6 +118,7 @@ export class Attempt {
    */
   defer(step: () => Promise<void>): void {
     this.checkOpen();
+    this.calls.noteWrite();
     this.#deferred.push(step);
   }
 

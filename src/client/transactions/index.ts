@@ -15,6 +15,7 @@ export {
   type TransactResult,
 } from './transact.ts';
 export {
+  checkNoOptions,
   runTransaction,
   TRANSACTION_SCAN_NAMES,
   Transaction,

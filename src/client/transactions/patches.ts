@@ -101,7 +101,8 @@ export function patchPage(
   for (const [name, { keyspace, key, apply }] of relevant) {
     const content = apply(rows.get(name));
     if (content === undefined) rows.delete(name);
-    else rows.set(name, { ...content, keyspace, key });
+    // The caller receives the key, and may change it.
+    else rows.set(name, { ...content, keyspace, key: Buffer.from(key) });
   }
   const sorted = [...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row);
   return { ...page, rows: reverse ? sorted.reverse() : sorted };

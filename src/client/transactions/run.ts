@@ -27,6 +27,7 @@ import {
   OPTION_NAMES,
   timeoutOf,
 } from '../calls/index.ts';
+import { SideWrites } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { Attempt } from './attempt.ts';
 import { type CallIdentity, Marker } from './marker.ts';
@@ -128,7 +129,8 @@ class Run<R> {
   }
 
   async #repeat(): Promise<Outcome<R>> {
-    let attempt = new Attempt(this.#context, this.#deadline);
+    const sideWrites = new SideWrites(this.#context, 'transaction');
+    let attempt = new Attempt(this.#context, this.#deadline, sideWrites);
     for (;;) {
       this.#deadline.throwIfAborted();
       const startedAt = performance.now();
@@ -144,7 +146,8 @@ class Run<R> {
       const { reads, writes } = attempt;
       if (reserves)
         await this.#requests.reserve(reads, [...writes.values(), ...this.#fenceChecks], attemptMs);
-      attempt = new Attempt(this.#context, this.#deadline);
+      sideWrites.beforeRepeat((written) => attempt.hasRead(written));
+      attempt = new Attempt(this.#context, this.#deadline, sideWrites);
       attempt.prefetch(reads);
     }
   }
@@ -169,7 +172,7 @@ class Run<R> {
       const earlier = this.#marker && (await this.#marker.read(attempt));
       if (earlier) return { value: earlier.result as R, isRepeat: true, receipt: null, isFenced: false };
       value = await this.#body(attempt);
-      // The function may not have awaited all its work, so more steps can be deferred while these run.
+      // More steps can be deferred while these run.
       for (let done = null, run = attempt.runDeferred(); run !== done; run = attempt.runDeferred()) {
         await run;
         done = run;

@@ -48,6 +48,15 @@ export const TRANSACTION_SCAN_NAMES: ReadonlySet<string> = new Set([
 ]);
 
 /**
+ * Throws INVALID_ARGUMENT if a write that takes no options is given one, such as a condition, which it would ignore.
+ * Arguments that are not objects pass, because `forEach` adds them.
+ */
+export function checkNoOptions(callName: string, options: unknown): void {
+  if (typeof options === 'object' && options !== null)
+    checkOptionNames(`${callName} in a transaction`, options, new Set());
+}
+
+/**
  * The reads and writes of one run of a transaction's function, in one keyspace. Writes are buffered until the
  * function returns, and its own later reads show them. The object must not be used after that.
  *
@@ -80,8 +89,12 @@ export class Transaction<T = unknown> {
    * @example
    * await db.transaction(async (tx) => console.log(await tx.get('user:1')));
    */
-  async get<V extends T = T>(key: Key): Promise<V | undefined> {
-    return (await this.getEntry<V>(key))?.value;
+  get<V extends T = T>(key: Key): Promise<V | undefined> {
+    return this.#attempt.calls.track('get', this.#readValue<V>(key));
+  }
+
+  async #readValue<V>(key: Key): Promise<V | undefined> {
+    return (await this.#readEntry<V>(key))?.value;
   }
 
   /**
@@ -90,7 +103,11 @@ export class Transaction<T = unknown> {
    * @example
    * const expiresAt = await db.transaction(async (tx) => (await tx.getEntry('session:1'))?.expiresAt);
    */
-  async getEntry<V extends T = T>(key: Key): Promise<Entry<V> | undefined> {
+  getEntry<V extends T = T>(key: Key): Promise<Entry<V> | undefined> {
+    return this.#attempt.calls.track('getEntry', this.#readEntry<V>(key));
+  }
+
+  async #readEntry<V>(key: Key): Promise<Entry<V> | undefined> {
     return decodeEntry<V>(await this.#attempt.get(this.#context.name, encodeKey(key)), 'READ_LINEARIZABLE');
   }
 
@@ -101,7 +118,8 @@ export class Transaction<T = unknown> {
    * const [ada, alan] = await db.transaction((tx) => tx.getMany(['user:1', 'user:2']));
    */
   getMany<V extends T = T>(keys: Iterable<Key>): Promise<(V | undefined)[]> {
-    return getMany(this.#context, keys, {}, (key) => this.get<V>(key));
+    const values = getMany(this.#context, keys, {}, (key) => this.#readValue<V>(key));
+    return this.#attempt.calls.track('getMany', values);
   }
 
   /**
@@ -120,7 +138,8 @@ export class Transaction<T = unknown> {
   ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
     checkOptionNames('scan in a transaction', options, TRANSACTION_SCAN_NAMES);
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-    return scanMapped(this.#attempt.scanContext(this.#context), query, toScannedEntry<V>);
+    const entries = scanMapped(this.#attempt.scanContext(this.#context), query, toScannedEntry<V>);
+    return this.#attempt.calls.trackEach('scan', entries);
   }
 
   /**
@@ -133,7 +152,7 @@ export class Transaction<T = unknown> {
    */
   put(key: Key, value: T, options: { readonly ttlMs?: number } = {}): void {
     checkOptionNames('put in a transaction', options, WRITE_NAMES);
-    this.#write({ type: 'put', key, value, ...options });
+    this.#write({ type: 'put', key, value, ttlMs: options.ttlMs } as BatchOperation);
   }
 
   /**
@@ -142,7 +161,9 @@ export class Transaction<T = unknown> {
    * @example
    * await db.transaction((tx) => tx.delete('user:1'));
    */
-  delete(key: Key): void {
+  delete(key: Key): void;
+  delete(key: Key, options?: unknown): void {
+    checkNoOptions('delete', options);
     this.#write({ type: 'delete', key });
   }
 
@@ -156,13 +177,14 @@ export class Transaction<T = unknown> {
    */
   increment(key: Key, delta: number | bigint = 1, options: { readonly ttlMs?: number } = {}): void {
     checkOptionNames('increment in a transaction', options, WRITE_NAMES);
-    this.#write({ type: 'increment', key, delta, ...options });
+    this.#write({ type: 'increment', key, delta, ttlMs: options.ttlMs } as BatchOperation);
   }
 
   #write(operation: BatchOperation): void {
     const item = encodeItem(this.#context, operation, operation.type) as TransactionItem;
     item.keyspace = this.#context.name;
     this.#attempt.write(item);
+    this.#attempt.calls.noteWrite();
   }
 
   /**
@@ -197,5 +219,9 @@ export async function runTransaction<T, R>(
   options: TransactionOptions,
 ): Promise<R> {
   if (typeof body !== 'function') throw invalid('transaction takes a function');
-  return runToCommit(context, (attempt) => body(new Transaction<T>(context, attempt)), options);
+  return runToCommit(
+    context,
+    (attempt) => attempt.runFunction(body, new Transaction<T>(context, attempt)),
+    options,
+  );
 }

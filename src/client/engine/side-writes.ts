@@ -1,0 +1,124 @@
+/**
+ * Detects *side writes*: writes that the function of a transaction or an update makes through a client. They take
+ * effect at once, and again in each run of the function. A side write of a key that the call has read also causes the
+ * next conflict, so it would be repeated until the timeout.
+ * INVARIANT: after a run has written a key that the call has read, no later run writes through the same client.
+ * INVARIANT: the AsyncLocalStorage is enabled only while such a function runs, because before Node.js 24 it slows
+ * every promise of the process.
+ */
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { RingkeepError } from '../../common/errors.ts';
+import { managedIn } from '../../common/managed-keyspaces.ts';
+import { escapeText, keyText } from '../../common/text.ts';
+import { isWriteOperation, type TransactionItem } from '../../wire/protocol/index.ts';
+import type { OperationSpec } from '../calls/index.ts';
+import type { ClusterInfo } from './cluster-view.ts';
+import { type WarningSource, warnOnce } from './warnings.ts';
+
+/** A key in a keyspace. */
+export interface WrittenKey {
+  readonly keyspace: string;
+  readonly key: Uint8Array;
+}
+
+/** One run of a function. Timers and connections that it starts inherit it, and may outlive it. */
+interface FunctionRun {
+  /** Receives the run's writes, and returns an error to refuse them. Null once the run has ended. */
+  onWrite: ((cluster: ClusterInfo, keys: readonly WrittenKey[]) => RingkeepError | null) | null;
+  /** The run of the transaction within which this one was started. */
+  readonly outer: FunctionRun | undefined;
+}
+
+const currentRun = new AsyncLocalStorage<FunctionRun>();
+let runningFunctions = 0;
+
+/** Reports a write of a client to the functions that are making it. Returns the error if one of them refuses it. */
+export function noteSideWrite(cluster: ClusterInfo, keys: readonly WrittenKey[]): RingkeepError | null {
+  for (let run = currentRun.getStore(); run !== undefined; run = run.outer) {
+    const refusal = run.onWrite?.(cluster, keys);
+    if (refusal) return refusal;
+  }
+  return null;
+}
+
+/** Calls `noteSideWrite` if an operation is a write. */
+export function noteOperation(cluster: ClusterInfo, spec: OperationSpec): RingkeepError | null {
+  if (runningFunctions === 0 || !isWriteOperation(spec.kind) || currentRun.getStore() === undefined)
+    return null;
+  const items = spec.batch?.filter(({ check }) => !check) as Partial<TransactionItem>[] | undefined;
+  const keys = (items ?? [spec])
+    .map(({ keyspace = spec.keyspace, key }) => ({ keyspace, key: key! }))
+    // The commits of a queue combine the work of many callers, so each send reports itself.
+    .filter(({ keyspace }) => (managedIn(keyspace)?.kind ?? 'collection') === 'collection');
+  return keys.length === 0 ? null : noteSideWrite(cluster, keys);
+}
+
+/** The side writes of all runs of one call's function. */
+export class SideWrites {
+  readonly #client: WarningSource;
+  readonly #callName: 'transaction' | 'update';
+  /** The keys that the last run has written through the call's own client. */
+  readonly #written: WrittenKey[] = [];
+  #hasWritten = false;
+  /** A key that the call has read and a run has written. */
+  #cause: WrittenKey | undefined;
+
+  constructor(client: WarningSource, callName: 'transaction' | 'update') {
+    this.#client = client;
+    this.#callName = callName;
+  }
+
+  /** Runs the function. Rejects with INVALID_ARGUMENT if a write of it was refused, even if it has caught that. */
+  async run<R>(body: () => Promise<R>): Promise<R> {
+    let refusal: RingkeepError | null = null;
+    const onWrite: FunctionRun['onWrite'] = (cluster, keys) => {
+      this.#hasWritten = true;
+      if (cluster !== this.#client.cluster) return null;
+      if (this.#cause !== undefined) refusal ??= this.#refusalFor(this.#cause);
+      else this.#written.push(...keys);
+      return refusal;
+    };
+    const outer = currentRun.getStore();
+    const run: FunctionRun = { onWrite, outer: outer?.onWrite ? outer : undefined };
+    runningFunctions++;
+    try {
+      const result = await currentRun.run(run, body);
+      if (refusal !== null) throw refusal;
+      return result;
+    } catch (error) {
+      throw refusal ?? error;
+    } finally {
+      run.onWrite = null;
+      if (--runningFunctions === 0) currentRun.disable();
+    }
+  }
+
+  /** Prepares another run after a conflict. `wasRead` tells whether the last run depended on a key. */
+  beforeRepeat(wasRead: (written: WrittenKey) => boolean): void {
+    if (!this.#hasWritten) return;
+    this.#cause ??= this.#written.splice(0).find(wasRead);
+    warnOnce(
+      this.#client,
+      `the function of ${this.#subject} runs again after a conflict, although it has written through a client. ` +
+        `Such writes are not undone, and may be repeated; ${this.#advice}`,
+    );
+  }
+
+  get #subject(): string {
+    return this.#callName === 'update' ? 'an update' : 'a transaction';
+  }
+
+  get #advice(): string {
+    return this.#callName === 'update'
+      ? 'return the new value instead, and use a transaction for several keys'
+      : 'write through `tx` or `collection.within(tx)` instead';
+  }
+
+  #refusalFor({ keyspace, key }: WrittenKey): RingkeepError {
+    const text =
+      `the function of ${this.#subject} has written the key "${escapeText(keyText(key))}" through the client, ` +
+      `and so conflicts with itself. Those writes remain, but the ${this.#callName} itself wrote nothing; ${this.#advice}`;
+    return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { keyspace, key });
+  }
+}
