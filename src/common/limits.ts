@@ -378,6 +378,8 @@ export const NODE_REQUESTS_MAX = 16_384;
 export const NODE_REQUEST_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum number of concurrent value reads from a node's store: enough to keep LevelDB's threads busy. */
 export const STORE_READS_MAX = 64;
+/** The store starts no further read of a large value while its running ones have this size. */
+export const LARGE_READ_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum number of pages that a node reads for clients at a time. Even the smallest page can hold a large value. */
 export const PAGE_READS_MAX = 64;
 /** Maximum number of a node's concurrent WAL reads. When a node returns, all its partitions catch up at once. */

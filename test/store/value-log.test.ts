@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DiskError } from '../../src/common/disk/disk.ts';
+import { LARGE_READ_BYTES_MAX } from '../../src/common/limits.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { OpenFile, StoreFiles } from '../../src/common/tables/index.ts';
 import type { Page, StoreView } from '../../src/node/store/index.ts';
@@ -269,6 +270,18 @@ describe('a value in the value log', () => {
     expect(await fixture.expectIntact()).toEqual([]);
     await fixture.open();
     expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('is read only while the running reads leave room for it', async () => {
+    const valueBytes = 4 * 1024 * 1024;
+    const fixture = await open({ collectPauseMs: NEVER_MS });
+    await fixture.put([0], () => randomBytes(valueBytes));
+    const read = vi.spyOn(OpenFile.prototype, 'read');
+    const gets = span(0, 24).map(() => fixture.get(0));
+    // The store starts its gets in a microtask, and no read can end before the next turn.
+    await Promise.resolve();
+    expect(read).toHaveBeenCalledTimes(LARGE_READ_BYTES_MAX / valueBytes);
+    for (const value of await Promise.all(gets)) expect(fixture.model.get(0)!.equals(value!)).toBe(true);
   });
 
   it('may be larger than a file and than a read of the collector', async () => {

@@ -14,6 +14,7 @@ import { createRandom } from '../../common/random.ts';
 import type { Request, WatchOperation } from '../../wire/protocol/index.ts';
 import { TABLE_OUTCOMES, tableOf } from './state/layout.ts';
 import { holdsLargeValue } from './state/outcomes.ts';
+import { WriteThrottle } from './transfers/index.ts';
 
 const MIB = 1024 * 1024;
 const VALUE = Buffer.alloc(MIB, 7);
@@ -176,6 +177,18 @@ it('a change without its value does not keep the log entry in memory', () => {
   const { key } = bench.node('a').replies.at(-1)!.changes!.changes[0]!;
   expect(toLatin1(key)).toBe('k1');
   expect(key.buffer.byteLength).toBeLessThan(MIB / 8);
+});
+
+it('a throttled write is dropped when it is cancelled', () => {
+  const bench = filled(['a'], 0);
+  const { core, driver } = bench.node('a');
+  const { writes } = driver.leadership!;
+  writes.throttle = new WriteThrottle();
+  vi.spyOn(writes.throttle, 'tryAcquire').mockReturnValue(false);
+  core.cancel(1, bench.put('a', { sequence: 1 }, VALUE));
+  writes.tick();
+  writes.throttle = null;
+  expect(writes.isIdle).toBe(true);
 });
 
 describe('a node that returns to many partitions', () => {

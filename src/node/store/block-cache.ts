@@ -2,6 +2,8 @@
  * Loads and verifies the blocks of LevelDB table files, and caches them in memory.
  * INVARIANT: the returned data comes from the same bytes that were verified against the block's checksum.
  */
+import { Fifo } from '../../common/fifo.ts';
+import { LARGE_READ_BYTES_MAX } from '../../common/limits.ts';
 import {
   type CheckedBlock,
   decompressBlock,
@@ -41,6 +43,9 @@ export class BlockLoader {
    */
   #budgetRestoredAt = 0;
   #readsSinceSlow = 0;
+  /** The bytes of the running reads of large blocks and values, and the functions that start the waiting ones. */
+  #largeBytes = 0;
+  readonly #waiting = new Fifo<() => void>();
 
   /**
    * Loads a block's contents. The read is synchronous if `blocking` is set, or if the block is small and the
@@ -69,7 +74,8 @@ export class BlockLoader {
   ): Buffer | Promise<Buffer> {
     const startedAt = performance.now();
     const isSmall = bytes <= SYNC_READ_BYTES_MAX;
-    if (!blocking && (!isSmall || (this.#budgetRestoredAt - startedAt) * BLOCKING_SHARE > BLOCKING_MS_MAX))
+    if (!blocking && !isSmall) return this.#readLarge(file, offset, bytes);
+    if (!blocking && (this.#budgetRestoredAt - startedAt) * BLOCKING_SHARE > BLOCKING_MS_MAX)
       return file.read(Buffer.allocUnsafe(bytes), offset);
     const stored = file.readSync(
       isSmall && mayShare ? this.#scratch.subarray(0, bytes) : Buffer.allocUnsafe(bytes),
@@ -77,6 +83,26 @@ export class BlockLoader {
     );
     this.#recordRead(startedAt, performance.now() - startedAt);
     return stored;
+  }
+
+  /** Allocates a large read's buffer only when it is its turn. Callers cannot do that, because they do not know the size. */
+  #readLarge(file: OpenFile, offset: number, bytes: number): Promise<Buffer> {
+    return new Promise((resolve) => {
+      this.#waiting.push(() => {
+        this.#largeBytes += bytes;
+        const read = file.read(Buffer.allocUnsafe(bytes), offset).finally(() => {
+          this.#largeBytes -= bytes;
+          this.#startWaiting();
+        });
+        resolve(read);
+      });
+      this.#startWaiting();
+    });
+  }
+
+  #startWaiting(): void {
+    while (this.#largeBytes < LARGE_READ_BYTES_MAX && this.#waiting.first !== undefined)
+      this.#waiting.shift()!();
   }
 
   #recordRead(startedAt: number, elapsedMs: number): void {

@@ -175,6 +175,8 @@ export class WritePath {
       if (this.#host.isOpen(proposal.handle)) this.submit(proposal);
     }
     this.#throttled = this.#throttled.filter(({ handle }) => {
+      // The limit on open requests no longer counts the value of a cancelled write.
+      if (!this.#host.isOpen(handle)) return false;
       if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
       else if (handle.deadline <= this.#host.now)
         this.#refuse(
@@ -516,7 +518,9 @@ export class WritePath {
     const code = this.#leader.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
     const isLate = ({ handle }: Pick<Waiter, 'handle'>): boolean => handle.deadline <= now;
     this.#archiver.tick();
-    for (const { handle } of this.#archiver.take((proposal) => code === 'NO_QUORUM' || isLate(proposal)))
+    const isOver = (proposal: Proposal): boolean =>
+      code === 'NO_QUORUM' || isLate(proposal) || !this.#host.isOpen(proposal.handle);
+    for (const { handle } of this.#archiver.take(isOver))
       this.#refuse(handle, code, "the client's deduplication session could not be loaded in time");
     for (const [index, waiters] of this.#waiters) {
       if (!waiters.some(isLate)) continue;
