@@ -83,6 +83,26 @@ function prepare(fields: FieldValues | undefined): Record<string, unknown> {
   return prepared;
 }
 
+/** Returns standard output as a destination that drops lines while it is a file on a full disk. pino would throw. */
+function standardOutput(): DestinationStream {
+  const stream = pino.destination({ dest: 1, sync: true });
+  let hasFailed = false;
+  stream.on('error', (error: NodeJS.ErrnoException) => {
+    if (!['ENOSPC', 'EDQUOT', 'EPIPE'].includes(error.code ?? '')) throw error;
+    hasFailed = true;
+  });
+  return {
+    write: (line) => {
+      if (hasFailed) {
+        hasFailed = false;
+        // The stream has kept the rest of the failed line, and any write retries that.
+        stream.write('');
+      }
+      if (!hasFailed) stream.write(line);
+    },
+  };
+}
+
 /** Creates a process's log. */
 export function createLog(options: LogOptions): Log {
   const logger = pino(
@@ -92,7 +112,7 @@ export function createLog(options: LogOptions): Log {
       formatters: { level: (label) => ({ level: label }) },
       timestamp: pino.stdTimeFunctions.isoTime,
     },
-    options.destination ?? pino.destination({ dest: 1, sync: true }),
+    options.destination ?? standardOutput(),
   );
   return wrap(logger, options.instance, {});
 }

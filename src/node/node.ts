@@ -235,6 +235,7 @@ class NodeShell {
         if (name === 'replica_damaged' && this.#damage.recordDamagedReplica(event))
           this.#onDamage(new Error(String(event.reason)));
       },
+      measureSpace: () => this.#measureSpace(),
       walDamaged: (problem) => this.#onDamage(new Error(problem)),
       failed: (error) => this.#failStop(error),
     };
@@ -329,6 +330,7 @@ class NodeShell {
     this.#formatUpgrader = new FormatUpgrader(this.#format, replicas, this.#protocolMax, this.log);
     runner.attachWal(wal);
     runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
+    this.#measureSpace();
     if (topology !== null) this.#guard?.applyPolicy(topology.access);
   }
 
@@ -652,14 +654,23 @@ class NodeShell {
       this.#formatUpgrader.noteState(partition, replica.machine.protocolOfState, replica.log.lastIndex);
   }
 
-  #checkSpace(): void {
+  /** Reports the free disk space to the core, and returns it. */
+  #measureSpace(): number {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
     const free = this.options.hooks?.isDiskFull() ? 0 : this.#directory.disk.freeBytesSync();
     this.#runner.setSpaceLow(free < reserve);
+    this.#runner.run((core) => {
+      core.onDiskSpace(free);
+      core.onDiskRoom(free - reserve - this.#directory.store.heldBytes);
+    });
+    return free;
+  }
+
+  #checkSpace(): void {
+    const free = this.#measureSpace();
     if (this.#controllers?.attached === true) this.#damage.reclaimSpace();
     const { wal } = this.#directory.openedWal;
     this.#runner.run((core) => {
-      core.onDiskSpace(free);
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
       core.archiveRetention.check((floors) => wal.tailBytes(floors));
       for (const partition of core.replicas.byPartition.keys()) this.#noteStateFormat(partition);

@@ -46,6 +46,7 @@ function pageOf(all: Rows, range: PageRange): Page {
 
 export class MemoryStore implements NodeStore {
   readonly checked = { tables: 0, ms: 0, fileRepairs: [], lost: [], repair: null };
+  readonly heldBytes = 0;
   readonly #clearing = new Set<RowRange>();
   readonly #sorted: Rows;
   /**

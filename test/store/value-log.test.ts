@@ -94,7 +94,7 @@ describe('the space of the value log', () => {
   });
 
   it('is collected sooner on a nearly full disk, but not while the live values would not fit', async () => {
-    const space = { freeBytes: 0, reserveBytes: 1e6 };
+    const space = { freeBytes: 0.5e6, reserveBytes: 1e6 };
     const diskSpace = vi.fn(() => space);
     const fixture = await open({ diskSpace });
     await fixture.put(span(0, 256));

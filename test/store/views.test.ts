@@ -257,7 +257,7 @@ describe('views that retain too much', () => {
   it('do not include a view without a scope', async () => {
     const fixture = await Fixture.open({
       viewMemoryBytesMax: 0,
-      diskSpace: () => ({ freeBytes: 0, reserveBytes: MIB }),
+      diskSpace: () => ({ freeBytes: 50 * MIB, reserveBytes: 100 * MIB }),
     });
     await fixture.write('a', 0);
     const view = await call<StoreView>((done) => fixture.store.openView(done));

@@ -31,9 +31,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { makeDirectories } from '../../common/disk/directories.ts';
-import { type DirectoryLock, LOCK_NAME, lockDirectory } from '../../common/disk/node-disk.ts';
+import { type DirectoryLock, LOCK_NAME, lockDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
+import { makeRoomToStart } from '../../node/wal/index.ts';
 import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
 import {
   CERTS_NAME,
@@ -483,6 +484,18 @@ function makeDirectory(data: string | null): string {
   return data;
 }
 
+/** The disk space that the files of `up` and its routers need at a start. Most of it is for opening the topology store. */
+const START_BYTES = 5 * 1024 * 1024;
+
+/** On a full disk, takes the space that all processes need to start at once from the reserve files of the nodes. */
+function makeRoom(directory: string, nodes: number): void {
+  let wantedBytes = START_BYTES;
+  for (const name of nodeNames(nodes))
+    ignoreErrors(() => {
+      wantedBytes = makeRoomToStart(new NodeDisk(join(directory, name)), 'wal', wantedBytes);
+    });
+}
+
 /**
  * Opens or creates the data directory. If `data` is null, creates a temporary directory that `close` removes.
  * Rejects with RingkeepError INVALID_ARGUMENT, DIRECTORY_IN_USE, FORMAT_TOO_NEW or DAMAGED, or with
@@ -492,7 +505,7 @@ export async function openLayout(data: string | null, requested: RequestedShape)
   if (data === null) newShape(requested);
   const directory = makeDirectory(data === null ? null : resolve(data));
   // Validate the directory before locking it, so that no lock files are left in an unrelated directory.
-  readSaved(directory);
+  makeRoom(directory, readSaved(directory)?.nodes ?? 0);
   const lock = await acquireDirectory(directory);
   try {
     const saved = readSaved(directory);

@@ -48,6 +48,7 @@ import { ReplicaSet } from './replica-set.ts';
 import { ArchiveRetention, Checkpoints, relayTargetOfReply } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import {
+  DiskLedger,
   readClientId,
   type StoreEffect,
   type StoreRead,
@@ -107,6 +108,7 @@ export class NodeCore implements Host {
   readonly #shared: NodeResources;
   readonly #saltPolicy: SaltPolicy;
   readonly diskHeadroom: DiskHeadroom;
+  readonly diskLedger: DiskLedger;
   readonly walHolds: WalHolds;
   readonly archiveRetention: ArchiveRetention;
   #draining = false;
@@ -176,6 +178,7 @@ export class NodeCore implements Host {
       allHomeCopies: () => this.leaderships().map(({ salting }) => salting.keyCopies),
     });
     this.diskHeadroom = new DiskHeadroom(options.copyReserveBytes);
+    this.diskLedger = new DiskLedger(options.valueBytesMax);
     this.walHolds = new WalHolds(options.walHeldBytes);
   }
 
@@ -431,6 +434,12 @@ export class NodeCore implements Host {
       level: wasExhausted ? 'info' : 'warn',
       event: wasExhausted ? 'room_for_copies' : 'no_room_for_copies',
     });
+  }
+
+  /** Handles a measurement of the free disk space above the disk reserve, which limits the writes in progress. */
+  onDiskRoom(roomBytes: number): void {
+    const { rewrittenBytes, snapshotBytes } = this.valueBudget;
+    this.diskLedger.measure(roomBytes, this.replicas.byPartition, rewrittenBytes + snapshotBytes);
   }
 
   /**

@@ -36,6 +36,8 @@ export interface RunnerOutputs {
   /** Called before each record is appended to the WAL. */
   beforeAppend(record: WalAppend): void;
   event(event: CoreEvent): void;
+  /** Measures the free disk space now, and reports it to the core. */
+  measureSpace(): void;
   walDamaged(problem: string): void;
   /** Reports a fatal error of the node. It is called at most once. */
   failed(error: Error): void;
@@ -236,6 +238,7 @@ export class CoreRunner {
     try {
       this.#perform(this.core.takeEffects());
       this.#updateQuiescence();
+      if (this.core.diskLedger.isCheckDue) this.#outputs.measureSpace();
     } catch (error) {
       this.fail(error);
     }

@@ -38,7 +38,7 @@ import {
   TOPOLOGY_NAME,
 } from '../meta/index.ts';
 import { type FileRepair, type LevelStoreOptions, type NodeStore, openLevelStore } from '../store/index.ts';
-import { type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../wal/index.ts';
+import { makeRoomToStart, type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
 
 /**
@@ -51,6 +51,7 @@ type StoreCallbacks = Required<
 type WalCallbacks = Pick<OpenWalOptions, 'listener' | 'schedule'>;
 
 const STORE_DIRECTORY = 'store';
+const WAL_DIRECTORY = 'wal';
 const QUARANTINE_PREFIX = 'store.damaged-';
 const ALL_ROWS = { from: NO_BYTES, to: Uint8Array.of(255) };
 
@@ -108,6 +109,7 @@ export class NodeDirectory {
     const memory = this.#options.hooks?.memory;
     if (memory === undefined) {
       makeDataDirectory(resolve(dataDirectory));
+      makeRoomToStart(new NodeDisk(dataDirectory), WAL_DIRECTORY);
       this.#lock = await lockDirectory(resolve(dataDirectory));
     }
     const disk = memory?.disk ?? new NodeDisk(dataDirectory);
@@ -141,6 +143,8 @@ export class NodeDirectory {
         path: STORE_DIRECTORY,
         repairsDamage: true,
         diskSpace: () => ({ freeBytes: disk.freeBytesSync(), reserveBytes: diskReserveBytes }),
+        onHolding: (isHolding) =>
+          isHolding ? this.#log.warn('store_waits_for_space') : this.#log.info('store_caught_up'),
         onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
         // Below this protocol, `inlinesValues` removes all pointers.
         mergesHeads: protocolMax === VALUE_LOG_PROTOCOL && this.format.version >= RENEWAL_FORMAT,
@@ -211,7 +215,7 @@ export class NodeDirectory {
     const preallocateBytes = isCopyOnWrite ? 0 : WAL_DEFAULTS.preallocateBytes;
     const opened = openWal({
       disk: this.disk,
-      directory: 'wal',
+      directory: WAL_DIRECTORY,
       onLogEnd: (lastLsn) => this.format.recordLogEnd(lastLsn),
       ...callbacks,
       options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes, preallocateBytes },

@@ -29,6 +29,9 @@ export interface StoreWrite {
   readonly isRenewal?: boolean;
 }
 
+/** Batches that are written together, in order. */
+export type Batches = readonly (readonly StoreWrite[])[];
+
 /** A row returned by the store. Its buffers may be shared with the store and must not be modified. */
 export interface StoreRow {
   readonly key: Uint8Array;
@@ -145,7 +148,7 @@ export interface Store {
    * caller must not write to that range in the meantime.
    */
   clear(from: Uint8Array, to: Uint8Array, done: Callback): void;
-  /** Makes all finished writes durable. */
+  /** Makes all finished writes durable. On a full disk, it may wait until there is space. */
   sync(done: Callback): void;
   close(done: Callback): void;
 }

@@ -13,26 +13,18 @@
  * segments are dropped, flushes that cache.
  * INVARIANT: after the first failed write, no later write is attempted, so that no gap can arise. Reads
  * continue to work.
- * INVARIANT: LevelDB never has an open snapshot, because its compactions can then put an old version of a key
- * above a newer one (version-order.ts). Its gets and iterators take snapshots too, so `WriteOnlyLevel` leaves
- * them out.
  */
 import { performance } from 'node:perf_hooks';
+import { setTimeout as delay } from 'node:timers/promises';
 import { type Callback, DiskError } from '../../common/disk/disk.ts';
-import {
-  isCorruption,
-  type LevelDatabase,
-  type LevelStats,
-  openLevel,
-  readStats,
-  toDiskError,
-} from '../../common/disk/leveldb.ts';
+import { type LevelStats, toDiskError } from '../../common/disk/leveldb.ts';
 import { assert } from '../../common/errors.ts';
 import { Fifo } from '../../common/fifo.ts';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { manifestName, StoreDamage, StoreFiles } from '../../common/tables/index.ts';
 import {
   assertOutside,
+  type Batches,
   type Page,
   type PageRange,
   type RowRange,
@@ -44,15 +36,13 @@ import {
   type ViewScope,
 } from './contract.ts';
 import { type InspectionResult, inspectStore } from './inspection.ts';
+import { asDamage, bytesOfBatches, LevelWriter } from './level-writer.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
 import { Collector, openValueLog, type ValueHost, WritePause, withoutFileRows } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View, ViewStats } from './views.ts';
-
-/** The subset of LevelDB's methods that take no snapshot. */
-type WriteOnlyLevel = Pick<LevelDatabase, 'batch' | 'close' | 'compactRange' | 'getProperty' | 'location'>;
 
 /**
  * Statistics of the store's write batches, timed from the call to LevelDB until its callback. LevelDB delays
@@ -148,6 +138,7 @@ const openDirectories = new Set<string>();
  * The opened store holds a prefix of all batches ever written, including everything before the last completed
  * `sync` or `close`. This also holds after SIGKILL; writes that exist only in LevelDB's log are dropped.
  * Opening verifies every block of every table, and repairs misordered key versions left by an earlier build.
+ * An intact store opens on a full disk too.
  * Rejects with a DiskError: ELOCKED, EIO if the store is damaged, ENOSPC or EOTHER.
  */
 export async function openLevelStore(
@@ -158,7 +149,7 @@ export async function openLevelStore(
   if (openDirectories.has(directory)) throw new DiskError('ELOCKED', `${directory} is already open`);
   openDirectories.add(directory);
   let reader: StoreReader | undefined;
-  let database: WriteOnlyLevel | undefined;
+  let writer: LevelWriter | undefined;
   try {
     const files = new StoreFiles(directory);
     const start = performance.now();
@@ -169,26 +160,18 @@ export async function openLevelStore(
     const { inspected, repair } = await repairVersionOrder(files, inspection, settings);
     const checked = { tables: list.tables.length, ms, fileRepairs, lost, repair };
     reader = new StoreReader(files, inspected, settings);
-    await reader.tables.pinAll();
-    database = await openLevel(directory, { ...settings, cacheBytes: 0 });
-    await reader.start();
-    const store = new LevelStore(database, reader, settings, checked);
+    writer = new LevelWriter(directory, reader, settings);
+    await writer.catchUp();
+    reader.start();
+    const store = new LevelStore(writer, reader, settings, checked);
     await store.openValueLog(inspection.valueDamage);
     return store;
   } catch (error) {
     openDirectories.delete(directory);
-    await database?.close();
+    await writer?.close();
     await reader?.close(false);
     throw asDamage(error);
   }
-}
-
-/**
- * Converts a LevelDB corruption error to StoreDamage, with an empty file name because LevelDB does not
- * identify the file. Other errors are returned unchanged.
- */
-function asDamage(error: unknown): unknown {
-  return isCorruption(error) ? new StoreDamage('', toDiskError(error, 'LevelDB').message, error) : error;
 }
 
 /** Returns LevelDB's log files by their numbers, which only grow while a database is open. */
@@ -216,14 +199,14 @@ export interface StartupCheck extends Pick<InspectionResult, 'fileRepairs' | 'lo
 
 /** The `Store` interface that the core uses, plus the members that the rest of the node needs. */
 export type NodeStore = Store &
-  Pick<LevelStore, 'checked' | 'clearing' | 'forgetLost' | 'page' | 'sizeOf' | 'stats'>;
+  Pick<LevelStore, 'checked' | 'clearing' | 'forgetLost' | 'heldBytes' | 'page' | 'sizeOf' | 'stats'>;
 
 /**
  * A `Store` on LevelDB, created by `openLevelStore`. Buffers passed to `write` must not be modified until its
  * callback has run. Callbacks are never invoked synchronously.
  */
 export class LevelStore implements Store {
-  readonly #database: WriteOnlyLevel;
+  readonly #writer: LevelWriter;
   readonly #reader: StoreReader;
   readonly #options: LevelStoreOptions;
   /** The writes and barriers that have not started, in call order. */
@@ -254,14 +237,9 @@ export class LevelStore implements Store {
   readonly #valueHost: ValueHost;
   readonly #collector: Collector;
 
-  /** Takes ownership of an open LevelDB database. Called only by `openLevelStore`. */
-  constructor(
-    database: WriteOnlyLevel,
-    reader: StoreReader,
-    options: LevelStoreOptions,
-    checked: StartupCheck,
-  ) {
-    this.#database = database;
+  /** Takes ownership of the writer and the reader. Called only by `openLevelStore`. */
+  constructor(writer: LevelWriter, reader: StoreReader, options: LevelStoreOptions, checked: StartupCheck) {
+    this.#writer = writer;
     this.#reader = reader;
     this.#options = options;
     this.checked = checked;
@@ -303,6 +281,7 @@ export class LevelStore implements Store {
     if (!this.#isWritable()) return;
     const reader = this.#reader;
     try {
+      if (this.#writer.isBehind) await this.#runExclusively(() => this.#catchUp());
       if (await this.#collector.step()) reader.views.enforceCaps();
     } catch (error) {
       reader.fail(error);
@@ -429,11 +408,11 @@ export class LevelStore implements Store {
     let isCaughtUp = false;
     try {
       await this.#collector.idle;
-      await this.#database.close();
+      await this.#writer.close();
       await this.#reader.refresh();
       isCaughtUp = true;
     } finally {
-      openDirectories.delete(this.#database.location);
+      openDirectories.delete(this.#writer.directory);
       await this.#reader.close(isCaughtUp);
     }
   }
@@ -449,7 +428,12 @@ export class LevelStore implements Store {
       valueLogFiles: set.byNumber.size,
       mayHaveHeads: this.#collector.mayHaveHeads,
     };
-    return { ...readStats(this.#database), ...stats, ...views, ...valueLog, queuedBytes: this.#queuedBytes };
+    return { ...this.#writer.stats(), ...stats, ...views, ...valueLog, queuedBytes: this.#queuedBytes };
+  }
+
+  /** The bytes of finished batches that are only in memory, because the disk has been full. */
+  get heldBytes(): number {
+    return this.#writer.heldBytes;
   }
 
   /** Returns the number of key ranges that are being deleted or are waiting to be deleted. */
@@ -475,8 +459,7 @@ export class LevelStore implements Store {
       queueMicrotask(() => done(closedError()));
       return;
     }
-    let bytes = 0;
-    for (const { key, value } of batch) bytes += key.length + (value === null ? 0 : value.length);
+    const bytes = bytesOfBatches([batch]);
     this.#queuedBytes += bytes;
     this.#enqueue({ batch, bytes, done, mayPause });
   }
@@ -529,7 +512,10 @@ export class LevelStore implements Store {
     const appendedBefore = values.writtenBytes;
     const written =
       this.#failure === null
-        ? this.#writeBatches(group.map(({ batch }) => batch))
+        ? this.#writeBatches(
+            group.map(({ batch }) => batch),
+            bytes,
+          )
         : Promise.reject(this.#failure);
     settle(written, 'write', (error) => {
       if (error === null) this.#batchTimes.add(bytes, performance.now() - startedAt);
@@ -547,28 +533,48 @@ export class LevelStore implements Store {
     });
   }
 
-  /** Writes batches atomically, with their large values in the value log. */
-  #writeBatches(batches: readonly (readonly StoreWrite[])[]): Promise<void> {
-    const { getStored } = this.#valueHost;
-    return this.#reader.values.write(batches, { getStored, store: (rows) => this.#writeToLevel(rows) });
+  /** Writes batches atomically, with their large values in the value log. On a full disk, holds them in memory. */
+  async #writeBatches(batches: Batches, bytes = bytesOfBatches(batches)): Promise<void> {
+    const [reader, writer] = [this.#reader, this.#writer];
+    const { heldBytesMax, writeBufferBytes } = this.#options;
+    if (writer.isBehind)
+      await this.#retryUntil(
+        () => writer.heldBytes <= heldBytesMax,
+        () => this.#catchUp(),
+      );
+    const isDiskFull = !writer.mayWrite(bytes);
+    if (!isDiskFull && reader.recent.bytes > UNCHECKED_BUFFERS_MAX * writeBufferBytes) await reader.refresh();
+    await reader.values.write(batches, {
+      getStored: this.#valueHost.getStored,
+      isDiskFull,
+      store: async (rows) => (isDiskFull ? writer.hold(rows) : writer.write(rows)),
+    });
   }
 
-  /**
-   * Writes the batches as one LevelDB batch, without fsync. It uses a chained batch, which needs a third less
-   * CPU per row than an array of operations.
-   */
-  async #writeToLevel(batches: readonly (readonly StoreWrite[])[]): Promise<void> {
-    const { recent } = this.#reader;
-    if (recent.bytes > UNCHECKED_BUFFERS_MAX * this.#options.writeBufferBytes) await this.#reader.refresh();
-    const chained = this.#database.batch();
-    for (const batch of batches) {
-      for (const { key, value } of batch) {
-        if (value === null) chained.del(key);
-        else chained.put(key, value);
-      }
+  /** Lets LevelDB catch up with the held batches. No other write may be running. */
+  async #catchUp(): Promise<void> {
+    if (this.#failure !== null) throw this.#failure;
+    if (this.#closing) return;
+    // Views may be keeping the space that is missing.
+    this.#reader.views.enforceCaps();
+    await this.#writer.catchUp().catch((error: unknown) => {
+      this.#failure = toDiskError(asDamage(error), 'write');
+      this.#reader.fail(this.#failure);
+    });
+  }
+
+  /** Resolves once LevelDB has all finished writes, and room to flush them. */
+  async #waitForRoom(): Promise<void> {
+    const hasRoom = (): boolean => this.#writer.mayWrite(0);
+    if (!hasRoom()) await this.#retryUntil(hasRoom, () => this.#runExclusively(() => this.#catchUp()));
+  }
+
+  /** Calls `catchUp`, with pauses, until the disk has had enough room. Rejects with ENOSPC if the store is closed before. */
+  async #retryUntil(isDone: () => boolean, catchUp: () => Promise<void>): Promise<void> {
+    for (await catchUp(); !isDone(); await catchUp()) {
+      if (this.#closing) throw new DiskError('ENOSPC', 'the store was closed while the disk was full');
+      await delay(this.#options.refreshMs);
     }
-    await chained.write().catch((error: unknown) => this.#reader.fail(asDamage(error)));
-    for (const batch of batches) recent.add(batch);
   }
 
   /**
@@ -596,15 +602,19 @@ export class LevelStore implements Store {
     return new RangeRemoval(this.#options, {
       isClosing: () => this.#closing,
       isDeferred: () => performance.now() < deferredUntil && this.#options.shouldDeferClear?.() === true,
-      level0Files: () => readStats(this.#database).level0Files,
+      level0Files: () => this.#writer.stats().level0Files,
       sizeOf: (from, to) => this.#tableBytesOf(from, to),
       keys: async (from, to, rowsMax) =>
         (await this.#valueHost.pageStored({ from, to, rowsMax, bytesMax: SLICE_BYTES })).rows.map(
           ({ key }) => key,
         ),
-      remove: (keys) => this.#runQueued('step', () => this.#remove(keys)),
+      remove: async (keys) => {
+        await this.#waitForRoom();
+        await this.#runQueued('step', () => this.#remove(keys));
+      },
       compact: async (from, to) => {
-        await this.#runQueued('step', () => this.#database.compactRange(from, to));
+        await this.#waitForRoom();
+        await this.#runQueued('step', () => this.#writer.compactRange(from, to));
         await this.#reader.refresh();
       },
     }).run(range.from, range.to);
@@ -650,6 +660,8 @@ export class LevelStore implements Store {
    */
   async #flush(): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
+    // The check is repeated so that no batch can be held between it and the reading of `sequence`.
+    while (!this.#writer.mayWrite(0)) await this.#waitForRoom();
     const { recent } = this.#reader;
     const { sequence } = recent;
     recent.endSlab();
@@ -678,7 +690,7 @@ export class LevelStore implements Store {
    */
   async #compactLogs(): Promise<number[]> {
     const before = listLogs(this.#options);
-    await this.#database.compactRange(KEY_ABOVE_ALL, KEY_ABOVE_ALL);
+    await this.#writer.compactRange(KEY_ABOVE_ALL, KEY_ABOVE_ALL);
     const after = listLogs(this.#options);
     if (after.size === 0) throw new DiskError('EIO', 'the log file of the store is missing');
     return [...before.keys()].filter((number) => after.has(number));

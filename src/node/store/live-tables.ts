@@ -93,6 +93,8 @@ export class LiveTables {
   refresh(): Promise<void> {
     return this.#serialize(async () => {
       if (this.#failure !== null) throw this.#failure;
+      // On a full disk, LevelDB may not be open yet.
+      if (this.#manifest === null) return;
       await this.#refresh().catch((error: unknown) => {
         // After an I/O error, fail all later refreshes too. A retry might see only tables that were compacted
         // from the damaged data, and a retried fsync proves nothing.
@@ -133,6 +135,7 @@ export class LiveTables {
    */
   checkLists(): Promise<void> {
     return this.#serialize(async () => {
+      if (this.#manifest === null) return;
       const { manifest, end } = this.#newest;
       const expect = async (name: string, isIntact: (bytes: Buffer) => boolean): Promise<void> => {
         if (!isIntact(await this.#files.read(name)))

@@ -29,6 +29,8 @@ export const LEVEL_STORE_DEFAULTS = {
   openFilesMax: 512,
   /** Queued batches are merged into one up to this size. */
   mergeBytesMax: 1024 * 1024,
+  /** The bytes of batches that may wait in memory for disk space. This covers a replay of the WAL since a checkpoint. */
+  heldBytesMax: 128 * 1024 * 1024,
   /**
    * The number of rows that a range deletion (`Store.clear`) deletes per batch, and the pause after each
    * batch. Together they limit it to 100,000 rows per second.
@@ -98,9 +100,11 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
   readonly shouldDeferClear?: () => boolean;
   /**
    * Returns the free disk space, and the amount of free space below which the node refuses writes. The store
-   * uses them to limit the size of the obsolete tables that open views keep on disk.
+   * uses them to limit the size of the obsolete tables that open views keep on disk, and to avoid filling the disk.
    */
   readonly diskSpace?: () => { readonly freeBytes: number; readonly reserveBytes: number };
+  /** Called when the store begins to hold its writes in memory because the disk is full, and when it has written them. */
+  readonly onHolding?: (isHolding: boolean) => void;
   /**
    * Called before the one-time scan for old key versions that shadow newer ones, which a store written by an
    * earlier build can have (version-order.ts). `bytes` is the size of the tables that the scan will read.
@@ -111,4 +115,9 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
    * Reopening the store repairs the damage.
    */
   readonly onDamage?: (damage: StoreDamage) => void;
+}
+
+/** Returns the free disk space below which the store writes nothing. It is little more than a flush of the memtable needs. */
+export function flushRoomBytes({ writeBufferBytes }: LevelStoreOptions, reserveBytes: number): number {
+  return Math.min(reserveBytes / 8, 1.25 * writeBufferBytes);
 }

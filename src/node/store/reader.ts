@@ -56,11 +56,8 @@ export class StoreReader {
     this.views = new OpenViews(options, () => this.state());
   }
 
-  /**
-   * Starts following LevelDB's tables and verifying files in the background. Call it after LevelDB is open.
-   */
-  async start(): Promise<void> {
-    await this.tables.start();
+  /** Starts following LevelDB's tables and verifying files in the background. */
+  start(): void {
     void this.repeat(
       () => this.#refreshPauseMs(),
       () => this.refresh(),

@@ -2,4 +2,5 @@
 export * from './contract.ts';
 export { type DumpLine, dumpWal } from './dump.ts';
 export { tryReadFile } from './recovery.ts';
+export { makeRoomToStart } from './start-room.ts';
 export { type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from './wal.ts';

@@ -419,7 +419,8 @@ export function recover(
   };
 }
 
-function segmentFileBytes(disk: Disk, directory: string, number: number): number {
+/** Returns the size of a segment's file, or 0 if it is missing. */
+export function segmentFileBytes(disk: Disk, directory: string, number: number): number {
   const path = `${directory}/${segmentName(number)}`;
   if (!disk.existsSync(path)) return 0;
   const file = disk.openSync(path, false);

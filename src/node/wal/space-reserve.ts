@@ -69,9 +69,9 @@ export class SpaceReserve {
     return true;
   }
 
-  /** Checks whether `bytes` can be written without using the space that belongs to the reserve. */
+  /** Checks whether `bytes` can be written without using the space of a deleted reserve. */
   hasSpaceFor(bytes: number): boolean {
-    return this.#isComplete || this.#disk.freeBytesSync() >= bytes + this.#reserveBytes;
+    return this.isPresent || this.#disk.freeBytesSync() >= bytes + this.#reserveBytes;
   }
 
   /**
@@ -138,8 +138,12 @@ export class SpaceReserve {
    */
   allocateInitial(tailBytes = 0): boolean {
     if (this.#isComplete) return true;
-    if (!this.hasEnoughSpace()) return false;
+    const hasEnoughSpace = this.hasEnoughSpace();
     const bytes = Math.min(CHUNK_BYTES + tailBytes, this.#reserveBytes);
+    // Even a full disk gets the first part if that fits. Without any reserve, a new epoch's first entry could not be written.
+    const isPartWanted =
+      !this.isPresent && bytes < this.#reserveBytes && this.#disk.freeBytesSync() >= bytes + CHUNK_BYTES;
+    if (!hasEnoughSpace && !isPartWanted) return false;
     try {
       this.#disk.replaceSync(this.#path, randomBytes(bytes));
     } catch (error) {
@@ -149,7 +153,7 @@ export class SpaceReserve {
     this.#isComplete = bytes === this.#reserveBytes;
     this.#hasWrongSize = !this.#isComplete;
     this.#partialBytes = bytes;
-    return true;
+    return hasEnoughSpace;
   }
 
   /**

@@ -2,7 +2,7 @@
  * Opens a node's write-ahead log (WAL): runs recovery, then creates the writer from the recovered state. See
  * docs/internals/log.md. The files of this module are:
  * - byte formats: `record`, `segment`, `manifest`, `payloads`
- * - recovery: `replay`, `tail`, `recovery`
+ * - recovery: `replay`, `tail`, `recovery`, `start-room`
  * - the open log: `segment-files`, `space-reserve`, `reader`, `rewrites`, `summary-writer`, `slab-pool`,
  *   `group`, `writer`
  * - shared by recovery and the open log: `wal-index`, `summary`

@@ -6,7 +6,7 @@ import type { RingkeepError } from '../../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
-import type { StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
+import type { DiskLedger, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
 import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
@@ -101,6 +101,8 @@ export interface Host {
   readonly transfers: TransferBudget;
   /** Tracks whether the disk has enough free space for incoming replica transfers. */
   readonly diskHeadroom: DiskHeadroom;
+  /** Counts what accepted writes will still put on the disk. */
+  readonly diskLedger: DiskLedger;
   /** Tracks the WAL data that is retained for replicas to which this node sends a snapshot. */
   readonly walHolds: WalHolds;
   /**

@@ -226,7 +226,7 @@ export class Follower {
    * log afterwards.
    */
   #appendEntries(append: Append): number {
-    const { log, machine } = this.#replica;
+    const { log, machine, host } = this.#replica;
     let index = append.prevIndex;
     let appendedBytes = 0;
     for (const bytes of append.entries) {
@@ -255,6 +255,7 @@ export class Follower {
       // Decode before appending, so that an entry that this build cannot decode never enters the log.
       const entry = decodeEntry(bytes);
       log.append(head.epoch, bytes, entry);
+      host.diskLedger.onAppended(log.partition, entry, bytes.length);
       machine.prefetch(entry);
       appendedBytes += bytes.length;
     }
@@ -264,7 +265,7 @@ export class Follower {
 
   get #rejectsWrites(): boolean {
     const { host, hasTransferHeadroom } = this.#replica;
-    return host.diskFull || host.applyBehind || !hasTransferHeadroom;
+    return host.diskFull || host.applyBehind || !hasTransferHeadroom || !host.diskLedger.admitsEntry();
   }
 
   /**

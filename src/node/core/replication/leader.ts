@@ -212,7 +212,8 @@ export class Leader {
       checksExpiry,
       removesExpiryRows,
     };
-    replica.log.append(epoch, encodeEntry(entry), entry);
+    const { bytes } = replica.log.append(epoch, encodeEntry(entry), entry);
+    this.#host.diskLedger.onAppended(replica.partition, entry, bytes.length);
     this.writeGate?.onAppended(command, index);
     this.lockGate?.onAppended(command, index);
     replica.machine.prefetch(entry);

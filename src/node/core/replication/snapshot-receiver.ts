@@ -162,6 +162,7 @@ export class SnapshotReceiver {
     const bytes = rowBytes(chunk.keys, chunk.values);
     this.#replica.snapshotBytes! += bytes;
     this.#host.transfers.receivedBytes += bytes;
+    this.#host.diskLedger.add(bytes);
     this.#releaseReservation(bytes);
     const batch: StoreWrite[] = chunk.keys.map((key, i) => ({
       key: absoluteKey(this.#replica.partition, this.#generation, key),

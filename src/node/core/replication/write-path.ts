@@ -255,12 +255,15 @@ export class WritePath {
   }
 
   /** Returns true if the leader can append entries for this write now. Otherwise rejects the write. */
-  #checkCapacity({ handle, id }: Proposal): boolean {
+  #checkCapacity({ handle, id, command }: Proposal): boolean {
     if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
     else if (this.#archiver.isNearlyFull(id.client, this.#undecided.size)) this.#refuseTableFull(handle);
     else if (this.#host.diskFull) this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
     else if (this.#host.overloaded) {
       const text = 'too many writes are waiting to be applied; retry later';
+      this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
+    } else if (!this.#host.diskLedger.admitsWrite(command)) {
+      const text = "the leader's disk is nearly full, and earlier writes may need the rest; retry later";
       this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
     } else if (!this.#leader.hasQuorumContact())
       this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);

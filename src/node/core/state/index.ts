@@ -17,6 +17,7 @@ export { canBeSalted } from './apply-salts.ts';
 export { endsLock, footprintOfPrepare } from './apply-transactions.ts';
 export { readClientId } from './client-ids.ts';
 export { type DedupLimits, DedupTable, dedupLimits, requestCount } from './dedup-table.ts';
+export { DiskLedger } from './disk-ledger.ts';
 export {
   type Ack,
   type Command,

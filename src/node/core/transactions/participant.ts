@@ -138,7 +138,7 @@ export class Participant {
     if (!leader.hasQuorumContact()) return 'NO_QUORUM';
     const isFull =
       this.#control.locks.bytes >= PARTITION_LOCK_BYTES_MAX || usage.lockBytes >= NODE_LOCK_BYTES_MAX;
-    return isFull || host.overloaded ? 'OVERLOADED' : null;
+    return isFull || host.overloaded || !host.diskLedger.admitsWrite(command) ? 'OVERLOADED' : null;
   }
 
   #wait(id: string, part: Part, { blocker, conflict }: Obstacle, deadline: number): void {

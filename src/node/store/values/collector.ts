@@ -7,7 +7,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fromLatin1 } from '../../../common/bytes.ts';
-import type { LevelStoreOptions } from '../options.ts';
+import { flushRoomBytes, type LevelStoreOptions } from '../options.ts';
 import { applyHead, decodePointer, fileRow, type Pointer } from './format.ts';
 import { HeadMerger } from './heads.ts';
 import type { ValueHost } from './host.ts';
@@ -185,15 +185,14 @@ export class Collector {
     return this.#options.diskSpace?.() ?? { freeBytes: Number.POSITIVE_INFINITY, reserveBytes: 0 };
   }
 
-  /** Returns whether this many bytes can be rewritten safely. A write that finds the disk full would stop the node. */
+  /** Returns whether this many bytes can be rewritten safely. */
   #hasRoomFor(bytes: number): boolean {
     const { freeBytes, reserveBytes } = this.#diskSpace();
-    const { valueFileBytesMax, writeBufferBytes } = this.#options;
     // Using the reserve would abort the snapshot, which may be what frees the disk.
     if (this.#host.hasSnapshot()) return freeBytes - bytes > reserveBytes;
     // Deleting a file without live values needs little more than a flush of the memtable.
-    const marginBytes = bytes === 0 ? 1.25 * writeBufferBytes : 2 * valueFileBytesMax;
-    return freeBytes - bytes > Math.min(reserveBytes / 2, marginBytes);
+    if (bytes === 0) return freeBytes > flushRoomBytes(this.#options, reserveBytes);
+    return freeBytes - bytes > Math.min(reserveBytes / 2, 2 * this.#options.valueFileBytesMax);
   }
 
   /** Rewrites the live values of the emptiest files, and resolves with those files. */

@@ -7,7 +7,7 @@ import { toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { StoreDamage, type StoreFiles } from '../../../common/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
-import type { RowRange, StoreRow, StoreWrite } from '../contract.ts';
+import type { Batches, RowRange, StoreRow, StoreWrite } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
 import {
   fileRow,
@@ -27,10 +27,10 @@ const FILE_FRACTION = 1 / 64;
 /** Records are encoded into a reused buffer of this size, which holds a merged batch of the store. */
 const BUFFER_BYTES = 2 * 1024 * 1024;
 
-type Batches = readonly (readonly StoreWrite[])[];
-
 /** What a write of the value log needs from the store below it. */
 export interface WriteTarget extends Pick<ValueHost, 'getStored'> {
+  /** True if large values should stay in their batches, because the disk has no room to append them. */
+  readonly isDiskFull: boolean;
   /** Writes batches atomically. */
   store(batches: Batches): Promise<void>;
 }
@@ -135,11 +135,10 @@ export class ValueLog {
       if (!this.#takes(write)) continue;
       const mayRenew = isRenewal && this.#options.mayStoreHeads?.() === true;
       const pointer = mayRenew ? await renewedPointer(write, this.set, target) : null;
-      if (pointer === null) taken.set(at, write);
-      else {
+      if (pointer !== null) {
         separated[at] = { key: write.key, value: pointer };
         renewed.add(at);
-      }
+      } else if (!target.isDiskFull || pointedBytes(write.value) >= 0) taken.set(at, write);
     }
     if (taken.size > 0) await this.#append(taken, separated);
     await target.store([separated]);

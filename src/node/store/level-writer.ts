@@ -1,0 +1,143 @@
+/**
+ * Passes the store's batches to LevelDB, and holds them in memory while the disk has no room for them. A LevelDB that has
+ * met a full disk fails every later write, and even opening it needs space. Reads never go through LevelDB, so they
+ * continue meanwhile (docs/internals/store.md, "A full disk").
+ * INVARIANT: LevelDB gets every batch, unchanged and in order, so its sequence numbers match those of the recent rows.
+ * INVARIANT: LevelDB never has an open snapshot, because its compactions can then put an old version of a key
+ * above a newer one (version-order.ts). Its gets and iterators take snapshots too, so `WriteOnlyLevel` leaves
+ * them out.
+ */
+import {
+  isCorruption,
+  type LevelDatabase,
+  type LevelStats,
+  openLevel,
+  parseStats,
+  readStats,
+  toDiskError,
+} from '../../common/disk/leveldb.ts';
+import { assert } from '../../common/errors.ts';
+import { Fifo } from '../../common/fifo.ts';
+import { StoreDamage } from '../../common/tables/index.ts';
+import type { Batches } from './contract.ts';
+import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
+import type { StoreReader } from './reader.ts';
+
+/** The subset of LevelDB's methods that take no snapshot. */
+type WriteOnlyLevel = Pick<LevelDatabase, 'batch' | 'close' | 'compactRange' | 'getProperty'>;
+
+/**
+ * Converts a LevelDB corruption error to StoreDamage, with an empty file name because LevelDB does not
+ * identify the file. Other errors are returned unchanged.
+ */
+export function asDamage(error: unknown): unknown {
+  return isCorruption(error) ? new StoreDamage('', toDiskError(error, 'LevelDB').message, error) : error;
+}
+
+/** Returns the bytes of the keys and values of batches. */
+export function bytesOfBatches(batches: Batches): number {
+  let bytes = 0;
+  for (const batch of batches) for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0);
+  return bytes;
+}
+
+/** Owns a store's LevelDB. Only one call of `write`, `hold` or `catchUp` may run at a time, and none after one has failed. */
+export class LevelWriter {
+  readonly directory: string;
+  /** The bytes of the batches that are only in memory. */
+  heldBytes = 0;
+  readonly #reader: StoreReader;
+  readonly #options: LevelStoreOptions;
+  /** Null until the disk has had room to open it. */
+  #database: WriteOnlyLevel | null = null;
+  readonly #held = new Fifo<Batches>();
+
+  constructor(directory: string, reader: StoreReader, options: LevelStoreOptions) {
+    this.directory = directory;
+    this.#reader = reader;
+    this.#options = options;
+  }
+
+  /** True while LevelDB is not open, or lacks batches. */
+  get isBehind(): boolean {
+    return this.#database === null || this.#held.first !== undefined;
+  }
+
+  /** Returns whether this many bytes may be written now. With 0, returns whether LevelDB may flush or compact. */
+  mayWrite(bytes: number): boolean {
+    return !this.isBehind && this.#hasRoomFor(bytes);
+  }
+
+  #hasRoomFor(bytes: number): boolean {
+    const space = this.#options.diskSpace?.();
+    return (
+      space === undefined || space.freeBytes - bytes >= flushRoomBytes(this.#options, space.reserveBytes)
+    );
+  }
+
+  /** Writes the batches as one LevelDB batch, without fsync, and makes them readable. LevelDB must not be behind. */
+  async write(batches: Batches): Promise<void> {
+    await this.#writeToLevel(batches);
+    for (const batch of batches) this.#reader.recent.add(batch);
+  }
+
+  /** Makes the batches readable, and leaves it to `catchUp` to write them. */
+  hold(batches: Batches): void {
+    if (this.#held.first === undefined) this.#options.onHolding?.(true);
+    this.#held.push(batches);
+    this.heldBytes += bytesOfBatches(batches);
+    for (const batch of batches) this.#reader.recent.add(batch);
+  }
+
+  /** Opens LevelDB and writes the held batches, as far as the disk has room. */
+  async catchUp(): Promise<void> {
+    if (this.#database === null) {
+      if (!this.#hasRoomFor(0)) return;
+      await this.#reader.tables.pinAll();
+      this.#database = await openLevel(this.directory, { ...this.#options, cacheBytes: 0 });
+      await this.#reader.tables.start();
+    }
+    for (let batches = this.#held.first; batches !== undefined; batches = this.#held.first) {
+      const bytes = bytesOfBatches(batches);
+      if (!this.#hasRoomFor(bytes)) return;
+      await this.#writeToLevel(batches);
+      this.#held.shift();
+      this.heldBytes -= bytes;
+      if (this.#held.first === undefined) this.#options.onHolding?.(false);
+    }
+  }
+
+  /** Uses a chained batch, which needs a third less CPU per row than an array of operations. */
+  async #writeToLevel(batches: Batches): Promise<void> {
+    const chained = this.#open.batch();
+    for (const batch of batches) {
+      for (const { key, value } of batch) {
+        if (value === null) chained.del(key);
+        else chained.put(key, value);
+      }
+    }
+    await chained.write().catch((error: unknown) => this.#reader.fail(asDamage(error)));
+  }
+
+  get #open(): WriteOnlyLevel {
+    assert(this.#database !== null, 'LevelDB is open');
+    return this.#database;
+  }
+
+  /** Flushes the memtable, and compacts a key range. Call it only after `mayWrite` has returned true. */
+  compactRange(from: Uint8Array, to: Uint8Array): Promise<void> {
+    return this.#open.compactRange(from, to);
+  }
+
+  /** Returns LevelDB's statistics. Until it is open, they only have the size of its tables. */
+  stats(): LevelStats {
+    if (this.#database !== null) return readStats(this.#database);
+    const tableBytes = this.#reader.tables.set.list.tables.reduce((sum, { bytes }) => sum + bytes, 0);
+    return { ...parseStats(''), tableBytes };
+  }
+
+  /** Closes LevelDB. Held batches are lost, as in a crash. */
+  async close(): Promise<void> {
+    await this.#database?.close();
+  }
+}

@@ -1,0 +1,224 @@
+/** No kind of write takes a slow disk past its reserve, and nodes and `ringkeep up` start on a disk without a free byte. */
+import { randomBytes } from 'node:crypto';
+import { statfsSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, onTestFinished } from 'vitest';
+import { missingTmpfsDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
+import { TamperedCalls } from '../../lab/chaos/os/system-calls.ts';
+import { missingTracing } from '../../lab/chaos/os/tools.ts';
+import { connect } from '../../src/client/index.ts';
+import { DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
+import { temporaryDirectory } from '../contract/callbacks.ts';
+import { faultTest } from '../support/faults.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+
+const MIB = 1024 * 1024;
+const PARTITIONS = 6;
+const VALUE = randomBytes(MIB);
+const WRITERS = 32;
+const STORED_KEYS = Array.from({ length: 64 }, (_, at) => `stored:${String(at).padStart(2, '0')}`);
+
+const open: TmpfsDisk[] = [];
+// Before the cluster is stopped: its directory is removed then.
+afterEach(async () => {
+  for (const disk of open.splice(0)) await disk.close();
+});
+
+cleanUpAfterEach();
+
+async function mount(path: string, bytes: number): Promise<TmpfsDisk> {
+  open.push(await TmpfsDisk.mount(path, bytes));
+  return open.at(-1)!;
+}
+
+function freeBytesOf({ path }: TmpfsDisk): number {
+  const { bavail, bsize } = statfsSync(path);
+  return bavail * bsize;
+}
+
+function connectTo(url: string) {
+  const client = connect(url, { requestTimeoutMs: 60_000 });
+  onTestFinished(() => client.destroy());
+  return { client, values: client.keyspace<Uint8Array>('values', { codec: 'bytes' }) };
+}
+
+type Client = ReturnType<typeof connectTo>;
+
+async function store(db: Client): Promise<void> {
+  for (const key of STORED_KEYS) await db.values.put(key, VALUE);
+}
+
+async function expectStored(db: Client): Promise<void> {
+  for (const key of STORED_KEYS) expect(VALUE.equals((await db.values.get(key))!), key).toBe(true);
+  const scanned: unknown[] = [];
+  for await (const { key, value } of db.values.scan('stored:')) if (VALUE.equals(value)) scanned.push(key);
+  expect(scanned.sort()).toEqual(STORED_KEYS);
+}
+
+async function whenWritable(db: Client): Promise<void> {
+  await eventually('writes to all partitions', (say) =>
+    Promise.all(STORED_KEYS.map((key) => db.values.put(`small ${key}`, Buffer.of(1)))).then(
+      () => true,
+      (error: Error) => say(error.message),
+    ),
+  );
+}
+
+async function startOnDisks(
+  nodes: number,
+  bytes: (at: number) => number,
+  flags: readonly string[] = [],
+): Promise<{ cluster: ProcessCluster; disks: TmpfsDisk[]; db: Client }> {
+  const shape = { nodes, replicationFactor: nodes, partitions: PARTITIONS };
+  const cluster = await prepareCluster({ ...shape, nodeFlags: flags, routerFlags: flags });
+  const disks: TmpfsDisk[] = [];
+  for (const [at, { data }] of cluster.nodes.entries()) disks.push(await mount(data, bytes(at)));
+  await cluster.start();
+  await cluster.whenHealthy();
+  return { cluster, disks, db: connectTo(cluster.url) };
+}
+
+/** Makes the fsyncs of a process slow while `work` runs. Resolves with the least free space that its disk had. */
+async function leastFreeBytes(pid: number, disk: TmpfsDisk, work: () => Promise<void>): Promise<number> {
+  const slow = await TamperedCalls.attach(pid, { calls: ['fsync', 'fdatasync'], how: 'delay_enter=30000' });
+  let least = freeBytesOf(disk);
+  const timer = setInterval(() => (least = Math.min(least, freeBytesOf(disk))), 5);
+  try {
+    await work();
+    return least;
+  } finally {
+    clearInterval(timer);
+    await slow.detach();
+  }
+}
+
+/** Calls `write` from many writers until each has failed, and resolves with the codes of their errors. */
+async function writeUntilRefused(write: (at: number) => Promise<unknown>): Promise<Set<unknown>> {
+  let next = 0;
+  const writer = async (): Promise<never> => {
+    for (;;) await write(next++);
+  };
+  const errors = Array.from({ length: WRITERS }, () => writer().catch(({ code }) => code));
+  return new Set(await Promise.all(errors));
+}
+
+const renew = (db: Client, at: number) => db.values.expire(STORED_KEYS[at % STORED_KEYS.length]!, 3_600_000);
+
+const WRITES: [name: string, write: (db: Client, at: number) => Promise<unknown>, flags?: string[]][] = [
+  ['puts', (db, at) => db.values.put(`new:${at}`, VALUE)],
+  [
+    'transactions',
+    (db, at) =>
+      db.client.transaction((tx) => {
+        for (const part of ['a', 'b', 'c']) tx.put(`${part}:${at}`, VALUE.subarray(16));
+      }),
+  ],
+  ['sends to a queue', (db) => db.client.queue('jobs', { codec: 'bytes' }).send(VALUE)],
+  // Below gate 8, a renewal writes its value again. The puts use up what collecting that garbage frees.
+  [
+    'renewals below protocol 8',
+    (db, at) => (at % 4 === 0 ? db.values.put(`new:${at}`, VALUE) : renew(db, at)),
+    ['--protocol-max', '7'],
+  ],
+];
+
+for (const [name, write, flags] of WRITES)
+  faultTest(
+    missingTmpfsDisk() ?? missingTracing(),
+    `refuses ${name} at the reserve of a slow disk, and serves reads`,
+    async () => {
+      const { cluster, disks, db } = await startOnDisks(1, () => 512 * MIB, flags);
+      const { pid } = cluster.nodes[0]!;
+      await store(db);
+      const least = await leastFreeBytes(pid, disks[0]!, async () => {
+        expect(await writeUntilRefused((at) => write(db, at))).toEqual(new Set(['DISK_FULL']));
+        // A scan waits until the store has written everything.
+        await expectStored(db);
+      });
+      // The last write may cross the reserve, and the collector borrows from it to move a file's live values.
+      expect(least).toBeGreaterThan(DISK_RESERVE_BYTES - 24 * MIB);
+      expect(cluster.nodes[0]).toMatchObject({ pid, running: true });
+    },
+  );
+
+faultTest(missingTmpfsDisk() ?? missingTracing(), 'keeps the reserve of a slow follower', async () => {
+  const { cluster, disks, db } = await startOnDisks(3, (at) => (at === 0 ? 384 : 1_024) * MIB);
+  const { pid } = cluster.nodes[0]!;
+  let next = 0;
+  const writer = async (): Promise<void> => {
+    while (freeBytesOf(disks[0]!) >= DISK_RESERVE_BYTES && next < 300)
+      await db.values.put(`new:${next++}`, VALUE).catch(({ code }) => expect(code).toBe('DISK_FULL'));
+  };
+  const least = await leastFreeBytes(pid, disks[0]!, async () => {
+    await Promise.all(Array.from({ length: WRITERS }, writer));
+    await eventually('the full disk', async (say) =>
+      (await cluster.nodes[0]!.logged('disk_full')).length > 0 ? true : say('it is not logged'),
+    );
+    for await (const _ of db.values.scan('none:'));
+  });
+  expect(least).toBeGreaterThan(DISK_RESERVE_BYTES - 8 * MIB);
+  expect(cluster.nodes[0]).toMatchObject({ pid, running: true });
+});
+
+faultTest(missingTmpfsDisk(), 'needs no space for the values that it renews', async () => {
+  const { cluster, disks, db } = await startOnDisks(1, () => 512 * MIB);
+  await store(db);
+  await expectStored(db);
+  await eventually(
+    "the WAL's reserve",
+    (say) => freeBytesOf(disks[0]!) < 344 * MIB || say('it is incomplete'),
+  );
+  const before = freeBytesOf(disks[0]!);
+  for (let round = 0; round < 5; round++) await Promise.all(STORED_KEYS.map((_, at) => renew(db, at)));
+  await expectStored(db);
+  expect(before - freeBytesOf(disks[0]!)).toBeLessThan(4 * MIB);
+  await cluster.nodes[0]!.kill();
+  await cluster.nodes[0]!.start();
+  await expectStored(db);
+});
+
+faultTest(
+  missingTmpfsDisk(),
+  'starts all nodes on full disks, serves reads, and writes once there is space',
+  async () => {
+    const { cluster, disks, db } = await startOnDisks(3, () => 512 * MIB);
+    await store(db);
+    for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL'] as const) {
+      await Promise.all(cluster.nodes.map((node) => node.kill(signal)));
+      for (const disk of disks) await disk.fill();
+      expect(disks.map(freeBytesOf)).toEqual([0, 0, 0]);
+      await Promise.all(cluster.nodes.map((node) => node.start()));
+      await expectStored(db);
+      await expect(db.values.put('refused', VALUE)).rejects.toMatchObject({ code: 'DISK_FULL' });
+    }
+    const pids = cluster.nodes.map(({ pid }) => pid);
+    for (const disk of disks) await disk.release();
+    await whenWritable(db);
+    await expectEqualReplicas(cluster, PARTITIONS);
+    expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids);
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
+    await Promise.all(cluster.nodes.map((node) => node.start()));
+    await expectStored(db);
+  },
+  480_000,
+);
+
+faultTest(missingTmpfsDisk(), 'starts `ringkeep up` on a full disk', async () => {
+  const { path, remove } = temporaryDirectory();
+  onTestFinished(remove);
+  const disk = await mount(path, 1_024 * MIB);
+  const args = ['--data', join(path, 'data')];
+  const first = await startUp(args);
+  await store(connectTo(first.ready.url));
+  expect(await first.end('SIGINT')).toBe(0);
+  await disk.fill();
+  const second = await startUp(args);
+  const db = connectTo(second.ready.url);
+  await expectStored(db);
+  await disk.release();
+  await whenWritable(db);
+  expect(second.events).toEqual([]);
+  expect(await second.end('SIGINT')).toBe(0);
+});
