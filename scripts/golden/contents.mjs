@@ -172,6 +172,22 @@ export async function putLarge(db, key, round) {
   await put(db, key, repeat.text.repeat(repeat.times), { repeat });
 }
 
+/** Renews a value of the value log, and replaces the expiry rows of some keys in a transaction. */
+export async function renew(db, key) {
+  const { version } = await db.expire(key, TTL_MS_MAX);
+  entries.find((entry) => entry.keyspace === nameOf(db) && entry.key === key).version = version;
+  await noteExpiry(db, key);
+  const carts = ['a', 'b', 'c', 'd'].map((name) => `cart:${name}`);
+  for (const value of [1, 2])
+    await db.transaction((tx) => {
+      for (const cart of carts) tx.put(cart, value, { ttlMs: TTL_MS_MAX });
+    });
+  for (const cart of carts) {
+    note(db, cart, { value: 2, version: (await db.getEntry(cart)).version });
+    await noteExpiry(db, cart);
+  }
+}
+
 /** Writes values to the value log, and turns some of them into garbage by overwriting and deleting them. */
 export async function putLargeValues(db) {
   for (let at = 0; at < 8; at += 1) await putLarge(db, `large:${at}`, 1);

@@ -13,13 +13,13 @@
  * Nodes checkpoint often, so that there are tables and dropped heads of logs; what is written last is in the write-ahead logs alone, and
  * has to be replayed. Left out is the retry of a write with an idempotency key: it is kept for 24 hours, and the directory for years.
  * Some transactions are unfinished: the early ones have their locks and decisions in tables, and the late ones in the logs too.
- * The value log has live values and garbage.
+ * The value log has live values, renewed ones and garbage.
  */
 import { connect } from '../../dist/client/index.js';
 import { PROTOCOL_MAX } from '../../dist/common/limits.js';
 import { FORMAT_VERSION } from '../../dist/node/meta/format.js';
 import { GoldenCluster, ROOT } from './cluster.mjs';
-import { entries, putBasics, putLarge, putLargeValues, putTablesAndTail, SMALL } from './contents.mjs';
+import { entries, putBasics, putLarge, putLargeValues, putTablesAndTail, renew, SMALL } from './contents.mjs';
 import { commitTransaction, stalled, stallTransactions } from './transactions.mjs';
 
 const cluster = new GoldenCluster(`format-${FORMAT_VERSION}`, {
@@ -34,10 +34,12 @@ await cluster.make(async () => {
   await db.ready({ timeoutMs: 30_000 });
   await putBasics(db);
   await putLargeValues(db);
+  await renew(db, 'large:5');
   await commitTransaction(db, 'early');
   await stallTransactions(db, 'early');
   await putTablesAndTail(db, async () => {
     await putLarge(db, 'large:4', 2);
+    await renew(db, 'large:6');
     await commitTransaction(db, 'late');
     await stallTransactions(db, 'late');
   });

@@ -22,7 +22,8 @@ import {
   stripRowChecksum,
   TABLE_META,
 } from '../../src/node/core/index.ts';
-import { FORMAT_VERSION, VALUE_LOG_FORMAT } from '../../src/node/meta/format.ts';
+import { FORMAT_VERSION, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../../src/node/meta/format.ts';
+import { HEAD_BYTES } from '../../src/node/store/index.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { HEADER_BYTES } from '../../src/node/wal/record.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
@@ -177,6 +178,17 @@ it.each(GOLDEN.filter(({ format }) => format >= VALUE_LOG_FORMAT))(
         rows.map(([, value]) => value.length),
         name,
       ).toEqual([POINTER_BYTES]);
+    }
+  },
+);
+
+it.each(GOLDEN.filter(({ format }) => format >= RENEWAL_FORMAT))(
+  'format $format has a pointer with the head of a renewed value',
+  async (golden) => {
+    const { cluster } = await unpacked(golden);
+    for (const { name, data } of cluster.nodes) {
+      const [value] = (await levelRows(data)).filter(([key]) => key.includes('large:5'));
+      expect(value?.[1].length, name).toBe(POINTER_BYTES + HEAD_BYTES);
     }
   },
 );
