@@ -26,7 +26,7 @@ const OPTIONAL = {
   Welcome: ['term', 'standby'],
   Heartbeat: ['security', 'vitals'],
   NodeStatus: ['security', 'vitals'],
-  NodeVitals: ['oldLocks'],
+  NodeVitals: ['oldLocks', 'clockAheadMs', 'clockBehindMs', 'logAheadMs'],
   ServerMessage: ['routers'],
   ControllerMessage: ['routers'],
   Request: [
@@ -73,7 +73,7 @@ const OPTIONAL = {
   Receipt: ['salts', 'transaction'],
   Row: ['expiresAt'],
   Rows: ['index', 'count', 'view', 'packed', 'backup'],
-  Changes: ['more', 'archive', 'time'],
+  Changes: ['more', 'archive', 'time', 'clock'],
   SnapshotPartition: ['time'],
   PeerMessage: ['relayed'],
   Append: ['traces', 'archivedIndex'],

@@ -108,7 +108,8 @@ export async function prune(repository: Repository, { keep, isDryRun }: PruneOpt
   const keepFrom = Math.min(archiveFrom, ...anchors) - OVERLAP_MS;
   // The service continues after the newest segment.
   const segments = catalog.segments.slice(0, -1).filter(({ until }) => until < keepFrom);
-  const files = [...segments, ...data];
+  const clockChanges = catalog.clockChanges.filter(({ until }) => until < keepFrom);
+  const files = [...segments, ...clockChanges, ...data];
   if (!isDryRun) {
     if (segments.length > 0) await repository.writeJson(PRUNED_FILE, { archiveFrom });
     await repository.target.delete(removed.map(({ id }) => manifestName(id)));

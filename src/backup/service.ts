@@ -68,6 +68,10 @@ class BackupService {
         this.#gapFrom ??= until;
         log.error('history_lost', { reason, restorableUntil: new Date(this.#gapFrom).toISOString() });
       },
+      onClockChanged: (period) => {
+        const [from, until] = [period.from, period.until].map((time) => new Date(time).toISOString());
+        log.warn('period_not_restorable', { from, until, reason: "the cluster's clock was changed" });
+      },
     });
   }
 
@@ -161,7 +165,7 @@ class BackupService {
   async #report(): Promise<void> {
     const { targetId: target, everyMs } = this.#options;
     const archivedUntil = this.#hasBase
-      ? Math.max(this.#archiver.last!.until, this.#base!.time)
+      ? Math.max(this.#archiver.until, this.#base!.time)
       : (this.#gapFrom ?? 0);
     const gap = this.#gapFrom === null ? '' : 'history was lost, and a new backup is being taken';
     const problem = this.#problems.get('archive') ?? this.#problems.get('backup') ?? gap;

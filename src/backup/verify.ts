@@ -21,6 +21,7 @@ import {
   type Repository,
   readCatalog,
   segmentsAfter,
+  withoutUncertain,
 } from './files/index.ts';
 
 /** The result of `verify`. */
@@ -99,6 +100,6 @@ export async function verify(
     bytes,
     problems: damaged.map((name) => problems.get(name)!),
     backups,
-    periods: joinPeriods(periods),
+    periods: withoutUncertain(joinPeriods(periods), catalog.clockChanges),
   };
 }

@@ -59,6 +59,8 @@ export const BACKUP_PROTOCOL = 7;
 export const REVOCATION_PROTOCOL = 7;
 /** The first protocol version in which a partition's log index can jump, as `ringkeep recover` requires. */
 export const RECOVERY_PROTOCOL = 7;
+/** The first protocol version in which nodes compare their clocks. */
+export const CLOCK_PROTOCOL = 8;
 /**
  * How far a log index jumps beyond the highest one that is known. No partition gets this far unobserved: it
  * takes a year at 35,000 writes a second.
@@ -1078,10 +1080,25 @@ export const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 /** The minimum length of an encryption key, which is text. */
 export const BACKUP_KEY_CHARACTERS_MIN = 16;
 
+// ---------------------------------------------------------------- clocks
+
+/** Clocks that differ by more disagree, and get a warning. NTP keeps them within a few ms, so it is not working. */
+export const CLOCK_DIFFERENCE_WARNING_MS = 500;
+/**
+ * Log time that is ahead of the cluster's time by at most this stands still until the clock has caught up. Two leaders
+ * that both agree with the majority can differ by this much.
+ */
+export const LOG_AHEAD_MS_MIN = 1_000;
+/**
+ * The fraction by which log time runs slow while it is further ahead. It exceeds the drift of any working clock, so the
+ * lead always shrinks.
+ */
+export const LOG_TIME_SLEW = 0.001;
+/** While log time is ahead, an idle leader appends an entry at this interval, so that a restart loses no more of it. */
+export const LOG_AHEAD_TICK_MS = 5_000;
+
 // ---------------------------------------------------------------- ringkeep doctor
 
-/** Clocks that differ by more get a warning. NTP keeps them within a few ms, so it is not working. */
-export const CLOCK_DIFFERENCE_WARNING_MS = 500;
 /** Clocks that differ by more are an error, because a failover can then end a lock that its holder still renews. */
 export const CLOCK_DIFFERENCE_ERROR_MS = 10_000;
 /** A higher median fsync time gets a warning, because every write waits for one. An SSD needs a few ms at most. */

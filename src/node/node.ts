@@ -682,14 +682,14 @@ class NodeShell {
   // ---------------------------------------------------------------- stop
 
   async #stop(graceMs: number): Promise<void> {
-    const deadline = Date.now() + graceMs;
+    const deadline = performance.now() + graceMs;
     if (!this.#isHalted) {
       this.#draining = true;
       this.log.info('node_stopping', { leaders: this.#runner.core.leaderCount() });
       await drain(this.#runner, this.#controllers!, deadline);
     }
     this.#server.setServing(false);
-    await this.#server.stop(Math.max(0, Math.min(500, deadline - Date.now())));
+    await this.#server.stop(Math.max(0, Math.min(500, deadline - performance.now())));
     await this.#close();
   }
 

@@ -11,15 +11,16 @@ import {
   decodeSegment,
   encodeSegment,
   listSegments,
+  nameClockChange,
   nameSegment,
   orDamage,
+  type Period,
   type Repository,
-  type Segment,
   type SegmentName,
 } from '../files/index.ts';
 import { pause } from '../pacing/index.ts';
 import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
-import { HistoryLostError, LogFollower } from './log-follower.ts';
+import { HistoryLostError, LogFollower, leadsOf } from './log-follower.ts';
 
 /** How long a segment waits for the settings, which cannot be read while there is no controller. */
 const SETTINGS_WAIT_MS = 500;
@@ -35,6 +36,16 @@ export interface ArchiverOptions extends RequestOptions {
   readSettings(): Promise<unknown>;
   /** Is called when no moment after `until` can be restored before the next backup. */
   onHistoryLost(reason: string, until: number): void;
+  /** Is called when a change of the cluster's clock has made the moments of a period uncertain. */
+  onClockChanged?(period: Period): void;
+}
+
+/** A segment that has been encoded and is not yet stored, with the clock change that must be recorded before it. */
+interface PendingSegment {
+  readonly name: SegmentName;
+  readonly bytes: Buffer;
+  readonly until: number;
+  readonly clockChange: Period | null;
 }
 
 function randomId(): string {
@@ -49,7 +60,7 @@ export class Archiver {
   readonly #writer = randomId();
   #follower: LogFollower | null = null;
   /** The segment that is being stored. After a failure, it is stored again under the same name. */
-  #pending: { readonly name: SegmentName; readonly bytes: Buffer } | null = null;
+  #pending: PendingSegment | null = null;
   #storedAt = Number.NEGATIVE_INFINITY;
   /** The settings in the newest segment that has any, as JSON. */
   #settings = '';
@@ -59,6 +70,8 @@ export class Archiver {
   #loss: HistoryLostError | null = null;
   /** The newest stored segment of this process's chain. Null before the first step. */
   last: SegmentName | null = null;
+  /** The cluster's time up to which that segment is complete. */
+  until = 0;
 
   constructor(reader: ClusterReader, repository: Repository, options: ArchiverOptions) {
     this.#reader = reader;
@@ -85,20 +98,19 @@ export class Archiver {
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
       // What the other partitions have returned is still worth keeping.
-      await this.#store(follower.take());
+      await this.#store(follower);
       this.#loss = error;
       this.#follower = null;
       return NEW_CHAIN_PAUSE_MS;
     }
-    if (follower.isFull || performance.now() - this.#storedAt >= intervalMs)
-      await this.#store(follower.take());
+    if (follower.isFull || performance.now() - this.#storedAt >= intervalMs) await this.#store(follower);
     return Math.min(follower.pauseMs, this.#storedAt + intervalMs - performance.now());
   }
 
   /** Stores what has been read and not yet stored. */
   async flush(): Promise<void> {
     await this.#storePending();
-    if (this.#follower !== null) await this.#store(this.#follower.take(), false);
+    if (this.#follower !== null) await this.#store(this.#follower, false);
   }
 
   /** Continues after the newest segment, which another service may have written, or begins a new chain. */
@@ -111,11 +123,12 @@ export class Archiver {
       if (segment instanceof DamagedFileError) loss = segment;
       else {
         this.last = newest;
+        this.until = segment.until;
         this.#loss = null;
         return new LogFollower(
           this.#reader,
           segment.parts.map(({ through }) => through),
-          newest.until,
+          segment,
           targetId,
         );
       }
@@ -127,11 +140,11 @@ export class Archiver {
     const follower = new LogFollower(
       this.#reader,
       ends.map(({ index }) => index),
-      until,
+      { until, logAheadMs: leadsOf(ends) },
       targetId,
     );
     const name = nameSegment(until, 1, randomId(), this.#writer);
-    this.#pending = { name, bytes: encodeSegment(follower.take()) };
+    this.#pending = { name, bytes: encodeSegment(follower.take()), until, clockChange: null };
     this.last = null;
     this.#loss = null;
     this.#settings = '';
@@ -139,12 +152,16 @@ export class Archiver {
   }
 
   /** Stores a segment, with the settings if they have changed. The changes are stored even if the settings cannot be read. */
-  async #store(segment: Segment, withSettings = true): Promise<void> {
-    const { name: previous, sequence, chain } = this.last!;
+  async #store(follower: LogFollower, withSettings = true): Promise<void> {
+    const { name: previous, until: namedUntil, sequence, chain } = this.last!;
+    const { clockChange } = follower;
+    const segment = follower.take();
+    const { until } = segment;
+    if (clockChange !== null) this.#options.onClockChanged?.(clockChange);
     this.#storedAt = performance.now();
     const settings = withSettings ? await this.#changedSettings() : undefined;
-    const name = nameSegment(segment.until, sequence + 1, chain, this.#writer);
-    this.#pending = { name, bytes: encodeSegment({ ...segment, previous, settings }) };
+    const name = nameSegment(Math.max(until, namedUntil), sequence + 1, chain, this.#writer);
+    this.#pending = { name, bytes: encodeSegment({ ...segment, previous, settings }), until, clockChange };
     await this.#storePending();
   }
 
@@ -170,9 +187,11 @@ export class Archiver {
 
   async #storePending(): Promise<void> {
     if (this.#pending === null) return;
-    const { name, bytes } = this.#pending;
+    const { name, bytes, until, clockChange } = this.#pending;
+    if (clockChange !== null) await this.#repository.writeJson(nameClockChange(clockChange), {});
     await this.#repository.write(name.name, bytes);
     this.last = name;
+    this.until = until;
     this.#pending = null;
   }
 }

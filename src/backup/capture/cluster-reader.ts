@@ -6,6 +6,7 @@ import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   type BackupRow,
+  type LeaderClock,
   packBackupRows,
   type Reply,
   unpackBackupRows,
@@ -34,6 +35,8 @@ export interface LogPage {
   readonly time: number;
   /** True if the log continues after `index`. */
   readonly more: boolean;
+  /** The leader's clock at the request. Null if the leader or the router is too old to report it. */
+  readonly clock: LeaderClock | null;
 }
 
 function tooOldForBackups(partition: number): RingkeepError {
@@ -91,9 +94,15 @@ export class ClusterReader {
     const everything = { from: NO_BYTES, to: NO_BYTES, allKeyspaces: true, keysOnly: false };
     spec.watch = { after: 0, now: false, bytesMax: 0, waitMs: 0, archive: true, ...everything, ...watch };
     if (signal !== undefined) spec.signal = signal;
-    const { archive = NO_BYTES, index, time = 0, more = false } = await this.#context.runner.submit(spec);
+    const {
+      archive = NO_BYTES,
+      index,
+      time = 0,
+      more = false,
+      clock = null,
+    } = await this.#context.runner.submit(spec);
     if (time === 0) throw tooOldForBackups(watch.partition);
-    return { entries: archive, index, time, more };
+    return { entries: archive, index, time, more, clock };
   }
 
   /** Resolves with the end of each partition's log. */

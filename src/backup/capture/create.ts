@@ -121,7 +121,7 @@ class Attempt {
     const isFull = base === undefined || (isResumed && base.isFull);
     this.#header = { id, clusterId: reader.clusterId, fullAt: base?.fullAt ?? Date.now(), isFull };
     this.#startIndexes = startIndexes;
-    this.#follower = new LogFollower(reader, startIndexes, 0);
+    this.#follower = new LogFollower(reader, startIndexes, { until: 0 });
     this.#copies = reader.partitions.map((partition) => {
       const image = base?.images[partition] ?? EMPTY_IMAGE;
       const damage = findMissing(filesOfImage(image), found.dataFiles);

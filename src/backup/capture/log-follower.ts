@@ -4,8 +4,9 @@
  * INVARIANT: a partition that cannot be read delays no other, but `until` waits for it.
  */
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { BACKUP_FILE_BYTES, SCAN_BYTES_MAX } from '../../common/limits.ts';
-import type { Segment } from '../files/index.ts';
+import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import type { LeaderClock } from '../../wire/protocol/index.ts';
+import type { Period, Segment } from '../files/index.ts';
 import { checkSignal, pause } from '../pacing/index.ts';
 import { type ClusterReader, LOG_REQUESTS_AT_A_TIME } from './cluster-reader.ts';
 
@@ -28,7 +29,18 @@ interface Position {
   after: number;
   through: number;
   time: number;
+  /** The leader's clock at the last read. */
+  clock: LeaderClock;
   entries: Uint8Array[];
+}
+
+/** Returns how far the logs are ahead of the cluster's time, by partition, without those that are not. */
+export function leadsOf(
+  partitions: readonly { readonly clock: LeaderClock | null }[],
+): Record<number, number> {
+  return Object.fromEntries(
+    partitions.flatMap(({ clock }, partition) => (clock?.logAheadMs ? [[partition, clock.logAheadMs]] : [])),
+  );
 }
 
 /** Reads the logs from given indexes on. */
@@ -45,14 +57,28 @@ export class LogFollower {
   #bytes = 0;
   /** The last error of the current or the last round. Null if it has reached every partition. */
   problem: RingkeepError | null = null;
+  /** The moments that the clock changes since the last `take` have made uncertain. Null if there were none. */
+  clockChange: Period | null = null;
+  /** The `until` of the last segment. */
+  #takenUntil: number;
 
   /**
-   * `until` is the time up to which the logs are complete at `indexes`. With `archiveTarget`, the nodes keep their
+   * `start` describes the logs at `indexes`, as a segment that ends there would. With `archiveTarget`, the nodes keep their
    * logs from the end of the last segment on, so the caller must store each segment before it polls again.
    */
-  constructor(reader: ClusterReader, indexes: readonly number[], until: number, archiveTarget = '') {
+  constructor(
+    reader: ClusterReader,
+    indexes: readonly number[],
+    start: Pick<Segment, 'until' | 'logAheadMs'>,
+    archiveTarget = '',
+  ) {
+    const { until, logAheadMs = {} } = start;
     this.#reader = reader;
-    this.#positions = indexes.map((index) => ({ after: index, through: index, time: until, entries: [] }));
+    this.#positions = indexes.map((index, partition) => ({
+      ...{ after: index, through: index, time: until, entries: [] },
+      clock: { time: until, logAheadMs: logAheadMs[partition] ?? 0 },
+    }));
+    this.#takenUntil = until;
     this.#archiveTarget = archiveTarget;
   }
 
@@ -104,7 +130,7 @@ export class LogFollower {
     const bytesMax = Math.min(SCAN_BYTES_MAX, Math.ceil(BACKUP_FILE_BYTES / readers));
     const retention = { archiveTarget: this.#archiveTarget, archivedIndex: position.after };
     try {
-      const { entries, index, time, more } = await this.#reader.log(
+      const { entries, index, time, more, clock } = await this.#reader.log(
         { partition, after: position.through, bytesMax, ...retention },
         { signal, timeoutMs: READ_TIMEOUT_MS },
       );
@@ -112,6 +138,7 @@ export class LogFollower {
       if (entries.length > 0) position.entries.push(Buffer.from(entries));
       this.#bytes += entries.length;
       position.through = index;
+      if (clock !== null) this.#noteClock(position, clock);
       position.time = Math.max(position.time, time);
       this.#isBehind ||= more;
       if (more) this.#waiting.push(partition);
@@ -124,6 +151,17 @@ export class LogFollower {
     }
   }
 
+  /** Notices a clock that has been set back, and a change of the lead by which the leader corrects its timestamps. */
+  #noteClock(position: Position, clock: LeaderClock): void {
+    const before = position.clock;
+    position.clock = clock;
+    const changeMs = Math.max(before.time - clock.time, Math.abs(clock.logAheadMs - before.logAheadMs));
+    if (changeMs < LOG_AHEAD_MS_MIN) return;
+    const { from = this.#takenUntil, until = 0 } = this.clockChange ?? {};
+    this.clockChange = { from: Math.min(from, clock.time), until: Math.max(until, before.time, clock.time) };
+    position.time = Math.min(position.time, clock.time);
+  }
+
   /** Returns the entries that were read since the last call. */
   take(): Segment {
     const parts = this.#positions.map(({ after, through, entries }) => ({
@@ -133,6 +171,8 @@ export class LogFollower {
     }));
     for (const position of this.#positions) Object.assign(position, { after: position.through, entries: [] });
     this.#bytes = 0;
-    return { previous: null, until: Math.min(...this.#positions.map(({ time }) => time)), parts };
+    this.clockChange = null;
+    this.#takenUntil = Math.min(...this.#positions.map(({ time }) => time));
+    return { previous: null, until: this.#takenUntil, parts, logAheadMs: leadsOf(this.#positions) };
   }
 }

@@ -6,10 +6,11 @@
  */
 import { mapBounded } from '../../client/features/index.ts';
 import type { Target } from '../targets/index.ts';
+import { type ClockChange, listClockChanges, withoutUncertain } from './clock-changes.ts';
 import { DamagedFileError } from './envelope.ts';
 import { backupIdOf, type Manifest, manifestName, type Unfinished } from './manifest.ts';
 import { type FileRef, isMissing, missingFile, orDamage, type Repository } from './repository.ts';
-import { parseSegmentName, type SegmentName } from './segment.ts';
+import { type Period, parseSegmentName, type SegmentName } from './segment.ts';
 
 /** The file in which `prune` notes `archiveFrom`. */
 export const PRUNED_FILE = 'pruned';
@@ -38,12 +39,8 @@ export interface Catalog extends Backups {
   readonly segments: readonly (SegmentName & FileRef)[];
   /** The archive that followed the backups before this time has been pruned. */
   readonly archiveFrom: number;
-}
-
-/** The moments from `from` to `until`, in Unix ms. */
-export interface Period {
-  readonly from: number;
-  readonly until: number;
+  /** The periods that cannot be restored because the cluster's clock has changed. */
+  readonly clockChanges: readonly ClockChange[];
 }
 
 /** Reads the JSON files of a folder. A file that has been deleted since the listing is left out. */
@@ -95,7 +92,9 @@ export async function readCatalog(repository: Repository): Promise<Catalog> {
   const backups = await readBackups(repository);
   const segments = await listSegments(repository.target);
   const pruned = await orDamage(repository.readJson<Pick<Catalog, 'archiveFrom'>>(PRUNED_FILE));
-  return { ...backups, segments, archiveFrom: pruned instanceof DamagedFileError ? 0 : pruned.archiveFrom };
+  const archiveFrom = pruned instanceof DamagedFileError ? 0 : pruned.archiveFrom;
+  const clockChanges = await listClockChanges(repository.target, segments);
+  return { ...backups, segments, archiveFrom, clockChanges };
 }
 
 /** Returns the chain of the archive that continues a backup, or null. */
@@ -127,7 +126,8 @@ export function joinPeriods(periods: readonly Period[]): Period[] {
 
 /** Returns the periods in which any moment can be restored, provided that their files are intact. */
 export function periodsOf(catalog: Catalog): Period[] {
-  return joinPeriods(catalog.backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup))));
+  const periods = catalog.backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup)));
+  return withoutUncertain(joinPeriods(periods), catalog.clockChanges);
 }
 
 /** Returns the backup from which the latest state can be restored. Undefined if there is none. */

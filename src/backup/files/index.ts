@@ -1,5 +1,6 @@
 /** The stored format of backups (docs/internals/backup.md). */
 export * from './catalog.ts';
+export * from './clock-changes.ts';
 export * from './envelope.ts';
 export * from './manifest.ts';
 export * from './repository.ts';

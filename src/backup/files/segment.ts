@@ -8,6 +8,12 @@
  * INVARIANT: a segment's name sorts after that of its predecessor.
  */
 
+/** The moments from `from` to `until`, in Unix ms. */
+export interface Period {
+  readonly from: number;
+  readonly until: number;
+}
+
 /** The entries of one partition in a segment, which are those with `after < index <= through`. */
 export interface SegmentPart {
   readonly after: number;
@@ -23,6 +29,8 @@ export interface Segment {
   readonly until: number;
   /** By partition. */
   readonly parts: readonly SegmentPart[];
+  /** How far the logs were ahead of the cluster's time, by partition, where they were. Absent before version 0.3.0. */
+  readonly logAheadMs?: Readonly<Record<number, number>>;
   /** The users, roles and settings, if they have changed (../settings.ts). */
   readonly settings?: unknown;
 }
@@ -57,6 +65,7 @@ export function decodeSegment(bytes: Buffer): Segment {
 /** What the name of an archived segment says about it. */
 export interface SegmentName {
   readonly name: string;
+  /** The highest `until` in its chain so far. It exceeds the segment's own only after the clock was set back. */
   readonly until: number;
   /** One more than that of its predecessor. */
   readonly sequence: number;

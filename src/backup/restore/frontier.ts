@@ -63,6 +63,11 @@ export class Frontier {
     return true;
   }
 
+  /** Returns whether a later entry, or the end of the moment, has been seen in a partition. */
+  isClosed(partition: number): boolean {
+    return this.#partitions[partition]!.isClosed;
+  }
+
   /** Notes that all entries of a partition up to `index` have been added. */
   reach(partition: number, index: number): void {
     const state = this.#partitions[partition]!;

@@ -36,19 +36,23 @@ function iso(time: number): string {
   return new Date(time).toISOString();
 }
 
-function notRestorable(catalog: Catalog, until: number): RingkeepError {
+function notRestorable(catalog: Catalog, until: number, cause: string | false = false): RingkeepError {
   const periods = periodsOf(catalog);
   const backup = catalog.backups.findLast(({ time }) => time <= until);
   const before = periods.findLast((period) => period.until < until && period.until > (backup?.time ?? 0));
   const after = catalog.backups.find(({ time }) => time > until);
+  const later = cause ? periods.find(({ from }) => from > until) : undefined;
   const options = [
+    cause,
     before
       ? `the nearest earlier moment is --until ${iso(before.until)}`
       : backup && `the nearest earlier moment is --backup ${backup.id} (${iso(backup.time)})`,
-    after
-      ? `the nearest later one is --backup ${after.id} (${iso(after.time)})`
-      : 'omit --until to restore the latest state',
-    periods.length === 0 && 'moments between backups need the archive of `ringkeep backup run`',
+    later && later.from < (after?.time ?? Number.POSITIVE_INFINITY)
+      ? `the nearest later one is --until ${iso(later.from)}`
+      : after
+        ? `the nearest later one is --backup ${after.id} (${iso(after.time)})`
+        : 'omit --until to restore the latest state',
+    periods.length === 0 && !cause && 'moments between backups need the archive of `ringkeep backup run`',
   ];
   return new RingkeepError(
     'INVALID_ARGUMENT',
@@ -89,6 +93,11 @@ export function choosePoint(catalog: Catalog, { backup: id, until }: Moment): Re
       time: periodOf(latest, segments).until,
       damage,
     };
+  }
+  const change = catalog.clockChanges.find((period) => period.from < until && until <= period.until);
+  if (change !== undefined) {
+    const cause = `the cluster's clock was changed, so the archive cannot tell what came before this moment (${change.name})`;
+    throw notRestorable(catalog, until, cause);
   }
   const backup = backups.findLast(
     (each) => each.time <= until && periodOf(each, segmentsAfter(catalog, each)).until >= until,

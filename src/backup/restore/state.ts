@@ -24,11 +24,13 @@ import {
   type Repository,
   readLayer,
   type Segment,
+  type SegmentPart,
 } from '../files/index.ts';
 import { ChangeSorter, sourceOf } from './change-sorter.ts';
 import { Frontier } from './frontier.ts';
 import type { RestorePoint } from './point.ts';
 import type { Selection } from './selection.ts';
+import { TimestampCheck } from './timestamp-check.ts';
 
 /** What a salvage could not read. */
 export interface Loss {
@@ -54,6 +56,7 @@ export class RestoredState {
   readonly #options: StateOptions;
   readonly #sorter: ChangeSorter;
   readonly #frontier: Frontier;
+  readonly #timestamps: TimestampCheck;
   /** The index up to which each partition's archived entries have been read. */
   readonly #positions: number[];
   /** The totals of each partition's sub-counters at the cut, with the first entry that has folded them since. */
@@ -73,12 +76,16 @@ export class RestoredState {
     this.#sorter = new ChangeSorter(options.sortBytes ?? BACKUP_SORT_BYTES);
     this.#positions = point.backup.cut.map(({ index }) => index);
     this.#frontier = new Frontier(this.#positions, point.until);
+    this.#timestamps = new TimestampCheck(repository, point);
     this.#subCounters = this.#positions.map(() => new Map());
     this.#readUntil = point.backup.time;
     this.settings = point.backup.settings;
   }
 
-  /** Reads the changes of a restore point. Rejects with `DamagedFileError`, unless it is a salvage. */
+  /**
+   * Reads the changes of a restore point. Rejects with `DamagedFileError`, unless it is a salvage, and with
+   * INVALID_ARGUMENT if a wrong clock has stamped the changes before the point's moment.
+   */
   static async load(
     repository: Repository,
     point: RestorePoint,
@@ -179,12 +186,8 @@ export class RestoredState {
         period: { from: Math.min(this.#readUntil, until), until: parseSegmentName(previous ?? name)!.until },
       });
     }
-    for (const [partition, { through, entries }] of parts.entries()) {
-      for (const entry of unpackBackupEntries(entries))
-        if (entry.index > this.#positions[partition]!) this.#addEntry(partition, entry);
-      this.#positions[partition] = Math.max(this.#positions[partition]!, through);
-      this.#frontier.reach(partition, through);
-    }
+    const closingTimes = parts.map((part, partition) => this.#addPart(partition, part));
+    await this.#timestamps.check(name, segment, Math.max(...closingTimes), this.#readUntil);
     // After a loss, a transaction may wait for an entry that will never come.
     if (this.#losses.size > 0) this.#frontier.ignoreDependencies();
     if (settings !== undefined && until <= this.point.until) this.settings = settings;
@@ -195,6 +198,20 @@ export class RestoredState {
   #loseSegment(error: DamagedFileError): void {
     const until = parseSegmentName(error.file)?.until ?? this.#readUntil;
     this.#lose({ error, period: { from: Math.min(this.#readUntil, until), until } });
+  }
+
+  /** Adds a partition's entries. Returns the timestamp of the first entry after the moment if it is among them, or 0. */
+  #addPart(partition: number, { through, entries }: SegmentPart): number {
+    let closingTime = 0;
+    for (const entry of unpackBackupEntries(entries)) {
+      if (entry.index <= this.#positions[partition]!) continue;
+      if (entry.timestamp > this.point.until && !this.#frontier.isClosed(partition))
+        closingTime = entry.timestamp;
+      this.#addEntry(partition, entry);
+    }
+    this.#positions[partition] = Math.max(this.#positions[partition]!, through);
+    this.#frontier.reach(partition, through);
+    return closingTime;
   }
 
   #addEntry(partition: number, entry: BackupEntry): void {

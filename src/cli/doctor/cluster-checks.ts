@@ -45,6 +45,8 @@ const CHECKS: Partial<Record<ProblemKind, Check>> = {
   disk_full: 'free_space',
   disk_low: 'free_space',
   disk_filling: 'free_space',
+  clock_disagrees: 'clock',
+  log_time_ahead: 'clock',
   archive_lagging: 'backup',
   backup_late: 'backup',
 };

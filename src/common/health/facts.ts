@@ -23,6 +23,9 @@ export interface NodeVitalFacts {
   readonly unsyncedMs: number;
   readonly stuck: readonly number[];
   readonly oldLocks?: readonly { readonly partition: number; readonly ageMs: number }[] | undefined;
+  readonly clockAheadMs?: number | undefined;
+  readonly clockBehindMs?: number | undefined;
+  readonly logAheadMs?: number | undefined;
 }
 
 /** The observations about one member node. */

@@ -1,4 +1,4 @@
-/** Finds the problems of individual nodes: liveness, reachability, replication lag, disks and damage. */
+/** Finds the problems of individual nodes: liveness, reachability, replication lag, disks, clocks and damage. */
 import { formatBytes } from '../format.ts';
 import {
   DAMAGE_NOTICE_MS,
@@ -100,6 +100,27 @@ function diskProblems({ now }: ClusterFacts, { id, isDiskLow, vitals }: NodeFact
   return problems;
 }
 
+function clockProblems({ id, vitals }: NodeFacts): HealthProblem[] {
+  const { clockAheadMs = 0, clockBehindMs = 0, logAheadMs = 0 } = vitals ?? {};
+  const problems: HealthProblem[] = [];
+  if (clockAheadMs + clockBehindMs > 0) {
+    const error = `${durationText(clockAheadMs + clockBehindMs)} ${clockAheadMs > 0 ? 'ahead of' : 'behind'}`;
+    problems.push({
+      ...{ kind: 'clock_disagrees', severity: 'warning', subject: id },
+      message: `The clock of ${id} is ${error} the majority of the nodes, so ${id} uses their time instead.`,
+      action: `Correct the clock of ${id}, and check its time synchronization (NTP).`,
+    });
+  }
+  if (logAheadMs > 0)
+    problems.push({
+      ...{ kind: 'log_time_ahead', severity: 'notice', subject: id },
+      message: `Partitions that ${id} leads have log entries from up to ${durationText(logAheadMs)} in the future, because a clock was wrong or has been set back.`,
+      action:
+        'Check that the clocks are right now. Times to live, locks and delays keep their length, and the difference shrinks by itself.',
+    });
+  return problems;
+}
+
 function damageProblems({ now }: ClusterFacts, { id, vitals }: NodeFacts): HealthProblem[] {
   if (vitals === null) return [];
   const { lost, repairing, damageFoundAt } = vitals;
@@ -135,6 +156,7 @@ export function nodeProblems(facts: ClusterFacts): HealthProblem[] {
           // A stalled disk explains why a follower is silent or behind, so the network is not blamed.
           ...(isDiskStalled(node) ? [stallProblem(node)] : followerProblems(facts, node)),
           ...diskProblems(facts, node),
+          ...clockProblems(node),
           ...damageProblems(facts, node),
         ]
       : [downProblem(facts, node)],

@@ -40,6 +40,8 @@ export type ProblemKind =
   | 'disk_full'
   | 'disk_low'
   | 'disk_filling'
+  | 'clock_disagrees'
+  | 'log_time_ahead'
   | 'replicas_damaged'
   | 'damage_repaired'
   | 'certificate_expiring'
@@ -69,12 +71,14 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   disk_full: 17,
   disk_low: 18,
   disk_filling: 19,
-  replicas_damaged: 20,
-  damage_repaired: 21,
-  certificate_expiring: 22,
-  token_expiring: 23,
-  archive_lagging: 24,
-  backup_late: 25,
+  clock_disagrees: 20,
+  log_time_ahead: 21,
+  replicas_damaged: 22,
+  damage_repaired: 23,
+  certificate_expiring: 24,
+  token_expiring: 25,
+  archive_lagging: 26,
+  backup_late: 27,
 };
 
 /** All kinds of problems. They are also the label values of the metric `ringkeep_router_problems`. */

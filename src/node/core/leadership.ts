@@ -80,6 +80,7 @@ export class Leadership implements LeaderContext {
     this.readIndex.tick();
     this.watches.tick();
     this.expiry.expireSessions();
+    this.expiry.recordLogTime();
     this.scrubs.tick();
     this.expiry.tick();
     this.salting.tick();

@@ -28,6 +28,7 @@ import {
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
 import {
+  ClusterClock,
   type CoreEvent,
   type Effects,
   type Host,
@@ -42,7 +43,7 @@ import { HotKeyFinder, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
 import { createHandle, OpenRequests } from './open-requests.ts';
-import { ReadLimiter, ReadViews, scanView, WatchLimiter } from './reads/index.ts';
+import { ReadLimiter, ReadViews, scanView, toWallTimes, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { ArchiveRetention, Checkpoints, relayTargetOfReply } from './replication/index.ts';
@@ -84,7 +85,7 @@ export class NodeCore implements Host {
   readonly scrubs: ScrubScheduler;
   readonly transactions: TransactionInspector;
   now = 0;
-  wallMs = 0;
+  readonly clock: ClusterClock = new ClusterClock(this);
   isIdleHeartbeatTick = false;
   #nextIdleHeartbeatAt = 0;
   durableLsn = 0;
@@ -185,11 +186,16 @@ export class NodeCore implements Host {
   // ---------------------------------------------------------------- events
 
   /**
-   * Sets the monotonic time and the wall-clock time, in ms. Wall-clock time is used only for log timestamps.
+   * Sets the monotonic time and the time of the node's own wall clock, in ms. Wall-clock time is used only for
+   * log timestamps.
    */
   advanceClock(now: number, wallMs: number): void {
     this.now = Math.max(this.now, now);
-    this.wallMs = Math.floor(wallMs);
+    this.clock.setOwnTime(wallMs);
+  }
+
+  get wallMs(): number {
+    return this.clock.time;
   }
 
   restore(input: RestoreInput): void {
@@ -197,6 +203,7 @@ export class NodeCore implements Host {
     this.durableLsn = input.lastLsn;
     for (const recovered of input.replicas) this.replicas.restore(recovered, input);
     if (input.topology !== null) this.#cache.merge(input.topology);
+    this.#updateClockPeers();
     this.replicas.clearLeftovers(this.#cache.partitionCount);
     for (const partition of this.replicas.byPartition.keys()) this.markDirty(partition);
   }
@@ -212,6 +219,7 @@ export class NodeCore implements Host {
     this.isIdleHeartbeatTick = this.now >= this.#nextIdleHeartbeatAt;
     if (this.isIdleHeartbeatTick)
       this.#nextIdleHeartbeatAt = this.now + IDLE_HEARTBEAT_MS - IDLE_HEARTBEAT_SLACK_MS;
+    this.clock.tick(this.isIdleHeartbeatTick);
     const drivers = this.isIdleHeartbeatTick ? [...this.replicas.drivers.values()] : this.#awakeDrivers();
     this.#awake = new Set();
     for (const driver of drivers) {
@@ -226,6 +234,16 @@ export class NodeCore implements Host {
     this.#checkpoints.tick();
   }
 
+  #updateClockPeers(): void {
+    const members =
+      this.#cache.snapshot()?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
+    this.clock.setPeers(members.map(({ id }) => id).filter((id) => id !== this.options.nodeId));
+  }
+
+  onClockSettled(): void {
+    for (const partition of this.replicas.byPartition.keys()) this.markDirty(partition);
+  }
+
   #awakeDrivers(): ReplicaDriver[] {
     return [...this.#awake].flatMap((partition) => this.replicas.drivers.get(partition) ?? []);
   }
@@ -233,6 +251,7 @@ export class NodeCore implements Host {
   /** Handles a new connection to the peer `node`. Messages sent to it earlier may have been lost. */
   onPeerConnected(node: string): void {
     for (const { leader } of this.leaderships()) leader.onReconnected(node);
+    this.clock.probe(node);
   }
 
   /**
@@ -240,19 +259,25 @@ export class NodeCore implements Host {
    */
   setPeerProtocol(node: string, protocol: number): void {
     this.protocols.set(node, protocol);
+    this.clock.probe(node);
   }
 
   onPeerMessages(node: string, messages: readonly PeerMessage[]): void {
-    if (!this.#admitted) return;
     for (const message of messages) {
-      const driver = this.replicas.drivers.get(message.partition);
-      const relayNode =
-        driver?.replica.meta.replica === message.to
-          ? null
-          : relayTargetOfReply(message, this.recordOf(message.partition));
-      if (relayNode === null) driver?.onMessage(node, message);
-      else this.relay(relayNode, { ...message, relayed: true });
+      if (message.body === 'clockProbe') this.clock.onProbe(node, message.clockProbe!);
+      else if (message.body === 'clockReply') this.clock.onReply(node, message.clockReply!);
+      else if (this.#admitted) this.#onReplicaMessage(node, message);
     }
+  }
+
+  #onReplicaMessage(node: string, message: PeerMessage): void {
+    const driver = this.replicas.drivers.get(message.partition);
+    const relayNode =
+      driver?.replica.meta.replica === message.to
+        ? null
+        : relayTargetOfReply(message, this.recordOf(message.partition));
+    if (relayNode === null) driver?.onMessage(node, message);
+    else this.relay(relayNode, { ...message, relayed: true });
   }
 
   relay(node: string, message: PeerMessage): void {
@@ -286,6 +311,7 @@ export class NodeCore implements Host {
       const change = { ...topology, full: false, records: changedRecords, protocolGate };
       this.#effects.topologyChanged = mergeChanges(this.#effects.topologyChanged, change);
     }
+    if (nodes.length > 0) this.#updateClockPeers();
     if (this.#admitted) for (const record of changedRecords) this.replicas.onRecord(record);
     else if (this.isAdmittedBy(topology)) this.#admit();
   }
@@ -337,6 +363,8 @@ export class NodeCore implements Host {
     const client = request.clientId.length > 0 ? request.clientId : clientId;
     const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
     if (problem !== null) return this.fail(handle, problem);
+    const ranged = request.scan ?? request.snapshot;
+    if (ranged) handle.logAheadMs = this.#logAheadMs(ranged.partition);
     if (request.scan?.view) return scanView(this.views, this, handle, request);
     if (request.snapshot && request.snapshot.step !== 'SNAPSHOT_HOLD' && this.partitionCount > 0)
       return this.#snapshots.request(handle, request.snapshot);
@@ -363,6 +391,7 @@ export class NodeCore implements Host {
     const driver = this.replicas.drivers.get(partition);
     const { get } = request;
     handle.partition = partition;
+    if (get || request.gets || request.watch) handle.logAheadMs = this.#logAheadMs(home);
     this.#awake.add(partition);
     if (get && driver?.servesReads === true && get.level !== 'READ_LINEARIZABLE' && partition === home) {
       this.hotKeys.record(partition, request);
@@ -374,6 +403,10 @@ export class NodeCore implements Host {
     if (request.snapshot) return this.#snapshots.request(handle, request.snapshot);
     this.hotKeys.record(partition, request);
     driver.dispatch(handle, request, client, home);
+  }
+
+  #logAheadMs(partition: number): number {
+    return this.replicas.byPartition.get(partition)?.logTime.aheadMs() ?? 0;
   }
 
   /** Builds a `NOT_LEADER` error that names the partition's leader, if this node knows it. */
@@ -489,7 +522,7 @@ export class NodeCore implements Host {
    */
   get isQuiescent(): boolean {
     if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isInProgress) return false;
-    return this.#awake.size === 0 && this.#snapshots.isIdle;
+    return this.#awake.size === 0 && this.#snapshots.isIdle && !this.clock.isAwaited;
   }
 
   defaultAck(keyspace: string): AckLevel {
@@ -702,10 +735,11 @@ export class NodeCore implements Host {
 
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
     if (!this.#requests.close(handle)) return;
+    const { logAheadMs } = handle;
     if (handle.receivedAt !== null) this.transfers.recordLatency(this.now - handle.receivedAt);
     this.#effects.replies.push({
       connection: handle.connection,
-      reply: { id: handle.id, end: true, ...result },
+      reply: { id: handle.id, end: true, ...(logAheadMs === 0 ? result : toWallTimes(result, logAheadMs)) },
       calls: result.values?.values.length ?? handle.calls,
       handle,
     });

@@ -39,6 +39,7 @@ export function createHandle(
     deletes: countCoalescedDeletes(request),
     traceParent: request.traceParent,
     isTimed: request.timed === true,
+    logAheadMs: 0,
     partition: request.scan?.partition ?? -1,
     appendedAt: 0,
     durableAt: 0,

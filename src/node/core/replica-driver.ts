@@ -111,6 +111,14 @@ export class ReplicaDriver {
     if (operation === 'validate') return transactions.validate(handle, request.validate!);
     if (leader.isPaused)
       return this.replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
+    // While it is unclear whether all clocks have stepped, a time to live could start on the wrong side of the step.
+    if (!this.replica.host.clock.isSettled())
+      return this.replica.refuse(
+        handle,
+        'NOT_LEADER',
+        'the leader is comparing its clock with the others',
+        5,
+      );
     if (operation === 'watch') {
       const arrivalTime = leader.clock;
       return readIndex.read(handle, () => watches.add(handle, request, arrivalTime));
@@ -220,6 +228,7 @@ export class ReplicaDriver {
   tick(): void {
     const { replica } = this;
     const { now } = replica.host;
+    replica.logTime.read();
     if (replica.usable && now >= this.#nextStoreFlushAt && replica.machine.flush())
       this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
     if (replica.machine.isWaiting) replica.markDirty();
@@ -293,6 +302,8 @@ export class ReplicaDriver {
     if (leader.boot !== host.options.boot || this.#jump !== null) return;
     if (record.epoch !== meta.promiseEpoch || record.reservationId !== meta.reservationId) return;
     if (!replica.promiseDurable || replica.log.lastEpoch >= record.epoch) return;
+    // The first entry of a node that has started with a wrong clock would put the log ahead for good.
+    if (!host.clock.isSettled()) return;
     this.follower.abortInstall('this replica became the leader');
     replica.setMeta({ ...meta, ledEpoch: record.epoch });
     if (isJumpDue(replica, record)) this.#jump = new SoleVoterJump(replica, record);

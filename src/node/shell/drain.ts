@@ -32,7 +32,7 @@ function isHandoverPending(core: NodeCore, ledPartitions: Set<number>): boolean 
 
 /**
  * Prepares the node for a graceful shutdown. Waits until it has handed over its leaderships, but not beyond
- * `deadline` (wall-clock ms). Then waits up to SETTLE_MS for pending requests and a checkpoint.
+ * `deadline` (by `performance.now()`). Then waits up to SETTLE_MS for pending requests and a checkpoint.
  */
 export async function drain(
   runner: CoreRunner,
@@ -43,13 +43,13 @@ export async function drain(
   runner.run(() => core.drain());
   controllers.heartbeat();
   const ledPartitions = new Set<number>();
-  while (isHandoverPending(core, ledPartitions) && controllers.attached && Date.now() < deadline)
+  while (isHandoverPending(core, ledPartitions) && controllers.attached && performance.now() < deadline)
     await delay(POLL_MS);
   // Some partitions may still be led here, because there is no controller or no other voter. Let their
   // pending writes commit and answer the waiting clients.
   runner.run(() => core.pauseLeaderships());
-  const settleDeadline = Date.now() + SETTLE_MS;
-  while (!core.hasNoPendingWork && Date.now() < settleDeadline) await delay(POLL_MS);
+  const settleDeadline = performance.now() + SETTLE_MS;
+  while (!core.hasNoPendingWork && performance.now() < settleDeadline) await delay(POLL_MS);
   runner.run(() => core.checkpointBeforeStop());
-  while (core.isCheckpointing && Date.now() < settleDeadline) await delay(POLL_MS);
+  while (core.isCheckpointing && performance.now() < settleDeadline) await delay(POLL_MS);
 }

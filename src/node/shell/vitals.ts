@@ -1,6 +1,6 @@
 /**
  * Samples what a node reports for health checks: disk space and its trend, the lag of its followers, stalled
- * writes, waiting transactions and damage. The node passes each sample to the controller with one heartbeat, so
+ * writes, waiting transactions, its clock and damage. The node passes each sample to the controller with one heartbeat, so
  * that the controller can judge the cluster's health without asking the nodes.
  */
 import type { DamageReport } from '../../common/damage.ts';
@@ -65,6 +65,9 @@ export class VitalsSampler {
       refusesWrites: core.diskFull,
       followers: this.#lag.sample(now, led),
       ...this.#progress.sample(now, core, leaders),
+      clockAheadMs: Math.max(0, core.clock.errorMs),
+      clockBehindMs: Math.max(0, -core.clock.errorMs),
+      logAheadMs: Math.max(0, ...leaders.map(({ replica }) => replica.logTime.aheadMs())),
       oldLocks: core.transactions.oldLocks(),
       ...damageVitals(damage()),
     };
@@ -92,7 +95,7 @@ export class VitalsSampler {
     return this.latest;
   }
 
-  /** Registers the metrics for disk space and replication lag. Their values are those of the latest sample. */
+  /** Registers the metrics for disk space, the clock and replication lag. Their values are those of the latest sample. */
   register(registry: Registry): void {
     const disk = (field: 'diskFreeBytes' | 'diskTotalBytes') => () =>
       this.latest?.diskTotalBytes ? this.latest[field] : Number.NaN;
@@ -100,6 +103,12 @@ export class VitalsSampler {
     expose(registry, 'ringkeep_node_disk_free_bytes', freeHelp, disk('diskFreeBytes'));
     const totalHelp = 'Size of the file system of the data directory.';
     expose(registry, 'ringkeep_node_disk_total_bytes', totalHelp, disk('diskTotalBytes'));
+    expose(
+      registry,
+      'ringkeep_node_clock_error_seconds',
+      "How far the node's clock is ahead of the majority's, or behind if negative. 0 unless they disagree.",
+      () => this.#sources.core.clock.errorMs / 1_000,
+    );
     const byFollower = (read: (lag: FollowerLag) => number) => (): MetricSeries[] =>
       (this.latest?.followers ?? []).map((lag) => [{ target: lag.node }, read(lag)]);
     expose(

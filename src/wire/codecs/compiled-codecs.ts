@@ -324,6 +324,8 @@ function writePeerMessage(writer: ProtoWriter, message: wire.PeerMessage, bytesM
   if (message.counterReply) { const max = bytesMax, mark = writer.begin(18, max); writeCounterReply(writer, message.counterReply); writer.end(mark); }
   if (message.transactionRequest) { const max = bytesMax, mark = writer.begin(19, max); writeTransactionRequest(writer, message.transactionRequest, max); writer.end(mark); }
   if (message.transactionReply) { const max = bytesMax, mark = writer.begin(20, max); writeTransactionReply(writer, message.transactionReply, max); writer.end(mark); }
+  if (message.clockProbe) { const max = bytesMax, mark = writer.begin(21, max); writeClockProbe(writer, message.clockProbe); writer.end(mark); }
+  if (message.clockReply) { const max = bytesMax, mark = writer.begin(22, max); writeClockProbe(writer, message.clockReply); writer.end(mark); }
 }
 function readPeerMessage(reader: ProtoReader, outer: number, before?: wire.PeerMessage): wire.PeerMessage {
   const message: Writable<wire.PeerMessage> = { partition: 0, from: '', to: '', epoch: 0, relayed: false, body: undefined as never };
@@ -349,6 +351,8 @@ function readPeerMessage(reader: ProtoReader, outer: number, before?: wire.PeerM
     else if (field === 18) { message.counterReply = readCounterReply(reader, reader.enter()); message.body = 'counterReply'; }
     else if (field === 19) { message.transactionRequest = readTransactionRequest(reader, reader.enter()); message.body = 'transactionRequest'; }
     else if (field === 20) { message.transactionReply = readTransactionReply(reader, reader.enter()); message.body = 'transactionReply'; }
+    else if (field === 21) { message.clockProbe = readClockProbe(reader, reader.enter()); message.body = 'clockProbe'; }
+    else if (field === 22) { message.clockReply = readClockProbe(reader, reader.enter()); message.body = 'clockReply'; }
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -743,15 +747,17 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
   if (message.more) writer.bool(3, message.more);
   if (message.archive) writer.bytes(4, message.archive);
   if (message.time) writer.uint(5, message.time);
+  if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
 }
 function readChanges(reader: ProtoReader, outer: number): wire.Changes {
-  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0 };
+  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.changes.push(readChange(reader, reader.enter(), message.changes.at(-1)));
     else if (field === 2) message.index = reader.uint();
     else if (field === 3) message.more = reader.bool();
     else if (field === 4) message.archive = reader.bytes();
     else if (field === 5) message.time = reader.uint();
+    else if (field === 6) message.clock = readLeaderClock(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1167,6 +1173,22 @@ function readTransactionReply(reader: ProtoReader, outer: number): wire.Transact
   return message;
 }
 
+function writeClockProbe(writer: ProtoWriter, message: wire.ClockProbe): void {
+  writer.uint(1, message.boot);
+  writer.uint(2, message.sentAt);
+  writer.uint(3, message.time);
+}
+function readClockProbe(reader: ProtoReader, outer: number): wire.ClockProbe {
+  const message: Writable<wire.ClockProbe> = { boot: 0, sentAt: 0, time: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.boot = reader.uint();
+    else if (field === 2) message.sentAt = reader.uint();
+    else if (field === 3) message.time = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
 function writeLogPosition(writer: ProtoWriter, message: wire.LogPosition): void {
   writer.uint(1, message.partition);
   writer.uint(2, message.index);
@@ -1359,6 +1381,20 @@ function readChange(reader: ProtoReader, outer: number, before?: wire.Change): w
     else if (field === 7) message.expiresAt = reader.uint();
     else if (field === 8) message.touched = reader.bool();
     else if (field === 9) message.transaction = reader.text();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeLeaderClock(writer: ProtoWriter, message: wire.LeaderClock): void {
+  writer.uint(1, message.time);
+  writer.uint(2, message.logAheadMs);
+}
+function readLeaderClock(reader: ProtoReader, outer: number): wire.LeaderClock {
+  const message: Writable<wire.LeaderClock> = { time: 0, logAheadMs: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.time = reader.uint();
+    else if (field === 2) message.logAheadMs = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -397,6 +397,12 @@ export interface Changes {
   more?: boolean; // True if the reply stops short of the end of the log, so that writes acknowledged before this watch request may still be missing.
   archive?: Uint8Array; // For WatchOperation.archive: the log entries that changed keys or committed a transaction, as in docs/internals/backup.md.
   time?: number; // For WatchOperation.archive: all writes that were acknowledged before this time, in ms by the leader's clock, have an index of at most `index`.
+  clock?: LeaderClock | null; // For WatchOperation.archive. Since protocol 8.
+}
+/** The clock of a partition's leader when a request arrived. */
+export interface LeaderClock {
+  time: number; // The cluster's time, in Unix ms.
+  logAheadMs: number; // How far log time was ahead of it. It is subtracted from all times in the reply.
 }
 /** The new state of one key after a log entry changed it. */
 export interface Change {
@@ -460,6 +466,9 @@ export interface NodeVitals {
   unsyncedMs: number; // Age of the oldest WAL record that is not yet fsynced. 0 while the disk is full.
   stuck: number[]; // Led partitions that have had uncommitted entries, and committed none, for 5 s.
   oldLocks?: OldLock[]; // The replicas, also followers, in which a transaction waits. Since protocol 7.
+  clockAheadMs?: number; // How far the node's clock is ahead of the majority's. 0 if they agree or there is no majority. Since protocol 8.
+  clockBehindMs?: number; // Likewise, how far it is behind.
+  logAheadMs?: number; // The most by which log time is ahead of the cluster's time in a partition that the node leads. Since protocol 8.
 }
 /** The oldest lock of a transaction in one replica. */
 export interface OldLock {
@@ -559,7 +568,7 @@ export interface PeerMessage {
   to: string; // Id of the receiving replica.
   epoch: number;
   relayed?: boolean; // True if a voter relayed the message between the leaders of two partitions that cannot reach each other.
-  body: 'append' | 'appendReply' | 'confirm' | 'confirmReply' | 'snapshotOffer' | 'snapshotPull' | 'snapshotChunk' | 'scrub' | 'probe' | 'probeReply' | 'copyOrder' | 'copyReply' | 'counterOrder' | 'counterReply' | 'transactionRequest' | 'transactionReply'; // names the field that is set
+  body: 'append' | 'appendReply' | 'confirm' | 'confirmReply' | 'snapshotOffer' | 'snapshotPull' | 'snapshotChunk' | 'scrub' | 'probe' | 'probeReply' | 'copyOrder' | 'copyReply' | 'counterOrder' | 'counterReply' | 'transactionRequest' | 'transactionReply' | 'clockProbe' | 'clockReply'; // names the field that is set
   append?: Append | null;
   appendReply?: AppendReply | null;
   confirm?: Confirm | null;
@@ -576,6 +585,14 @@ export interface PeerMessage {
   counterReply?: CounterReply | null;
   transactionRequest?: TransactionRequest | null;
   transactionReply?: TransactionReply | null;
+  clockProbe?: ClockProbe | null;
+  clockReply?: ClockProbe | null;
+}
+/** Asks another node for the time of its wall clock. The reply repeats the probe and adds `time`. Both pass between nodes, not replicas, so their PeerMessage has no addressing fields. Since protocol 8. */
+export interface ClockProbe {
+  boot: number; // The number of the asking node's process start.
+  sentAt: number; // The asking node's monotonic clock in microseconds.
+  time: number; // In the reply: the answering node's own wall clock, in Unix ms.
 }
 /** The messages of two-phase commit, between the leader of a transaction's home and those of its participants. They are addressed like a CopyOrder, and may be lost, delayed or duplicated. Since protocol 7. */
 export type TransactionStep = 'TRANSACTION_PREPARE' | 'TRANSACTION_COMMIT' | 'TRANSACTION_ABORT' | 'TRANSACTION_ASK';

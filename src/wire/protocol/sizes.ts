@@ -176,8 +176,8 @@ function sizeOfRows(rows: Rows): number {
   return size;
 }
 
-function sizeOfChanges({ changes, archive }: Changes): number {
-  let size = 3 * NUMBER + (archive ? bytes(archive) : 0);
+function sizeOfChanges({ changes, archive, clock }: Changes): number {
+  let size = 3 * NUMBER + (archive ? bytes(archive) : 0) + (clock ? NESTED + 2 * NUMBER : 0);
   for (const change of changes) {
     size +=
       NESTED +

@@ -326,7 +326,12 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
     id: uint64,
     end: fc.boolean(),
     result: fc.constant('changes' as const),
-    changes: fc.record({ changes: fc.array(change, { maxLength: 4 }), index: uint64, more: fc.boolean() }),
+    changes: fc.record({
+      changes: fc.array(change, { maxLength: 4 }),
+      index: uint64,
+      more: fc.boolean(),
+      clock: fc.option(fc.record({ time: uint64, logAheadMs: uint64 })),
+    }),
   }),
   fc.record({
     id: uint64,
@@ -336,6 +341,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
   }),
 );
 
+const clockProbe = fc.record({ boot: uint64, sentAt: uint64, time: uint64 });
 const peerHead = { partition: uint32, from: text, to: text, epoch: uint64, relayed: fc.boolean() };
 const list = fc.array(bytes, { maxLength: 4 });
 export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
@@ -398,6 +404,8 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
       commitEpoch: uint64,
     }),
   }),
+  fc.record({ ...peerHead, body: fc.constant('clockProbe' as const), clockProbe }),
+  fc.record({ ...peerHead, body: fc.constant('clockReply' as const), clockReply: clockProbe }),
   fc.record({
     ...peerHead,
     body: fc.constant('copyOrder' as const),

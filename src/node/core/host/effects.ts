@@ -33,6 +33,7 @@ export interface ReplyEffect {
 /** The names of all events of the node core. The metrics start a counter at 0 for each of them. */
 export const CORE_EVENTS = [
   'archive_log_dropped',
+  'clock_disagrees',
   'counter_salted',
   'counter_unsalted',
   'disk_full',
@@ -48,6 +49,7 @@ export const CORE_EVENTS = [
   'lost_keys_given_up',
   'no_room_for_copies',
   'node_admitted',
+  'own_clock_used',
   'read_failed',
   'replica_created',
   'replica_damaged',

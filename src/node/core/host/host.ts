@@ -8,6 +8,7 @@ import type { PeerMessage, Receipt, Reply, SealReply } from '../../../wire/proto
 import type { WalAppend } from '../../wal/index.ts';
 import type { DiskLedger, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
 import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
+import type { ClusterClock } from './cluster-clock.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
@@ -19,9 +20,11 @@ export type PeerBody = Omit<PeerMessage, 'partition' | 'from' | 'to' | 'epoch'>;
 /** The services that a node provides to its replicas. */
 export interface Host {
   readonly options: NodeCoreOptions;
-  /** The monotonic time of the current event in ms. `wallMs` is its wall-clock time. */
+  /** The monotonic time of the current event in ms. */
   readonly now: number;
+  /** The cluster's time at the current event, in Unix ms: the node's wall clock, unless a majority disagrees. */
   readonly wallMs: number;
+  readonly clock: Pick<ClusterClock, 'isSettled'>;
   /**
    * True if the node's latest timer tick was one on which quiescent (idle) leaders send their heartbeats.
    * Such ticks occur every `IDLE_HEARTBEAT_MS`, and are the only ticks that quiescent replicas receive.

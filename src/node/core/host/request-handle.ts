@@ -48,6 +48,8 @@ export interface RequestHandle extends RequestMarks {
   readonly traceParent: string;
   /** True if the caller has asked for `Reply.timing`. */
   readonly isTimed: boolean;
+  /** For a read: how far its partition's log was ahead of the cluster's time on arrival (reads/wall-times.ts). */
+  logAheadMs: number;
 }
 
 /** Marks that a read starts to wait for the replies of other replicas. */

@@ -10,5 +10,6 @@ export { ReadViews, type StateView } from './read-views.ts';
 export { pageBytes, scan, scanView, viewGoneError } from './scans.ts';
 export { SharedGets } from './shared-gets.ts';
 export { toNameRange } from './unlocked-range.ts';
+export { toWallTimes } from './wall-times.ts';
 export { WatchLimiter } from './watch-limiter.ts';
 export { Watches } from './watches.ts';

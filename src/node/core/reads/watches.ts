@@ -16,7 +16,7 @@
 
 import { DiskError } from '../../../common/disk/disk.ts';
 import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
-import type { Change, Changes, Request } from '../../../wire/protocol/index.ts';
+import type { Change, Changes, LeaderClock, Request } from '../../../wire/protocol/index.ts';
 import type { Page, StoreRow } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -83,6 +83,11 @@ interface Watcher extends WatchFilter {
   isReading: boolean;
 }
 
+/** Describes the leader's clock at the log time `arrivalTime`, at which a request arrived. */
+function clockAt(arrivalTime: number, { logAheadMs }: RequestHandle): LeaderClock {
+  return { time: arrivalTime - logAheadMs, logAheadMs };
+}
+
 /** Serves the watch requests of one leadership. */
 export class Watches {
   readonly #host: Host;
@@ -120,7 +125,11 @@ export class Watches {
     const { archiveTarget, archivedIndex } = watch!;
     if (archive && archiveTarget && archivedIndex) this.#leader.onArchived(archiveTarget, archivedIndex);
     if (now) {
-      const changes = { changes: [], index: decided, ...(archive && { time: arrivalTime }) };
+      const changes = {
+        changes: [],
+        index: decided,
+        ...(archive && { time: arrivalTime, clock: clockAt(arrivalTime, handle) }),
+      };
       return this.#host.reply(handle, { result: 'changes', changes });
     }
     if (after > decided)
@@ -266,6 +275,7 @@ export class Watches {
       this.#leader.onArchiveRead(index);
       reply.archive = Buffer.concat(archive);
       reply.time = reply.more ? watcher.scannedTime : watcher.arrivalTime;
+      reply.clock = clockAt(watcher.arrivalTime, watcher.handle);
     }
     this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
   }

@@ -26,6 +26,7 @@ import {
   EXPIRY_KEYS_MAX,
   EXPIRY_ROUND_BYTES_MAX,
   IDLE_HEARTBEAT_MS,
+  LOG_AHEAD_TICK_MS,
 } from '../../../common/limits.ts';
 import type { PageRange } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
@@ -181,6 +182,16 @@ export class Expiry {
     const before = this.#leader.clock - options.sessionWindowMs - 1;
     if (before > 0 && this.#machine.dedup.hasIdle(before))
       this.#leader.append({ kind: 'expireSessions', before });
+  }
+
+  /**
+   * Appends an empty entry to an idle log that is ahead of the cluster's time. After a restart, log time goes on
+   * from the last entry, so values would otherwise outlive their time to live by the whole idle period.
+   */
+  recordLogTime(): void {
+    const { log, logTime } = this.#replica;
+    if (logTime.aheadMs() === 0 || log.commitIndex < log.lastIndex || !this.#leader.mayAppend) return;
+    if (logTime.read() - log.lastTimestamp >= LOG_AHEAD_TICK_MS) this.#leader.append({ kind: 'tick' });
   }
 
   /**

@@ -165,11 +165,9 @@ export class Leader {
     return !this.isPaused && !this.#host.diskFull;
   }
 
-  /**
-   * The timestamp for an entry appended now: the wall-clock time, but never below the last entry's timestamp.
-   */
+  /** The timestamp for an entry appended now (log-time.ts). */
   get clock(): number {
-    return Math.max(this.#host.wallMs, this.replica.log.lastTimestamp);
+    return this.replica.logTime.read();
   }
 
   /**

@@ -33,6 +33,7 @@ import {
   type WriteResult,
 } from '../state/index.ts';
 import { Freshness } from './freshness.ts';
+import { LogTime } from './log-time.ts';
 
 /** The minimum interval between two log lines about a replica's failed reads. */
 const READ_WARNING_INTERVAL_MS = 10_000;
@@ -68,6 +69,7 @@ export class Replica {
   readonly partition: number;
   readonly host: Host;
   readonly log: ReplicaLog;
+  readonly logTime: LogTime;
   readonly freshness = new Freshness();
   /** The replica's persistent metadata, including its epoch promise. Change it only through `setMeta`. */
   meta: ReplicaMeta;
@@ -122,6 +124,7 @@ export class Replica {
     this.partition = log.partition;
     this.meta = meta;
     this.log = log;
+    this.logTime = new LogTime(host, log);
     this.#events = events;
     this.#recoveredIndex = this.log.lastIndex;
     this.machine = new Machine(this.partition, meta.generation, state, this.#hooks());

@@ -31,14 +31,14 @@ export class SoleVoterJump {
   #step: 'deciding' | 'storing' | 'stored' | 'logged' = 'deciding';
 
   constructor(replica: Replica, record: PartitionRecord) {
-    const { log, host } = replica;
+    const { log } = replica;
     this.record = record;
     this.#replica = replica;
     this.#from = log.lastIndex + 1;
     const entry: Entry = {
       epoch: record.epoch,
       index: this.#from,
-      timestamp: Math.max(host.wallMs, log.lastTimestamp),
+      timestamp: replica.logTime.read(),
       ack: 'quorum',
       requestId: null,
       command: { kind: 'establish' },

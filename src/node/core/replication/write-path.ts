@@ -318,7 +318,7 @@ export class WritePath {
    */
   #provideSessionTime(handle: RequestHandle): void {
     const recent =
-      this.#host.wallMs - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
+      this.#leader.clock - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
     if (recent && this.#leader.serving) return this.#sendSessionTime(handle);
     if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);

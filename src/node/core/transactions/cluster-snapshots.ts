@@ -146,7 +146,10 @@ export class ClusterSnapshots {
     if (refusal !== null) return this.#host.fail(handle, refusal);
     const leaderships = this.#leaderships().filter(({ leader }) => leader.serving);
     const id = this.#views.newId();
-    const time = Math.max(0, ...leaderships.map(({ leader }) => leader.clock));
+    const time = Math.max(
+      0,
+      ...leaderships.map(({ leader }) => leader.clock - leader.replica.logTime.aheadMs()),
+    );
     const state = { time, isPaused: true, captured: null, isOpen: false, release: null };
     this.#holds.set(id, { id, user: handle.user, leaderships, endsAt: now + holdMs, ...state });
     for (const { leader } of leaderships) leader.commitHolds++;

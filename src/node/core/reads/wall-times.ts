@@ -1,0 +1,67 @@
+/**
+ * Converts the times in a reply from log time to the cluster's time, for a partition whose log is ahead
+ * (../replication/log-time.ts). Clients compare expiry times with their clocks, and restores compare timestamps with a
+ * moment that a person names. Receipts keep log time, which deduplication and queues depend on.
+ * Replies are copied and packed rows are encoded again, which is slow, but rare.
+ */
+
+import {
+  type BackupRow,
+  type Changes,
+  packBackupEntry,
+  packBackupRows,
+  packRows,
+  type Reply,
+  type Rows,
+  unpackBackupEntries,
+  unpackBackupRows,
+  unpackRows,
+} from '../../../wire/protocol/index.ts';
+
+type Result = Omit<Reply, 'id' | 'end'>;
+
+/** Moves a time back. The time 0 means none, and no other time becomes 0. */
+function shift(time: number, aheadMs: number): number {
+  return time === 0 ? 0 : Math.max(1, time - aheadMs);
+}
+
+function shiftExpiries<Item extends { expiresAt?: number }>(items: readonly Item[], aheadMs: number): Item[] {
+  return items.map((item) => ({ ...item, expiresAt: shift(item.expiresAt ?? 0, aheadMs) }));
+}
+
+function shiftRows(page: Rows, aheadMs: number): Rows {
+  const { rows, packed, backup } = page;
+  return {
+    ...page,
+    rows: shiftExpiries(rows, aheadMs),
+    ...(packed && { packed: packRows(shiftExpiries(unpackRows(packed, ''), aheadMs)) }),
+    ...(backup && { backup: packBackupRows(shiftExpiries(unpackBackupRows(backup), aheadMs)) }),
+  };
+}
+
+function shiftArchive(archive: Uint8Array, aheadMs: number): Uint8Array {
+  const entries = Array.from(unpackBackupEntries(archive), (entry) => {
+    const rows = shiftExpiries<BackupRow>(entry.rows, aheadMs);
+    return packBackupEntry({ ...entry, timestamp: shift(entry.timestamp, aheadMs), rows });
+  });
+  return Buffer.concat(entries);
+}
+
+function shiftChanges(page: Changes, aheadMs: number): Changes {
+  const { changes, archive, time } = page;
+  return {
+    ...page,
+    changes: shiftExpiries(changes, aheadMs),
+    ...(archive && { archive: shiftArchive(archive, aheadMs) }),
+    ...(time && { time: shift(time, aheadMs) }),
+  };
+}
+
+/** Returns a copy of a reply in which all expiry times and archived timestamps are `aheadMs` earlier. */
+export function toWallTimes(result: Result, aheadMs: number): Result {
+  const { value, values, rows, changes } = result;
+  if (value) return { ...result, value: shiftExpiries([value], aheadMs)[0]! };
+  if (values) return { ...result, values: { ...values, values: shiftExpiries(values.values, aheadMs) } };
+  if (rows) return { ...result, rows: shiftRows(rows, aheadMs) };
+  return changes ? { ...result, changes: shiftChanges(changes, aheadMs) } : result;
+}
