@@ -192,6 +192,14 @@ describe('disks', () => {
   });
 });
 
+it('fires for a clock that stays wrong, and not for a brief step', () => {
+  const input = {
+    'ringkeep_node_clock_error_seconds{node="wrong"}': '0x4 -90x10 0x5',
+    'ringkeep_node_clock_error_seconds{node="stepped"}': '0x4 86400 0x15',
+  };
+  expectAlert('ClockDisagrees', input, { '8m': [], '12m': ['a wrong'], '18m': [] });
+});
+
 it.each([
   ['Unhealthy', 'ringkeep_router_health{state="healthy"}', '1x9 0x40 1x9', 'a'],
   ['DamageUnrepaired', 'ringkeep_node_damage_open{node="n1",state="lost"}', '0x9 1x40 0x9', 'a n1'],

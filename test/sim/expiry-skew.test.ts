@@ -1,5 +1,5 @@
 /**
- * What docs/CLIENT.md says of times to live and clocks: a value goes by the clock of the leader, so another leader shifts its end by
+ * What docs/CLIENT.md says of times to live and clocks: a value goes by the log time of the leader, so another leader shifts its end by
  * the difference of the two clocks, and by no more.
  */
 import { expect, it } from 'vitest';
@@ -12,14 +12,18 @@ const LATE_MS = 600;
 /** Clocks of the simulation run up to 5 % fast or slow. */
 const RATE = 0.05;
 
+function logTimeOf({ core }: SimBench['leader']): number {
+  return core!.leadershipOf(0)!.leader.clock;
+}
+
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
   'another leader shifts the end of a value by the skew at most (seed %i)',
   (seed) => {
-    const bench = new SimBench(3, seed);
+    const bench = new SimBench(3, seed, { hasProductionTimeouts: true });
     const first = bench.leader;
     bench.put('living', TTL_MS);
     const writtenAt = bench.now;
-    const goesAt = first.wallMs + TTL_MS;
+    const goesAt = first.core!.replicas.byPartition.get(0)!.log.lastTimestamp + TTL_MS;
     bench.isolate(first);
     bench.until('another leader', () => {
       const { established, leader } = bench.cluster.invariants.record(0)!;
@@ -29,11 +33,12 @@ it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     const second = bench.leader;
     const skewMs = Math.abs(second.wallMs - first.wallMs);
     expect(bench.read(second, LINEARIZABLE_GET)).toBe('living');
-    bench.until('its end', () => bench.read(second, LINEARIZABLE_GET) === 'absent', 3 * TTL_MS);
+    // Never before the new leader's log time says so, and soon after it. Log time can leap, because the drifting clocks
+    // form and lose a majority.
+    bench.until('its time', () => logTimeOf(second) >= goesAt, 3 * TTL_MS);
+    expect(bench.cluster.ghosts[0]!.hasExpiredBefore(goesAt + 1), 'the value is still there').toBe(true);
+    bench.until('its end', () => bench.read(second, LINEARIZABLE_GET) === 'absent', LATE_MS);
     const livedMs = bench.now - writtenAt;
-    // Never before the new leader's clock says so, and soon after it.
-    expect(second.wallMs).toBeGreaterThanOrEqual(goesAt - 1);
-    expect(second.wallMs - goesAt).toBeLessThan(LATE_MS);
     expect(livedMs).toBeGreaterThan(TTL_MS * (1 - RATE) - skewMs);
     expect(livedMs).toBeLessThan(TTL_MS * (1 + RATE) + skewMs + LATE_MS);
   },

@@ -103,6 +103,14 @@ groups:
           summary: "The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} will be full within a day."
           runbook_url: docs/RUNBOOKS.md#ringkeepdiskfillingup
 
+      - alert: RingkeepClockDisagrees
+        expr: ringkeep_node_clock_error_seconds != 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of node {{ $labels.node }} of cluster {{ $labels.cluster }} disagrees with the majority of the nodes."
+          runbook_url: docs/RUNBOOKS.md#ringkeepclockdisagrees
+
       # The cluster repairs most damage within minutes.
       - alert: RingkeepDamageUnrepaired
         expr: sum by (cluster, node) (ringkeep_node_damage_open{state=~"mending|lost"}) > 0

@@ -4,6 +4,7 @@
  * Owns the faults of one node: crash, restart, pause, wipe, flipped bits.
  * INVARIANT: the core is entered by one event at a time; a paused or crashed node runs nothing.
  */
+
 import { DiskError } from '../../../src/common/disk/disk.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { HEARTBEAT_MS, PROTOCOL_MAX, TICK_MS } from '../../../src/common/limits.ts';
@@ -12,6 +13,7 @@ import type { Topology } from '../../../src/common/topology.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';
 import type { NodeCoreOptions } from '../../../src/node/core/host/options.ts';
 import { NodeCore } from '../../../src/node/core/node-core.ts';
+import { toWallTimes } from '../../../src/node/core/reads/index.ts';
 import { readCheckpointIndex } from '../../../src/node/core/state/recovery.ts';
 import type { Wal } from '../../../src/node/wal/contract.ts';
 import { type OpenedWal, type OpenWalOptions, openWal } from '../../../src/node/wal/wal.ts';
@@ -84,7 +86,7 @@ export class SimNode {
   private readonly storage: NodeStore;
   /** This machine's clock rate and wall clock offset. */
   private readonly clockRate: number;
-  private readonly wallOffsetMs: number;
+  wallOffsetMs: number;
   private readonly tickMs: number;
   /** Of its own, so that what does not copy goes the same way with it and without it. */
   private readonly lateness: Random;
@@ -241,12 +243,15 @@ export class SimNode {
   }
 
   peerConnected(node: string): void {
-    this.dispatch((core) => core.onPeerConnected(node));
+    this.dispatch((core) => {
+      core.protocols.set(node, PROTOCOL_MAX);
+      core.onPeerConnected(node);
+    });
   }
 
   peerMessages(node: string, messages: readonly PeerMessage[]): void {
     this.dispatch((core) => {
-      core.setPeerProtocol(node, PROTOCOL_MAX);
+      core.protocols.set(node, PROTOCOL_MAX);
       core.onPeerMessages(node, messages);
     });
   }
@@ -534,7 +539,12 @@ export class SimNode {
     for (const reply of effects.sealReplies) invariants.onSealReply(this.id, reply);
     if (effects.sealReplies.length > 0) control.toControllers(this.id, { sealReplies: effects.sealReplies });
     if (effects.reports.length > 0) control.toControllers(this.id, { reports: effects.reports });
-    for (const { connection, reply } of effects.replies) this.sessions.sendReply(connection, reply, wal);
+    for (const { connection, reply, handle } of effects.replies) {
+      // The checks compare expiry times with those in the log.
+      const inLogTime =
+        handle.logAheadMs === 0 ? reply : { ...reply, ...toWallTimes(reply, -handle.logAheadMs) };
+      this.sessions.sendReply(connection, inLogTime, wal);
+    }
     for (const { event, level, ...fields } of effects.events) {
       world.count(`node ${event}`);
       world.trace(`${this.id}: ${level} ${event} ${JSON.stringify(fields)}`);
