@@ -1,7 +1,7 @@
 /** A router and three nodes in a temporary directory, from which the scripts in this folder make golden directories. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -69,6 +69,14 @@ export class GoldenCluster {
     );
     for (const child of running) child.kill(signal);
     await Promise.all(running.map((child) => once(child, 'exit')));
+  }
+
+  /** Returns the data format of the nodes' directories. Throws if they differ. */
+  format() {
+    const firstLine = (name) => readFileSync(join(this.directory, name, 'FORMAT'), 'utf8').split('\n')[0];
+    const formats = new Set(NODES.map((name) => JSON.parse(firstLine(name)).format));
+    if (formats.size > 1) throw new Error(`the nodes have the formats ${[...formats].join(' and ')}`);
+    return [...formats][0];
   }
 
   async #startProcess(name, args) {

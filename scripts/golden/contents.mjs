@@ -44,7 +44,7 @@ export async function noteExpiry(space, key) {
   entries.find((entry) => entry.keyspace === nameOf(space) && entry.key === key).expiresAt = expiresAt;
 }
 
-async function putValues(db, spaces) {
+async function putValues(db, spaces, withLargeValue) {
   const objects = [
     ['user:1', { name: 'Ada', tags: ['a', 'b'], born: 1815, deep: { list: [1, 2.5, null, true] } }],
     ['user:2', { name: 'Алан ☃ 世界', empty: {}, none: [] }],
@@ -76,6 +76,7 @@ async function putValues(db, spaces) {
   ]) {
     await put(spaces.bytes, key, value, { base64: value.toString('base64') });
   }
+  if (!withLargeValue) return;
   const repeat = { text: 'The quick brown fox jumps over the lazy dog. ', times: 8_000 };
   await put(spaces.texts, 'large', repeat.text.repeat(repeat.times), { repeat });
 }
@@ -154,14 +155,14 @@ async function putTail(db) {
   note(db, 'fraction', { absent: true });
 }
 
-/** Writes values of several codecs, deletions, times to live, counters and a batch. */
-export async function putBasics(db) {
+/** Writes values of several codecs, deletions, times to live, counters and a batch. The large value starts a value log. */
+export async function putBasics(db, { withLargeValue = true } = {}) {
   const spaces = {
     texts: db.keyspace('texts', { codec: 'string' }),
     bytes: db.keyspace('bytes', { codec: 'bytes' }),
     json: db.keyspace('json', { codec: 'json' }),
   };
-  await putValues(db, spaces);
+  await putValues(db, spaces, withLargeValue);
   await putLives(db);
   await putCounters(db);
 }

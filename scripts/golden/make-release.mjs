@@ -1,13 +1,16 @@
 /**
- * Makes a golden sample of the release 151c5b3 in test/golden. That build's processes, SDK and commands write all of it, and the
+ * Makes a golden sample of a release in test/golden. That build's processes, SDK and commands write all of it, and the
  * processes are killed at the end.
  *
- *     npm run build && node scripts/golden/make-release.mjs plain|secure|etcd BUILT_CHECKOUT_OF_151c5b3
+ *     npm run build && node scripts/golden/make-release.mjs plain|secure|etcd COMMIT BUILT_CHECKOUT
  *
- *   plain    151c5b3-plain has every kind of data, in tables and in logs. exports/151c5b3.jsonl is an export of one of its keyspaces.
- *   secure   151c5b3-secure has users, roles, tokens, a provider and rates. Certificates expire and need private keys, so none is stored:
+ *   plain    COMMIT-plain has every kind of data, in tables and in logs. exports/COMMIT.jsonl is an export of one of its keyspaces.
+ *            Since protocol 7, exports/COMMIT-all.jsonl.gz is an export of all of them.
+ *   secure   COMMIT-secure has users, roles, tokens, a provider and rates. Certificates expire and need private keys, so none is stored:
  *            a data directory knows their holders only by name, and the test has the release issue new ones.
- *   etcd     151c5b3-etcd has the nodes' directories, and in its manifest the keys of the topology in etcd. It needs etcd and etcdctl.
+ *   etcd     COMMIT-etcd has the nodes' directories, and in its manifest the keys of the topology in etcd. It needs etcd and etcdctl.
+ *
+ * Since protocol 7, each sample has another data format: `secure` has no transaction and no large value, and `etcd` no large value.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,11 +21,21 @@ import os from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { TTL_MS_MAX } from '../../dist/common/limits.js';
+import { TRANSACTION_PROTOCOL, TTL_MS_MAX } from '../../dist/common/limits.js';
 import { GoldenCluster, NODES, ROOT } from './cluster.mjs';
-import { entries, note, noteExpiry, put, putBasics, putTablesAndTail, SMALL } from './contents.mjs';
+import {
+  entries,
+  note,
+  noteExpiry,
+  put,
+  putBasics,
+  putLargeValues,
+  putTablesAndTail,
+  SMALL,
+} from './contents.mjs';
+import { putCollection, putGroup, putQueue } from './managed.mjs';
+import { commitTransaction, stalled, stallTransactions } from './transactions.mjs';
 
-const RELEASE = '151c5b3';
 const ETCD_PREFIX = '/golden';
 const PASSWORD = 'test-only password';
 /** Long enough to outlast the cluster, so that the sample has keys whose time has come while it was down. */
@@ -31,17 +44,20 @@ const SHORT_TTL_MS = 30_000;
 const SAVE_MS = 2_000;
 
 const SAMPLES = { plain: makePlain, secure: makeSecure, etcd: makeEtcd };
-const [kind, place] = process.argv.slice(2);
+const [kind, commit, place] = process.argv.slice(2);
 if (!Object.hasOwn(SAMPLES, kind) || place === undefined)
-  throw new Error(`usage: make-release.mjs plain|secure|etcd BUILT_CHECKOUT_OF_${RELEASE}`);
+  throw new Error('usage: make-release.mjs plain|secure|etcd COMMIT BUILT_CHECKOUT');
 const checkout = resolve(place);
 // A lock stores the host name of its holder, and that of this machine does not belong in a sample.
 os.hostname = () => 'golden-host';
 syncBuiltinESMExports();
 const { connect } = await import(pathToFileURL(join(checkout, 'dist/package/client.js')).href);
-const cluster = new GoldenCluster(`${RELEASE}-${kind}`, {
+const { PROTOCOL_MAX: protocol } = await import(pathToFileURL(join(checkout, 'dist/common/limits.js')).href);
+const hasTransactions = protocol >= TRANSACTION_PROTOCOL;
+const cluster = new GoldenCluster(`${commit}-${kind}`, {
   checkout,
-  protocol: 5,
+  protocol,
+  preload: hasTransactions ? new URL('./stall-transactions.mjs', import.meta.url).href : undefined,
   partitions: 4,
   nodeFlags: SMALL,
   withoutRouter: kind === 'etcd',
@@ -97,6 +113,19 @@ async function putRunsAndRenewals(db) {
   return lock.fence.token;
 }
 
+/** Writes a queue, a group that has yet to handle `order:2`, a collection and transactions. Exports them before some stall. */
+async function putTransactional(db, url) {
+  await putQueue(db);
+  await putGroup(db);
+  await put(db, 'order:2', { amount: 3 }, { value: { amount: 3 } });
+  const indexes = await putCollection(db);
+  await commitTransaction(db, 'late');
+  const file = join(ROOT, `test/golden/exports/${commit}-all.jsonl.gz`);
+  cluster.run(['export', file, '--all-keyspaces', '--snapshot', '--gzip', '--url', url]);
+  await stallTransactions(db, 'late');
+  return { indexes, stalled };
+}
+
 async function makePlain() {
   const url = await cluster.start();
   const db = await open(url);
@@ -104,11 +133,16 @@ async function makePlain() {
   await putBasics(db);
   await putSalted(db);
   const exported = await putExported(db, url);
-  await putTablesAndTail(db);
+  if (hasTransactions) await putLargeValues(db);
+  const facts = {};
+  await putTablesAndTail(
+    db,
+    async () => hasTransactions && Object.assign(facts, await putTransactional(db, url)),
+  );
   const lockToken = await putRunsAndRenewals(db);
   await crash(db);
-  writeFileSync(join(ROOT, `test/golden/exports/${RELEASE}.jsonl`), exported, { flag: 'wx' });
-  return { lockToken };
+  writeFileSync(join(ROOT, `test/golden/exports/${commit}.jsonl`), exported, { flag: 'wx' });
+  return { lockToken, ...facts };
 }
 
 async function makeSecure() {
@@ -122,7 +156,7 @@ async function makeSecure() {
   });
   const signedIn = ['--url', url, '--tls-ca', ca, '--tls-cert', cert, '--tls-key', key];
   const admin = (call, input) => cluster.run([...call.split(' '), ...signedIn], input).trim();
-  await putBasics(db);
+  await putBasics(db, { withLargeValue: !hasTransactions });
   admin('role add shop');
   admin('role allow shop read,write --prefix user:');
   admin('role add backup');
@@ -187,7 +221,8 @@ async function makeEtcd() {
     const url = await cluster.start({ routerFlags: ['--id', 'r1', '--topology', topology] });
     const db = await open(url);
     cluster.run(['ack', 'all', '--keyspace', 'orders', '--url', url]);
-    await putBasics(db);
+    await putBasics(db, { withLargeValue: !hasTransactions });
+    if (hasTransactions) await commitTransaction(db, 'account');
     await delay(SAVE_MS);
     await crash(db);
     return { etcd: dumpEtcd(clientUrl) };
@@ -196,4 +231,4 @@ async function makeEtcd() {
   }
 }
 
-await cluster.make(async () => ({ format: 1, entries, ...(await SAMPLES[kind]()) }));
+await cluster.make(async () => ({ ...(await SAMPLES[kind]()), format: cluster.format(), entries }));

@@ -2,7 +2,11 @@
  * Is loaded into the nodes of a golden cluster. A participant never finishes a part that writes a key of the keyspace
  * `stalled`, so its lock and the home's decision are still there when the cluster is killed.
  */
-import { Participant } from '../../dist/node/core/transactions/participant.js';
+import { pathToFileURL } from 'node:url';
+
+// The node may be that of another checkout.
+const program = pathToFileURL(process.argv[1]);
+const { Participant } = await import(new URL('../dist/node/core/transactions/participant.js', program).href);
 
 const stalled = new Set();
 const { onPrepare, onCommit, abort } = Participant.prototype;

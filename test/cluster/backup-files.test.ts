@@ -8,7 +8,8 @@ import {
   backupJson,
   contentOf,
   copyGoldenBackup,
-  GOLDEN_BACKUP,
+  GOLDEN_BACKUPS,
+  goldenBackup,
   temporaryFolder,
 } from '../support/backup-command.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
@@ -17,7 +18,7 @@ import { expectRestored } from '../support/golden.ts';
 const {
   moments,
   testOnlyCredentials: { key: KEY },
-} = GOLDEN_BACKUP;
+} = goldenBackup();
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -39,8 +40,17 @@ function restore(from: string, ...flags: string[]) {
   return backupJson('restore', '--from', from, '--url', cluster.url, '--yes', ...flags);
 }
 
-it.each(['plain', 'encrypted'] as const)('restores four moments of the %s golden backup', async (name) => {
-  const from = copyGoldenBackup(name);
+it.each(
+  GOLDEN_BACKUPS.flatMap(
+    (sample) =>
+      [
+        ['plain', sample],
+        ['encrypted', sample],
+      ] as const,
+  ),
+)('restores four moments of the %s golden backup %s', async (name, sample) => {
+  const { moments } = goldenBackup(sample);
+  const from = copyGoldenBackup(name, sample);
   const key = name === 'plain' ? [] : keyFlags(KEY);
   const { backups, ...verdict } = await backupJson('verify', '--from', from, ...key);
   expect(verdict).toMatchObject({ status: 0, ok: true, problems: [], periods: [{ from: backups[0].time }] });

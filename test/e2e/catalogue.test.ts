@@ -1,6 +1,6 @@
 /**
  * Real records in, the same records out: this machine's own package catalogue through `import` and `export`, on a quiet
- * cluster and on one whose busiest leader is killed on the way.
+ * cluster and on one whose busiest leader is killed on the way; and through a consumer group while transactions update it.
  */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -9,9 +9,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
+import { collect, numbers, soon } from '../support/consumers.ts';
 import { eventually, type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
 
 const EXAMPLE = fileURLToPath(new URL('../../examples/apt-catalogue.mjs', import.meta.url));
@@ -20,6 +21,10 @@ const RECORDS_GENERATED = 20_000;
 /** For the slowest of shared machines; the figures are printed, not asserted. */
 const IMPORT_MS = 240_000;
 const TEST_MS = 600_000;
+const UPDATE_LANES = 8;
+
+/** A record of the catalogue. A transaction that updates it stores its own number as `revision`. */
+type Package = Record<string, unknown> & { readonly revision?: number };
 
 const directory = await mkdtemp(join(tmpdir(), 'ringkeep-catalogue-'));
 const source = join(directory, 'packages.jsonl');
@@ -34,17 +39,17 @@ function canonical(value: unknown): string {
   return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${canonical(field)}`).join(',')}}`;
 }
 
+function hashOf(record: unknown): string {
+  return createHash('sha256').update(canonical(record)).digest('base64');
+}
+
 /** Hashes of the records of a file; fails on a record that occurs twice. */
 async function hashesOf(path: string): Promise<Set<string>> {
   const hashes = new Set<string>();
   let lines = 0;
   for await (const line of createInterface({ input: createReadStream(path) })) {
     lines += 1;
-    hashes.add(
-      createHash('sha256')
-        .update(canonical(JSON.parse(line)))
-        .digest('base64'),
-    );
+    hashes.add(hashOf(JSON.parse(line)));
   }
   expect(hashes.size, 'different records').toBe(lines);
   return hashes;
@@ -155,6 +160,64 @@ describe('a package catalogue', () => {
       await busiest!.start();
       await cluster.whenHealthy();
       await expectExported(cluster);
+    },
+    TEST_MS,
+  );
+
+  it(
+    'is delivered whole to a consumer group with a snapshot, while transactions update some records',
+    async () => {
+      const cluster = await startCluster();
+      expectComplete('import', await importCatalogue(cluster));
+      const client = connect(cluster.url, { requestTimeoutMs: 60_000 });
+      onTestFinished(() => client.destroy());
+      const packages = client.keyspace<Package>('packages', { codec: 'json' });
+      const ids = (await collect(packages.scan())).map(({ key }) => key);
+      const revisions = new Map<string, number>();
+      const delivered = new Map<string, number>();
+      const hashes = new Set<string>();
+      let initial = 0;
+      let [transactions, isDelivered] = [0, false];
+      const update = async (lane: number): Promise<void> => {
+        // Each lane has its own records, which are spread over all partitions.
+        const own = ids.filter((_, at) => at % (10 * UPDATE_LANES) === lane);
+        while (!isDelivered) {
+          const keys = [0, 1, 2].map(() => own[Math.floor(Math.random() * own.length)]!);
+          const revision = ++transactions;
+          await client.transaction(async (tx) => {
+            const records = tx.keyspace<Package>('packages', { codec: 'json' });
+            for (const key of keys) records.put(key, { ...(await records.get(key)), revision });
+          });
+          for (const key of keys) revisions.set(key, revision);
+        }
+      };
+      const updating = Promise.all(numbers(UPDATE_LANES).map(update));
+      await soon(() => revisions.size).toBeGreaterThan(0);
+      const before = transactions;
+      const consumer = packages.consume('', { group: 'mirror', snapshot: true }, (change) => {
+        if (change.type !== 'put') return;
+        const { revision = 0, ...record } = change.value!;
+        if (change.initial) initial++;
+        delivered.set(change.key, revision);
+        hashes.add(hashOf(record));
+      });
+      const states = async () => (await client.group('mirror').stats())!.partitions.map(({ state }) => state);
+      await consumer.ready();
+      const following = expect.poll(async () => new Set(await states()), {
+        timeout: IMPORT_MS,
+        interval: 500,
+      });
+      await following.toEqual(new Set(['following'])).finally(() => {
+        isDelivered = true;
+      });
+      await updating;
+      expect(transactions - before, 'transactions during the snapshot').toBeGreaterThan(UPDATE_LANES);
+      await soon(() => ids.filter((id) => delivered.get(id) !== (revisions.get(id) ?? 0)).length).toBe(0);
+      await consumer.close();
+      expect([...expected].filter((hash) => !hashes.has(hash))).toEqual([]);
+      console.log(
+        `catalogue: ${delivered.size} records delivered, ${initial} of them as initial entries, beside ${transactions} transactions`,
+      );
     },
     TEST_MS,
   );

@@ -1,5 +1,5 @@
 /**
- * The protocol gate with real processes of the last build before it: an upgrade under writes with times to live, an old node behind the
+ * The protocol gate with real processes of the last build before it and of the last release: an upgrade under writes with times to live, an old node behind the
  * raised gate, and the steps of docs/UPGRADES.md for going back. Scrubs must agree at every stage.
  */
 import { rmSync } from 'node:fs';
@@ -17,7 +17,7 @@ import {
   type ProcessCluster,
   prepareCluster,
 } from '../support/processes.ts';
-import { BEFORE_GATE } from '../support/releases.ts';
+import { BEFORE_GATE, LAST_RELEASE, type Release } from '../support/releases.ts';
 import { keyIn } from '../support/unfinished-transactions.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 
@@ -31,11 +31,15 @@ const SHORT_LOG = ['--wal-retention-bytes', '--wal-segment-bytes', '--checkpoint
   '65536',
 ]);
 
-let project: string;
+const ACCOUNTS = [0, 1, 2].map((partition) => keyIn(partition, 'account', PARTITIONS));
+/** A value for the value log. */
+const LARGE = 'large'.repeat(1_000);
+
+const projects = new Map<Release, string>();
 beforeAll(async () => {
-  project = await makeProject(BEFORE_GATE.packed);
+  for (const release of [BEFORE_GATE, LAST_RELEASE]) projects.set(release, await makeProject(release.packed));
 }, INSTALL_MS);
-afterAll(() => rmSync(project, { recursive: true, force: true }));
+afterAll(() => projects.forEach((project) => void rmSync(project, { recursive: true, force: true })));
 
 /** Writes FILL_BYTES to the log of every node. */
 async function fill(client: RingkeepClient): Promise<void> {
@@ -43,8 +47,8 @@ async function fill(client: RingkeepClient): Promise<void> {
   for (let at = 0; at < 64; at++) await client.put(`filler:${at}`, value, { ack: 'all' });
 }
 
-/** How a process runs: as the old build, or as the present one with these flags. */
-type Build = 'old' | readonly string[];
+/** How a process runs: as a release, or as the present one with these flags. */
+type Build = Release | readonly string[];
 
 /** A cluster whose processes change their builds. */
 class MixedCluster {
@@ -55,14 +59,12 @@ class MixedCluster {
 
   constructor(cluster: ProcessCluster, first: Build) {
     this.cluster = cluster;
-    const program = join(project, 'node_modules/ringkeep/bin/ringkeep.js');
     for (const member of cluster.processes)
       member.wrapLaunch((launch) => {
         const build = this.#builds.get(member) ?? first;
-        return {
-          ...launch,
-          args: build === 'old' ? launch.args.with(0, program) : [...launch.args, ...build],
-        };
+        if (!('packed' in build)) return { ...launch, args: [...launch.args, ...build] };
+        const program = join(projects.get(build)!, 'node_modules/ringkeep/bin/ringkeep.js');
+        return { ...launch, args: launch.args.with(0, program) };
       });
     onTestFinished(() => this.#client?.destroy());
   }
@@ -118,6 +120,46 @@ class MixedCluster {
     await Promise.all(lanes);
   }
 
+  /** Writes a value to the value log, and extends its time to live to three hours. */
+  async renewLarge(): Promise<void> {
+    const { client } = this;
+    await client.put('large', LARGE, { ttlMs: HOUR_MS, ack: 'all' });
+    await eventually('a value log on all nodes', (missing) => {
+      const late = this.cluster.nodes.find(({ name }) => valueFilesOf(this.cluster, name).length === 0);
+      return late === undefined || missing(late.name);
+    });
+    await client.expire('large', 3 * HOUR_MS, { ack: 'all' });
+  }
+
+  /** Makes the writes that protocol 8 changes: a renewal of a large value, and transactions and batches over times to live. */
+  async renew(): Promise<void> {
+    const { client } = this;
+    await this.renewLarge();
+    for (const hours of [2, 3]) {
+      const ttlMs = hours * HOUR_MS;
+      await client.transaction((tx) => ACCOUNTS.forEach((key) => void tx.put(key, hours, { ttlMs })));
+      await client.batch([{ type: 'put', key: 'batched', value: hours, ttlMs }]);
+    }
+  }
+
+  /** Expects what `renew` has written. */
+  async expectRenewed(): Promise<void> {
+    expect(await this.client.getMany(['large', 'batched', ...ACCOUNTS])).toEqual([LARGE, 3, 3, 3, 3]);
+    const { expiresAt } = (await this.client.getEntry('large'))!;
+    expect(expiresAt).toBeGreaterThan(Date.now() + 2 * HOUR_MS);
+  }
+
+  /** Restarts the nodes with `flags` and a short log, and writes until all have lowered their data format. */
+  async lowerFormat(flags: readonly string[]): Promise<void> {
+    for (const node of this.cluster.nodes) await this.change(node, [...flags, ...SHORT_LOG]);
+    await eventually('the earlier format on all nodes', async (missing) => {
+      await fill(this.client);
+      for (const node of this.cluster.nodes)
+        if ((await node.logged('format_lowered')).length === 0) return missing(node.name);
+      return true;
+    });
+  }
+
   /** Writes, and expects a scrub to find the replicas of every partition equal. */
   async expectAgreement(): Promise<void> {
     await this.write();
@@ -144,7 +186,7 @@ class MixedCluster {
 it('keeps replicas equal through an upgrade, and raises the gate after the last process', {
   timeout: TIMEOUT_MS,
 }, async () => {
-  const mixed = await MixedCluster.start('old');
+  const mixed = await MixedCluster.start(BEFORE_GATE);
   const { cluster } = mixed;
   await mixed.write();
   await mixed.change(cluster.node('n1'), []);
@@ -175,9 +217,9 @@ it('refuses an old node while the gate is raised, and serves without it', {
   const { cluster } = mixed;
   expect(await mixed.gate()).toBe(PROTOCOL_MAX);
   const n3 = cluster.node('n3');
-  await expect(mixed.restart(n3, 'old')).rejects.toThrow('exited before it was ready');
+  await expect(mixed.restart(n3, BEFORE_GATE)).rejects.toThrow('exited before it was ready');
   await n3.wipe();
-  await mixed.restart(n3, 'old');
+  await mixed.restart(n3, BEFORE_GATE);
   await eventually('the refusal', async (missing) =>
     (await cluster.router.logged('node_below_protocol_gate')).length > 0 ? true : missing('none yet'),
   );
@@ -194,33 +236,21 @@ it('goes back to the old build by the documented steps, and forward again', {
   const { cluster, client } = mixed;
   await mixed.write();
   // This client's session keeps the stored results of its transactions.
-  const accounts = [0, 1, 2].map((partition) => keyIn(partition, 'account', PARTITIONS));
-  const deposit = () => client.transaction((tx) => accounts.forEach((key) => void tx.increment(key)));
+  const deposit = () => client.transaction((tx) => ACCOUNTS.forEach((key) => void tx.increment(key)));
   await Promise.all([deposit(), deposit()]);
   // The old build cannot read the value log.
-  const large = 'large'.repeat(1_000);
-  await client.put('large', large, { ack: 'all' });
-  await eventually('a value log on all nodes', (missing) => {
-    const late = cluster.nodes.find(({ name }) => valueFilesOf(cluster, name).length === 0);
-    return late === undefined || missing(late.name);
-  });
+  await mixed.renewLarge();
 
   await mixed.change(cluster.router, HELD);
   await mixed.whenGate(UNGATED_PROTOCOL);
-  // The flag alone leaves the entries of protocols 6 and 7 in the log.
+  // The flag alone leaves the entries of the later protocols in the log.
   await mixed.change(cluster.node('n1'), HELD);
-  await expect(mixed.restart(cluster.node('n1'), 'old')).rejects.toThrow('exited before it was ready');
-  for (const node of cluster.nodes) await mixed.change(node, [...HELD, ...SHORT_LOG]);
-  await eventually('format 1 on all nodes', async (missing) => {
-    await fill(client);
-    for (const node of cluster.nodes)
-      if ((await node.logged('format_lowered')).length === 0) return missing(node.name);
-    return true;
-  });
-  for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, 'old');
+  await expect(mixed.restart(cluster.node('n1'), BEFORE_GATE)).rejects.toThrow('exited before it was ready');
+  await mixed.lowerFormat(HELD);
+  for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, BEFORE_GATE);
   await mixed.expectAgreement();
-  expect(await client.getMany(['session:0', 'large'])).toEqual([2, large]);
-  expect(await client.getMany(accounts)).toEqual([2, 2, 2]);
+  expect(await client.getMany(['session:0', 'large'])).toEqual([2, LARGE]);
+  expect(await client.getMany(ACCOUNTS)).toEqual([2, 2, 2]);
   await expect(deposit()).rejects.toMatchObject({ code: 'VERSION_MISMATCH', outcome: 'not_applied' });
 
   await mixed.change(cluster.router, []);
@@ -229,7 +259,7 @@ it('goes back to the old build by the documented steps, and forward again', {
   await mixed.whenGate(PROTOCOL_MAX);
   await mixed.expectAgreement();
   await deposit();
-  expect(await client.getMany(accounts)).toEqual([3, 3, 3]);
+  expect(await client.getMany(ACCOUNTS)).toEqual([3, 3, 3]);
 });
 
 it('serves again after the old build was tried on all nodes without the steps', {
@@ -239,13 +269,45 @@ it('serves again after the old build was tried on all nodes without the steps', 
   const { cluster } = mixed;
   await mixed.client.put('key', 'value', { ifAbsent: true, ack: 'all' });
   await Promise.all(cluster.processes.map((member) => member.terminate()));
-  await mixed.restart(cluster.router, 'old');
+  await mixed.restart(cluster.router, BEFORE_GATE);
   for (const node of cluster.nodes) {
-    await expect(mixed.restart(node, 'old')).rejects.toThrow('exited before it was ready');
+    await expect(mixed.restart(node, BEFORE_GATE)).rejects.toThrow('exited before it was ready');
     expect(await node.logTail()).toContain('data format 2, this build knows up to 1');
   }
   await Promise.all(cluster.processes.map((member) => mixed.restart(member, [])));
   expect(await mixed.client.get('key')).toBe('value');
   await cluster.whenHealthy();
+  await mixed.expectAgreement();
+});
+
+it('is upgraded from the last release, and goes back to it by the documented steps', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const mixed = await MixedCluster.start(LAST_RELEASE);
+  const { cluster } = mixed;
+  for (const member of [cluster.node('n1'), cluster.router, cluster.node('n2'), cluster.node('n3')]) {
+    expect(await mixed.gate()).toBe(LAST_RELEASE.protocol);
+    await mixed.renew();
+    await mixed.expectAgreement();
+    await mixed.change(member, []);
+  }
+  await mixed.whenGate(PROTOCOL_MAX);
+  await mixed.renew();
+  await mixed.expectAgreement();
+
+  const held = ['--protocol-max', `${LAST_RELEASE.protocol}`];
+  await mixed.change(cluster.router, held);
+  await mixed.whenGate(LAST_RELEASE.protocol);
+  await expect(mixed.restart(cluster.node('n1'), LAST_RELEASE)).rejects.toThrow('exited before it was ready');
+  expect(await cluster.node('n1').logTail()).toContain('data format 5, this build supports up to 4');
+  await mixed.lowerFormat(held);
+  for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, LAST_RELEASE);
+  await mixed.expectRenewed();
+  await mixed.expectAgreement();
+  await mixed.renew();
+
+  for (const member of [...cluster.nodes, cluster.router]) await mixed.change(member, []);
+  await mixed.whenGate(PROTOCOL_MAX);
+  await mixed.expectRenewed();
   await mixed.expectAgreement();
 });

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { COALESCING_PROTOCOL } from '../../src/common/limits.ts';
+import { COALESCING_PROTOCOL, SAMPLE_PROTOCOL, TRANSACTION_PROTOCOL } from '../../src/common/limits.ts';
 import { ConcurrencyControl } from '../../src/node/core/transactions/concurrency-control.ts';
 import { temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
@@ -13,13 +13,18 @@ import { soon } from '../support/in-process-cluster.ts';
 import { expectTransactionsRefused } from '../support/older-servers.ts';
 import { type ClusterProcess, prepareCluster, whenSpread } from '../support/processes.ts';
 import { RELEASES } from '../support/releases.ts';
+import {
+  commandsAndFlags,
+  exportedTypes,
+  exportedValues,
+  grpcSchema,
+  missingFrom,
+} from '../support/surface.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 import { cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
 const PARTITIONS = 6;
-const EXPORTS = `for (const name of ['ringkeep', 'ringkeep/keyv', 'ringkeep/level'])
-  for (const key of Object.keys(await import(name))) console.log(name, key);`;
 const PROGRAM = `
 import { connect } from 'ringkeep';
 const [url, mode] = process.argv.slice(1);
@@ -101,14 +106,18 @@ async function expectBothServed(url: string, keyspace: string): Promise<void> {
   for (const printed of await command('status', '--json')) expect(JSON.parse(printed).nodes).toHaveLength(3);
 }
 
-/** Checks that `bench` and `top` say which of their figures the old servers cannot supply. */
-async function expectGapsExplained(url: string, topSays: RegExp): Promise<void> {
+/** Checks that `bench` and `top` say which of their figures servers of `protocol` cannot supply, if any. */
+async function expectGapsExplained(url: string, protocol: number, topSays: RegExp): Promise<void> {
   const short = ['--recordcount', '50', '--warmup', '0', '--operationcount', '200', '--timeout', '60000'];
-  expect((await runCommand(['bench', ...short, '--url', url])).stdout).toMatch(
-    /Some servers are too old to report their stages/,
-  );
-  const { stdout, stderr } = await runCommand(['top', '--count', '3', '--timeout', '30000', '--url', url]);
-  expect(stdout + stderr).toMatch(topSays);
+  const bench = await runCommand(['bench', ...short, '--url', url]);
+  const top = await runCommand(['top', '--count', '3', '--timeout', '30000', '--url', url]);
+  if (protocol >= SAMPLE_PROTOCOL) {
+    for (const { status, stdout, stderr } of [bench, top])
+      expect([status, stdout + stderr]).toEqual([0, expect.not.stringContaining('too old')]);
+    return;
+  }
+  expect(bench.stdout).toMatch(/Some servers are too old to report their stages/);
+  expect(top.stdout + top.stderr).toMatch(topSays);
 }
 
 describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
@@ -118,9 +127,20 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
   }, INSTALL_MS);
   afterAll(() => rmSync(project, { recursive: true, force: true }));
 
-  it('exports all that the released package did', async () => {
-    const [then, now] = await inBoth('--input-type=module', '-e', EXPORTS);
-    expect(now.split('\n')).toEqual(expect.arrayContaining(['ringkeep connect', ...then.split('\n')]));
+  const hasTransactions = protocol >= TRANSACTION_PROTOCOL;
+
+  it.each([
+    ['exported values', exportedValues, 'ringkeep connect'],
+    ['exported types', exportedTypes, 'ringkeep RingkeepClient.put takes 2 arguments'],
+    ['gRPC calls and fields', grpcSchema, '.ringkeep.v1.ScanOperation.partition = 1: uint32'],
+    // The first release does not export its parser.
+    ...(commit === '642f510'
+      ? []
+      : [['commands and flags', commandsAndFlags, 'ringkeep get --json'] as const]),
+  ] as const)('keeps all %s of the released package', async (_, list, example) => {
+    const then = await list(released);
+    expect(then).toContain(example);
+    expect(missingFrom(await list(ROOT), then)).toEqual([]);
   });
 
   it('the released command does not merge an export of all keyspaces into one keyspace', async () => {
@@ -128,8 +148,9 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     const input = readFileSync(join(ROOT, 'test/golden/exports/format-3.jsonl'));
     const args = [join(released, 'bin/ringkeep.js'), 'import', '-', '--url', cluster.url];
     const { status } = await runProgram(process.execPath, args, { input });
-    expect(status).toBeOneOf([1, 2]);
-    expect(await cluster.connect().count()).toBe(0);
+    // Releases before 0.2.0 refuse the format.
+    expect(status).toBeOneOf(hasTransactions ? [0] : [1, 2]);
+    expect(await cluster.connect().count()).toBe(hasTransactions ? 2 : 0);
   });
 
   it.each(['routed', 'direct'])('the released client only waits at locked keys, in %s mode', async (mode) => {
@@ -148,7 +169,7 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     expect(JSON.parse(await printed)).toEqual([1, 1, false, 3, 'a=0 m=1 z=0', 'z=0 m=1 a=0', 'm=1 z=0']);
   });
 
-  it.each(['router', 'n1'])(
+  it.each(hasTransactions ? [] : ['router', 'n1'])(
     'transactions and backups are refused at once while %s runs the released build',
     async (name) => {
       const cluster = await prepareCluster({ partitions: PARTITIONS });
@@ -185,7 +206,11 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     await cluster.start();
     await cluster.whenHealthy();
     await expectBothServed(cluster.url, 'before');
-    await expectGapsExplained(cluster.url, /VERSION_MISMATCH the router at \S+ is too old to report samples/);
+    await expectGapsExplained(
+      cluster.url,
+      protocol,
+      /VERSION_MISMATCH the router at \S+ is too old to report samples/,
+    );
     const change = async (): Promise<void> => {
       // Some node is old at all times. Otherwise the protocol gate rises, and going back takes the steps of protocol-gate.test.ts.
       for (const member of [cluster.router, ...['n1', 'n3', 'n2'].map((name) => cluster.node(name))]) {
@@ -200,7 +225,7 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     await expectBothServed(cluster.url, 'after');
     // The old node must lead a partition for the benchmark to meet it.
     await whenSpread(cluster);
-    await expectGapsExplained(cluster.url, /No figures from n3: its version is too old/);
+    await expectGapsExplained(cluster.url, protocol, /No figures from n3: its version is too old/);
     await expectEqualReplicas(cluster, PARTITIONS);
   });
 
@@ -213,7 +238,12 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
       );
     // This holds the protocol gate down. Going back from a raised gate is in protocol-gate.test.ts.
     cluster.router.wrapLaunch((launch) =>
-      isBack ? launch : { ...launch, args: [...launch.args, '--protocol-max', `${COALESCING_PROTOCOL}`] },
+      isBack
+        ? launch
+        : {
+            ...launch,
+            args: [...launch.args, '--protocol-max', `${Math.max(protocol, COALESCING_PROTOCOL)}`],
+          },
     );
     await cluster.start();
     await cluster.whenHealthy();

@@ -1,4 +1,4 @@
-/** A topology that 151c5b3 wrote to etcd, with the directories of its nodes (test/golden/151c5b3-etcd), taken over by present routers. */
+/** A topology that a release wrote to etcd, with the directories of its nodes (test/golden/COMMIT-etcd), taken over by present routers. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -6,18 +6,17 @@ import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
+import { expectGolden, type Golden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
-import { BEFORE_GATE } from '../support/releases.ts';
+import { WITH_SAMPLES } from '../support/releases.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 
-const GOLDEN = goldenDirectory<{ etcd: Record<string, string> }>('151c5b3-etcd');
-
 let etcd: TestEtcd;
+let golden: Golden & { etcd: Record<string, string> };
 
 /** Returns the value of an entry as the release stored it. */
 function stored(key: string) {
-  return JSON.parse(GOLDEN.etcd[`/store/entry/${key}`]!).value;
+  return JSON.parse(golden.etcd[`/store/entry/${key}`]!).value;
 }
 
 const prefixOf = (url: string): string => `/${url.split('/').at(-1)}`;
@@ -25,8 +24,8 @@ const prefixOf = (url: string): string => `/${url.split('/').at(-1)}`;
 /** Unpacks the nodes' directories, and puts the topology below a new prefix, whose URL is `topology`. */
 async function restore(): Promise<{ site: InProcessCluster; topology: string }> {
   const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
-  await unpackGolden(GOLDEN, site.directory);
-  for (const [key, value] of Object.entries(GOLDEN.etcd))
+  await unpackGolden(golden, site.directory);
+  for (const [key, value] of Object.entries(golden.etcd))
     await etcd.ctl('put', prefixOf(topology) + key, value);
   return { site, topology };
 }
@@ -39,24 +38,25 @@ async function expectTakenOver(site: InProcessCluster, router: string, url: stri
   const { clusterId, partitions, replicationFactor, acks } = stored('cluster');
   expect(topology).toMatchObject({ clusterId, partitions, replicationFactor, acks });
   expect(topology.nodes.map(({ id, incarnation }) => [id, incarnation]).sort()).toEqual(
-    GOLDEN.nodes.map((id) => [id, stored(`node/${id}`).incarnation]),
+    golden.nodes.map((id) => [id, stored(`node/${id}`).incarnation]),
   );
   for (const { partition, voters } of topology.records)
     expect(voters).toEqual(stored(`partition/${partition}`).voters);
   const head = await etcd.ctl('get', `${prefixOf(url)}/store/head`, '--print-value-only');
-  const { storeId } = JSON.parse(GOLDEN.etcd['/store/head']!);
+  const { storeId } = JSON.parse(golden.etcd['/store/head']!);
   expect(JSON.parse(head)).toMatchObject({ format: 1, storeId });
 
-  await expectGolden(site.client(router), GOLDEN, 'linearizable');
+  await expectGolden(site.client(router), golden, 'linearizable');
   const scrub = await runCommand(['scrub', '--json', '--url', site.url(router)]);
-  expect(JSON.parse(scrub.stdout)).toMatchObject({ counts: { agreed: GOLDEN.partitions }, bad: 0 });
+  expect(JSON.parse(scrub.stdout)).toMatchObject({ counts: { agreed: golden.partitions }, bad: 0 });
   // Nodes can rebuild a topology that was lost, which would hide one that was not read.
   for (const event of ['record_rebuilt', 'replica_damaged', 'node_rolled_back'])
     expect(site.logged(event), event).toEqual([]);
 }
 
-describe('a topology of 151c5b3 in etcd', () => {
+describe.each(WITH_SAMPLES)('a topology of $commit in etcd', ({ commit, packed }) => {
   beforeAll(async () => {
+    golden = goldenDirectory(`${commit}-etcd`);
     etcd = await TestEtcd.start({ members: 1 });
     return () => etcd.stop();
   });
@@ -71,12 +71,12 @@ describe('a topology of 151c5b3 in etcd', () => {
     const second = first === 'r1' ? 'r2' : 'r1';
     await Promise.all([site.kill(first), site.kill('n1')]);
     await site.waitUntilSettled(second, 'n1');
-    await expectGolden(site.client(second), GOLDEN, 'linearizable');
+    await expectGolden(site.client(second), golden, 'linearizable');
     expect(await site.client(second).increment('visits')).toMatchObject({ value: 43 });
   });
 
   it('is taken over from a running controller of the release', { timeout: 2 * INSTALL_MS }, async () => {
-    const project = await makeProject(BEFORE_GATE.packed);
+    const project = await makeProject(packed);
     onTestFinished(() => rmSync(project, { recursive: true, force: true }));
     const { site, topology } = await restore();
     const flags = ['router', '--id', 'r1', '--topology', topology];
@@ -91,7 +91,7 @@ describe('a topology of 151c5b3 in etcd', () => {
     await site.router('r2', { topology });
     await site.startNodes([], undefined, { routers: [old.address, site.address('r2')] });
     expect(await site.waitUntilSettled('r2')).toBe('r1');
-    await expectGolden(site.client('r2'), GOLDEN, 'linearizable');
+    await expectGolden(site.client('r2'), golden, 'linearizable');
 
     await old.kill();
     await expectTakenOver(site, 'r2', topology);

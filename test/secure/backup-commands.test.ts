@@ -4,17 +4,12 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
 import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
-import { copyGoldenBackup, GOLDEN_BACKUP } from '../support/backup-command.ts';
+import { copyGoldenBackup, GOLDEN_BACKUPS, goldenBackup } from '../support/backup-command.ts';
 import { expectRestored } from '../support/golden.ts';
 import { soon } from '../support/in-process-cluster.ts';
 import { ManualReader } from '../support/manual-examples.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 import { ShellUser } from '../support/shell-user.ts';
-
-const {
-  moments,
-  testOnlyCredentials: { key, password, token },
-} = GOLDEN_BACKUP;
 
 function userOf(cluster: SecureCluster, credentials?: { token: string }): ShellUser {
   const user = new ShellUser();
@@ -29,31 +24,36 @@ function userOf(cluster: SecureCluster, credentials?: { token: string }): ShellU
   return user;
 }
 
-it('restores the users of the golden backup, and replaces existing ones only on request', async () => {
-  const cluster = await SecureCluster.start();
-  const admin = userOf(cluster);
-  admin.env.RINGKEEP_BACKUP_KEY = key;
-  const restore = `backup restore --from ${copyGoldenBackup('encrypted')} --yes --clean`;
-  const readAs = (credentials: object, name = 'user:1') =>
-    outcomeOf(cluster.client('r1', credentials).get(name));
+it.each(GOLDEN_BACKUPS)(
+  'restores the users of the golden backup %s, and replaces existing ones only on request',
+  async (sample) => {
+    const { moments, testOnlyCredentials } = goldenBackup(sample);
+    const { key, password, token } = testOnlyCredentials;
+    const cluster = await SecureCluster.start();
+    const admin = userOf(cluster);
+    admin.env.RINGKEEP_BACKUP_KEY = key;
+    const restore = `backup restore --from ${copyGoldenBackup('encrypted', sample)} --yes --clean`;
+    const readAs = (credentials: object, name = 'user:1') =>
+      outcomeOf(cluster.client('r1', credentials).get(name));
 
-  expect(await admin.ok(`${restore} --no-settings`)).toContain('Users and settings are not restored');
-  await expectRestored(cluster.client('r1'), moments.latest.entries);
-  expect(await readAs({ username: 'ada', password })).toMatch(/^UNAUTHENTICATED/);
+    expect(await admin.ok(`${restore} --no-settings`)).toContain('Users and settings are not restored');
+    await expectRestored(cluster.client('r1'), moments.latest.entries);
+    expect(await readAs({ username: 'ada', password })).toMatch(/^UNAUTHENTICATED/);
 
-  expect(await admin.ok(`${restore} --until ${moments.archived.time}`)).toContain('Add user ada');
-  expect(await readAs({ username: 'ada', password })).toBe('allowed');
-  expect(await readAs({ username: 'ada', password }, 'visits')).toMatch(/^PERMISSION_DENIED/);
-  expect(await readAs({ token })).toMatch(/^UNAUTHENTICATED/);
-  await admin.ok(restore);
-  expect(await readAs({ token })).toBe('allowed');
+    expect(await admin.ok(`${restore} --until ${moments.archived.time}`)).toContain('Add user ada');
+    expect(await readAs({ username: 'ada', password })).toBe('allowed');
+    expect(await readAs({ username: 'ada', password }, 'visits')).toMatch(/^PERMISSION_DENIED/);
+    expect(await readAs({ token })).toMatch(/^UNAUTHENTICATED/);
+    await admin.ok(restore);
+    expect(await readAs({ token })).toBe('allowed');
 
-  await cluster.accessCommand({ order: 'setPassword', name: 'ada', password: 'a later password' });
-  await admin.ok(restore);
-  expect(await readAs({ username: 'ada', password: 'a later password' })).toBe('allowed');
-  await admin.ok(`${restore} --overwrite-settings`);
-  expect(await readAs({ username: 'ada', password })).toBe('allowed');
-});
+    await cluster.accessCommand({ order: 'setPassword', name: 'ada', password: 'a later password' });
+    await admin.ok(restore);
+    expect(await readAs({ username: 'ada', password: 'a later password' })).toBe('allowed');
+    await admin.ok(`${restore} --overwrite-settings`);
+    expect(await readAs({ username: 'ada', password })).toBe('allowed');
+  },
+);
 
 it('goes on archiving with a new certificate after the one that it started with is revoked', async () => {
   const cluster = await SecureCluster.start();

@@ -2,7 +2,7 @@
  * Protocol versions of the simulated processes, and the checks of the protocol gate. In most seeds all processes are current. In the others
  * some nodes start with the version before the gate and are upgraded by their next restart, and some controller runs are held at that
  * version. So the gate rises and falls during the run, and one log has entries of both kinds. In seeds with transactions, half of the
- * old processes have the last version without transactions instead.
+ * old processes have a later version instead: the last one without transactions, or the last one whose transactions leave expiry rows.
  */
 import {
   PROTOCOL_MAX,
@@ -41,7 +41,10 @@ export class Versions {
 
   private draw(): number {
     if (!hasMixedVersions(this.world.seed) || this.random.next() >= OLD_CHANCE) return PROTOCOL_MAX;
-    return this.hasTransactions && this.random.next() < 0.5 ? TRANSACTION_PROTOCOL - 1 : UNGATED_PROTOCOL;
+    if (!this.hasTransactions) return UNGATED_PROTOCOL;
+    const roll = this.random.next();
+    if (roll >= 0.5) return UNGATED_PROTOCOL;
+    return roll < 0.25 ? TRANSACTION_PROTOCOL - 1 : RENEWAL_PROTOCOL - 1;
   }
 
   /** Returns the version of a node's process that starts now. */

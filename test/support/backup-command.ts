@@ -1,5 +1,5 @@
 /** Runs `ringkeep backup` in the test's own process, which saves the start of a process for each call. */
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
@@ -8,16 +8,21 @@ import type { CommandResult } from './command.ts';
 import type { GoldenEntry } from './golden.ts';
 import { runInProcess } from './in-process-command.ts';
 
-const GOLDEN = join(import.meta.dirname, '../golden/backups/format-1');
+const GOLDEN = join(import.meta.dirname, '../golden/backups');
 
-/** The manifest of the golden backups (scripts/golden/make-backup.mjs). */
-export const GOLDEN_BACKUP: {
+/** The names of the golden backups: one for each format, and one for each release that has backups. */
+export const GOLDEN_BACKUPS: readonly string[] = readdirSync(GOLDEN);
+
+/** Returns the manifest of golden backups (scripts/golden/make-backup.mjs). */
+export function goldenBackup(sample = 'format-1'): {
   readonly testOnlyCredentials: Record<'key' | 'password' | 'token', string>;
   readonly moments: Record<
     'full' | 'archived' | 'incremental' | 'latest',
     { time: string; entries: GoldenEntry[] }
   >;
-} = JSON.parse(readFileSync(join(GOLDEN, 'manifest.json'), 'utf8'));
+} {
+  return JSON.parse(readFileSync(join(GOLDEN, sample, 'manifest.json'), 'utf8'));
+}
 
 /** Creates a directory that is removed after the test. */
 export function temporaryFolder(): string {
@@ -27,9 +32,9 @@ export function temporaryFolder(): string {
 }
 
 /** Returns the path of a temporary copy of a golden target. */
-export function copyGoldenBackup(name: 'plain' | 'encrypted'): string {
+export function copyGoldenBackup(name: 'plain' | 'encrypted', sample = 'format-1'): string {
   const folder = temporaryFolder();
-  cpSync(join(GOLDEN, name), folder, { recursive: true });
+  cpSync(join(GOLDEN, sample, name), folder, { recursive: true });
   return folder;
 }
 

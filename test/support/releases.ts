@@ -20,5 +20,11 @@ function release(commit: string, version: string | null, protocol: number): Rele
 /** The last release without the protocol gate. */
 export const BEFORE_GATE = release('151c5b3', '0.1.0', 5);
 
+/** The latest release, and the first with transactions. */
+export const LAST_RELEASE = release('4ca8b4d2', '0.2.0', 7);
+
+/** Those whose stored data is in test/golden, as COMMIT-plain, COMMIT-secure and COMMIT-etcd. */
+export const WITH_SAMPLES: readonly Release[] = [BEFORE_GATE, LAST_RELEASE];
+
 /** All of them, the oldest first. */
-export const RELEASES: readonly Release[] = [release('642f510', null, 4), BEFORE_GATE];
+export const RELEASES: readonly Release[] = [release('642f510', null, 4), BEFORE_GATE, LAST_RELEASE];

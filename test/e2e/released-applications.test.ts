@@ -1,0 +1,209 @@
+/** What the last release added, beside the present build: queues, groups, collections, backups, the HTTP API and `deploy`. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import * as present from '../../src/client/index.ts';
+import { contentOf, temporaryFolder } from '../support/backup-command.ts';
+import { openCluster } from '../support/cluster.ts';
+import { runProgram } from '../support/command.ts';
+import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
+import { freePort, prepareCluster } from '../support/processes.ts';
+import { LAST_RELEASE } from '../support/releases.ts';
+import { httpSchema, missingFrom } from '../support/surface.ts';
+import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+
+const PARTITIONS = 3;
+const IDS = numbers(60);
+const RETRIES = { backoffMs: 1, backoffMsMax: 1, onError: () => {} };
+
+type Build = 'released' | 'present';
+const BUILDS: readonly Build[] = ['released', 'present'];
+
+let project: string;
+let released: typeof present;
+const rootOf = (build: Build): string =>
+  build === 'present' ? ROOT : join(project, 'node_modules/ringkeep');
+const programOf = (build: Build): string => join(rootOf(build), 'bin/ringkeep.js');
+const run = (build: Build, ...args: string[]) =>
+  runIn(project, process.execPath, [programOf(build), ...args]);
+
+beforeAll(async () => {
+  project = await makeProject(LAST_RELEASE.packed);
+  released = await import(pathToFileURL(join(rootOf('released'), 'dist/package/client.js')).href);
+}, INSTALL_MS);
+afterAll(() => rmSync(project, { recursive: true, force: true }));
+
+/** Starts a cluster of one build. Resolves with its URL, and a client of each build. */
+async function start(servers: Build): Promise<{ url: string; clients: present.RingkeepClient[] }> {
+  const cluster = await prepareCluster({ partitions: PARTITIONS });
+  for (const member of cluster.processes)
+    member.wrapLaunch((launch) => ({ ...launch, args: launch.args.with(0, programOf(servers)) }));
+  await cluster.start();
+  await cluster.whenHealthy();
+  const clients = [released, present].map(({ connect }) =>
+    connect(cluster.url, { requestTimeoutMs: 60_000 }),
+  );
+  onTestFinished(() => clients.forEach((client) => void client.destroy()));
+  return { url: cluster.url, clients };
+}
+
+describe.each(BUILDS)('clients of both builds in a %s cluster', (servers) => {
+  it('share a queue: each message takes effect once, in the order of its group', async () => {
+    const { clients } = await start(servers);
+    const db = clients[1]!;
+    const handlers = new Set<number>();
+    const workers = clients.map((client, at) =>
+      client.queue<{ id: number }>('jobs').consume(
+        async ({ value: { id }, group, attempt, complete }) => {
+          handlers.add(at);
+          // Neither worker can finish the queue alone.
+          await soon(() => handlers.size).toBe(2);
+          if (id === 0 || (id % 5 === 0 && attempt === 1)) throw new Error('failed');
+          await complete(async (tx) => tx.put(group!, [...((await tx.get<number[]>(group!)) ?? []), id]));
+        },
+        { ...RETRIES, attemptsMax: 3, concurrency: 1 },
+      ),
+    );
+    const groups = numbers(7);
+    for (const id of IDS)
+      for (const client of id % 2 === 0 ? clients : clients.toReversed()) {
+        const options = { group: `group-${id % groups.length}`, idempotencyKey: `${id}` };
+        await client.queue('jobs').send({ id, text: 'x'.repeat(20 * id) }, options);
+      }
+    for (const client of clients) await statsReach(client.queue('jobs'), { dead: 1 });
+    await Promise.all(workers.map((worker) => worker.close()));
+    expect(await db.getMany(groups.map((group) => `group-${group}`))).toEqual(
+      groups.map((group) => IDS.filter((id) => id > 0 && id % groups.length === group)),
+    );
+    for (const client of clients)
+      expect(await collect(client.queue('jobs').deadLetters.list())).toMatchObject([{ value: { id: 0 } }]);
+  });
+
+  it('share a consumer group, and hand its partitions to each other', async () => {
+    const { clients } = await start(servers);
+    const db = clients[1]!;
+    const join = (at: number) =>
+      clients[at]!.consume('order:', { group: 'totals' }, ({ key, complete }) =>
+        complete((tx) => tx.increment(`seen:${key}`)),
+      );
+    let rounds = 0;
+    const writeRound = async (): Promise<void> => {
+      rounds++;
+      await db.putMany(IDS.map((id) => [`order:${id}`, rounds]));
+      await soon(() => db.getMany(IDS.map((id) => `seen:order:${id}`))).toEqual(IDS.map(() => rounds));
+    };
+    const first = join(0);
+    await first.ready();
+    await writeRound();
+    const second = join(1);
+    const owners = async () =>
+      new Set((await db.group('totals').stats())!.partitions.map(({ owner }) => owner));
+    await soon(async () => [...(await owners())].filter(Boolean)).toHaveLength(2);
+    await writeRound();
+    await first.close();
+    await writeRound();
+    await second.close();
+    const third = join(0);
+    await writeRound();
+    await third.close();
+  });
+
+  it('share a collection with its indexes', async () => {
+    const { clients } = await start(servers);
+    const indexes = { email: { on: 'email', unique: true }, visits: { on: 'visits' } };
+    type User = { email: string; visits: number };
+    const both = clients.map((client) => client.collection<User>('users', { indexes }));
+    for (const [at, users] of both.entries()) {
+      await users.put(`user-${at}`, { email: `${at}@example.com`, visits: 0 });
+      await expect(
+        both[1 - at]!.put('copy', { email: `${at}@example.com`, visits: 0 }),
+      ).rejects.toMatchObject({
+        code: 'UNIQUE_VIOLATION',
+      });
+    }
+    const visit = (user?: User): User => ({ ...user!, visits: user!.visits + 1 });
+    await Promise.all(
+      both.map(async (users) => {
+        for (const turn of numbers(10)) await users.update(`user-${turn % 2}`, visit);
+      }),
+    );
+    // A call that an instance of the release has made is retried by an upgraded one.
+    for (const users of both) await users.update('user-0', visit, { idempotencyKey: 'request-1' });
+    for (const users of both) {
+      expect(await collect(users.find('visits', {}))).toMatchObject([
+        { key: 'user-1', value: { visits: 10 } },
+        { key: 'user-0', value: { visits: 11 } },
+      ]);
+      expect(await users.verify()).toMatchObject({ ok: true, documents: 2, entries: 4 });
+    }
+  });
+
+  it('add to one backup target, and restore it and the exports of each other', async () => {
+    const { url, clients } = await start(servers);
+    const db = clients[1]!;
+    const [folder, target] = [temporaryFolder(), temporaryFolder()];
+    for (const build of [...BUILDS, 'released'] as const) {
+      await db.transaction((tx) => IDS.forEach((id) => void tx.increment(`count:${id}`)));
+      await db.keyspace('large').put(build, build.repeat(1_000));
+      await run(build, 'backup', 'create', '--to', target, '--url', url);
+    }
+    const content = await contentOf(db);
+    for (const [at, build] of BUILDS.entries()) {
+      const copy = await openCluster({ nodes: 1 });
+      await run(build, 'backup', 'verify', '--from', target);
+      await run(build, 'backup', 'restore', '--from', target, '--yes', '--url', copy.url);
+      expect(await contentOf(copy.connect())).toEqual(content);
+      await copy.clear();
+      const file = join(folder, build);
+      await run(BUILDS[1 - at]!, 'export', file, '--all-keyspaces', '--snapshot', '--url', url);
+      await run(build, 'import', file, '--url', copy.url);
+      expect(await contentOf(copy.connect())).toEqual(content);
+    }
+  });
+});
+
+it('keeps every route, parameter and field of the HTTP API', async () => {
+  const { url } = await openCluster({ nodes: 1 });
+  const schemaOf = async (build: Build): Promise<string[]> => {
+    const address = `127.0.0.1:${await freePort()}`;
+    const args = [programOf(build), 'gateway', '--url', url, '--listen', address];
+    const gateway = spawn(process.execPath, args, { stdio: 'ignore' });
+    const exited = once(gateway, 'exit');
+    onTestFinished(async () => {
+      gateway.kill('SIGKILL');
+      await exited;
+    });
+    await soon(async () => (await fetch(`http://${address}/readyz`)).status).toBe(200);
+    return httpSchema(await (await fetch(`http://${address}/v1/openapi.json`)).json());
+  };
+  const then = await schemaOf('released');
+  expect(then).toContain('/paths//v1/transactions/get');
+  expect(missingFrom(await schemaOf('present'), then)).toEqual([]);
+});
+
+it('renders the files of a deployment again without a new key or a restart', async () => {
+  const folder = temporaryFolder();
+  const deploy = async (build: Build, ...args: string[]): Promise<unknown> => {
+    const env = { ...process.env, RINGKEEP_CONFIG: join(folder, 'config.json') };
+    const command = [programOf(build), 'deploy', ...args, '--json'];
+    const { status, stdout, stderr } = await runProgram(process.execPath, command, { cwd: folder, env });
+    expect(status, stderr).toBe(0);
+    return JSON.parse(stdout);
+  };
+  const secrets = () =>
+    readdirSync(folder, { recursive: true, encoding: 'utf8' })
+      .filter((name) => /\.(key|crt|service)$/.test(name) && statSync(join(folder, name)).isFile())
+      .map((name) => [name, readFileSync(join(folder, name), 'utf8')]);
+  const hosts = ['db1=10.0.0.1@a', 'db2=10.0.0.2@b', 'db3=10.0.0.3@c'];
+  await deploy('released', 'init', ...hosts, '--backup-to', '/mnt/backups');
+  expect(await deploy('released', 'render')).toMatchObject({ isNew: true });
+  const before = secrets();
+  expect(before.length).toBeGreaterThan(30);
+  for (const build of BUILDS.toReversed()) {
+    expect(await deploy(build, 'render')).toMatchObject({ isNew: false, hosts: [], retired: [] });
+    expect(secrets()).toEqual(before);
+  }
+});
