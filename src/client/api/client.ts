@@ -90,10 +90,10 @@ export class RingkeepClient extends DefaultKeyspace {
       clientId,
       ackAllClientId,
     });
+    const clientDefaults = { name: '', codec, ack };
     const context: CachedContext = {
-      name: '',
-      codec,
-      ack,
+      ...clientDefaults,
+      clientDefaults,
       requestTimeoutMs,
       session,
       runner,

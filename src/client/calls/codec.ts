@@ -304,7 +304,7 @@ export function decodeOrBytes(tag: number, bytes: Uint8Array): unknown {
     return decodeValue(tag, bytes);
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
-    return bytes;
+    return detachBytes(bytes);
   }
 }
 

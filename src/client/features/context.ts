@@ -11,6 +11,8 @@ import type { WatchSlots } from './watch-slots.ts';
 
 /** The settings and client services shared by all operations of one keyspace. */
 export interface KeyspaceContext extends CallDefaults {
+  /** The settings of the client's default keyspace. */
+  readonly clientDefaults: Pick<CallDefaults, 'name' | 'codec' | 'ack'>;
   readonly runner: Pick<OperationRunner, 'submit' | 'ready'>;
   readonly cluster: ClusterInfo;
   readonly recorder: HistoryRecorder | null;

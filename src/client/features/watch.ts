@@ -10,6 +10,7 @@ import {
   checkOptionNames,
   checkSignal,
   decodeOrBytes,
+  detachBytes,
   invalid,
   type Key,
 } from '../calls/index.ts';
@@ -237,7 +238,8 @@ export function toChange<T>(
   return {
     type,
     key: asBuffer(key).toString('utf8'),
-    keyBytes: key,
+    // The caller may change these bytes, while a consumer group still needs them for a retry or a dead letter.
+    keyBytes: detachBytes(key),
     value: type === 'put' ? (decode?.(codec, value) as T) : undefined,
     version,
     partition,

@@ -198,7 +198,6 @@ export class Consumer {
     const settings = this.#settings;
     const worker: WorkerSettings<GroupChange> = {
       ...settings,
-      transactionContext: settings.source,
       shards: DEAD_LETTER_SHARDS,
       concurrency: 1,
       claimMs: settings.leaseMs,

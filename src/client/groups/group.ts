@@ -11,7 +11,7 @@ import {
   type Position,
   WatchFeed,
 } from '../features/index.ts';
-import { DeadLetters, readStats } from '../queues/index.ts';
+import { checkNoArguments, DeadLetters, readStats } from '../queues/index.ts';
 import {
   DEAD_LETTER_SHARDS,
   type Definition,
@@ -24,7 +24,7 @@ import {
   writeRows,
 } from './group-rows.ts';
 import { listMembers } from './membership.ts';
-import { groupContext } from './options.ts';
+import { checkSnapshot, groupContext } from './options.ts';
 
 /** The progress of a consumer group in one partition. */
 export interface GroupPartition {
@@ -120,7 +120,9 @@ export class ConsumerGroup {
    * Resolves with the group's members and lag, or with null if it does not exist. Counting the lag needs the right to
    * watch the group's keys.
    */
-  stats(): Promise<GroupStats | null> {
+  stats(): Promise<GroupStats | null>;
+  async stats(...given: unknown[]): Promise<GroupStats | null> {
+    checkNoArguments(given, 'stats', 'describes the whole group');
     return this.#context.calls.run(async () => {
       const context = this.#context;
       const definition = await readDefinition(context);
@@ -169,12 +171,13 @@ export class ConsumerGroup {
   reset(options: { readonly snapshot?: boolean } = {}): Promise<boolean> {
     return this.#context.calls.run(async () => {
       checkOptionNames('reset', options, RESET_NAMES);
+      const snapshot = checkSnapshot(options.snapshot);
       const context = this.#context;
       const definition = await readDefinition(context);
       if (definition === null) return false;
       await mapBounded(definition.partitions, async (partition) => {
         const keys = partitionKeys(context, partition);
-        const position = await startPosition(definition, partition, options.snapshot === true);
+        const position = await startPosition(definition, partition, snapshot);
         await writeRows(context, (rows) => {
           rows.delete(keys.owner);
           rows.put(keys.offset, packOffset({ origin: definition.origin, position, attempts: null, gaps: 0 }));
@@ -188,7 +191,13 @@ export class ConsumerGroup {
    * Deletes the group with its offsets and dead letters. Resolves with false if it does not exist. Rejects with
    * INVALID_ARGUMENT while it has members.
    */
-  delete(): Promise<boolean> {
+  delete(): Promise<boolean>;
+  async delete(...given: unknown[]): Promise<boolean> {
+    checkNoArguments(
+      given,
+      'delete',
+      'deletes the whole group; use deadLetters.delete(id) for a dead letter',
+    );
     return this.#context.calls.run(async () => {
       const context = this.#context;
       const { length } = await listMembers(context);

@@ -6,12 +6,14 @@ import {
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
 } from '../../common/limits.ts';
+import { managedIn } from '../../common/managed-keyspaces.ts';
 import { checkNumber, checkOptionNames, encodeKey, invalid, type Key } from '../calls/index.ts';
 import { type Change, type KeyspaceContext, type Range, rangeOf } from '../features/index.ts';
 import { keyspaceOf } from '../messages/index.ts';
 import {
   type Completable,
   checkConcurrency,
+  checkHandler,
   checkRetryPolicy,
   errorLogger,
   type FailureOptions,
@@ -67,6 +69,8 @@ export interface ConsumerSettings extends RetryPolicy {
   readonly source: KeyspaceContext;
   /** The context of the group's own keyspace. */
   readonly context: KeyspaceContext;
+  /** The context in which the transaction of `complete` begins. */
+  readonly transactionContext: KeyspaceContext;
   readonly range: Range;
   readonly snapshot: boolean;
   readonly concurrency: number;
@@ -89,6 +93,12 @@ export function groupContext(context: KeyspaceContext, group: string): KeyspaceC
   return { ...context, name: keyspaceOf('group', group), codec: 'msgpack', ack: 'quorum' };
 }
 
+/** Returns the option `snapshot`, or throws INVALID_ARGUMENT. */
+export function checkSnapshot(snapshot = false): boolean {
+  if (typeof snapshot !== 'boolean') throw invalid('snapshot must be true or false');
+  return snapshot;
+}
+
 /**
  * Validates the arguments of `consume`, and fills in the defaults.
  * @throws RingkeepError INVALID_ARGUMENT
@@ -99,10 +109,9 @@ export function checkConsumer<T>(
   options: ConsumeOptions<T>,
   handler: (change: GroupChange<T>) => unknown,
 ): ConsumerSettings {
-  if (typeof handler !== 'function') throw invalid('consume takes a prefix, { group } and a function');
+  checkHandler(handler, 'a prefix, { group } and a function');
   checkOptionNames('consume', options, CONSUME_NAMES);
-  const { group, snapshot = false, onGap = null } = options;
-  if (typeof snapshot !== 'boolean') throw invalid('snapshot must be true or false');
+  const { group, onGap = null } = options;
   if (onGap !== null && typeof onGap !== 'function') throw invalid('onGap must be a function');
   const context = groupContext(source, group);
   if (context.name === source.name) throw invalid('a group cannot consume its own keyspace');
@@ -112,8 +121,10 @@ export function checkConsumer<T>(
     group,
     source,
     context,
+    // Only the SDK writes to the keyspace of a collection, a queue or a group.
+    transactionContext: managedIn(source.name) === null ? source : { ...source, ...source.clientDefaults },
     range: rangeOf(prefix === '' ? prefix : encodeKey(prefix), {}),
-    snapshot,
+    snapshot: checkSnapshot(options.snapshot),
     concurrency: checkConcurrency(options.concurrency ?? CONSUMER_CONCURRENCY_MAX),
     leaseMs: Math.ceil(leaseMs),
     onGap,

@@ -164,9 +164,9 @@ export class Ownership {
     this.#storedAt = performance.now();
   }
 
-  /** Runs `body` as a transaction in the keyspace of `source` that also moves the offset to `position`. */
+  /** Runs `body` as a transaction in the keyspace of `context` that also moves the offset to `position`. */
   async complete(
-    source: KeyspaceContext,
+    context: KeyspaceContext,
     position: Position,
     body: (tx: Transaction) => unknown,
     options: CompleteOptions,
@@ -181,7 +181,7 @@ export class Ownership {
       this.#putOffset(new RowEditor(attempt, this.#context.name), offset);
     };
     try {
-      const value = await commitWith(source, body, options, finish, LOST);
+      const value = await commitWith(context, body, options, finish, LOST);
       this.offset = offset;
       this.#markStored(offset);
       return value;

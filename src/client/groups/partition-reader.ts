@@ -169,7 +169,7 @@ export class PartitionReader {
       await ownership.store({ ...ownership.offset, attempts: { ...before, count, error: UNFINISHED } });
     ownership.throwIfLost();
     const completion = new Completion(settings.context, (body, options) =>
-      ownership.complete(settings.source, item.position, body, options),
+      ownership.complete(settings.transactionContext, item.position, body, options),
     );
     const change: GroupChange = {
       ...toChange(item.change, this.#partition, item.initial, decodeOrBytes),

@@ -3,7 +3,6 @@
 import { randomBytes } from 'node:crypto';
 import { MESSAGE_GROUP_BYTES_MAX, TTL_MS_MAX } from '../../common/limits.ts';
 import {
-  type CallDefaults,
   CODEC_TAGS,
   checkIdempotencyKey,
   checkNumber,
@@ -12,6 +11,8 @@ import {
   EncodedValue,
   encodeValue,
 } from '../calls/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import { noteKeyUse } from './key-reuse.ts';
 import { checkText, shardOf, TIME_DIGITS, timeText } from './layout.ts';
 import type { Body } from './row-editor.ts';
 
@@ -71,7 +72,7 @@ export function timeOfId(id: string): number {
  * Checks the arguments of a send, and encodes the value.
  * @throws RingkeepError INVALID_ARGUMENT or VALUE_TOO_LARGE
  */
-export function prepareMessage(defaults: CallDefaults, value: unknown, options: SendOptions): Outgoing {
+export function prepareMessage(context: KeyspaceContext, value: unknown, options: SendOptions): Outgoing {
   checkOptionNames('send', options, SEND_NAMES);
   const delayMs = Math.ceil(checkNumber('delayMs', options.delayMs, 0, 0, TTL_MS_MAX));
   const { group } = options;
@@ -81,11 +82,13 @@ export function prepareMessage(defaults: CallDefaults, value: unknown, options: 
   const { codec, bytes } =
     value instanceof EncodedValue
       ? value
-      : { codec: CODEC_TAGS[defaults.codec], bytes: encodeValue(defaults.codec, value) };
+      : { codec: CODEC_TAGS[context.codec], bytes: encodeValue(context.codec, value) };
+  const body = { codec, value: checkSize(context, bytes) };
+  if (idempotencyKey !== null) noteKeyUse(context, idempotencyKey, bytes);
   const hashed = group === undefined ? idempotencyKey : Buffer.from(group);
   return {
     id: newId(),
-    body: { codec, value: checkSize(defaults, bytes) },
+    body,
     delayMs,
     group: group ?? '',
     idempotencyKey,

@@ -104,7 +104,7 @@ export class Completion {
     if (typeof body !== 'function') throw invalid('complete takes a function');
     checkOptionNames('complete', options, OPTION_NAMES.write);
     const { calls, requestTimeoutMs } = this.#context;
-    return calls.run(() => this.#commit(body, options), options.timeoutMs ?? requestTimeoutMs);
+    return calls.run(() => this.#commit(body, { ...options }), options.timeoutMs ?? requestTimeoutMs);
   }
 
   #record(failure: Failure | null): void {

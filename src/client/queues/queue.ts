@@ -1,7 +1,7 @@
 /** Defines the methods of a queue and documents their guarantees. */
 
 import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
-import { checkNumber, checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
+import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import {
   prepareMessage,
@@ -11,6 +11,7 @@ import {
   type SendReceipt,
   timeOfId,
 } from '../messages/index.ts';
+import { checkHandler, checkNoArguments } from './argument-checks.ts';
 import { Claim, type Delivery } from './claim.ts';
 import type { Completable } from './completion.ts';
 import { DeadLetters } from './dead-letters.ts';
@@ -103,7 +104,7 @@ export class Queue<T = unknown> {
    * await worker.close();
    */
   consume(handler: (message: Message<T>) => unknown, options: WorkerOptions<T> = {}): Worker {
-    if (typeof handler !== 'function') throw invalid('consume takes a function, and then the options');
+    checkHandler(handler, 'a function, and then the options');
     checkOptionNames('consume', options, WORKER_NAMES);
     const settings: WorkerSettings<Message<T>> = {
       ...checkRetryPolicy(options),
@@ -130,7 +131,9 @@ export class Queue<T = unknown> {
    * @example
    * const { ready, delayed, active, dead } = await db.queue('invoices').stats();
    */
-  stats(): Promise<QueueStats> {
+  stats(): Promise<QueueStats>;
+  async stats(...given: unknown[]): Promise<QueueStats> {
+    checkNoArguments(given, 'stats', 'counts the whole queue');
     return this.#context.calls.run(() => readStats(this.#context, QUEUE_SHARDS));
   }
 
