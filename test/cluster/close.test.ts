@@ -18,7 +18,7 @@ const newName = (): string => `n${++lastName}`;
 
 beforeAll(async () => {
   cluster = await sharedCluster({ nodes: 2, partitions: 2 });
-  other = cluster.connect();
+  other = cluster.connect(PATIENT);
 });
 afterAll(() => cluster.close());
 
@@ -28,6 +28,7 @@ const INDEXES = { indexes: { age: { on: 'age' } } };
 const MANY = numbers(1_100).map(String);
 /** Longer than a test may take. */
 const LONG_MS = 300_000;
+const PATIENT = { requestTimeoutMs: LONG_MS };
 
 type Call = () => Promise<unknown>;
 /** Prepares a call, with a `name` that nothing else uses. */
@@ -204,7 +205,7 @@ const CALLS: [string, Prepare][] = [
 
 describe('close', () => {
   it.each(CALLS)('waits for %s, and refuses it afterwards', async (_, prepare) => {
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const call = await prepare(db, newName());
     const events: string[] = [];
     const pending = call().then(() => events.push('call'));
@@ -234,7 +235,7 @@ describe('close', () => {
   });
 
   it('lets a transaction wait for its function, and retry after a conflict', async () => {
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const key = newName();
     let runs = 0;
     const pending = db.transaction(async (tx) => {
@@ -247,19 +248,41 @@ describe('close', () => {
     await pending;
   });
 
-  it.each([
-    ['transaction', (db: RingkeepClient) => db.transaction((tx) => db.close().then(() => tx.put('k', 1)))],
-    ['update', (db: RingkeepClient) => db.update('k', () => db.close().then(() => 1))],
-    ['collection', (db: RingkeepClient) => db.collection('c').update('k', () => db.close().then(() => ({})))],
-  ])('ends when the function of a %s awaits it', async (_, call) => {
+  /** Calls that store the result of `compute` under `key`. */
+  const WITH_FUNCTION: [string, (db: RingkeepClient, key: string, compute: Call) => Promise<unknown>][] = [
+    ['transaction', (db, key, compute) => db.transaction(async (tx) => tx.put(key, await compute()))],
+    ['update', (db, key, compute) => db.update(key, compute)],
+    ['collection', (db, key, compute) => db.collection('c').update(key, compute)],
+  ];
+
+  it.each(WITH_FUNCTION)('lets the function of a %s await it, and use the client', async (kind, call) => {
+    const db = cluster.connect(PATIENT);
+    const key = newName();
+    await fill(key);
+    await call(db, key, async () => {
+      await db.get(key);
+      await db.close();
+      const keys = db.keyspace(key);
+      return [await keys.get('{t}a'), await keys.count(), (await collect(keys.keys())).length];
+    });
+    await db.close();
+    expect(await (kind === 'collection' ? other.collection('c') : other).get(key)).toEqual([1, 3, 3]);
+  });
+
+  it.each(WITH_FUNCTION)('waits for the function of a %s only until its timeout', async (_, call) => {
     const db = cluster.connect({ requestTimeoutMs: 300 });
     await db.ready({ timeoutMs: LONG_MS });
-    await expect(call(db)).rejects.toMatchObject({ outcome: 'not_applied' });
+    const stuck = gate();
+    const pending = expect(call(db, newName(), () => stuck.opened.then(() => 1))).rejects.toMatchObject({
+      outcome: 'not_applied',
+    });
     await db.close();
+    stuck.open();
+    await pending;
   });
 
   it('ends the waits for a lock, a message and a change', async () => {
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const name = newName();
     await other.lock(name);
     const { signal } = new AbortController();
@@ -273,7 +296,7 @@ describe('close', () => {
   });
 
   it('acknowledges the messages and changes that have been handled', async () => {
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const name = newName();
     const handled = numbers(2).map(gate);
     db.queue(name).consume(handled[0]!.open);
@@ -286,7 +309,7 @@ describe('close', () => {
   });
 
   it('does not acknowledge a change whose handler gives up because of it', async () => {
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const name = newName();
     const started = gate();
     const consumer = db.consume(name, { group: name }, ({ signal }) => {
@@ -301,7 +324,7 @@ describe('close', () => {
   });
 
   it('waits for the handover of a consumer that is closing', async () => {
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const name = newName();
     const consumer = db.consume(name, { group: name, leaseMs: 300_000 }, () => {});
     const owners = async () => (await other.group(name).stats())?.partitions.map(({ owner }) => owner);
@@ -311,7 +334,7 @@ describe('close', () => {
   });
 
   it.each(['queue', 'group'])('waits for complete, but not for the handler of a %s', async (kind) => {
-    const db = cluster.connect();
+    const db = cluster.connect(PATIENT);
     const name = newName();
     const closed = gate();
     const handler = async ({ complete }: Completable): Promise<void> => {

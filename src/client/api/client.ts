@@ -22,6 +22,7 @@ import {
   CallTimer,
   type ClientEvents,
   ClientReporter,
+  isInsideFunction,
   OperationRunner,
   type Transport,
 } from '../engine/index.ts';
@@ -101,7 +102,7 @@ export class RingkeepClient extends DefaultKeyspace {
       recorder,
       logger: options.logger,
       clock: () => leaseClockFor(endpoints),
-      calls: new PendingCalls(),
+      calls: new PendingCalls(() => isInsideFunction(runner.cluster)),
       closeSignal: closeController.signal,
       watchSlots: new WatchSlots(),
       invalidate: (keyspace, key) => {
@@ -359,12 +360,13 @@ export class RingkeepClient extends DefaultKeyspace {
   /**
    * Closes the client gracefully: refuses new calls with CLOSED, waits for the pending ones to finish, and then
    * closes all connections. It ends watches, workers, consumers and waits for a lock, and does not wait for handlers.
-   * It waits for the function of a transaction or an update only until that call's timeout. Never rejects.
+   * It waits for the function of a transaction or an update only until that call's timeout. Inside such a function,
+   * which would wait for itself, it resolves at once, and the client closes afterwards. Never rejects.
    */
   close(): Promise<void> {
     this.context.calls.drain(() => this.#runner.close());
     this.#closeController.abort();
-    return this.#runner.whenClosed();
+    return isInsideFunction(this.#runner.cluster) ? Promise.resolve() : this.#runner.whenClosed();
   }
 
   /**

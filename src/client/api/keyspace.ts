@@ -122,7 +122,7 @@ function rejectInvalid(error: unknown): Promise<never> {
 /** Sends a get, or passes it to the near cache. A get with an explicit read level bypasses the cache. */
 function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, options: ReadOptions): Promise<R> {
   const { runner, cache, calls } = context;
-  if (calls.isDraining) return Promise.reject(closedError());
+  if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
     const spec = getSpec(context, resultOf, key, options);
     return cache === null || options.read !== undefined ? runner.submit(spec) : cache.read(spec);
@@ -137,7 +137,7 @@ function write<R extends Receipt>(
   buildSpec: (defaults: CallDefaults) => OperationSpec<R>,
 ): Promise<R> {
   const { runner, cache, calls } = context;
-  if (calls.isDraining) return Promise.reject(closedError());
+  if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
     const spec = buildSpec(context);
     return cache === null ? runner.submit(spec) : cache.write(spec);
@@ -193,7 +193,7 @@ export class Keyspace<T = unknown> {
    */
   asOneCall<R>(steps: (keyspace: Keyspace<T>) => Promise<R>, timeoutMs?: number): Promise<R> {
     const { calls } = this.#context;
-    return calls.isClosed ? steps(this) : calls.run(() => steps(this.admitted), timeoutMs);
+    return calls.admitsCall ? calls.run(() => steps(this.admitted), timeoutMs) : steps(this);
   }
 
   /**

@@ -24,6 +24,8 @@ export interface WrittenKey {
 
 /** One run of a function. Timers and connections that it starts inherit it, and may outlive it. */
 interface FunctionRun {
+  /** Identifies the client whose call runs the function. */
+  readonly cluster: ClusterInfo;
   /** Receives the run's writes, and returns an error to refuse them. Null once the run has ended. */
   onWrite: ((cluster: ClusterInfo, keys: readonly WrittenKey[]) => RingkeepError | null) | null;
   /** The run of the transaction within which this one was started. */
@@ -32,6 +34,13 @@ interface FunctionRun {
 
 const currentRun = new AsyncLocalStorage<FunctionRun>();
 let runningFunctions = 0;
+
+/** Returns whether the caller is a part of the running function of a transaction or an update of this client. */
+export function isInsideFunction(cluster: ClusterInfo): boolean {
+  for (let run = currentRun.getStore(); run !== undefined; run = run.outer)
+    if (run.cluster === cluster && run.onWrite !== null) return true;
+  return false;
+}
 
 /** Reports a write of a client to the functions that are making it. Returns the error if one of them refuses it. */
 export function noteSideWrite(cluster: ClusterInfo, keys: readonly WrittenKey[]): RingkeepError | null {
@@ -80,7 +89,11 @@ export class SideWrites {
       return refusal;
     };
     const outer = currentRun.getStore();
-    const run: FunctionRun = { onWrite, outer: outer?.onWrite ? outer : undefined };
+    const run: FunctionRun = {
+      cluster: this.#client.cluster,
+      onWrite,
+      outer: outer?.onWrite ? outer : undefined,
+    };
     runningFunctions++;
     try {
       const result = await currentRun.run(run, body);

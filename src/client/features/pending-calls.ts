@@ -2,7 +2,7 @@
  * Counts the calls of one client that take several steps, so that `close` can wait for them. Every public method
  * passes through this gate once. Its steps then go to the runner directly, which stays open until the last call ends.
  * INVARIANT: a call that was made before `close` finds the runner open, unless its own function outlasts its timeout.
- * INVARIANT: draining ends, because no call is admitted meanwhile, and none waits for other code without a limit.
+ * INVARIANT: draining ends, because no further call is counted meanwhile, and none waits for other code without a limit.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -22,7 +22,13 @@ interface Hold {
 export class PendingCalls {
   #state: 'open' | 'draining' | 'drained' = 'open';
   readonly #holds = new Set<Hold>();
+  readonly #isNested: () => boolean;
   #onDrained = (): void => {};
+
+  /** `isNested` tells whether its caller is the function of a pending call, whose own calls are steps of that one. */
+  constructor(isNested = (): boolean => false) {
+    this.#isNested = isNested;
+  }
 
   /** True once `close` or `destroy` has been called. */
   get isClosed(): boolean {
@@ -34,12 +40,19 @@ export class PendingCalls {
     return this.#state === 'draining';
   }
 
+  /** True if a call that is made here and now may begin. */
+  get admitsCall(): boolean {
+    return !this.isClosed || (this.isDraining && this.#isNested());
+  }
+
   /**
    * Runs the `steps` of a new call, or rejects with CLOSED. A call that runs a function of the application must pass
-   * its `timeoutMs`, because that function may never end, or may itself be waiting for `close`.
+   * its `timeoutMs`, because that function may never end.
    */
   async run<R>(steps: () => R | Promise<R>, timeoutMs?: number): Promise<R> {
-    if (this.isClosed) throw closedError();
+    if (!this.admitsCall) throw closedError();
+    // A nested call must not prolong the wait for its function.
+    if (this.isClosed) return steps();
     const release = this.hold(timeoutMs);
     try {
       return await steps();
@@ -59,11 +72,11 @@ export class PendingCalls {
    */
   iterate<G extends AsyncGenerator<unknown, void, undefined>>(items: G): G {
     const next = items.next.bind(items);
-    let isAdmitted = false;
+    let isCounted: boolean | undefined;
     items.next = () => {
-      if (!isAdmitted && this.isClosed) return items.throw(closedError());
-      isAdmitted = true;
-      return this.track(next());
+      if (isCounted === undefined && !this.admitsCall) return items.throw(closedError());
+      isCounted ??= !this.isClosed;
+      return isCounted ? this.track(next()) : next();
     };
     return items;
   }
