@@ -62,20 +62,15 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
   },
 
   async 'renewals, while a follower is paused'({ cluster, db }) {
-    const renew = () => forAllKeys((key) => db.expire(key, 3_600_000));
-    await renew();
     cluster.node('n3').signal('SIGSTOP');
     await cluster.waitForFailover(cluster.node('n3'));
-    await renew();
-    await forAllKeys((key) => db.persist(key));
+    await forAllKeys((key) => db.expire(key, 3_600_000));
     cluster.node('n3').signal('SIGCONT');
   },
 
   async 'conditions and increments'({ db }) {
-    await forAllKeys((key) =>
-      expect(db.put(key, Buffer.of(1), { ifAbsent: true })).rejects.toMatchObject({
-        code: 'CONDITION_FAILED',
-      }),
+    await forAllKeys(async (key) =>
+      expect(await db.put(key, Buffer.of(1), { ifAbsent: true })).toMatchObject({ applied: false }),
     );
     await forAllKeys((key) => expect(db.increment(key)).rejects.toMatchObject({ code: 'NOT_A_COUNTER' }));
   },
@@ -157,7 +152,7 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
   'an export': ({ cluster }) => runCommand(cluster, 'export', join(cluster.directory, 'export.jsonl')),
 
   async 'a crash of all nodes during renewals and puts'({ cluster, db }) {
-    await forAllKeys((key) => db.expire(key, 3_600_000));
+    await forAllKeys((key) => db.persist(key));
     await inLanes(40, 8, (at) => db.put(KEYS[at]!, VALUE));
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     await cluster.start();

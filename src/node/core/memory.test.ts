@@ -75,6 +75,26 @@ describe('renewals of large values', () => {
     expect(answered()).toBe(KEYS);
   });
 
+  it('do not starve the renewals of another partition', () => {
+    const bench = new TransactionBench();
+    bench.lead('a', 2, bench.nodes, 1);
+    bench.leaders[1] = 'a';
+    const [[busy], [other]] = [keysOf(0), keysOf(1)];
+    for (const key of [busy, other]) bench.write(key, 'v'.repeat(MIB));
+    bench.advance(200);
+    const node = bench.node('a');
+    node.storeWrites = false;
+    const touch = { operation: 'touch', touch: { ttlMs: 60_000 } } as const;
+    const flood = range(100).map(() => bench.sendFor(busy, touch));
+    const id = bench.sendFor(other, touch);
+    expect(bench.summary(id)).toBe('waiting');
+    node.resumeWrites();
+    bench.advance(200);
+    const order = node.replies.map((reply) => reply.id).filter((each) => each >= flood[0]!);
+    expect(order).toHaveLength(flood.length + 1);
+    expect(order.indexOf(id)).toBeLessThan(flood.length / 2);
+  });
+
   it('give their memory back when the replica is dropped', () => {
     const bench = filled(['a'], KEYS);
     const node = bench.node('a');

@@ -347,6 +347,7 @@ export class Replica {
    */
   markDamaged(reason: string): void {
     if (!this.usable || this.isDropped) return;
+    this.machine.endTurn();
     this.#events.onDamaged(reason);
     this.setMeta({ ...this.meta, damaged: true });
     this.event('error', 'replica_damaged', { reason });

@@ -95,8 +95,8 @@ export interface MachineHooks {
    */
   countClientBytes(bytes: number): void;
   /**
-   * Called when a value that the next entry depends on has been read from the store, so that the machine can
-   * continue to decide entries.
+   * Called when a value that the next entry depends on has been read from the store, or the budget has room for
+   * that entry, so that the machine can continue to decide entries.
    */
   resume(): void;
   onDamaged(reason: string): void;
@@ -285,7 +285,7 @@ export class Machine {
 
   /**
    * True if the next entry waits for a store read or for the budget. `advance` must then be called again from time to
-   * time, because only a successful read calls the hook `resume`.
+   * time, because a failed read does not call the hook `resume`.
    */
   get isWaiting(): boolean {
     return this.#isWaiting;
@@ -306,7 +306,13 @@ export class Machine {
   close(): void {
     this.#closed = true;
     this.#fetched.clear();
+    this.endTurn();
     this.#countRewritten(-this.#rewritten.bytes);
+  }
+
+  /** Lets other replicas use the budget, because this machine does not decide its next entry now. */
+  endTurn(): void {
+    this.#hooks.budget.endTurn(this.#hooks);
   }
 
   /** Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. */
@@ -341,7 +347,7 @@ export class Machine {
       const entry = entryOf(item);
       const dependencies = this.#dependenciesOf(entry);
       const readsBytes = dependencies.length > 0 && dependencies.some(({ needsBytes }) => needsBytes);
-      if (readsBytes && !this.#hooks.budget.mayRewrite) {
+      if (readsBytes && !this.#hooks.budget.takeTurn(this.#hooks)) {
         this.#isWaiting = true;
         return;
       }
@@ -358,6 +364,7 @@ export class Machine {
       if (readsBytes) {
         this.#rewritten.dirtyBytes += this.#dirtyBytes - dirtyBefore;
         this.#countRewritten(this.#dirtyBytes - dirtyBefore);
+        this.endTurn();
       }
       for (const { key } of dependencies) this.#release(toLatin1(key));
       this.#hooks.onDecided(entry, result);
@@ -369,7 +376,7 @@ export class Machine {
 
   #countRewritten(bytes: number): void {
     this.#rewritten.bytes += bytes;
-    this.#hooks.budget.rewrittenBytes += bytes;
+    this.#hooks.budget.countRewritten(bytes);
   }
 
   // ---------------------------------------------------------------- values that decisions depend on
@@ -442,13 +449,15 @@ export class Machine {
     const done: StoreRead['done'] = (error, bytes) => {
       if (this.#closed) return;
       this.#fetching.delete(name);
-      if (error !== null) return this.#hooks.onReadError(error);
+      if (error !== null) {
+        this.endTurn();
+        return this.#hooks.onReadError(error);
+      }
       if (!fetch.stale) {
         const value = this.#decodeOrReportDamage(decodeValue, key, bytes);
         if (value === 'damaged') return;
         // Bytes for which the budget has no room are read again when their entry can be decided.
-        const { budget } = this.#hooks;
-        const keepsBytes = fetch.isAwaited ? budget.mayRewrite : fetch.needsBytes && budget.mayPrefetch;
+        const keepsBytes = fetch.isAwaited || (fetch.needsBytes && this.#hooks.budget.mayPrefetch);
         this.#fetched.set(name, keepsBytes ? value : stripValueBytes(value));
       }
       if (this.#isWaiting) this.#hooks.resume();
@@ -695,11 +704,11 @@ export class Machine {
     if (error !== null) throw error;
     this.#overlay.finish(values);
     this.#results.finish(results);
-    this.#countRewritten(-rewrittenBytes);
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
     if (this.#dependentCounts.size + this.#fetched.size > 0) this.#refreshFetched(values);
     this.#hooks.onApplied(index);
+    this.#countRewritten(-rewrittenBytes);
     this.flushIfLarge();
   }
 
