@@ -77,7 +77,12 @@ it('neither repeats nor drops a write whose key version 0.2.0 has used', async (
 it('leaves the result where version 0.2.0 looks for it', async () => {
   const docs = create();
   await docs.update('a', count, ONCE);
-  expect(await storageOf(db, docs).get(MARKER)).toEqual([{ n: 1 }, expect.any(String), 'update']);
+  expect(await storageOf(db, docs).get(MARKER)).toEqual([
+    { n: 1 },
+    expect.any(String),
+    'update',
+    expect.any(String),
+  ]);
 });
 
 it('does not take a transaction for a repeat of transact, or the reverse', async () => {

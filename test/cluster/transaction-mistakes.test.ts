@@ -268,3 +268,22 @@ it('warns that a codec without fields leaves the indexes empty', async () => {
   await db.collection('texts', { codec: 'string', indexes: { id: { on: 'id' } } }).put('a', '{"id":1}');
   expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('have no fields')]]);
 });
+
+it('warns that a Date finds nothing that the codec json has stored', async () => {
+  const events = db.collection('events', { codec: 'json', indexes: { at: { on: 'at' } } });
+  await events.put('a', { at: new Date(0) });
+  expect(await events.findOne('at', new Date(0).toJSON())).toMatchObject({ key: 'a' });
+  expect(warn).not.toHaveBeenCalled();
+  expect(await keysOf(events.find('at', { gte: new Date(0) }))).toEqual([]);
+  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('has a Date or bytes')]]);
+});
+
+it.each<[string, (body: () => User) => Promise<unknown>]>([
+  ['a transaction', (body) => space.transaction(body, { idempotencyKey: 'request' })],
+  ['an update', (body) => users.update('ada', body, { idempotencyKey: 'request' })],
+])('warns if %s is taken for a repeat of another function', async (_, run) => {
+  for (let call = 0; call < 2; call++) await run(() => ({ credit: 1 }));
+  expect(warn).not.toHaveBeenCalled();
+  expect(await run(() => ({ credit: 2 }))).toEqual({ credit: 1 });
+  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('its function did not run')]]);
+});

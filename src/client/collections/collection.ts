@@ -139,7 +139,7 @@ export class Collection<T = unknown> {
     return this.#commit(
       (attempt) => attempt.runFunction((documents) => documents.update(id, compute), this.#within(attempt)),
       options,
-      identifyUpdate(this.#context, id),
+      identifyUpdate(this.#context, id, compute),
     );
   }
 

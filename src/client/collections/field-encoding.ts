@@ -59,6 +59,11 @@ function encodeBytes(type: 's' | 'x', bytes: Uint8Array): Buffer {
   return encoded.subarray(0, length);
 }
 
+/** Returns whether an encoding is that of a date or of bytes, which the codec `json` does not preserve. */
+export function isLostInJson(field: Buffer): boolean {
+  return 'dx'.includes(field.toString('latin1', 0, 1));
+}
+
 /** Returns the encoding of a value, or null if it cannot be indexed. */
 export function encodeField(value: unknown): Buffer | null {
   switch (typeof value) {

@@ -33,12 +33,13 @@ export function identifyWrite(context: KeyspaceContext, { id, content }: Documen
   };
 }
 
-/** Returns the identity of an update. Functions cannot be compared, so all updates of a document have the same. */
-export function identifyUpdate(context: KeyspaceContext, id: Uint8Array): CallIdentity {
+/** Returns the identity of an update. Any update of a document can repeat another. */
+export function identifyUpdate(context: KeyspaceContext, id: Uint8Array, body: unknown): CallIdentity {
   const { codec } = context;
   return {
     scope: id,
     fingerprint: 'update',
+    body,
     hasWritten: async (result, attempt) =>
       result !== undefined &&
       isDeepStrictEqual(

@@ -4,10 +4,12 @@
  */
 
 import type { ScanRow } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
 import { isWithin, keyAfter, type Range, type ScannedEntry } from '../features/index.ts';
 import { batchesOf } from './batches.ts';
 import { notReadyError, readCatalog, readOrProposeCatalog, readyIndex, type StoredIndex } from './catalog.ts';
 import { entriesOf } from './entries.ts';
+import { isLostInJson } from './field-encoding.ts';
 import { documentKey, isDocumentId, toDocument } from './layout.ts';
 import { entryRange, type Lookup } from './query.ts';
 import type { Reader } from './store.ts';
@@ -32,12 +34,26 @@ async function follow(
   return { ...stored, keyspace: reader.context.name, key };
 }
 
+/** Warns of a lookup that can match only documents that were written with another codec. */
+function warnOfLostTypes({ context }: Reader, { definition, prefix, lower, upper }: Lookup): void {
+  if (
+    context.codec === 'json' &&
+    [...prefix, (lower ?? upper)?.field].some((field) => field && isLostInJson(field))
+  )
+    warnOnce(
+      context,
+      `a lookup in the index "${definition.name}" has a Date or bytes, but the codec json stores neither, so ` +
+        'its documents cannot match; look up the string that is stored, or use msgpack',
+    );
+}
+
 /** Yields the documents that match a lookup, in the order of the index. */
 export async function* findDocuments<T>(
   reader: Reader,
   lookup: Lookup,
 ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
   const { definition, reverse } = lookup;
+  warnOfLostTypes(reader, lookup);
   const { catalog, isStored } = await readOrProposeCatalog(reader, [definition]);
   const index = readyIndex(catalog, definition);
   if (!isStored) return;

@@ -1,6 +1,6 @@
 /**
  * Records the idempotency key of a transaction in a *marker*: a key that the transaction reads first and writes last.
- * A marker holds a `msgpack` list of the result, and optionally a scope and a fingerprint.
+ * A marker holds a `msgpack` list of the result, and since version 0.3.0 the parts of the call's identity.
  *
  *   @transaction:KEY         the first call with this idempotency key
  *   @transaction:KEY:SCOPE   a later call with another scope; SCOPE has 64 bytes, so no KEY can produce this name
@@ -14,46 +14,64 @@ import { RingkeepError } from '../../common/errors.ts';
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
 import { TRANSACTION_MARKER_PREFIX } from '../../wire/protocol/index.ts';
 import { CODEC_TAGS, checkIdempotencyKey, decodeValue, encodeItem } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import type { Attempt } from './attempt.ts';
 
-/** Tells apart calls with the same idempotency key. A call that consists of a function has no identity. */
+/** Tells apart calls with the same idempotency key. */
 export interface CallIdentity {
   /** Calls with different scopes are independent. Without one, the idempotency key covers the whole keyspace. */
   readonly scope?: Uint8Array;
   /** Describes what the call does. Within a scope, a call with another fingerprint is refused. */
   readonly fingerprint: string;
+  /** The call's function. A deployment may change its text, so a repeat with another only causes a warning. */
+  readonly body?: unknown;
   /** Returns whether this call has written a marker of version 0.2.0, which holds only its `result`. */
   hasWritten(result: unknown, attempt: Attempt): boolean | Promise<boolean>;
 }
 
-type Content = readonly [result?: unknown, scope?: string, fingerprint?: string];
+type Content = readonly [result?: unknown, scope?: string, fingerprint?: string, bodyHash?: string];
 
 const USED = 'a different call has used this idempotency key; give each its own';
+
+const OTHER_FUNCTION =
+  'a call was taken for a repeat and its function did not run, although another function had used its ' +
+  'idempotency key; give each transaction, and each update of one document, its own key';
+
+function hashOf(content: string | Uint8Array): string {
+  return createHash('sha256').update(content).digest('hex');
+}
 
 function idempotencyConflict(text: string): RingkeepError {
   return new RingkeepError('IDEMPOTENCY_CONFLICT', text);
 }
 
+/** Returns the identity of a transaction that consists of a function. Any such transaction can repeat another. */
+export function identifyFunction(body: unknown): CallIdentity {
+  return { fingerprint: 'function', body, hasWritten: () => true };
+}
+
 /** The marker of one call. */
 export class Marker {
   readonly #context: KeyspaceContext;
-  readonly #identity: CallIdentity | null;
+  readonly #identity: CallIdentity;
   /** The hash of the call's scope, or the empty string. */
   readonly #scope: string;
+  readonly #bodyHash: string;
   /** The keys that may hold the call's marker. */
   readonly #keys: Uint8Array[];
   /** The first of those keys that the current attempt has found absent. */
   #freeKey: Uint8Array | undefined;
 
-  constructor(context: KeyspaceContext, idempotencyKey: string | Uint8Array, identity: CallIdentity | null) {
+  constructor(context: KeyspaceContext, idempotencyKey: string | Uint8Array, identity: CallIdentity) {
     const shared = Buffer.concat([
       Buffer.from(TRANSACTION_MARKER_PREFIX),
       checkIdempotencyKey(idempotencyKey),
     ]);
     this.#context = context;
     this.#identity = identity;
-    this.#scope = identity?.scope ? createHash('sha256').update(identity.scope).digest('hex') : '';
+    this.#scope = identity.scope ? hashOf(identity.scope) : '';
+    this.#bodyHash = hashOf(String(identity.body)).slice(0, 8);
     this.#keys = this.#scope ? [shared, Buffer.concat([shared, Buffer.from(`:${this.#scope}`)])] : [shared];
   }
 
@@ -66,11 +84,13 @@ export class Marker {
     const own = contents.find((content) => content?.[1] === this.#scope);
     const [shared] = contents;
     if (own !== undefined) {
-      if (own[2] === this.#identity?.fingerprint) return { result: own[0] };
-      throw idempotencyConflict(USED);
+      const [result, , fingerprint, bodyHash] = own;
+      if (fingerprint !== this.#identity.fingerprint) throw idempotencyConflict(USED);
+      if (bodyHash !== this.#bodyHash) warnOnce(this.#context, OTHER_FUNCTION);
+      return { result };
     }
     if (shared !== undefined && shared.length <= 1) {
-      if (await (this.#identity?.hasWritten(shared[0], attempt) ?? true)) return { result: shared[0] };
+      if (await this.#identity.hasWritten(shared[0], attempt)) return { result: shared[0] };
       if (this.#scope === '') throw idempotencyConflict(USED);
       throw idempotencyConflict(
         'version 0.2.0 has used this idempotency key, either for another document or for this one before it ' +
@@ -94,8 +114,7 @@ export class Marker {
 
   /** Buffers the write of the marker, after `read` has found none. */
   write(attempt: Attempt, result: unknown): void {
-    const alone: Content = result === undefined ? [] : [result];
-    const value: Content = this.#identity ? [result, this.#scope, this.#identity.fingerprint] : alone;
+    const value: Content = [result, this.#scope, this.#identity.fingerprint, this.#bodyHash];
     const put = { type: 'put', key: this.#freeKey!, value, ttlMs: IDEMPOTENCY_MS } as const;
     const item = encodeItem({ ...this.#context, codec: 'msgpack' }, put, 'the result of the transaction');
     attempt.write({ ...item, keyspace: this.#context.name });

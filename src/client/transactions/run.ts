@@ -30,7 +30,7 @@ import {
 import { SideWrites } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { Attempt } from './attempt.ts';
-import { type CallIdentity, Marker } from './marker.ts';
+import { type CallIdentity, identifyFunction, Marker } from './marker.ts';
 import { TransactionRequests } from './requests.ts';
 
 /** Options of a transaction. `timeoutMs` covers all its attempts. */
@@ -108,7 +108,10 @@ class Run<R> {
     this.#context = context;
     this.#body = body;
     this.#ack = ackName(checkAck(ack, context.ack === 'leader' ? 'quorum' : context.ack));
-    this.#marker = idempotencyKey === undefined ? null : new Marker(context, idempotencyKey, identity);
+    this.#marker =
+      idempotencyKey === undefined
+        ? null
+        : new Marker(context, idempotencyKey, identity ?? identifyFunction(body));
     this.#fenceChecks =
       fence === undefined ? [] : lockChecks(fence).map((check) => ({ ...check, keyspace: fence.keyspace }));
     if (fence !== undefined && typeof fence.keyspace !== 'string')

@@ -26,6 +26,7 @@ import {
 } from '../features/index.ts';
 import { type QueueOptions, queueContext, TransactionQueue } from '../messages/index.ts';
 import type { Attempt } from './attempt.ts';
+import { identifyFunction } from './marker.ts';
 import { runToCommit, type TransactionOptions } from './run.ts';
 
 /** Options of a keyspace within a transaction. */
@@ -223,5 +224,6 @@ export async function runTransaction<T, R>(
     context,
     (attempt) => attempt.runFunction(body, new Transaction<T>(context, attempt)),
     options,
+    identifyFunction(body),
   );
 }
