@@ -9,6 +9,7 @@ process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'c
 const WITHOUT_PROCESSES = [
   '{src,lab,bench,console}/**/*.test.ts',
   'test/{all,sim,contract,store,fuzz,deploy}/**/*.test.ts',
+  'test/model/check.test.ts',
   'test/mutants/list.test.ts',
 ];
 /** Of these, the ones that try every bit, step or seed. */
@@ -98,6 +99,16 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       })),
+      {
+        test: {
+          name: 'model',
+          include: ['test/model/{model,released}.test.ts'],
+          // A run reports a hang by itself before this limit.
+          testTimeout: 600_000,
+          fileParallelism: false,
+          sequence: { groupOrder: 1 },
+        },
+      },
       {
         test: {
           name: 'kubernetes',

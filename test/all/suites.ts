@@ -24,6 +24,11 @@ export const SUITES: readonly Suite[] = [
   { name: 'simulation', command: (seed) => `npm run --silent sim -- --seeds ${range(seed, 600)}` },
   { name: 'store', command: (seed) => `npm run --silent test:store -- --seeds ${range(seed, 50)}` },
   {
+    name: 'model',
+    command: (seed) => `npm run --silent test:model -- --seeds ${range(seed, 10)}`,
+  },
+  { name: 'model-released', command: vitest('--project model test/model/released') },
+  {
     name: 'damage',
     command: (seed) =>
       `npm run --silent test:damage -- --at-rest ${range(seed, 24)} --running ${range(seed, 6)} --alone ${range(seed, 12)}`,

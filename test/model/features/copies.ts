@@ -1,0 +1,144 @@
+/**
+ * Runs the real commands beside the other features: an import into the shared keys, exports and backups. Each export
+ * and backup is afterwards restored into a new cluster, which every feature then inspects.
+ */
+import { join } from 'node:path';
+import { Links } from '../../../lab/chaos/cluster/links.ts';
+import { freePort } from '../../../lab/chaos/cluster/process.ts';
+import type { Actor } from '../actor.ts';
+import { amid } from '../calls.ts';
+import { type Period, type Seen, sawEntry } from '../history.ts';
+import { PLAIN_SPACES, slotsOf } from '../keys.ts';
+import { putOf } from '../operations.ts';
+import { TIMEOUT_MS } from '../target.ts';
+import type { Feature, World } from '../world.ts';
+
+const LINK_DELAY_MS = 40;
+
+/** A way to copy a cluster. */
+interface Method {
+  readonly label: string;
+  readonly isMoment: boolean;
+  readonly save: readonly string[];
+  readonly restore: readonly string[];
+}
+
+function methodsIn(directory: string): Method[] {
+  const [file, snapshot, target] = [
+    join(directory, 'export.jsonl'),
+    join(directory, 'snapshot.jsonl'),
+    join(directory, 'backups'),
+  ];
+  return [
+    {
+      label: 'export',
+      isMoment: false,
+      save: ['export', file, '--all-keyspaces'],
+      restore: ['import', file],
+    },
+    {
+      label: 'export --snapshot',
+      isMoment: true,
+      save: ['export', snapshot, '--all-keyspaces', '--snapshot'],
+      restore: ['import', snapshot],
+    },
+    {
+      label: 'backup',
+      isMoment: true,
+      save: ['backup', 'create', '--to', target],
+      restore: ['backup', 'restore', '--from', target, '--yes'],
+    },
+  ];
+}
+
+/** Runs a command, and resolves with its output. Resolves with null if a failover has ended its snapshot. */
+async function run(
+  { build }: World,
+  url: string,
+  args: readonly string[],
+  input?: string,
+): Promise<string | null> {
+  const { status, stdout, stderr } = await build.run(url, [...args, '--connect-timeout', '60000'], input);
+  // An export that took the snapshot by itself goes on without it, and warns.
+  if (stderr.includes('VIEW_GONE') || (args[0] === 'export' && /warning/i.test(stderr))) return null;
+  if (status !== 0) throw new Error(`ringkeep ${args.join(' ')}: status ${status}: ${stderr}`);
+  return stdout;
+}
+
+/** Calls `work` with a URL at which every message takes a while, so that much happens between two pages. */
+async function fromAfar<T>(url: string, work: (url: string) => Promise<T>): Promise<T> {
+  const endpoints = [{ name: 'router', address: new URL(url).host }];
+  const links = await Links.open(endpoints, [{ from: 'command', to: 'router' }], [await freePort()], 1);
+  links.setShape(links.all, { delayMs: LINK_DELAY_MS });
+  return work(`ringkeep://${links.address('command', 'router')}`).finally(() => links.close());
+}
+
+/** Makes an export or a backup, and resolves with the period of the command. */
+async function save(actor: Actor, method: Method): Promise<Period> {
+  const { world } = actor;
+  const { url } = world.cluster;
+  const saveFrom = (from: string): Promise<string | null> => run(world, from, method.save);
+  let began = 0;
+  await world.until(async () => {
+    began = performance.now();
+    const saving = method.isMoment
+      ? saveFrom(url)
+      : amid(actor, 'send in a transaction', () => fromAfar(url, saveFrom));
+    return (await saving) !== null;
+  });
+  return { began, ended: performance.now() };
+}
+
+async function restore(actor: Actor, method: Method, period: Period): Promise<void> {
+  const { world } = actor;
+  const cluster = await world.build.testing.startCluster({ partitions: actor.between(1, 4) });
+  try {
+    await run(world, cluster.url, method.restore);
+    const db = cluster.connect({ requestTimeoutMs: TIMEOUT_MS });
+    for (const feature of world.features) await feature.inspect?.({ ...method, ...period, cluster, db });
+  } finally {
+    await cluster.close();
+  }
+}
+
+async function load(actor: Actor): Promise<void> {
+  const [{ world }, space, began] = [actor, actor.pick(PLAIN_SPACES), performance.now()];
+  const records = actor.slots(30, [space]).map((slot) => ({ slot, value: actor.document(slot) }));
+  const input = records.map(({ value }) => `${JSON.stringify(value)}\n`).join('');
+  await run(world, world.cluster.url, ['import', '-', '--key', 'key', '--keyspace', space.keyspace], input);
+  for (const { slot, value } of records) world.history.add('import', began, { writes: [putOf(slot, value)] });
+}
+
+/** Exports one keyspace, which needs no snapshot. */
+async function dump(actor: Actor): Promise<void> {
+  const [{ world }, space, began] = [actor, actor.pick(PLAIN_SPACES), performance.now()];
+  const output = await run(world, world.cluster.url, ['export', '--with-keys', '--keyspace', space.keyspace]);
+  const rows: (Seen & { key: string })[] = output!
+    .split('\n')
+    .filter(Boolean)
+    .map((line) => JSON.parse(line));
+  const reads = slotsOf(space).map((slot) =>
+    sawEntry(
+      slot,
+      rows.find(({ key }) => key === slot.key),
+    ),
+  );
+  world.history.addEach('export of one keyspace', began, reads);
+}
+
+export function copies({ directory }: World): Feature {
+  const saved = new Map<Method, Period>();
+  return {
+    async script(actor) {
+      const methods = methodsIn(directory);
+      // With a backup at the start, the one that is restored is incremental.
+      for (const method of actor.chance(0.5) ? [methods.at(-1)!, ...methods] : methods) {
+        if (method === methods[0]) await Promise.all([load(actor.fork()), dump(actor.fork())]);
+        saved.set(method, await save(actor, method));
+      }
+    },
+    async finish(actor) {
+      for (const [method, period] of saved) await restore(actor, method, period);
+    },
+  };
+}

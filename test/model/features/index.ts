@@ -1,0 +1,23 @@
+/** The features of the model test. To add one, write a file like the others and list it here. */
+import type { Feature, World } from '../world.ts';
+import { closing } from './closing.ts';
+import { collections } from './collections.ts';
+import { copies } from './copies.ts';
+import { faults } from './faults.ts';
+import { groups } from './groups.ts';
+import { idempotency } from './idempotency.ts';
+import { locks } from './locks.ts';
+import { queues } from './queues.ts';
+import { reads } from './reads.ts';
+import { salts } from './salts.ts';
+import { storage } from './storage.ts';
+import { transactions } from './transactions.ts';
+import { views } from './views.ts';
+import { watches } from './watches.ts';
+import { writes } from './writes.ts';
+
+/** Features finish in this order. Those that write in the background therefore precede those that read the final state. */
+export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
+  ...{ queues, writes, transactions, collections, idempotency, locks, salts, closing },
+  ...{ reads, views, watches, groups, copies, faults, storage },
+};

@@ -1,0 +1,260 @@
+/**
+ * Two queues. Their messages are sent alone and in transactions, and completed in transactions on the shared keys.
+ * `mail` retries for ever and has message groups. Some of its messages fail until the end of the run, so its rows keep
+ * moving. The failing messages of `jobs` become dead letters.
+ */
+import type { Message, RingkeepClient, SendOptions, Transaction, Worker } from '../../../src/client/index.ts';
+import type { Actor } from '../actor.ts';
+import { call } from '../calls.ts';
+import { type Document, tokenOf } from '../keys.ts';
+import { putOf } from '../operations.ts';
+import { type Claims, drawProgram } from '../program.ts';
+import { type Copy, collect, type Feature, ignoring, type World, type Writer } from '../world.ts';
+
+const ATTEMPTS_MAX = { mail: Infinity, jobs: 2 };
+type QueueName = keyof typeof ATTEMPTS_MAX;
+const QUEUES = Object.keys(ATTEMPTS_MAX) as QueueName[];
+const WORKER = { concurrency: 8, backoffMs: 10, backoffMsMax: 200, claimMs: 10_000, onError: () => {} };
+/** The completion of a message increments the key with its id in this keyspace. */
+const EFFECTS = 'effects';
+const FAILING_MAILS = 24;
+
+/** A message that was handed to the SDK. The times are on the monotonic clock, and Infinity stands for "not yet". */
+interface Letter {
+  readonly queue: QueueName;
+  readonly value: Document;
+  readonly options: SendOptions;
+  readonly handling: 'complete' | 'return' | 'fail';
+  readonly sendBegan: number;
+  /** When the send succeeded. */
+  sentAt: number;
+  deliveredAt: number;
+  /** When a handler first set out to acknowledge it. */
+  handledAt: number;
+}
+
+/**
+ * Retries the dead letters, and waits until the workers have nothing left to take. `stats` would also count the
+ * messages that wait behind a lost one of their group, so this looks for the rows of due and claimed messages.
+ */
+async function drain({ until }: World, db: RingkeepClient): Promise<void> {
+  for (const name of QUEUES) {
+    await db.queue(name).deadLetters.retryAll();
+    await until(async () => {
+      const snapshot = await db.snapshot();
+      const scan = snapshot.keyspace(`@queue:${name}`).scan('schedule:', { limit: 1 });
+      const rows = await collect(scan).catch(ignoring('VIEW_GONE'));
+      await snapshot.close();
+      return rows?.length === 0;
+    });
+  }
+}
+
+class Queues {
+  readonly #world: World;
+  readonly #letters = new Map<string, Letter>();
+  #workers: Worker[] = [];
+  #isEnding = false;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  #draw(actor: Actor, queue: QueueName, handling: Letter['handling']): Letter {
+    const isGrouped = queue === 'mail' && handling !== 'fail' && actor.chance(0.5);
+    const options = { delayMs: actor.pick([0, 0, 100]), ...(isGrouped && { group: actor.pick(['g', 'h']) }) };
+    const times = {
+      sendBegan: performance.now(),
+      sentAt: Infinity,
+      deliveredAt: Infinity,
+      handledAt: Infinity,
+    };
+    const letter = { queue, value: actor.document({ key: queue }), options, handling, ...times };
+    this.#letters.set(letter.value.id, letter);
+    return letter;
+  }
+
+  #drawAny(actor: Actor): Letter {
+    const queue = actor.pick(['mail', 'mail', 'jobs'] as const);
+    return this.#draw(actor, queue, actor.pick(['complete', 'return', queue === 'jobs' ? 'fail' : 'return']));
+  }
+
+  async start(actor: Actor): Promise<void> {
+    const failing = Array.from({ length: FAILING_MAILS }, async () => {
+      const letter = this.#draw(actor, 'mail', 'fail');
+      await actor.db.queue('mail').send(letter.value);
+      letter.sentAt = performance.now();
+    });
+    await Promise.all(failing);
+    this.#workers = QUEUES.map((name) => {
+      const options = { ...WORKER, attemptsMax: ATTEMPTS_MAX[name] };
+      const worker = actor.db
+        .queue<Document>(name)
+        .consume((message) => this.#handle(actor, message), options);
+      worker.done.catch((error) => this.#world.fail('worker', error));
+      return worker;
+    });
+  }
+
+  #identify(label: string, value: Document | undefined): Letter | undefined {
+    const letter = this.#letters.get(value?.id ?? '');
+    const isKnown = letter !== undefined && tokenOf(letter.value) === tokenOf(value!);
+    this.#world.history.expect(
+      isKnown,
+      'wrong queue',
+      `${label} delivered ${value?.id}, which was not sent like that`,
+    );
+    return letter;
+  }
+
+  async #handle(actor: Actor, message: Message<Document>): Promise<void> {
+    const began = performance.now();
+    const letter = this.#identify('a worker', message.value);
+    if (letter === undefined) return;
+    letter.deliveredAt = Math.min(letter.deliveredAt, began);
+    if (letter.handling === 'fail' && !this.#isEnding) throw new Error('the handler fails');
+    letter.handledAt = Math.min(letter.handledAt, began);
+    if (letter.handling === 'return') return;
+    const program = actor.chance(0.3) ? drawProgram(actor) : undefined;
+    let claims: Claims | undefined;
+    await message.complete(async (tx) => {
+      claims = await program?.(tx);
+      tx.keyspace(EFFECTS).increment(letter.value.id);
+    });
+    if (claims !== undefined) this.#world.history.add('completion', began, claims);
+  }
+
+  writers(): Record<string, Writer> {
+    const { history } = this.#world;
+    return {
+      send: {
+        weight: 3,
+        accepts: ['idempotencyKey'],
+        draw: (actor) => {
+          const letter = this.#drawAny(actor);
+          return call({
+            // A queue drops any further message with the same idempotency key.
+            identity: `send ${letter.queue}`,
+            send: ({ idempotencyKey }) =>
+              actor.db
+                .queue(letter.queue)
+                .send(letter.value, { ...letter.options, ...(idempotencyKey && { idempotencyKey }) }),
+            record: () => Object.assign(letter, { sentAt: performance.now() }),
+            summarize: ({ id }) => id,
+          });
+        },
+      },
+      'send in a transaction': {
+        weight: 3,
+        accepts: ['ifFence'],
+        draw: (actor, slot) => {
+          const [value, letters] = [actor.document(slot), [this.#drawAny(actor), this.#drawAny(actor)]];
+          const send = (tx: Transaction): void => {
+            tx.keyspace(slot.space.keyspace).put(slot.key, value);
+            for (const letter of letters) tx.queue(letter.queue).send(letter.value, letter.options);
+          };
+          return call({
+            send: (options) => actor.db.transaction(send, options),
+            record(_, began) {
+              history.add('transaction with sends', began, { writes: [putOf(slot, value)] });
+              for (const letter of letters) letter.sentAt = performance.now();
+            },
+          });
+        },
+      },
+    };
+  }
+
+  async retryDeadLetters({ db }: Actor): Promise<void> {
+    const { deadLetters } = db.queue<Document>('jobs');
+    for (const { id, value } of await collect(deadLetters.list({ limit: 2 }))) {
+      this.#identify('the list of dead letters', value);
+      await deadLetters.retry(id);
+    }
+  }
+
+  /** Consumes the queues of a copy, which must have every unfinished message once. */
+  async inspect({ label, cluster, db, began, ended, isMoment }: Copy): Promise<void> {
+    const { history } = this.#world;
+    const deliveries = new Map<Letter | undefined, number>();
+    const count = async ({ value, complete }: Message<Document>): Promise<void> => {
+      await complete();
+      const letter = this.#identify(label, value);
+      deliveries.set(letter, (deliveries.get(letter) ?? 0) + 1);
+    };
+    await cluster.advance(2 * WORKER.claimMs);
+    const options = { ...WORKER, concurrency: 64, attemptsMax: Infinity };
+    const workers = QUEUES.map((name) => db.queue<Document>(name).consume(count, options));
+    const drained = drain(this.#world, db).finally(() =>
+      Promise.all(workers.map((worker) => worker.close())),
+    );
+    await Promise.all([drained, ...workers.map(({ done }) => done)]);
+    const effects = new Set((await collect(db.keyspace(EFFECTS).keys())).map(({ key }) => key));
+    for (const letter of this.#letters.values()) {
+      const [{ id }, times] = [letter.value, deliveries.get(letter) ?? 0];
+      const isCounted = isMoment && letter.handling !== 'return';
+      const total = times + Number(isCounted && effects.has(id));
+      const isDue = letter.sentAt < began && (isCounted || letter.handledAt > ended);
+      history.expect(total <= 1, 'repeated message', `${label} has the message ${id} ${total} times`);
+      history.expect(total > 0 || !isDue, 'lost message', `${label} lacks the message ${id}`);
+    }
+  }
+
+  async finish({ db }: Actor): Promise<void> {
+    const { history, until } = this.#world;
+    this.#isEnding = true;
+    // A handler that had already failed may make one more dead letter.
+    await until(() => drain(this.#world, db).then(async () => (await db.queue('jobs').stats()).dead === 0));
+    await Promise.all(this.#workers.map((worker) => worker.close()));
+    const effects = new Map(
+      (await collect(db.keyspace(EFFECTS).scan())).map(({ key, value }) => [key, value]),
+    );
+    const letters = [...this.#letters.values()];
+    for (const {
+      value: { id },
+      handling,
+      options,
+      sendBegan,
+      sentAt,
+      deliveredAt,
+      handledAt,
+    } of letters) {
+      const isSent = sentAt < Infinity;
+      history.expect(
+        isSent || deliveredAt === Infinity,
+        'wrong queue',
+        `${id} was delivered, but its send had failed`,
+      );
+      if (!isSent) continue;
+      const times = handling === 'return' ? Number(handledAt < Infinity) : (effects.get(id) ?? 0);
+      history.expect(
+        times === 1,
+        times === 0 ? 'lost message' : 'repeated message',
+        `${id} was completed ${times} times`,
+      );
+      const overtaken = letters.find(
+        (other) =>
+          options.group &&
+          other.options.group === options.group &&
+          other.sentAt < sendBegan &&
+          other.handledAt > deliveredAt,
+      );
+      history.expect(
+        overtaken === undefined,
+        'wrong queue',
+        `${id} overtook ${overtaken?.value.id} in its group`,
+      );
+    }
+  }
+}
+
+export function queues(world: World): Feature {
+  const model = new Queues(world);
+  return {
+    start: (actor) => model.start(actor),
+    writers: model.writers(),
+    actions: { 'retry dead letters': { weight: 1, run: (actor) => model.retryDeadLetters(actor) } },
+    inspect: (copy) => model.inspect(copy),
+    finish: (actor) => model.finish(actor),
+  };
+}

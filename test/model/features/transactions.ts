@@ -1,0 +1,66 @@
+/** Transactions with a function and without one, across all keyspaces. */
+import { call } from '../calls.ts';
+import { claimsOf, drawOperations } from '../operations.ts';
+import { type Claims, drawProgram, PROGRAM_REFUSALS } from '../program.ts';
+import type { Feature, World } from '../world.ts';
+
+export function transactions({ history }: World): Feature {
+  return {
+    writers: {
+      transaction: {
+        weight: 14,
+        accepts: ['idempotencyKey', 'ifFence'],
+        mayFail: PROGRAM_REFUSALS,
+        draw(actor) {
+          const program = drawProgram(actor);
+          const runs: Claims[] = [];
+          // A repeat with an idempotency key returns the stored result, whatever its function is. So each
+          // transaction has its key to itself.
+          const suffix = actor.id();
+          return call({
+            send: ({ idempotencyKey, ...options }) =>
+              actor.db.transaction(async (tx) => runs.push(await program(tx)), {
+                ...options,
+                ...(idempotencyKey && { idempotencyKey: `${idempotencyKey}:${suffix}` }),
+              }),
+            record: (run, began) => history.add('transaction', began, runs[run - 1]!),
+            summarize: (run) => run,
+          });
+        },
+      },
+      transact: {
+        weight: 8,
+        accepts: ['idempotencyKey', 'ifFence'],
+        mayFail: ['NOT_A_COUNTER'],
+        draw(actor) {
+          const operations = drawOperations(actor, actor.slots(5));
+          const requests = operations.map(({ slot, request }) => ({
+            ...request,
+            keyspace: slot.space.keyspace,
+          }));
+          return call({
+            send: (options) => actor.db.transact(requests, options),
+            record: (receipt, began) => history.add('transact', began, claimsOf(operations, receipt)),
+            summarize: ({ applied }) => applied || undefined,
+          });
+        },
+      },
+    },
+    actions: {
+      'transaction that throws': {
+        weight: 2,
+        mayFail: PROGRAM_REFUSALS,
+        async run(actor) {
+          const [program, began] = [drawProgram(actor), performance.now()];
+          const thrown = await actor.db
+            .transaction(async (tx) =>
+              Promise.reject(Object.assign(new Error('changed its mind'), await program(tx))),
+            )
+            .catch((error: Error & Partial<Claims>) => error);
+          if (thrown.reads === undefined) throw thrown;
+          history.add('transaction that throws', began, { reads: thrown.reads });
+        },
+      },
+    },
+  };
+}

@@ -1,0 +1,208 @@
+/** Plain writes: puts, deletes, counters, times to live, batches, `update`, and the calls for many keys. */
+import type { BatchConditions, Receipt } from '../../../src/client/index.ts';
+import type { Actor } from '../actor.ts';
+import { call } from '../calls.ts';
+import { type Read, sawValue, seenByWrites, type Write } from '../history.ts';
+import { prefixOf, type Slot, slotsOf, TTL_MS, ttlOf } from '../keys.ts';
+import {
+  claimsOf,
+  deleteOf,
+  drawCondition,
+  drawOperations,
+  holds,
+  incrementOf,
+  putOf,
+  sawCondition,
+  seemsCountable,
+} from '../operations.ts';
+import type { Call, Feature, World, Writer } from '../world.ts';
+
+const BOTH = ['idempotencyKey', 'ifFence'] as const;
+
+/** Returns the claim of a write whose condition has failed, and which has reported the key's version. */
+function sawFailure(slot: Slot, condition: BatchConditions, version: number): Read {
+  return {
+    slot,
+    saw: `${sawCondition(slot, condition, false).saw} at version ${version}`,
+    accepts: (state) =>
+      seenByWrites(state).some(
+        (seen) => !holds(condition, seen) && (seen.content ? seen.version : 0) === version,
+      ),
+  };
+}
+
+/** Returns the call of one write with a condition. */
+function single<R extends Receipt>(
+  { history }: World,
+  label: string,
+  slot: Slot,
+  condition: BatchConditions,
+  send: Call<R>['send'],
+  writeOf: (receipt: R) => Write,
+): Call {
+  return call<R>({
+    identity: `${label} ${slot.name}`,
+    send,
+    record(receipt, began) {
+      const [{ applied, version }, write] = [receipt, writeOf(receipt)];
+      history.add(
+        label,
+        began,
+        applied ? { writes: [write], version } : { reads: [sawFailure(slot, condition, version)] },
+      );
+    },
+    summarize: ({ applied, version }) => [applied, version],
+  });
+}
+
+/** Returns a key with the hash tag of `near` that is probably a counter or absent. */
+function counterNear(actor: Actor, near: Slot): Slot {
+  return actor.slots(8, [near.space], near.tag).find((slot) => seemsCountable(actor, slot)) ?? near;
+}
+
+function singleWriters(world: World): Record<string, Writer> {
+  return {
+    put: {
+      weight: 12,
+      accepts: BOTH,
+      draw(actor, slot) {
+        const [value, life, condition] = [actor.document(slot), actor.life(), drawCondition(actor, slot)];
+        const send: Call<Receipt>['send'] = (options) =>
+          actor.keyspace(slot.space).put(slot.key, value, { ...options, ...condition, ...ttlOf(life) });
+        return single(world, 'put', slot, condition, send, () => putOf(slot, value, life, condition));
+      },
+    },
+    delete: {
+      weight: 6,
+      accepts: BOTH,
+      draw(actor, slot) {
+        const condition = drawCondition(actor, slot);
+        const send: Call<Receipt>['send'] = (options) =>
+          actor.keyspace(slot.space).delete(slot.key, { ...options, ...condition });
+        return single(world, 'delete', slot, condition, send, () => deleteOf(slot, condition));
+      },
+    },
+    increment: {
+      weight: 6,
+      accepts: BOTH,
+      mayFail: ['NOT_A_COUNTER'],
+      draw(actor, near) {
+        const [slot, delta, life] = [counterNear(actor, near), actor.between(-3, 9), actor.life()];
+        const keyspace = actor.keyspace(slot.space);
+        return single(
+          world,
+          'increment',
+          slot,
+          {},
+          (options) => keyspace.increment(slot.key, delta, { ...options, ...ttlOf(life) }),
+          ({ value }) => incrementOf(slot, delta, life, value),
+        );
+      },
+    },
+    'expire or persist': {
+      weight: 4,
+      accepts: ['idempotencyKey'],
+      draw(actor, slot) {
+        const [life, keyspace] = [actor.life(), actor.keyspace(slot.space)];
+        const send: Call<Receipt>['send'] = (options) =>
+          life === 'forever'
+            ? keyspace.persist(slot.key, options)
+            : keyspace.expire(slot.key, TTL_MS[life], options);
+        const next: Write['next'] = ({ content }) => (content === null ? undefined : { ...content, life });
+        return single(world, 'expire', slot, { ifExists: true }, send, () => ({
+          slot,
+          type: 'touch',
+          isBlind: false,
+          next,
+        }));
+      },
+    },
+  };
+}
+
+function compositeWriters({ history }: World): Record<string, Writer> {
+  return {
+    batch: {
+      weight: 6,
+      accepts: BOTH,
+      mayFail: ['NOT_A_COUNTER'],
+      draw(actor, { space, tag }) {
+        const operations = drawOperations(actor, actor.slots(4, [space], tag));
+        return call({
+          send: (options) =>
+            actor.keyspace(space).batch(
+              operations.map(({ request }) => request),
+              options,
+            ),
+          record: (receipt, began) =>
+            history.add('batch', began, { ...claimsOf(operations, receipt), version: receipt.version }),
+          summarize: ({ applied, version, results }) => [applied, version, results.map(({ value }) => value)],
+        });
+      },
+    },
+    update: {
+      weight: 3,
+      accepts: [],
+      draw(actor, slot) {
+        const life = actor.life();
+        let write: Write;
+        const compute = (current: unknown): unknown => {
+          const value = actor.document(slot);
+          const { accepts } = sawValue(slot, current);
+          const put = putOf(slot, value, life);
+          write = {
+            ...put,
+            isBlind: false,
+            next: (before) => (accepts(before) ? put.next(before) : undefined),
+          };
+          return value;
+        };
+        return call({
+          send: () => actor.keyspace(slot.space).update(slot.key, compute, ttlOf(life)),
+          record: ({ receipt }, began) =>
+            history.add('update', began, { writes: [write], version: receipt!.version }),
+        });
+      },
+    },
+    'putMany or deleteMany': {
+      weight: 2,
+      accepts: [],
+      draw(actor, { space }) {
+        // From eight pending calls on, the client coalesces them.
+        const [slots, life, isPut] = [actor.slots(20, [space]), actor.life(), actor.chance(0.7)];
+        const entries = slots.map((slot) => [slot.key, actor.document(slot)] as const);
+        const keyspace = actor.keyspace(space);
+        return call({
+          send: () =>
+            isPut ? keyspace.putMany(entries, ttlOf(life)) : keyspace.deleteMany(slots.map(({ key }) => key)),
+          record(results, began) {
+            for (const [at, result] of results.entries()) {
+              if (!result.ok) throw result.error;
+              const write = isPut ? putOf(slots[at]!, entries[at]![1], life) : deleteOf(slots[at]!);
+              history.add(isPut ? 'putMany' : 'deleteMany', began, {
+                writes: [write],
+                version: result.receipt.version,
+              });
+            }
+          },
+        });
+      },
+    },
+    clear: {
+      weight: 1,
+      accepts: [],
+      draw(actor, { space, tag }) {
+        const prefix = `${prefixOf(space, tag)}1`;
+        const slots = slotsOf(space, tag).filter((slot) => slot.key.startsWith(prefix));
+        return call({
+          send: () => actor.keyspace(space).clear(prefix),
+          record: (_, began) => history.addDeletion('clear', began, slots),
+        });
+      },
+    },
+  };
+}
+
+export function writes(world: World): Feature {
+  return { writers: { ...singleWriters(world), ...compositeWriters(world) } };
+}

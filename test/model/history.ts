@@ -1,0 +1,147 @@
+/**
+ * Records what the calls of a run claim to have read and written, and what was found to be wrong. check.ts compares
+ * the claims with the changes that the cluster reports.
+ */
+import { type Life, lifeOf, type Slot, tokenOf, type Value } from './keys.ts';
+
+/** A stored value. */
+export interface Content {
+  readonly value: Value;
+  readonly token: string;
+  readonly life: Life;
+}
+
+/** A key between two of its changes. `version` is that of the last change, even if it was a delete. */
+export interface State {
+  readonly content: Content | null;
+  readonly version: number;
+}
+
+/** A claim about the state of a key. */
+export interface Read {
+  readonly slot: Slot;
+  /** What was seen, for the text of a finding. */
+  readonly saw: string;
+  accepts(state: State): boolean;
+}
+
+/** A claim that a key was changed. */
+export interface Write {
+  readonly slot: Slot;
+  readonly type: 'put' | 'delete' | 'touch';
+  /** The token of a value that no other write has. It identifies the change. */
+  readonly token?: string;
+  /** True if the write does not read the old value, and may therefore leave its expiry row. */
+  readonly isBlind: boolean;
+  /** True if the write makes no change when the key is absent. */
+  readonly skipsAbsent?: boolean;
+  /** Returns what the write makes of a state, or undefined if it cannot be applied to that state. */
+  next(before: State): Content | null | undefined;
+}
+
+/** The start and the end of a call, on the monotonic clock. */
+export interface Period {
+  readonly began: number;
+  readonly ended: number;
+}
+
+/** Reads and writes that took effect together, at one moment of the period. */
+export interface Step extends Period {
+  readonly label: string;
+  readonly reads?: readonly Read[];
+  readonly writes?: readonly Write[];
+  /** The version of the writes, if the call reports it. */
+  readonly version?: number;
+  /** True for a read that may lag: it has only to reflect the writes that were acknowledged before `began`. */
+  readonly mayLag?: boolean;
+}
+
+/** The states through which the keys went. */
+export interface Model {
+  /** Returns all states of a key. The first is the absent key. */
+  statesOf(slot: Slot): readonly State[];
+  /** Returns the states that a key may have had during a period. */
+  statesDuring(slot: Slot, period: Period): readonly State[];
+  /** Returns the write that led to a state. An expiry and a delete without a version have none. */
+  writeOf(state: State): Write | undefined;
+}
+
+/** Something that is wrong. `kind` names the broken rule. */
+export interface Finding {
+  readonly kind: string;
+  readonly text: string;
+}
+
+export const ABSENT: State = { content: null, version: 0 };
+
+export function contentOf(value: Value, life: Life): Content {
+  return { value, token: tokenOf(value), life };
+}
+
+/** Returns the states that a write may find: it treats an expired value as absent, although reads still return it. */
+export function seenByWrites(state: State): State[] {
+  return state.content?.life === 'short' ? [state, ABSENT] : [state];
+}
+
+/** What a read returns for a key. What it lacks is not compared. */
+export interface Seen {
+  readonly value?: unknown;
+  readonly version?: number;
+  readonly expiresAt?: number | null;
+}
+
+/** Returns the claim of a read that has returned an entry, or undefined for an absent key. */
+export function sawEntry(slot: Slot, seen: Seen | undefined): Read {
+  if (seen === undefined) return { slot, saw: 'no value', accepts: ({ content }) => content === null };
+  const token = seen.value === undefined ? undefined : tokenOf(seen.value as Value);
+  const life = seen.expiresAt === undefined ? undefined : lifeOf(seen.expiresAt);
+  const { version } = seen;
+  return {
+    slot,
+    saw: [token ?? 'a value', version && `version ${version}`, life].filter(Boolean).join(', '),
+    accepts: ({ content, version: stored }) =>
+      content !== null &&
+      (token ?? content.token) === content.token &&
+      (life ?? content.life) === content.life &&
+      // A snapshot reports version 0 for a value that a transaction was still applying.
+      (!version || version === stored),
+  };
+}
+
+/** Returns the claim of a read that has returned a value, or undefined. */
+export function sawValue(slot: Slot, value: unknown): Read {
+  return sawEntry(slot, value === undefined ? undefined : { value });
+}
+
+/** The claims and findings of one run. */
+export class History {
+  readonly steps: Step[] = [];
+  /** The calls that may have deleted a key, but report no version. */
+  readonly deletions: (Period & { readonly slot: Slot })[] = [];
+  /** Checks that need the model. They may add steps that only read. */
+  readonly checks: ((model: Model) => void)[] = [];
+  readonly findings: Finding[] = [];
+
+  /** Records a step that has just ended. */
+  add(label: string, began: number, claims: Omit<Step, 'label' | keyof Period>): void {
+    this.steps.push({ label, began, ended: performance.now(), ...claims });
+  }
+
+  /** Records the reads of a call that has just ended, and that need not have read its keys at the same moment. */
+  addEach(label: string, began: number, reads: readonly Read[]): void {
+    for (const read of reads) this.add(label, began, { reads: [read] });
+  }
+
+  /** Records a call that has just ended, and has left each of these keys absent at some moment. */
+  addDeletion(label: string, began: number, slots: readonly Slot[]): void {
+    for (const slot of slots) {
+      this.deletions.push({ slot, began, ended: performance.now() });
+      this.add(label, began, { reads: [sawEntry(slot, undefined)] });
+    }
+  }
+
+  /** Reports a finding unless `holds` is true. */
+  expect(holds: boolean, kind: string, text: string): void {
+    if (!holds) this.findings.push({ kind, text });
+  }
+}

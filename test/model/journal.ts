@@ -1,0 +1,46 @@
+/**
+ * Collects every change of the shared keys, with one watch for each keyspace. The journal is not trusted: check.ts
+ * accepts a change only if a call explains it, and looks for the change of every call.
+ */
+import type { Change, RingkeepClient } from '../../src/client/index.ts';
+import { contentOf, type State } from './history.ts';
+import { lifeOf, nameOf, type Slot, SPACES, type Value } from './keys.ts';
+
+/** A change of a key, and the state after it. */
+export interface Entry extends State {
+  readonly type: Change['type'];
+  readonly transaction?: string | undefined;
+  /** When the watch delivered it, on the monotonic clock. */
+  readonly seenAt: number;
+}
+
+export class Journal {
+  /** The changes of each key, by its name. */
+  readonly entries = new Map<string, Entry[]>();
+
+  /** Starts to follow an empty cluster, until the client is closed. */
+  async follow(db: RingkeepClient, onError: (error: unknown) => void): Promise<void> {
+    for (const space of SPACES) {
+      const watch = (space.keyspace === '' ? db : db.keyspace(space.keyspace)).watch(space.prefix);
+      await watch.ready();
+      void (async () => {
+        for await (const change of watch) this.#add(nameOf(space, change.key), change);
+      })().catch(onError);
+    }
+  }
+
+  /** Returns the last change of a key that has arrived. */
+  latest({ name }: Slot): Entry | undefined {
+    return this.entries.get(name)?.at(-1);
+  }
+
+  #add(name: string, { type, value, version, expiresAt, transaction }: Change): void {
+    const entries = this.entries.get(name) ?? [];
+    const before = entries.at(-1)?.content ?? null;
+    const life = lifeOf(expiresAt);
+    const kept = type === 'touch' && before !== null ? { ...before, life } : null;
+    const content = type === 'put' ? contentOf(value as Value, life) : kept;
+    entries.push({ type, content, version, transaction, seenAt: performance.now() });
+    this.entries.set(name, entries);
+  }
+}

@@ -1,0 +1,93 @@
+/** What the model test runs against: the SDK, the command and a cluster of one build, which need not be this checkout. */
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { prepareProcesses } from '../../lab/chaos/cluster/process-cluster.ts';
+import type * as Sdk from '../../src/client/index.ts';
+import type * as Testing from '../../src/testing/index.ts';
+import { type CommandResult, runProgram } from '../support/command.ts';
+
+/** The timeout of every call and command. It only detects hangs, so no call ends with an unknown outcome. */
+export const TIMEOUT_MS = 240_000;
+
+/** `testing` is the cluster of `ringkeep/testing`, and `processes` has a real process for each server. */
+export const CLUSTER_KINDS = ['testing', 'processes'] as const;
+export type ClusterKind = (typeof CLUSTER_KINDS)[number];
+
+/** A built checkout or an installed package. */
+export class Build {
+  readonly sdk: typeof Sdk;
+  readonly testing: typeof Testing;
+  readonly program: string;
+
+  constructor(directory: string) {
+    const require = createRequire(join(directory, 'package.json'));
+    this.sdk = require('ringkeep');
+    this.testing = require('ringkeep/testing');
+    this.program = join(directory, 'bin/ringkeep.js');
+  }
+
+  /** Runs `ringkeep ARGS` against a cluster. */
+  run(url: string, args: readonly string[], input = ''): Promise<CommandResult> {
+    const command = [this.program, ...args, '--url', url, '--timeout', `${TIMEOUT_MS}`];
+    return runProgram(process.execPath, command, { input, timeoutMs: TIMEOUT_MS });
+  }
+}
+
+/** A cluster of three nodes. */
+export interface Cluster {
+  readonly url: string;
+  /** The same cluster, if it is of the kind `testing`. */
+  readonly testing: Testing.TestCluster | null;
+  /** Kills a node, waits for the new leaders, and restarts the node. */
+  failOver(node: number): Promise<void>;
+  close(): Promise<void>;
+}
+
+async function startTesting(build: Build, seed: number, partitions: number): Promise<Cluster> {
+  const testing = await build.testing.startCluster({ nodes: 3, partitions, seed });
+  return {
+    url: testing.url,
+    testing,
+    async failOver(at) {
+      await testing.nodes[at]!.kill();
+      await testing.settle();
+      await testing.nodes[at]!.restart();
+    },
+    close: () => testing.close(),
+  };
+}
+
+async function startProcesses(build: Build, partitions: number): Promise<Cluster> {
+  const nodeFlags = ['--checkpoint-bytes', '262144', '--wal-segment-bytes', '1048576'];
+  const cluster = await prepareProcesses({ nodes: 3, partitions, nodeFlags });
+  for (const process of cluster.processes)
+    process.wrapLaunch((launch) => ({ ...launch, args: [build.program, ...launch.args.slice(1)] }));
+  try {
+    await cluster.start();
+    await cluster.whenHealthy(TIMEOUT_MS);
+  } catch (error) {
+    await cluster.stop();
+    throw error;
+  }
+  return {
+    url: cluster.url,
+    testing: null,
+    async failOver(at) {
+      const node = cluster.nodes[at]!;
+      await node.kill();
+      await cluster.waitForFailover(node, TIMEOUT_MS);
+      await node.start();
+    },
+    close: () => cluster.stop(),
+  };
+}
+
+/** Starts a cluster of a build. */
+export function startCluster(
+  build: Build,
+  kind: ClusterKind,
+  seed: number,
+  partitions: number,
+): Promise<Cluster> {
+  return kind === 'testing' ? startTesting(build, seed, partitions) : startProcesses(build, partitions);
+}

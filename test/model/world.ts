@@ -1,0 +1,112 @@
+/** What a feature of the model test is, and what it works with. */
+import type { ConnectOptions, FencedOptions, Keyspace, RingkeepClient } from '../../src/client/index.ts';
+import type { TestCluster } from '../../src/testing/index.ts';
+import type { Actor } from './actor.ts';
+import type { History, Model, Period } from './history.ts';
+import type { Journal } from './journal.ts';
+import type { Slot } from './keys.ts';
+import type { Build, Cluster } from './target.ts';
+
+/** The parts of one run. */
+export interface World {
+  readonly build: Build;
+  readonly cluster: Cluster;
+  readonly history: History;
+  readonly journal: Journal;
+  /** A temporary directory. */
+  readonly directory: string;
+  readonly features: readonly Feature[];
+  /** Creates a client, which ends with the run at the latest. */
+  connect(options?: Partial<ConnectOptions>): RingkeepClient;
+  /** Resolves when `holds` returns true. Rejects if the run has been ended as hung. */
+  until(holds: () => boolean | Promise<boolean>): Promise<void>;
+  /** Reports an error that no call is expected to have. */
+  fail(label: string, error: unknown): void;
+}
+
+/** Something that an actor does. It records what it has read and written in the history. */
+export interface Action {
+  /** How often it is chosen, relative to the other actions. */
+  readonly weight: number;
+  /** True if only one actor may do it at a time. */
+  readonly isExclusive?: boolean;
+  /** The error codes with which it may end. Any other error is a finding. */
+  readonly mayFail?: readonly string[];
+  run(actor: Actor): Promise<void>;
+}
+
+/** A call that writes. */
+export interface Call<R = unknown> {
+  /** The same for all calls that may be the same request. A call that writes a new value needs none. */
+  readonly identity?: string;
+  /** Calls the SDK at once. */
+  send(options: FencedOptions): Promise<R>;
+  /** Records the result of a call that has just ended. */
+  record(result: R, began: number): void;
+  /** Returns what a repeat with the same idempotency key must return too, or undefined if a repeat runs again. */
+  summarize?(result: R): unknown;
+}
+
+/** A kind of call that writes. */
+export interface Writer {
+  readonly weight: number;
+  /** The options that its calls accept. */
+  readonly accepts: readonly ('idempotencyKey' | 'ifFence')[];
+  /** The error codes with which a call may be refused, without any effect. */
+  readonly mayFail?: readonly string[];
+  /** Draws a call. One that a fence can protect only within its hash tag writes only keys with that of `near`. */
+  draw(actor: Actor, near: Slot): Call;
+}
+
+/** A cluster into which an export or a backup was restored. The period is that of the export or backup. */
+export interface Copy extends Period {
+  readonly label: string;
+  readonly cluster: TestCluster;
+  readonly db: RingkeepClient;
+  /** True if the copy must show all keys at the same moment. */
+  readonly isMoment: boolean;
+}
+
+/** A feature's part in a run. The members are listed in the order in which they are used. */
+export interface Feature {
+  start?(actor: Actor): Promise<void>;
+  /** What the actors choose from. The run lasts until each action has succeeded. */
+  readonly actions?: Readonly<Record<string, Action>>;
+  /** Its calls that write. Each is an action too, and other features combine them with their own options. */
+  readonly writers?: Readonly<Record<string, Writer>>;
+  /** Runs once, beside the actions. The run lasts until it has ended. */
+  script?(actor: Actor): Promise<void>;
+  /** Checks the feature's data in a copy. */
+  inspect?(copy: Copy): Promise<void>;
+  /** Ends the feature's background work and checks its final state, after the last action. */
+  finish?(actor: Actor): Promise<void>;
+  /** Checks the cluster against the model, after all clients have been closed. */
+  audit?(model: Model): Promise<void>;
+}
+
+/** Returns a keyspace of a client. The empty name stands for the default keyspace. */
+export function keyspaceOf(
+  db: RingkeepClient,
+  name: string,
+): Pick<Keyspace, keyof Keyspace & keyof RingkeepClient> {
+  return name === '' ? db : db.keyspace(name);
+}
+
+/** Returns the code of an error. The errors of another build are not instances of this build's class. */
+export function codeOf(error: unknown): string | undefined {
+  return (error as { code?: string } | null)?.code;
+}
+
+/** Returns a handler that turns an error with one of these codes into undefined. */
+export function ignoring(...codes: string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!codes.includes(codeOf(error) ?? '')) throw error;
+  };
+}
+
+/** Resolves with all items. */
+export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
