@@ -13,13 +13,13 @@ const LATE_MS = 600;
 const RATE = 0.05;
 
 function logTimeOf({ core }: SimBench['leader']): number {
-  return core!.leadershipOf(0)!.leader.clock;
+  return core!.replicas.byPartition.get(0)!.logTime.read();
 }
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
   'another leader shifts the end of a value by the skew at most (seed %i)',
   (seed) => {
-    const bench = new SimBench(3, seed, { hasProductionTimeouts: true });
+    const bench = new SimBench(3, seed);
     const first = bench.leader;
     bench.put('living', TTL_MS);
     const writtenAt = bench.now;
