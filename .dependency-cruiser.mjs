@@ -88,7 +88,7 @@ const DIRECTIONS = {
     calls: [],
     engine: ['calls'],
     features: ['engine', 'calls'],
-    messages: ['features', 'calls'],
+    messages: ['features', 'engine', 'calls'],
     transactions: ['messages', 'features', 'engine', 'calls'],
     queues: ['transactions', 'messages', 'features', 'engine', 'calls'],
     groups: ['queues', 'transactions', 'messages', 'features', 'calls'],
