@@ -527,9 +527,13 @@ export class ClientAdmin {
     );
   }
 
-  /** Runs the `steps` of a call. Most of them bypass the runner, so `destroy` has to reject the call here. */
+  /**
+   * Runs the `steps` of a call. Most of them bypass the runner, so `destroy` has to reject the call here. They need no
+   * open client either, and programs for 0.2.0 may rely on that.
+   */
   #run<R>(steps: () => Promise<R>): Promise<R> {
     const { calls, destroySignal } = this.#context;
+    if (!calls.admitsCall) return steps();
     return calls.run(
       () =>
         new Promise<R>((resolve, reject) => {
@@ -543,7 +547,7 @@ export class ClientAdmin {
   }
 
   #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {
-    return this.#run(async () => {
+    return this.#context.calls.run(async () => {
       const { keyspace } = options;
       if (keyspace !== undefined) checkKeyspaceName(keyspace);
       const timeoutMs = timeoutOf(this.#context, options);
