@@ -1,6 +1,7 @@
 /** No kind of write takes a slow disk past its reserve, and nodes and `ringkeep up` start on a disk without a free byte. */
+import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { statfsSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished } from 'vitest';
 import { missingTmpfsDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
@@ -205,20 +206,56 @@ faultTest(
   480_000,
 );
 
-faultTest(missingTmpfsDisk(), 'starts `ringkeep up` on a full disk', async () => {
-  const { path, remove } = temporaryDirectory();
-  onTestFinished(remove);
-  const disk = await mount(path, 1_024 * MIB);
-  const args = ['--data', join(path, 'data')];
-  const first = await startUp(args);
-  await store(connectTo(first.ready.url));
-  expect(await first.end('SIGINT')).toBe(0);
-  await disk.fill();
-  const second = await startUp(args);
-  const db = connectTo(second.ready.url);
-  await expectStored(db);
-  await disk.release();
-  await whenWritable(db);
-  expect(second.events).toEqual([]);
-  expect(await second.end('SIGINT')).toBe(0);
-});
+faultTest(
+  missingTmpfsDisk(),
+  'starts `ringkeep up` on a full disk',
+  async () => {
+    const { path, remove } = temporaryDirectory();
+    onTestFinished(remove);
+    const disk = await mount(path, 1_024 * MIB);
+    const args = ['--data', join(path, 'data')];
+    const first = await startUp(args);
+    await store(connectTo(first.ready.url));
+    expect(await first.end('SIGINT')).toBe(0);
+    await disk.fill();
+    const second = await startUp(args);
+    const db = connectTo(second.ready.url);
+    await expectStored(db);
+    await disk.fill();
+    process.kill(second.ready.routers[0]!.pid, 'SIGKILL');
+    await eventually('the restart of the router', (say) => second.events.length >= 2 || say('it is down'));
+    await expectStored(db);
+    await disk.release();
+    await whenWritable(db);
+    expect(second.events.map(({ id, event }) => `${id} ${event}`)).toEqual([
+      'router ended',
+      'router restarted',
+    ]);
+    expect(await second.end('SIGINT')).toBe(0);
+  },
+  480_000,
+);
+
+faultTest(
+  missingTmpfsDisk(),
+  'drops log lines while their file is on a full disk, and logs on afterwards',
+  async () => {
+    const { path, remove } = temporaryDirectory();
+    onTestFinished(remove);
+    await (await mount(path, MIB)).fill();
+    const program = `
+    import { rmSync } from 'node:fs';
+    import { createLog } from '${new URL('../../dist/common/log.js', import.meta.url)}';
+    const log = createLog({ process: 'test', level: 'info' });
+    log.info('kept');
+    log.info('dropped');
+    rmSync('ballast');
+    log.info('written');`;
+    const output = openSync(join(path, 'log'), 'a');
+    const options = { cwd: path, stdio: ['ignore', output, 'inherit'] } satisfies SpawnSyncOptions;
+    expect(spawnSync(process.execPath, ['--input-type=module', '-e', program], options).status).toBe(0);
+    closeSync(output);
+    const lines = readFileSync(join(path, 'log'), 'utf8').trim().split('\n');
+    expect(lines.map((line) => JSON.parse(line).event)).toEqual(['kept', 'written']);
+  },
+);

@@ -24,7 +24,7 @@ import {
 import type { ReadyLine } from './child.ts';
 import { commandFor } from './data-directory.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';
-import { type Layout, urlOf } from './layout.ts';
+import { type Layout, makeRoom, urlOf } from './layout.ts';
 import { attachedBoots, lacksQuorum, notReadyReason, pendingRouters } from './readiness.ts';
 import { isRouter } from './routers.ts';
 import { certsIn, ensureCertificates, routerEndpoint } from './secure.ts';
@@ -406,7 +406,9 @@ export class Cluster {
     ];
     const logPath = this.#layout.logOf(name);
     const portChanges = name === 'router' ? 'never' : 'at-any-start';
-    return new SupervisedProcess({ name, listen, portChanges, logPath, args }, this.#reporter);
+    // Unlike a node, a router has no reserve of its own.
+    const beforeStart = (): void => makeRoom(directory, command === 'router' ? this.#layout.shape.nodes : 0);
+    return new SupervisedProcess({ name, listen, portChanges, logPath, args, beforeStart }, this.#reporter);
   }
 
   #addresses(): Record<string, string> {

@@ -488,7 +488,7 @@ function makeDirectory(data: string | null): string {
 const START_BYTES = 5 * 1024 * 1024;
 
 /** On a full disk, takes the space that all processes need to start at once from the reserve files of the nodes. */
-function makeRoom(directory: string, nodes: number): void {
+export function makeRoom(directory: string, nodes: number): void {
   let wantedBytes = START_BYTES;
   for (const name of nodeNames(nodes))
     ignoreErrors(() => {

@@ -18,6 +18,8 @@ export interface ProcessSpec {
   readonly logPath: string;
   /** Returns the process's command-line arguments for a given listen address. */
   readonly args: (listen: string) => readonly string[];
+  /** Called before each start of the process. */
+  readonly beforeStart?: () => void;
   /** Answers the messages that the process sends over IPC. Never rejects. */
   readonly onMessage?: (message: unknown) => Promise<object>;
 }
@@ -232,12 +234,13 @@ export class SupervisedProcess {
   }
 
   #spawn(): Child {
-    const { name, args, onMessage } = this.spec;
+    const { name, args, beforeStart, onMessage } = this.spec;
     const onRefused = (error: RingkeepError): void => {
       if (!PERMANENT_ERRORS.has(error.code)) return;
       this.#failure = error;
       this.#refuse(error);
     };
+    beforeStart?.();
     this.#child = startChild(name, args(this.#listen), this.#log, onRefused, onMessage);
     return this.#child;
   }

@@ -13,6 +13,7 @@ import { Level } from 'level';
 import { assert, RingkeepError } from '../errors.ts';
 import { makeDirectories } from './directories.ts';
 import { type Callback, type Disk, DiskError, type DiskErrorCode, type DiskFile } from './disk.ts';
+import { toDiskError } from './leveldb.ts';
 
 const CODES: Readonly<Record<string, DiskErrorCode>> = {
   ENOENT: 'ENOENT',
@@ -375,6 +376,8 @@ async function takeLock(path: string): Promise<DirectoryLock> {
     await level.open();
   } catch (error) {
     const cause = (error as { cause?: { code?: string } }).cause;
+    if (toDiskError(error, path).code === 'ENOSPC')
+      throw new DiskError('ENOSPC', `the disk has no space to lock ${path}; free a few MiB`, cause);
     if (cause?.code !== 'LEVEL_LOCKED') throw diskError(cause ?? error);
     throw new RingkeepError('DIRECTORY_IN_USE', `another process holds ${path}`, 'not_applied', { cause });
   }
