@@ -19,6 +19,7 @@ const VALUE = randomBytes(MIB);
 const KEYS = Array.from({ length: 1_200 }, (_, at) => `image:${at}`);
 /** The number of values in the steps that need not write all of them. */
 const SOME = 300;
+const CALL_MS = 300_000;
 const STEP_MS = 900_000;
 const SLOW_DISK = join(import.meta.dirname, '../support/slow-disk.cjs');
 
@@ -100,29 +101,19 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
   },
 
   async 'transactions, with a watch that reads them late'({ db }) {
+    const earlier = db.watch('copy:');
+    await earlier.ready();
+    const from = earlier.token;
+    earlier.close();
     await inLanes(SOME / 6, 16, (at) =>
       db.transaction(
         async (tx) => {
-          for (let part = 0; part < 6; part++) {
-            const value = await tx.get(KEYS[6 * at + part]!);
-            tx.put(`pair:${6 * at + part}`, value);
-          }
+          for (const key of KEYS.slice(6 * at, 6 * at + 6)) tx.put(`copy:${key}`, await tx.get(key));
         },
-        { timeoutMs: STEP_MS },
+        { timeoutMs: CALL_MS },
       ),
     );
-    expect(await db.count('pair:')).toBe(SOME);
-    const recent = db.watch('late:');
-    await recent.ready();
-    await inLanes(20, 20, (at) =>
-      db.transaction(
-        async (tx) => {
-          for (const part of [0, 1, 2]) tx.put(`late:${at}:${part}`, VALUE);
-        },
-        { timeoutMs: STEP_MS },
-      ),
-    );
-    expect(await countValues(recent, 60)).toBe(60);
+    expect(await countValues(db.watch('copy:', { from }), SOME)).toBe(SOME);
   },
 
   async 'many watches of one key, and its copies'({ db }) {
@@ -203,7 +194,7 @@ it('no operation on large values takes a node or a router to 1 GiB', { timeout: 
     'the protocol gate',
     async () => (await cluster.whenHealthy()).protocolGate === PROTOCOL_MAX || null,
   );
-  const options = { codec: 'bytes', requestTimeoutMs: 300_000 } as const;
+  const options = { codec: 'bytes', requestTimeoutMs: CALL_MS } as const;
   const [db, direct] = [connect(cluster.url, options), connect(cluster.url, { ...options, mode: 'direct' })];
   onTestFinished(() => {
     db.destroy();
