@@ -5,10 +5,10 @@
  */
 import type { RingkeepClient } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { BACKUP_ARCHIVE_INTERVAL_MS } from '../common/limits.ts';
+import { BACKUP_ARCHIVE_INTERVAL_MS, CLOCK_DIFFERENCE_ERROR_MS } from '../common/limits.ts';
 import type { Log } from '../common/log.ts';
 import { Archiver, ClusterReader, createBackup } from './capture/index.ts';
-import { chainOf, type Manifest, type Repository, readBackups } from './files/index.ts';
+import { chainOf, type Manifest, type Repository, readBackups, rightlyDated } from './files/index.ts';
 import { pause } from './pacing/index.ts';
 import { type KeepRule, prune } from './prune.ts';
 import { readSettings } from './settings.ts';
@@ -121,14 +121,18 @@ class BackupService {
 
   /** The time until the next backup is due, in ms. */
   get #dueInMs(): number {
-    return this.#hasBase ? this.#base!.time + this.#options.everyMs - Date.now() : 0;
+    if (!this.#hasBase) return 0;
+    const { clusterTime } = this.#archiver;
+    const ageMs = (clusterTime ?? Date.now()) - this.#base!.time;
+    // A backup from the future was taken while the clock was ahead, and must not hold up the next one.
+    return clusterTime !== null && ageMs < -CLOCK_DIFFERENCE_ERROR_MS ? 0 : this.#options.everyMs - ageMs;
   }
 
   async #backUpIfDue(): Promise<number> {
     const { log, signal, timeoutMs, bytesPerSecond, fullEveryMs, keep } = this.#options;
     if (this.#archiver.last === null) return RETRY_MS / 10;
     if (this.#dueInMs <= 0) {
-      const { backups } = await readBackups(this.#repository);
+      const backups = rightlyDated((await readBackups(this.#repository)).backups);
       this.#lastBackupAt = backups.at(-1)?.time ?? 0;
       this.#setBase(backups.findLast((backup) => chainOf(backup) === this.#archiver.last?.chain));
     }

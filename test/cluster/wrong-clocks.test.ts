@@ -1,5 +1,5 @@
 /** What applications, operators and restores see when wall clocks are wrong. test/sim/wrong-clocks.test.ts has the deadlines. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Archiver } from '../../src/backup/capture/index.ts';
 import { decodeSegment, encodeSegment, nameSegment } from '../../src/backup/files/index.ts';
 import {
@@ -9,9 +9,12 @@ import {
   openForWriting,
   periodsOf,
   readCatalog,
+  runBackupService,
   verify,
 } from '../../src/backup/index.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
+import { DELAY_SAMPLE_MS_MAX } from '../../src/client/messages/index.ts';
+import { createLog } from '../../src/common/log.ts';
 import { packBackupEntry, unpackBackupEntries } from '../../src/wire/protocol/index.ts';
 import { MemoryTarget } from '../support/doubles/memory-target.ts';
 import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
@@ -141,6 +144,61 @@ describe('a single node whose clock was ahead', () => {
     expect(receivedAt - sentAt).toBeGreaterThanOrEqual(299);
     await soon(async () => expect(await db.count('short:')).toBe(0));
     await (await db.lock('job', { timeoutMs: 60_000 })).release();
+  });
+
+  it('keeps the delays of clients that have measured its time before', async () => {
+    const { clocks, cluster, db } = await start(['n1']);
+    const received: unknown[] = [];
+    const options = { group: 'one shard' };
+    cluster
+      .client('r1')
+      .queue('mail')
+      .consume(({ value }) => void received.push(value));
+    await db.queue('mail').send('first', options);
+    await soon(() => expect(received).toEqual(['first']));
+    clocks.set(['n1'], DAY_MS);
+    await fill(db, 'other:', 1);
+    clocks.set(['n1'], 0);
+    await markTime(DELAY_SAMPLE_MS_MAX / 2);
+    await db.queue('mail').send('soon', { ...options, delayMs: 1 });
+    await soon(() => expect(received).toEqual(['first', 'soon']));
+    await db.queue('mail').send('later', { delayMs: HOUR_MS });
+    await db.transaction((tx) => tx.queue('mail').send('later', { delayMs: HOUR_MS }));
+    expect(await cluster.client('r1').queue('mail').stats()).toMatchObject({ delayed: 2 });
+  });
+
+  it('neither restores nor waits for a backup that was dated in the future', async () => {
+    const { clocks, db } = await start(['n1']);
+    const reader = new ClusterReader(db.context);
+    const { repository, id: targetId } = await openForWriting(new MemoryTarget(), null, reader.clusterId);
+    const latest = async (): Promise<unknown> =>
+      (await readRestoredKeys(repository, {})).keys.get('/a')?.value;
+    clocks.set(['n1'], DAY_MS);
+    await db.put('a', 1);
+    await createBackup(reader, repository, REQUESTS);
+    clocks.set(['n1'], 0);
+    await db.put('a', 2);
+    await createBackup(reader, repository, REQUESTS);
+    expect(await latest()).toBe(2);
+
+    const stop = new AbortController();
+    const running = runBackupService(db, repository, {
+      ...{
+        targetId,
+        everyMs: HOUR_MS,
+        fullEveryMs: DAY_MS,
+        intervalMs: 50,
+        timeoutMs: 60_000,
+        signal: stop.signal,
+      },
+      log: createLog({ process: 'backup', level: 'fatal' }),
+    });
+    onTestFinished(() => running);
+    onTestFinished(() => stop.abort());
+    for (const [at, aheadMs] of [0, 2 * DAY_MS, 0].entries()) {
+      clocks.set(['n1'], aheadMs);
+      await soon(async () => expect((await readCatalog(repository)).backups).toHaveLength(3 + at));
+    }
   });
 
   it.each(['runs', 'is restarted', 'is stopped'])(

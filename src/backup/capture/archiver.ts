@@ -79,6 +79,11 @@ export class Archiver {
     this.#options = options;
   }
 
+  /** The cluster's time in Unix ms, or null while it is unknown. */
+  get clusterTime(): number | null {
+    return this.#follower?.clusterTime ?? null;
+  }
+
   /** What has kept the last step from reading a partition or the settings. */
   get problem(): RingkeepError | null {
     return this.#follower?.problem ?? this.#settingsProblem;

@@ -23,6 +23,7 @@ import {
   newBackupId,
   type Repository,
   readBackups,
+  rightlyDated,
   type Unfinished,
   unfinishedName,
 } from '../files/index.ts';
@@ -67,7 +68,7 @@ function chooseBase(
   clusterId: string,
   fullBefore: number,
 ): Manifest | Unfinished | undefined {
-  const newest = backups.findLast((backup) => backup.clusterId === clusterId);
+  const newest = rightlyDated(backups).findLast((backup) => backup.clusterId === clusterId);
   const mustBeFull = newest === undefined || newest.fullAt < fullBefore;
   const resumable = unfinished.filter(
     (copy) =>
@@ -98,6 +99,8 @@ class Attempt {
   readonly #startIndexes: readonly number[];
   readonly #follower: LogFollower;
   readonly #log: FileRef[] = [];
+  /** The backups that were complete before this one began. */
+  readonly #earlier: readonly Manifest[];
 
   constructor(
     reader: ClusterReader,
@@ -118,6 +121,7 @@ class Attempt {
     };
     this.#options = options;
     this.#base = base;
+    this.#earlier = found.backups;
     const isFull = base === undefined || (isResumed && base.isFull);
     this.#header = { id, clusterId: reader.clusterId, fullAt: base?.fullAt ?? Date.now(), isFull };
     this.#startIndexes = startIndexes;
@@ -266,7 +270,14 @@ class Attempt {
     if (damage !== null) throw damage;
     const added = files.filter(({ name }) => copy.isFull || name.startsWith(`data/${copy.id}/`));
     const addedBytes = added.reduce((sum, { bytes }) => sum + bytes, 0);
-    const manifest: Manifest = { ...copy, ...moment, keys: this.#keys, addedBytes };
+    const follows = this.#earlier.filter(({ time }) => time > moment.time).map(({ id }) => id);
+    const manifest: Manifest = {
+      ...copy,
+      ...moment,
+      keys: this.#keys,
+      addedBytes,
+      ...(follows.length > 0 && { follows }),
+    };
     await repository.writeJson(manifestName(manifest.id), manifest);
     return manifest;
   }

@@ -31,6 +31,8 @@ interface Position {
   time: number;
   /** The leader's clock at the last read. */
   clock: LeaderClock;
+  /** The time of that clock minus `performance.now()`. Null if the last read did not report it, or there was none. */
+  offsetMs: number | null;
   entries: Uint8Array[];
 }
 
@@ -61,6 +63,8 @@ export class LogFollower {
   clockChange: Period | null = null;
   /** The `until` of the last segment. */
   #takenUntil: number;
+  /** True if a reply since then has come from a version that neither corrects nor reports clocks. */
+  #hasOldServer = false;
 
   /**
    * `start` describes the logs at `indexes`, as a segment that ends there would. With `archiveTarget`, the nodes keep their
@@ -75,7 +79,7 @@ export class LogFollower {
     const { until, logAheadMs = {} } = start;
     this.#reader = reader;
     this.#positions = indexes.map((index, partition) => ({
-      ...{ after: index, through: index, time: until, entries: [] },
+      ...{ after: index, through: index, time: until, entries: [], offsetMs: null },
       clock: { time: until, logAheadMs: logAheadMs[partition] ?? 0 },
     }));
     this.#takenUntil = until;
@@ -85,6 +89,12 @@ export class LogFollower {
   /** True if the collected entries should be taken before the next poll. */
   get isFull(): boolean {
     return this.#bytes >= BACKUP_FILE_BYTES;
+  }
+
+  /** The time of the fastest leader's clock, in Unix ms. Null if no leader has reported its clock. */
+  get clusterTime(): number | null {
+    const offsets = this.#positions.flatMap(({ offsetMs }) => offsetMs ?? []);
+    return offsets.length > 0 ? performance.now() + Math.max(...offsets) : null;
   }
 
   /** How long to wait before the next poll, in ms. */
@@ -139,6 +149,8 @@ export class LogFollower {
       this.#bytes += entries.length;
       position.through = index;
       if (clock !== null) this.#noteClock(position, clock);
+      position.offsetMs = clock && clock.time - performance.now();
+      this.#hasOldServer ||= clock === null;
       position.time = Math.max(position.time, time);
       this.#isBehind ||= more;
       if (more) this.#waiting.push(partition);
@@ -173,6 +185,8 @@ export class LogFollower {
     this.#bytes = 0;
     this.clockChange = null;
     this.#takenUntil = Math.min(...this.#positions.map(({ time }) => time));
-    return { previous: null, until: this.#takenUntil, parts, logAheadMs: leadsOf(this.#positions) };
+    const leads = this.#hasOldServer ? {} : { logAheadMs: leadsOf(this.#positions) };
+    this.#hasOldServer = false;
+    return { previous: null, until: this.#takenUntil, parts, ...leads };
   }
 }

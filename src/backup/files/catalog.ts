@@ -130,8 +130,15 @@ export function periodsOf(catalog: Catalog): Period[] {
   return withoutUncertain(joinPeriods(periods), catalog.clockChanges);
 }
 
+/** Returns the backups, the oldest first, without those whose time is later than that of a newer one. */
+export function rightlyDated(backups: readonly Manifest[]): Manifest[] {
+  const misdated = new Set(backups.flatMap(({ follows = [] }) => follows));
+  return backups.filter(({ id }) => !misdated.has(id));
+}
+
 /** Returns the backup from which the latest state can be restored. Undefined if there is none. */
 export function latestBase(catalog: Catalog): Manifest | undefined {
-  const ends = catalog.backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup)).until);
-  return catalog.backups[ends.lastIndexOf(Math.max(...ends))];
+  const backups = rightlyDated(catalog.backups);
+  const ends = backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup)).until);
+  return backups[ends.lastIndexOf(Math.max(...ends))];
 }

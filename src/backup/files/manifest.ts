@@ -59,6 +59,8 @@ export interface PartitionCut {
 export interface Manifest extends Copy {
   /** The cluster's time at the cut, in Unix ms. */
   readonly time: number;
+  /** The ids of backups that were taken earlier, but have a later `time` because the clock was ahead. */
+  readonly follows?: readonly string[];
   /** By partition. */
   readonly cut: readonly PartitionCut[];
   /** The segments with the changes from the `startIndex` of each image to the cut. */

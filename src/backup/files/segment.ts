@@ -29,7 +29,7 @@ export interface Segment {
   readonly until: number;
   /** By partition. */
   readonly parts: readonly SegmentPart[];
-  /** How far the logs were ahead of the cluster's time, by partition, where they were. Absent before version 0.3.0. */
+  /** How far the logs were ahead of the cluster's time, by partition, where they were. Absent if the service or a server was older than 0.3.0. */
   readonly logAheadMs?: Readonly<Record<number, number>>;
   /** The users, roles and settings, if they have changed (../settings.ts). */
   readonly settings?: unknown;

@@ -4,7 +4,7 @@
  * queues that users see are in queues/. Start reading at layout.ts.
  */
 export * from './layout.ts';
-export { asNotApplied, LogClock, type ShardClocks, shardClocksOf } from './log-clock.ts';
+export { asNotApplied, DELAY_SAMPLE_MS_MAX, LogClock, type ShardClocks, shardClocksOf } from './log-clock.ts';
 export { newId, type Outgoing, prepareMessage, type SendOptions, timeOfId } from './outgoing.ts';
 export { type Body, RowEditor } from './row-editor.ts';
 export * from './steps.ts';

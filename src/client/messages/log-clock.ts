@@ -12,6 +12,8 @@ import { keysOf } from './layout.ts';
 
 /** An estimate is renewed before its use when it is this old, because clocks drift. */
 const SAMPLE_MS_MAX = 5 * 60_000;
+/** A delay is computed from an estimate of at most this age, because the cluster's clock may have stepped since. */
+export const DELAY_SAMPLE_MS_MAX = 1_000;
 /** Shards whose clocks differ by less than this keep the order of one client's messages. */
 const ORDERING_SKEW_MS = 100;
 
@@ -29,8 +31,13 @@ export class LogClock {
     this.#offsetMax = this.#offsetMin;
   }
 
+  /** The time since the last receipt, in ms. */
+  get ageMs(): number {
+    return this.#local.now() - this.#sampledAt;
+  }
+
   get isFresh(): boolean {
-    return this.#local.now() - this.#sampledAt < SAMPLE_MS_MAX;
+    return this.ageMs < SAMPLE_MS_MAX;
   }
 
   /** Returns a time that the leader has reached, in ms since 1970. */
@@ -78,9 +85,10 @@ export class ShardClocks {
     return this.#lastOrderingTime;
   }
 
-  /** Samples a shard's time, unless its estimate is fresh. */
-  async refresh(context: KeyspaceContext, shard: number): Promise<void> {
-    if (!this.of(shard).isFresh) await this.sample(context, shard);
+  /** Samples a shard's time, unless its estimate is fresh enough. `isForDelay` says that a delay will be added to it. */
+  async refresh(context: KeyspaceContext, shard: number, isForDelay = false): Promise<void> {
+    if (this.of(shard).ageMs >= (isForDelay ? DELAY_SAMPLE_MS_MAX : SAMPLE_MS_MAX))
+      await this.sample(context, shard);
   }
 
   /** Samples a shard's time with a write that changes nothing. Its errors are therefore `not_applied`. */

@@ -35,6 +35,8 @@ export interface Step<R = unknown> {
   readonly reads: readonly string[];
   /** The size of the value that the step writes, in bytes. */
   readonly bytes: number;
+  /** True if the step makes a message due after a delay. */
+  readonly isDelayed?: boolean;
   apply(scope: StepScope): R | Promise<R>;
 }
 
@@ -102,6 +104,7 @@ export function sendStep(shard: number, message: Outgoing): Step<SendReceipt> {
     guard: null,
     reads: marker === null ? readsToJoin(shard, group) : [marker, ...readsToJoin(shard, group)],
     bytes: body.value.length,
+    isDelayed: delayMs > 0,
     apply: async (scope) => {
       const { rows } = scope;
       const firstId = marker === null ? undefined : await rows.get(marker);
@@ -174,7 +177,7 @@ export function retryStep({ key, row }: Located, delayMs: number): Step<void> {
     scope.rows.delete(key, 'exists');
     schedule(scope, { ...row, time: timeAfter(scope, delayMs) });
   };
-  return { guard: key, reads: NO_READS, bytes: 0, apply };
+  return { guard: key, reads: NO_READS, bytes: 0, isDelayed: delayMs > 0, apply };
 }
 
 /** Returns the step that turns a claimed message into a dead letter. Its group continues without it. */

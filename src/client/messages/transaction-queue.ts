@@ -66,7 +66,7 @@ export class TransactionQueue<T = unknown> {
     this.#transaction.defer(async () => {
       const shard = message.shard ?? this.#nearestShard();
       const clocks = shardClocksOf(context);
-      await clocks.refresh(context, shard);
+      await clocks.refresh(context, shard, message.delayMs > 0);
       await sendStep(shard, message).apply({
         rows: new RowEditor(this.#transaction, context.name),
         shard,

@@ -10,6 +10,7 @@ import { allowManyListeners } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import {
   claimStep,
+  DELAY_SAMPLE_MS_MAX,
   deadLetterStep,
   headStep,
   keysOf,
@@ -68,6 +69,8 @@ export class Receiver {
   readonly #held = new HeldClaims();
   /** The shards in which a write has failed, until one succeeds. A claim there would block a handler's slot. */
   readonly #suspended = new Set<number>();
+  /** The time of each shard's next row, and the local time since which it has been that. */
+  readonly #awaited: { readonly time: number; readonly since: number }[] = [];
   #startedAt: number | null = null;
   #contendedUntil = 0;
   /** The time at which the shards are swept even if the consumers are busy. Infinity during a sweep. */
@@ -266,13 +269,24 @@ export class Receiver {
     for (const { shard, window } of this.#feeds) {
       // The end of a slow claim wakes its consumer.
       if (window === null || this.#suspended.has(shard) || this.#writer.isClaimSlow(shard)) continue;
-      const clock = this.#clocks.of(shard);
-      const shardMs = window.nextTime() - clock.earliest();
-      if (shardMs === Number.POSITIVE_INFINITY) continue;
-      waitMs = Math.min(waitMs, shardMs);
-      if (!clock.isFresh) this.#resample(shard);
+      const time = window.nextTime();
+      if (time < Number.POSITIVE_INFINITY) waitMs = Math.min(waitMs, this.#timeUntil(shard, time));
     }
     if (waitMs < Number.POSITIVE_INFINITY) this.#wakeAfter(Math.min(waitMs, TIMER_MS_MAX));
+  }
+
+  /**
+   * Returns how long to wait for a shard's next row, in ms. A long wait relies only on an estimate of the shard's time
+   * that is newer than the row, because the row may have been written after a step of the cluster's clock.
+   */
+  #timeUntil(shard: number, time: number): number {
+    const clock = this.#clocks.of(shard);
+    const now = this.#context.clock().now();
+    if (this.#awaited[shard]?.time !== time) this.#awaited[shard] = { time, since: now };
+    const waitMs = time - clock.earliest();
+    const isUncertain = waitMs > DELAY_SAMPLE_MS_MAX && clock.ageMs > now - this.#awaited[shard].since;
+    if (!clock.isFresh || (isUncertain && clock.ageMs >= DELAY_SAMPLE_MS_MAX)) this.#resample(shard);
+    return isUncertain ? DELAY_SAMPLE_MS_MAX : waitMs;
   }
 
   /** Suspends a shard until a write has returned its time. */

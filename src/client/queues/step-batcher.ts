@@ -97,7 +97,11 @@ export class StepBatcher {
     const context = this.#context;
     const shard = this.#shard;
     const clocks = shardClocksOf(context);
-    await clocks.refresh(context, shard);
+    await clocks.refresh(
+      context,
+      shard,
+      batch.some(({ step }) => step.isDelayed),
+    );
     const sentAt = context.clock().now();
     const run = async (attempt: Attempt): Promise<{ attempt: Attempt; results: unknown[] }> => {
       const scope = { rows: new RowEditor(attempt, context.name), shard, clocks };

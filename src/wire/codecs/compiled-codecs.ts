@@ -1177,13 +1177,17 @@ function writeClockProbe(writer: ProtoWriter, message: wire.ClockProbe): void {
   writer.uint(1, message.boot);
   writer.uint(2, message.sentAt);
   writer.uint(3, message.time);
+  writer.bool(4, message.stepped);
+  writer.bool(5, message.confirmed);
 }
 function readClockProbe(reader: ProtoReader, outer: number): wire.ClockProbe {
-  const message: Writable<wire.ClockProbe> = { boot: 0, sentAt: 0, time: 0 };
+  const message: Writable<wire.ClockProbe> = { boot: 0, sentAt: 0, time: 0, stepped: false, confirmed: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.boot = reader.uint();
     else if (field === 2) message.sentAt = reader.uint();
     else if (field === 3) message.time = reader.uint();
+    else if (field === 4) message.stepped = reader.bool();
+    else if (field === 5) message.confirmed = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

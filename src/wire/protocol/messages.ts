@@ -588,11 +588,13 @@ export interface PeerMessage {
   clockProbe?: ClockProbe | null;
   clockReply?: ClockProbe | null;
 }
-/** Asks another node for the time of its wall clock. The reply repeats the probe and adds `time`. Both pass between nodes, not replicas, so their PeerMessage has no addressing fields. Since protocol 8. */
+/** Asks another node for the time of its wall clock. The reply repeats `boot` and `sent_at`. Both pass between nodes, not replicas, so their PeerMessage has no addressing fields. Since protocol 8. */
 export interface ClockProbe {
   boot: number; // The number of the asking node's process start.
   sentAt: number; // The asking node's monotonic clock in microseconds.
   time: number; // In the reply: the answering node's own wall clock, in Unix ms.
+  stepped: boolean; // In the probe: the asking node's wall clock has just stepped.
+  confirmed: boolean; // In the reply: the answering node has measured that a majority agrees with it.
 }
 /** The messages of two-phase commit, between the leader of a transaction's home and those of its participants. They are addressed like a CopyOrder, and may be lost, delayed or duplicated. Since protocol 7. */
 export type TransactionStep = 'TRANSACTION_PREPARE' | 'TRANSACTION_COMMIT' | 'TRANSACTION_ABORT' | 'TRANSACTION_ASK';

@@ -341,7 +341,13 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
   }),
 );
 
-const clockProbe = fc.record({ boot: uint64, sentAt: uint64, time: uint64 });
+const clockProbe = fc.record({
+  boot: uint64,
+  sentAt: uint64,
+  time: uint64,
+  stepped: fc.boolean(),
+  confirmed: fc.boolean(),
+});
 const peerHead = { partition: uint32, from: text, to: text, epoch: uint64, relayed: fc.boolean() };
 const list = fc.array(bytes, { maxLength: 4 });
 export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(

@@ -45,6 +45,8 @@ class Node {
 /** Nodes whose wall clocks are wrong by the given amounts. Messages take 10 ms. */
 class Nodes {
   readonly all: Node[];
+  /** The two nodes that cannot reach each other. */
+  cut: readonly string[] = [];
 
   constructor(...wrongMs: number[]) {
     this.all = wrongMs.map((ms, at) => new Node(`n${at}`, ms));
@@ -66,7 +68,7 @@ class Nodes {
       }
       for (const { from, to, message } of sent) {
         const { clock, isDown } = this.all.find(({ id }) => id === to)!;
-        if (isDown || from.isDown) continue;
+        if (isDown || from.isDown || (this.cut.includes(to) && this.cut.includes(from.id))) continue;
         if (message.clockProbe) clock.onProbe(from.id, message.clockProbe);
         else clock.onReply(from.id, message.clockReply!);
       }
@@ -114,7 +116,7 @@ describe.each([DAY_MS, -DAY_MS, 700])('a clock that steps by %i ms', (stepMs) =>
     nodes.all[0]!.wrongMs = stepMs;
     nodes.run(5_000);
     nodes.all[1]!.wrongMs = stepMs;
-    nodes.run(1_100);
+    nodes.run(50);
     expect(nodes.used()).toEqual([stepMs, stepMs, stepMs]);
   });
 });
@@ -142,6 +144,30 @@ it('counts a node that has failed for a minute, and then has no majority', () =>
   expect(nodes.used()[0]).toBe(DAY_MS);
 });
 
+it('learns of a majority through one of its nodes, if it cannot reach the others', () => {
+  const nodes = new Nodes(0, 0, 0);
+  nodes.cut = ['n0', 'n2'];
+  nodes.run(70_000);
+  nodes.all[0]!.wrongMs = DAY_MS;
+  nodes.run(5_000);
+  expect(nodes.used()).toEqual([0, 0, 0]);
+});
+
+it.each([10, 30, 300])(
+  'does not take clocks that are wrong in turn, %i ms apart, for a majority',
+  (gapMs) => {
+    const nodes = new Nodes(DAY_MS, 0, 0);
+    nodes.run(3_100);
+    nodes.all[0]!.wrongMs = 0;
+    nodes.run(gapMs);
+    nodes.all[1]!.wrongMs = DAY_MS;
+    for (let step = 0; step < 200; step++) {
+      expect(nodes.used()).toEqual([0, 0, 0]);
+      nodes.run(10);
+    }
+  },
+);
+
 it('is not misled by replies that have waited while the process was paused', () => {
   const nodes = new Nodes(0, 0, 0);
   const [node, ...others] = nodes.all;
@@ -160,7 +186,8 @@ it('is not misled by replies that have waited while the process was paused', () 
 
 it('ignores replies to the probes of an earlier process start', () => {
   const [node] = new Nodes(0, 0, 0).all;
-  for (const peer of ['n1', 'n2']) node!.clock.onReply(peer, { boot: 0, sentAt: 0, time: START + DAY_MS });
+  for (const peer of ['n1', 'n2'])
+    node!.clock.onReply(peer, { boot: 0, sentAt: 0, time: START + DAY_MS, stepped: false, confirmed: true });
   expect(node!.usedErrorMs()).toBe(0);
 });
 

@@ -15,9 +15,8 @@ import type { PeerProtocols } from './peer-protocols.ts';
 /** Clocks that differ by at most this agree. */
 const TOLERANCE_MS = CLOCK_DIFFERENCE_WARNING_MS;
 const PROBE_INTERVAL_MS = 900;
-/** After a step of its own clock, a node probes at this interval for `STEP_WATCH_MS`, because others may step too. */
+/** A node that waits for the other clocks probes at this interval. */
 const FAST_PROBE_INTERVAL_MS = 100;
-const STEP_WATCH_MS = 2_000;
 /** A node that has stopped answering keeps its vote for this long. */
 const MEASUREMENT_VALID_MS = 60_000;
 /** The longest time for which a node waits for the other clocks, before it first leads and after a step. */
@@ -33,6 +32,8 @@ interface Offset {
 interface Measurement extends Offset {
   /** When the probe was sent, in monotonic ms. */
   readonly sentAt: number;
+  /** True if the measured node has found its own clock in a majority, which may have nodes that this one cannot reach. */
+  readonly isConfirmed: boolean;
 }
 
 /** What a `ClusterClock` needs from its node. */
@@ -63,7 +64,11 @@ export class ClusterClock {
   #ownOffset = Number.NaN;
   /** The offset of the majority, while the node's own clock disagrees with it. Otherwise null. */
   #majorityOffset: number | null = null;
+  /** The offset that was in use before the node's own clock stepped. It stays in use until the clock is settled. */
+  #offsetBeforeStep: number | null = null;
   #hasMajority = false;
+  /** True if this node's own measurements show a majority that agrees with its clock. */
+  #isConfirmed = false;
   #probedAt = Number.NEGATIVE_INFINITY;
   /** When the node's own clock last stepped. Replies to earlier probes are ignored. */
   #steppedAt = Number.NEGATIVE_INFINITY;
@@ -80,25 +85,33 @@ export class ClusterClock {
 
   /** Takes the time of the node's own wall clock at the current event, in Unix ms. */
   setOwnTime(ownMs: number): void {
-    const { now } = this.#node;
-    const hasStepped = Math.abs(ownMs - now - this.#ownOffset) > TOLERANCE_MS;
-    this.#ownOffset = ownMs - now;
+    const before = this.#ownOffset;
+    this.#ownOffset = ownMs - this.#node.now;
     this.#ownMs = ownMs;
-    if (hasStepped) this.#onStep();
+    if (Math.abs(this.#ownOffset - before) > TOLERANCE_MS) this.#onStep(before);
   }
 
   /** The cluster's time at the current event, in Unix ms. */
   get time(): number {
-    return Math.floor(this.#majorityOffset === null ? this.#ownMs : this.#node.now + this.#majorityOffset);
+    const offset = this.#offsetBeforeStep ?? this.#majorityOffset;
+    return Math.floor(offset === null ? this.#ownMs : this.#node.now + offset);
   }
 
-  #onStep(): void {
+  get #own(): Offset {
+    return { min: this.#ownOffset, max: this.#ownOffset };
+  }
+
+  #onStep(ownOffsetBefore: number): void {
     const { now } = this.#node;
+    this.#offsetBeforeStep ??= this.#majorityOffset ?? ownOffsetBefore;
     this.#steppedAt = now;
     this.#isInDoubt = true;
     this.#waitsUntil = Math.max(this.#waitsUntil ?? 0, now + STEP_WAIT_MS);
+    // A clock that showed the new time earlier may have been corrected since, so it must be measured again.
+    for (const [peer, measurement] of this.#measurements)
+      if (agree(measurement, this.#own)) this.#measurements.delete(peer);
     this.#judge();
-    this.#probeAll();
+    this.#probeAll(true);
   }
 
   /**
@@ -110,14 +123,15 @@ export class ClusterClock {
     const { now, protocols } = this.#node;
     this.#waitsUntil ??= now + START_WAIT_MS;
     const silent = this.#peers.filter((peer) => !this.#isMeasuredSinceStep(peer));
-    const isConfirmed = this.#hasMajority && this.#isMajority(1 + this.#peers.length - silent.length);
+    const isKnown = this.#hasMajority && this.#isMajority(1 + this.#peers.length - silent.length);
     const awaitsNobody = silent.every((peer) => protocols.versionOf(peer) < CLOCK_PROTOCOL);
-    if (isConfirmed || awaitsNobody || now >= this.#waitsUntil) this.#settle();
+    if (isKnown || awaitsNobody || now >= this.#waitsUntil) this.#settle();
     return !this.#isInDoubt;
   }
 
   #settle(): void {
     this.#isInDoubt = false;
+    this.#offsetBeforeStep = null;
     this.#node.onClockSettled();
   }
 
@@ -152,7 +166,7 @@ export class ClusterClock {
   /** Sends the probes that are due, and reports a disagreement. Probes share a message with idle heartbeats. */
   tick(isIdleHeartbeatTick: boolean): void {
     const { now } = this.#node;
-    const isFast = this.isAwaited || now - this.#steppedAt < STEP_WATCH_MS;
+    const isFast = this.isAwaited;
     if (!isFast && !isIdleHeartbeatTick) return;
     if (now - this.#probedAt >= (isFast ? FAST_PROBE_INTERVAL_MS : PROBE_INTERVAL_MS)) this.#probeAll();
     this.#judge();
@@ -169,23 +183,31 @@ export class ClusterClock {
     this.errorMs = errorMs;
   }
 
-  #probeAll(): void {
+  #probeAll(stepped = false): void {
     this.#probedAt = this.#node.now;
-    for (const peer of this.#peers) this.probe(peer);
+    for (const peer of this.#peers) this.probe(peer, stepped);
   }
 
-  /** Asks another node for its time, if it supports that. */
-  probe(peer: string): void {
+  /** Asks another node for its time, if it supports that. With `stepped`, that node asks back. */
+  probe(peer: string, stepped = false): void {
     const { now, options, protocols } = this.#node;
     if (!protocols.supports(peer, CLOCK_PROTOCOL)) return;
-    const clockProbe = { boot: options.boot, sentAt: Math.ceil(now * 1_000), time: 0 };
+    const clockProbe = {
+      boot: options.boot,
+      sentAt: Math.ceil(now * 1_000),
+      time: 0,
+      stepped,
+      confirmed: false,
+    };
     this.#node.relay(peer, { ...NO_ADDRESS, body: 'clockProbe', clockProbe });
   }
 
   /** Answers another node's probe with this node's own clock. */
-  onProbe(peer: string, { boot, sentAt }: ClockProbe): void {
+  onProbe(peer: string, { boot, sentAt, stepped }: ClockProbe): void {
     const time = Math.max(0, Math.floor(this.#ownMs));
-    this.#node.relay(peer, { ...NO_ADDRESS, body: 'clockReply', clockReply: { boot, sentAt, time } });
+    const clockReply = { boot, sentAt, time, stepped: false, confirmed: this.#isConfirmed };
+    this.#node.relay(peer, { ...NO_ADDRESS, body: 'clockReply', clockReply });
+    if (stepped) this.probe(peer);
   }
 
   /** Records the reply to a probe. */
@@ -198,22 +220,25 @@ export class ClusterClock {
     // A slow reply says little, so the narrower bounds stay for as long as replies agree with them.
     if (before !== undefined && min <= before.max && max >= before.min)
       [min, max] = [Math.max(min, before.min), Math.min(max, before.max)];
-    this.#measurements.set(peer, { min, max, sentAt });
+    this.#measurements.set(peer, { min, max, sentAt, isConfirmed: reply.confirmed });
     this.#judge();
   }
 
   #judge(): void {
     const validFrom = this.#node.now - MEASUREMENT_VALID_MS;
-    const own = { min: this.#ownOffset, max: this.#ownOffset };
+    const own = this.#own;
     const others = this.#peers
       .flatMap((peer) => this.#measurements.get(peer) ?? [])
       .filter(({ sentAt }) => sentAt >= validFrom)
       .sort((a, b) => a.max - a.min - (b.max - b.min));
     const all = [own, ...others];
     // The node's own clock has precedence, and after it the most precise measurement.
-    const chosen = all.find((one) => this.#isMajority(all.filter((other) => agree(one, other)).length));
+    const seen = all.find((one) => this.#isMajority(all.filter((other) => agree(one, other)).length));
+    const chosen = seen ?? others.find(({ isConfirmed }) => isConfirmed);
+    this.#isConfirmed = seen === own;
     this.#hasMajority = chosen !== undefined;
-    this.#majorityOffset = chosen === undefined || chosen === own ? null : (chosen.min + chosen.max) / 2;
+    const isOwn = chosen === undefined || chosen === own || (seen === undefined && agree(chosen, own));
+    this.#majorityOffset = isOwn ? null : (chosen.min + chosen.max) / 2;
     if (this.isAwaited) this.isSettled();
   }
 }
