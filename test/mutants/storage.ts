@@ -44,9 +44,9 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     test: 'finds damage below the checkpoint while it runs',
   },
   {
-    name: 'a view takes a snapshot from LevelDB',
+    name: 'the store takes snapshots from LevelDB',
     breaks: ['G1', 'G2'],
-    edits: [{ in: 'LevelStore.openView', first: 'this.#database.snapshot()' }],
+    edits: [{ in: 'LevelWriter.writeToLevel', first: 'this.#open.snapshot()' }],
     test: 'retains only the tables that it was opened with',
   },
   {

@@ -3,7 +3,9 @@ import * as fs from 'node:fs';
 import { Level } from 'level';
 import { describe, expect, it, vi } from 'vitest';
 import { HEAD_BYTES, type Page, type StoreView } from '../../src/node/store/index.ts';
-import { decodePointer } from '../../src/node/store/values/index.ts';
+import { putRecord } from '../../src/node/store/values/format.ts';
+import { renewedPointer } from '../../src/node/store/values/heads.ts';
+import { decodePointer, type ValueFileSet } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
 import {
   ALL,
@@ -77,6 +79,18 @@ describe('a renewal', () => {
     while (fs.existsSync(first!)) await fixture.renew(KEPT);
     expect(await fixture.expectIntact()).toEqual([]);
     expectRows(await call<Page>((done) => view.read(ALL, done)), seen);
+  });
+
+  it('reads its record from the files that are current after the lookup of its key', async () => {
+    const row = { key: keyOf(0), value: Buffer.alloc(VALUE_BYTES) };
+    const stored = putRecord(Buffer.alloc(RECORD_BYTES), 0, row, { file: 1, offset: 0 });
+    const setOf = (read: () => Buffer) => ({ read }) as unknown as ValueFileSet;
+    const log = { set: setOf(() => expect.fail('a released set is read')) };
+    const getStored = async (): Promise<Buffer> => {
+      log.set = setOf(() => row.value);
+      return stored;
+    };
+    expect(await renewedPointer(row, log, { getStored })).toHaveLength(stored.length + HEAD_BYTES);
   });
 
   it('is kept, at whichever step a crash interrupts the collection of its record', async () => {

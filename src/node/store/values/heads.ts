@@ -20,14 +20,15 @@ const PAGE_BYTES = 1024 * 1024;
  */
 export async function renewedPointer(
   { key, value }: StoreRow,
-  files: ValueFileSet,
+  log: { readonly set: ValueFileSet },
   host: Pick<ValueHost, 'getStored'>,
 ): Promise<Buffer | null> {
   try {
     const stored = await host.getStored(key);
     const pointer = stored === undefined ? null : decodePointer(stored);
     if (pointer?.valueBytes !== value.length || value.length <= HEAD_BYTES) return null;
-    const old = await files.read(key, pointer, false);
+    // The collector may have released the set of files during the lookup, so only the current one may be used.
+    const old = await log.set.read(key, pointer, false);
     return old.subarray(HEAD_BYTES).equals(value.subarray(HEAD_BYTES))
       ? pointerWithHead(stored!, value)
       : null;

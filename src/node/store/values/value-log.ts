@@ -134,7 +134,7 @@ export class ValueLog {
       const { isRenewal = false } = write;
       if (!this.#takes(write)) continue;
       const mayRenew = isRenewal && this.#options.mayStoreHeads?.() === true;
-      const pointer = mayRenew ? await renewedPointer(write, this.set, target) : null;
+      const pointer = mayRenew ? await renewedPointer(write, this, target) : null;
       if (pointer !== null) {
         separated[at] = { key: write.key, value: pointer };
         renewed.add(at);
