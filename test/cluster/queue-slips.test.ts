@@ -28,7 +28,8 @@ const NOT_NUMBERS = [...OF_SOME_CLASS, '5000', Number.NaN, -1, [5_000], true, 5_
 const NOT_BOOLEANS = [...OF_SOME_CLASS, 'true', 'false', 1, 0, null];
 const NOT_FUNCTIONS = [...OF_SOME_CLASS, 'handle', {}, 1];
 const NOT_VALUES = [undefined, new Map(), Promise.resolve(1), /a/, handle, { nested: Promise.resolve(1) }];
-const SELECTORS = ['abc', undefined, { group: 'a' }, ['abc']];
+const FILTERS = ['abc', { group: 'a' }, ['abc']];
+const SELECTORS = [...FILTERS, undefined];
 
 /** A call, the wrong arguments to try in it, and what its error must say. */
 type Slip = [name: string, call: (wrong: never) => unknown, wrong: unknown[], message: RegExp];
@@ -167,8 +168,8 @@ describe('a wrong argument', () => {
       },
     }),
     ...optionSlips('reset', (options) => group().reset(options), { snapshot: NOT_BOOLEANS }),
-    ['a selector of queue.stats', (wrong) => given(queue(), 'stats')(wrong), SELECTORS, /whole queue/],
-    ['a selector of group.stats', (wrong) => given(group(), 'stats')(wrong), SELECTORS, /whole group/],
+    ['a selector of queue.stats', (wrong) => given(queue(), 'stats')(wrong), FILTERS, /whole queue/],
+    ['a selector of group.stats', (wrong) => given(group(), 'stats')(wrong), FILTERS, /whole group/],
     ['a selector of group.delete', (wrong) => given(group(), 'delete')(wrong), SELECTORS, /whole group/],
     ...Object.entries({ queue, group }).flatMap(([kind, owner]): Slip[] => [
       ...optionSlips(`the list of a ${kind}`, (options) => collect(owner().deadLetters.list(options)), {
@@ -195,6 +196,12 @@ describe('a wrong argument', () => {
   it.each(SLIPS)('is refused, and changes nothing: %s', async (...slip) => {
     await expectRefusals(...slip);
     expect(await stored()).toEqual(before);
+  });
+
+  it('is not what `then` or a retry helper passes to stats', async () => {
+    for (const extra of [undefined, 1])
+      for (const owner of [queue(), group()])
+        expect(await Reflect.apply(owner.stats, owner, [extra])).toMatchObject({ dead: 1 });
   });
 
   it('matches no dead letter by the beginning of its id', async () => {

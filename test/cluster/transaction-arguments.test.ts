@@ -3,7 +3,14 @@
  * result, or an error that names it and leaves the data unchanged.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Collection, Keyspace, RingkeepClient, Snapshot, Transaction } from '../../src/client/index.ts';
+import {
+  type Collection,
+  type Keyspace,
+  type RingkeepClient,
+  Session,
+  type Snapshot,
+  type Transaction,
+} from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
 
@@ -254,6 +261,9 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
       'no return': (user: User) => void user.age++,
       'no return, async': async (user: User) => void user.tags!.push('x'),
       'a number': (user: User) => user.age++,
+      'an assigned date': (user: User) => (user.seen = new Date(0)),
+      'an assigned list': (user: User) => (user.tags = []),
+      'an assigned null': (user: { age: unknown }) => (user.age = null),
     },
     {
       update: (compute) => space.update('ada', compute),
@@ -280,6 +290,51 @@ it.each<[string, RegExp, () => unknown]>([
     'a function as an indexed field',
     /on must be/,
     () => db.collection('c', { indexes: { a: { on: (() => 1) as never } } }),
+  ],
+  ['a symbol as an operator', /a value in a lookup/, () => keysOf(users.find('age', { [Symbol('gt')]: 40 }))],
+  [
+    'a limit beside the query',
+    /no option "limit"/,
+    () => within((documents) => keysOf(Reflect.apply(documents.find, documents, ['age', {}, { limit: 1 }]))),
+  ],
+  ['a second key', /takes one key/, () => inTx((tx) => Reflect.apply(tx.delete, tx, ['ada', 'alan']))],
+  [
+    'tx as the options of a put',
+    /class Transaction/,
+    () => inTx((tx) => space.put('ada', { age: 1 }, tx as never)),
+  ],
+  [
+    'tx as the options of a collection',
+    /class Transaction/,
+    () => inTx((tx) => users.delete('ada', tx as never)),
+  ],
+  [
+    'tx as the options of a send',
+    /class Transaction/,
+    () => inTx((tx) => db.queue('mail').send(1, tx as never)),
+  ],
+  ['a session as options', /class Session/, () => users.get('ada', new Session() as never)],
+  [
+    'a lock as options',
+    /class Lease/,
+    async () => {
+      const lock = await db.lock('users');
+      await lock.release();
+      await users.delete('ada', lock);
+    },
+  ],
+  [
+    'private fields as json',
+    /only getters/,
+    () => {
+      class Private {
+        readonly #age = 1;
+        get age(): number {
+          return this.#age;
+        }
+      }
+      return json.put('ada', new Private());
+    },
   ],
   [
     'a generator as the function',
@@ -357,6 +412,13 @@ describe('the intended result', () => {
     ]);
   });
 
+  it('of an update may be a part of its argument', async () => {
+    const own = db.keyspace<{ user?: User }>('unwrapped');
+    await own.put('a', { user: { age: 1 } });
+    const { value } = await own.update('a', (old) => Object.assign(old!.user!, { age: 2 }) as never);
+    expect(value).toEqual({ age: 2 });
+  });
+
   it('of concurrent updates of one document in a transaction includes them all', async () => {
     const documents = db.collection<User>('concurrent', { indexes });
     const older = (user: User | undefined): User => ({ age: (user?.age ?? 0) + 1 });
@@ -366,8 +428,9 @@ describe('the intended result', () => {
 
   it('follows from a method that is passed to forEach', async () => {
     const own = db.keyspace('for-each');
-    await own.put('a', 1);
+    await Promise.all([own.put('a', 1), own.put('b', 1)]);
     await own.transaction((tx) => ['a'].forEach(tx.delete, tx));
+    await own.transaction((tx) => new Set(['b']).forEach(tx.delete, tx));
     expect(await own.count()).toBe(0);
   });
 });

@@ -81,11 +81,39 @@ describe('a forgotten await', () => {
         return nextTurn();
       },
     ],
+    [
+      'an update that fails without I/O',
+      'update',
+      async (tx) => {
+        await users.within(tx).get('ada');
+        const failing = users.within(tx).update('ada', async () => {
+          for (let step = 0; step < 50; step++) await null;
+          throw new Error('no credit');
+        });
+        failing.catch(() => {});
+      },
+    ],
   ])('is refused, and writes nothing: %s', async (_, method, body) => {
     await expect(ordering(body)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       outcome: 'not_applied',
       message: expect.stringContaining(`its call of ${method} was pending`),
+    });
+    expect(await state()).toEqual(UNCHANGED);
+  });
+
+  it.each<[string, () => Promise<unknown>]>([
+    ['a get', () => space.get('a')],
+    ['two gets', () => space.get('a').then(() => other.get('a'))],
+    ['an increment', () => space.increment('ids')],
+    ['a scan', () => keysOf(space.scan())],
+    ['a lookup', () => users.findOne('credit', 100)],
+    ['a send', () => db.queue(space.name).send(1)],
+    ['another transaction', () => space.transaction((inner) => inner.get('a'))],
+  ])('is refused if its write follows %s through a client', async (_, call) => {
+    await expect(ordering((tx) => void call().then(() => tx.put('b', 0)))).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining('other work of it was pending'),
     });
     expect(await state()).toEqual(UNCHANGED);
   });
@@ -124,6 +152,8 @@ describe('a forgotten await', () => {
     ],
     ['a race of functions', (tx) => Promise.any([tx.get('a'), readBoth(tx), keysOf(tx.scan())])],
     ['a race against a timer', (tx) => Promise.race([readBoth(tx), nextTurn()])],
+    ['a write through the client that nothing awaits', () => void space.increment('runs')],
+    ['a call of the client that fails later', () => void space.increment('a').catch(() => {})],
     ['an abandoned iterator', (tx) => tx.scan('', { pageBytes: 1 }).next()],
     ['an unused iterator', (tx) => void users.within(tx).find('credit', {})],
     [
@@ -266,6 +296,11 @@ describe('a unique index that is not built', () => {
 
 it('warns that a codec without fields leaves the indexes empty', async () => {
   await db.collection('texts', { codec: 'string', indexes: { id: { on: 'id' } } }).put('a', '{"id":1}');
+  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('have no fields')]]);
+});
+
+it('warns that a document which is JSON text is in no index', async () => {
+  await users.put('eve', JSON.stringify({ credit: 1 }) as never);
   expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('have no fields')]]);
 });
 

@@ -45,6 +45,7 @@ import {
   type WriteOptions,
   writeSpec,
 } from '../calls/index.ts';
+import { noteCall } from '../engine/index.ts';
 import {
   admitted,
   type CacheFigures,
@@ -125,7 +126,7 @@ function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, option
   if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
     const spec = getSpec(context, resultOf, key, options);
-    return cache === null || options.read !== undefined ? runner.submit(spec) : cache.read(spec);
+    return noteCall(cache === null || options.read !== undefined ? runner.submit(spec) : cache.read(spec));
   } catch (error) {
     return rejectInvalid(error);
   }
@@ -140,7 +141,7 @@ function write<R extends Receipt>(
   if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
     const spec = buildSpec(context);
-    return cache === null ? runner.submit(spec) : cache.write(spec);
+    return noteCall(cache === null ? runner.submit(spec) : cache.write(spec));
   } catch (error) {
     return rejectInvalid(error);
   }

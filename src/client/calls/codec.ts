@@ -222,12 +222,21 @@ const EMPTY_IN_JSON: ReadonlySet<string> = new Set([
   'AsyncGenerator',
 ]);
 
+/** Returns whether an object offers its content only through the getters of its class, which JSON ignores. */
+function hasOnlyGetters(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value);
+  if (isPlain(prototype) || Object.keys(value).length > 0) return false;
+  return Object.values(Object.getOwnPropertyDescriptors(prototype)).some(({ get }) => get !== undefined);
+}
+
 /** Returns the first part of `value` whose whole content JSON would lose, or null if there is none. */
 function findLossInJson(value: unknown): Violation | null {
   if (value === null || typeof value !== 'object' || 'toJSON' in value) return null;
   const name = builtInClassOf(value);
   if (EMPTY_IN_JSON.has(name) && (value as { size?: number }).size !== 0)
     return { description: `an object of class ${name}`, path: '' };
+  if (name === 'Object' && hasOnlyGetters(value))
+    return { description: 'an object that has only getters and no toJSON', path: '' };
   for (const [key, field] of Object.entries(value)) {
     const violation = findLossInJson(field);
     if (violation !== null) return prefixPath(name === 'Array' ? `[${key}]` : pathOf(key), violation);

@@ -167,6 +167,11 @@ export class Session {
     }
     return progress;
   }
+
+  /** @internal Keeps this object from passing as the options of a call, which would then have no session. */
+  get [Symbol.toStringTag](): string {
+    return 'Session';
+  }
 }
 
 function isRow(row: unknown): row is TokenRow {

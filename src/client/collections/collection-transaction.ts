@@ -1,7 +1,14 @@
 /** Defines the reads and writes of a collection within a transaction. */
 
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
-import { checkOptionNames, decodeValue, invalid, type Key, type StoredEntry } from '../calls/index.ts';
+import {
+  checkOptionNames,
+  decodeValue,
+  invalid,
+  isRecord,
+  type Key,
+  type StoredEntry,
+} from '../calls/index.ts';
 import {
   type Compute,
   computeValue,
@@ -12,14 +19,14 @@ import {
   scanQuery,
   storedValue,
 } from '../features/index.ts';
-import { checkNoOptions, TRANSACTION_SCAN_NAMES } from '../transactions/index.ts';
+import { checkNoOptions, checkOneKey, TRANSACTION_SCAN_NAMES } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
 import type { IndexValue } from './field-encoding.ts';
 import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, quoteId, toDocument } from './layout.ts';
 import { findDocument, findDocuments } from './lookup.ts';
 import { exactLookupOf, type IndexQuery, lookupOf } from './query.ts';
-import type { TransactionStore } from './store.ts';
+import { CALL_NAMES, type TransactionStore } from './store.ts';
 import { deferWrite, encodePut, flushWrites, lastWriteOf, refuseTtl } from './writes.ts';
 
 /**
@@ -81,8 +88,8 @@ export class CollectionTransaction<T = unknown> {
 
   /** Buffers the deletion of a document. */
   delete(key: Key): void;
-  delete(key: Key, options?: unknown): void {
-    checkNoOptions('delete', options);
+  delete(key: Key, second?: unknown): void {
+    checkOneKey(key, second);
     deferWrite(this.#store, this.#definitions, { id: encodeId(key), content: null });
   }
 
@@ -156,8 +163,15 @@ export class CollectionTransaction<T = unknown> {
    * Finds documents like `Collection.find`. The transaction commits only if the results are still the same. Each
    * document counts as one of its 4,096 reads.
    */
-  find(index: string, query: IndexQuery): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+  find(index: string, query: IndexQuery): AsyncGenerator<ScannedEntry<T>, void, undefined>;
+  find(
+    index: string,
+    query: IndexQuery,
+    options?: unknown,
+  ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     return this.#iterate('find', () => {
+      // A limit or a bound in this place would be ignored. The options of `Collection.find` do not change the result.
+      if (isRecord(options)) checkOptionNames('find in a transaction', options, CALL_NAMES);
       const lookup = lookupOf(this.#definitions, index, query);
       return () => findDocuments<T>(this.#store, lookup);
     });

@@ -70,7 +70,9 @@ function boundOf(exclusive: IndexValue | undefined, inclusive: IndexValue | unde
 /** Returns whether an object is meant as a range. One of another class, such as an id, would match the whole index. */
 function isRange(query: object): query is IndexRange {
   const prototype = Object.getPrototypeOf(query);
-  return isPlain(prototype) || [...RANGE_NAMES].some((name) => name in query);
+  if (!isPlain(prototype)) return [...RANGE_NAMES].some((name) => name in query);
+  // Some query builders use symbols as their operators.
+  return Object.keys(query).length > 0 || Object.getOwnPropertySymbols(query).length === 0;
 }
 
 function listOf(values: unknown): IndexValue[] {

@@ -5,6 +5,7 @@
  * INVARIANT: a write neither takes nor removes an exclusive entry that belongs to another document.
  */
 
+import { isUint8Array } from 'node:util/types';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { CODEC_TAGS, EncodedValue, encodeItem, invalid } from '../calls/index.ts';
@@ -33,6 +34,8 @@ import type { TransactionStore } from './store.ts';
 export interface DocumentWrite {
   readonly id: Uint8Array;
   readonly content: EncodedValue | null;
+  /** True if the document is a string or bytes, which have no fields. */
+  readonly isOpaque?: boolean;
 }
 
 /** The writes of one attempt to one collection that have not been applied. */
@@ -69,7 +72,8 @@ export function lastWriteOf(store: TransactionStore, id: Uint8Array): DocumentWr
  */
 export function encodePut(context: KeyspaceContext, id: Uint8Array, value: unknown): DocumentWrite {
   const { put } = encodeItem(context, { type: 'put', key: id, value }, 'put');
-  return { id, content: new EncodedValue(CODEC_TAGS[context.codec], put!.value) };
+  const isOpaque = typeof value === 'string' || isUint8Array(value);
+  return { id, content: new EncodedValue(CODEC_TAGS[context.codec], put!.value), isOpaque };
 }
 
 /** Throws INVALID_ARGUMENT if the options of a write have a time to live. */
@@ -110,13 +114,14 @@ function warnOfIdleIndexes(
   { context }: TransactionStore,
   catalog: Catalog,
   definitions: readonly Definition[],
+  writes: readonly DocumentWrite[],
 ): void {
   const warn = (text: string): void =>
     warnOnce(context, `in the collection "${managedIn(context.name)!.name}", ${text}`);
   for (const { message } of findUnenforced(catalog, definitions)) warn(message);
-  if (definitions.length > 0 && (context.codec === 'string' || context.codec === 'bytes'))
+  if (definitions.length > 0 && writes.some(({ isOpaque }) => isOpaque))
     warn(
-      `documents with the codec ${context.codec} have no fields, so no index holds them; use msgpack or json`,
+      'documents that are strings or bytes have no fields, so no index holds them; put objects, with the codec msgpack or json',
     );
 }
 
@@ -143,7 +148,8 @@ async function applyWrites(store: TransactionStore, set: WriteSet): Promise<void
   // A clean-up script must not decide that a collection which is still empty has no indexes.
   if (!isStored && hasPut) writeCatalog(store, catalog);
   await updateEntries(store, removed, added);
-  if (hasPut) for (const definitions of set.definitions) warnOfIdleIndexes(store, catalog, definitions);
+  if (hasPut)
+    for (const definitions of set.definitions) warnOfIdleIndexes(store, catalog, definitions, writes);
 }
 
 /** Adds a write to the transaction. It is applied by `flushWrites`, or before the commit. */

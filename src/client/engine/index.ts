@@ -15,7 +15,7 @@ export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter
 export { Operation } from './operation.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';
-export { isInsideFunction, noteSideWrite, SideWrites, type WrittenKey } from './side-writes.ts';
+export { isInsideFunction, noteCall, noteSideWrite, SideWrites, type WrittenKey } from './side-writes.ts';
 export {
   type AttemptTrace,
   type Instrumentation,

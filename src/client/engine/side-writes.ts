@@ -1,7 +1,8 @@
 /**
  * Detects *side writes*: writes that the function of a transaction or an update makes through a client. They take
  * effect at once, and again in each run of the function. A side write of a key that the call has read also causes the
- * next conflict, so it would be repeated until the timeout.
+ * next conflict, so it would be repeated until the timeout. A transaction also learns here which calls of a client its
+ * function has left pending.
  * INVARIANT: after a run has written a key that the call has read, no later run writes through the same client.
  * INVARIANT: the AsyncLocalStorage is enabled only while such a function runs, because before Node.js 24 it slows
  * every promise of the process.
@@ -22,12 +23,17 @@ export interface WrittenKey {
   readonly key: Uint8Array;
 }
 
+/** Observes a pending call, and settles like it. */
+type CallObserver = <R>(call: Promise<R>) => Promise<R>;
+
 /** One run of a function. Timers and connections that it starts inherit it, and may outlive it. */
 interface FunctionRun {
   /** Identifies the client whose call runs the function. */
   readonly cluster: ClusterInfo;
   /** Receives the run's writes, and returns an error to refuse them. Null once the run has ended. */
   onWrite: ((cluster: ClusterInfo, keys: readonly WrittenKey[]) => RingkeepError | null) | null;
+  /** Receives the calls that the run makes through any client. Null once the run has ended. */
+  onCall: CallObserver | null;
   /** The run of the transaction within which this one was started. */
   readonly outer: FunctionRun | undefined;
 }
@@ -40,6 +46,11 @@ export function isInsideFunction(cluster: ClusterInfo): boolean {
   for (let run = currentRun.getStore(); run !== undefined; run = run.outer)
     if (run.cluster === cluster && run.onWrite !== null) return true;
   return false;
+}
+
+/** Reports a call of a client to the function that is making it, if there is one, and settles like the call. */
+export function noteCall<R>(call: Promise<R>): Promise<R> {
+  return runningFunctions === 0 ? call : (currentRun.getStore()?.onCall?.(call) ?? call);
 }
 
 /** Reports a write of a client to the functions that are making it. Returns the error if one of them refuses it. */
@@ -79,7 +90,7 @@ export class SideWrites {
   }
 
   /** Runs the function. Rejects with INVALID_ARGUMENT if a write of it was refused, even if it has caught that. */
-  async run<R>(body: () => Promise<R>): Promise<R> {
+  async run<R>(body: () => Promise<R>, onCall: CallObserver | null = null): Promise<R> {
     let refusal: RingkeepError | null = null;
     const onWrite: FunctionRun['onWrite'] = (cluster, keys) => {
       this.#hasWritten = true;
@@ -92,6 +103,7 @@ export class SideWrites {
     const run: FunctionRun = {
       cluster: this.#client.cluster,
       onWrite,
+      onCall,
       outer: outer?.onWrite ? outer : undefined,
     };
     runningFunctions++;
@@ -103,6 +115,7 @@ export class SideWrites {
       throw refusal ?? error;
     } finally {
       run.onWrite = null;
+      run.onCall = null;
       if (--runningFunctions === 0) currentRun.disable();
     }
   }

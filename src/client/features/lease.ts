@@ -196,4 +196,9 @@ export class Lease<F extends Fence | null = null> {
     this.#cancelExpiry();
     this.#cancelRenewal();
   }
+
+  /** @internal Keeps this object from passing as the options of a call, which would then have no fence. */
+  get [Symbol.toStringTag](): string {
+    return 'Lease';
+  }
 }

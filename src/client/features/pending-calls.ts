@@ -6,6 +6,8 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { noteCall } from '../engine/index.ts';
 
 /** Returns the error of a call that a closed client refuses. */
 export function closedError(): RingkeepError {
@@ -52,12 +54,11 @@ export class PendingCalls {
   async run<R>(steps: () => R | Promise<R>, timeoutMs?: number): Promise<R> {
     if (!this.admitsCall) throw closedError();
     // A nested call must not prolong the wait for its function.
-    if (this.isClosed) return steps();
-    const release = this.hold(timeoutMs);
+    const release = this.isClosed ? null : this.hold(timeoutMs);
     try {
-      return await steps();
+      return await noteCall(Promise.resolve(steps()));
     } finally {
-      release();
+      release?.();
     }
   }
 
@@ -76,15 +77,15 @@ export class PendingCalls {
     items.next = () => {
       if (isCounted === undefined && !this.admitsCall) return items.throw(closedError());
       isCounted ??= !this.isClosed;
-      return isCounted ? this.track(next()) : next();
+      return noteCall(isCounted ? this.track(next()) : next());
     };
     return items;
   }
 
   /** Makes `close` wait until the returned function is called, but not beyond `timeoutMs` from now. */
   hold(timeoutMs = Number.POSITIVE_INFINITY): () => void {
-    // The call itself reports a timeout that is not a number.
-    const isLimited = Number.isFinite(timeoutMs);
+    // The call itself reports a timeout that is not valid.
+    const isLimited = Number.isFinite(timeoutMs) && timeoutMs <= REQUEST_TIMEOUT_MS_MAX;
     const hold = { until: isLimited ? performance.now() + timeoutMs : Infinity, timer: undefined };
     this.#holds.add(hold);
     if (this.isDraining) this.#limit(hold);

@@ -18,6 +18,7 @@ import {
   encodeValue,
   getSpec,
   invalid,
+  isRecord,
   type Key,
   type LivingOptions,
   OPTION_NAMES,
@@ -71,18 +72,28 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
 
 /**
  * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
- * value in place but returns no object, like `(user) => { user.visits++; }` or `(user) => user.visits++`.
+ * value in place but returns no object or only the changed field, like `(user) => { user.visits++; }`,
+ * `(user) => user.visits++` or `(user) => (user.tags = [])`.
  */
 export async function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
   const current = storedValue<T>(stored);
+  const fieldsBefore = isRecord(current) ? ({ ...current } as Record<string, unknown>) : null;
   const value = await compute(current);
-  if (typeof value === 'object' || typeof current !== 'object') return value;
+  if (value === current || typeof current !== 'object') return value;
+  const isAssigned = ([name, field]: [string, unknown]): boolean =>
+    field === value && fieldsBefore![name] !== value;
+  if (fieldsBefore !== null && Object.entries(current!).some(isAssigned)) throw lostChange('only that field');
+  if (typeof value === 'object') return value;
   const original = storedValue(stored);
   // A value that holds an invalid date differs from every copy of itself.
   if (isDeepStrictEqual(current, original) || !isDeepStrictEqual(original, storedValue(stored))) return value;
-  throw invalid(
-    `the function of update changed its argument but returned ${value === undefined ? 'nothing' : `a ${typeof value}`}, ` +
-      'so nothing was written; return the new value, or leave the argument unchanged',
+  throw lostChange(value === undefined ? 'nothing' : `a ${typeof value}`);
+}
+
+function lostChange(returned: string): RingkeepError {
+  return invalid(
+    `the function of update changed its argument but returned ${returned}, so nothing was written; ` +
+      'return the new value, or leave the argument unchanged',
   );
 }
 

@@ -11,7 +11,7 @@ import {
   type Position,
   WatchFeed,
 } from '../features/index.ts';
-import { checkNoArguments, DeadLetters, readStats } from '../queues/index.ts';
+import { checkNoArguments, checkNoFilter, DeadLetters, readStats } from '../queues/index.ts';
 import {
   DEAD_LETTER_SHARDS,
   type Definition,
@@ -122,7 +122,7 @@ export class ConsumerGroup {
    */
   stats(): Promise<GroupStats | null>;
   async stats(...given: unknown[]): Promise<GroupStats | null> {
-    checkNoArguments(given, 'stats', 'describes the whole group');
+    checkNoFilter(given, 'describes the whole group');
     return this.#context.calls.run(async () => {
       const context = this.#context;
       const definition = await readDefinition(context);

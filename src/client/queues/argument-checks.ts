@@ -17,3 +17,9 @@ export function checkHandler(handler: unknown, usage: string): void {
 export function checkNoArguments(given: readonly unknown[], method: string, scope: string): void {
   if (given.length > 0) throw invalid(`${method} takes no argument, because it ${scope}`);
 }
+
+/** Checks the arguments of `stats` likewise. It changes nothing, so it ignores what `then` or a retry helper passes. */
+export function checkNoFilter(given: readonly unknown[], scope: string): void {
+  const filters = given.filter((argument) => argument !== undefined && typeof argument !== 'number');
+  checkNoArguments(filters, 'stats', scope);
+}

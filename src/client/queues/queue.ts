@@ -11,7 +11,7 @@ import {
   type SendReceipt,
   timeOfId,
 } from '../messages/index.ts';
-import { checkHandler, checkNoArguments } from './argument-checks.ts';
+import { checkHandler, checkNoFilter } from './argument-checks.ts';
 import { Claim, type Delivery } from './claim.ts';
 import type { Completable } from './completion.ts';
 import { DeadLetters } from './dead-letters.ts';
@@ -133,7 +133,7 @@ export class Queue<T = unknown> {
    */
   stats(): Promise<QueueStats>;
   async stats(...given: unknown[]): Promise<QueueStats> {
-    checkNoArguments(given, 'stats', 'counts the whole queue');
+    checkNoFilter(given, 'counts the whole queue');
     return this.#context.calls.run(() => readStats(this.#context, QUEUE_SHARDS));
   }
 

@@ -73,7 +73,7 @@ export class Attempt {
    * `await`, or repeats a write through the client that made it conflict.
    */
   runFunction<A, R>(body: (argument: A) => R | Promise<R>, argument: A): Promise<R> {
-    return this.#sideWrites.run(async () => {
+    const run = async (): Promise<R> => {
       if (isGeneratorFunction(body))
         throw invalid(
           'the function of a transaction is a generator, which would never run; use an async function',
@@ -81,7 +81,8 @@ export class Attempt {
       const value = await body(argument);
       await this.calls.finish(this.#deadline.remainingMs);
       return value;
-    });
+    };
+    return this.#sideWrites.run(run, (call) => this.calls.trackClientCall(call));
   }
 
   /** Returns whether the attempt has read a key, alone or as a part of a range. */

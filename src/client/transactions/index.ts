@@ -16,6 +16,7 @@ export {
 } from './transact.ts';
 export {
   checkNoOptions,
+  checkOneKey,
   runTransaction,
   TRANSACTION_SCAN_NAMES,
   Transaction,

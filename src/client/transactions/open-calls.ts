@@ -2,6 +2,7 @@
  * Finds a forgotten `await` in a transaction's function, by the calls that are pending when the function returns.
  * A correct function can leave reads pending too, such as the losers of `Promise.race`. So a read counts as forgotten
  * only if the function cannot have raced it against anything, or if it leads to a write.
+ * A pending call of a client counts only if it leads to a write, because it need not belong to the transaction.
  * A *turn* is a stretch of promise callbacks, within which no I/O or timer can complete.
  */
 
@@ -31,8 +32,12 @@ export class OpenCalls {
   #isTurnEnding = false;
   /** The last turn in which a call settled while another was pending. The loser of a race may read on in that turn. */
   #racedTurn = -1;
-  /** True if something was written, or a call has failed, since `finish` began to wait. */
-  #isIncomplete = false;
+  /** The number of pending calls that the function has made through a client. */
+  #clientCalls = 0;
+  /** True if a call has failed since the function returned. */
+  #hasFailed = false;
+  /** True if something was written since the end of the turn in which the function returned. */
+  #hasWritten = false;
   #onSettled = (): void => {};
 
   #currentTurn(): number {
@@ -52,13 +57,22 @@ export class OpenCalls {
     try {
       return await result;
     } catch (error) {
-      this.#isIncomplete = true;
+      this.#hasFailed = true;
       throw error;
     } finally {
       this.#calls.delete(call);
       if (this.#calls.size > 0) this.#racedTurn = this.#currentTurn();
       this.#onSettled();
     }
+  }
+
+  /** Counts a `call` of a client as pending until it settles, and settles like it. */
+  trackClientCall<R>(call: Promise<R>): Promise<R> {
+    this.#clientCalls++;
+    return call.finally(() => {
+      this.#clientCalls--;
+      this.#onSettled();
+    });
   }
 
   /** Counts each `next()` of `items` as a call. Between two of them nothing is pending, so a loop may be abandoned. */
@@ -70,7 +84,7 @@ export class OpenCalls {
 
   /** Records that the function has buffered a write. */
   noteWrite(): void {
-    this.#isIncomplete = true;
+    this.#hasWritten = true;
   }
 
   /**
@@ -79,22 +93,24 @@ export class OpenCalls {
    */
   async finish(remainingMs: number): Promise<void> {
     const lastTurn = this.#turn;
+    const [unfinished] = this.#calls;
+    this.#hasFailed = false;
     // Work that waits for no I/O still ends in this turn, and belongs to the transaction.
     await new Promise<void>(afterTurn);
-    if (this.#calls.size === 0) return;
+    this.#hasWritten = false;
     const calls = [...this.#calls];
     const forgotten = calls.find(
       ({ name, turn }) => name === 'update' || (turn >= lastTurn && this.#racedTurn < lastTurn),
     );
-    this.#isIncomplete = false;
     // Forgotten calls get this time too. If the client closed before they ended, nobody would handle their errors.
-    await this.#waitForCalls(Math.min(WAIT_MS_MAX, remainingMs / 2));
-    if (
-      forgotten !== undefined ||
-      this.#isIncomplete ||
-      [...this.#calls].some(({ name }) => name === 'update')
-    )
-      throw this.#refuse(forgotten ?? calls[0]!);
+    if (this.#isPending) await this.#waitForCalls(Math.min(WAIT_MS_MAX, remainingMs / 2));
+    const isUpdating = [...this.#calls].some(({ name }) => name === 'update');
+    if (forgotten !== undefined || isUpdating || this.#hasFailed || this.#hasWritten)
+      throw this.#refuse(forgotten ?? calls[0] ?? unfinished);
+  }
+
+  get #isPending(): boolean {
+    return this.#calls.size > 0 || this.#clientCalls > 0;
   }
 
   #waitForCalls(timeoutMs: number): Promise<void> {
@@ -102,17 +118,18 @@ export class OpenCalls {
       const timer = setTimeout(resolve, timeoutMs);
       this.#onSettled = () =>
         afterTurn(() => {
-          if (this.#calls.size > 0) return;
+          if (this.#isPending) return;
           clearTimeout(timer);
           resolve();
         });
     });
   }
 
-  #refuse({ name }: OpenCall): RingkeepError {
+  #refuse(call: OpenCall | undefined): RingkeepError {
     this.isRefused = true;
+    const subject = call === undefined ? 'other work of it' : `its call of ${call.name}`;
     return invalid(
-      `the function of the transaction returned while its call of ${name} was pending, so nothing was written; ` +
+      `the function of the transaction returned while ${subject} was pending, so nothing was written; ` +
         'await every read and update, and use `for…of` or `Promise.all` instead of `forEach(async …)`',
     );
   }

@@ -49,12 +49,19 @@ export const TRANSACTION_SCAN_NAMES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Throws INVALID_ARGUMENT if a write that takes no options is given one, such as a condition, which it would ignore.
+ * Throws INVALID_ARGUMENT if a call that takes no options is given one, such as a condition, which it would ignore.
  * Arguments that are not objects pass, because `forEach` adds them.
  */
 export function checkNoOptions(callName: string, options: unknown): void {
   if (typeof options === 'object' && options !== null)
     checkOptionNames(`${callName} in a transaction`, options, new Set());
+}
+
+/** Throws INVALID_ARGUMENT if a delete is given options or another key. `Set.forEach` passes the same key twice. */
+export function checkOneKey(key: Key, second: unknown): void {
+  if (second === key) return;
+  if (typeof second === 'string') throw invalid('delete takes one key; call it once for each');
+  checkNoOptions('delete', second);
 }
 
 /**
@@ -75,6 +82,11 @@ export class Transaction<T = unknown> {
   constructor(context: KeyspaceContext, attempt: Attempt) {
     this.#context = context;
     this.#attempt = attempt;
+  }
+
+  /** @internal Keeps this object from passing as the options of a call, which would then run outside the transaction. */
+  get [Symbol.toStringTag](): string {
+    return 'Transaction';
   }
 
   /** @internal The attempt that this object belongs to, for the features that are built on transactions. */
@@ -163,8 +175,8 @@ export class Transaction<T = unknown> {
    * await db.transaction((tx) => tx.delete('user:1'));
    */
   delete(key: Key): void;
-  delete(key: Key, options?: unknown): void {
-    checkNoOptions('delete', options);
+  delete(key: Key, second?: unknown): void {
+    checkOneKey(key, second);
     this.#write({ type: 'delete', key });
   }
 
