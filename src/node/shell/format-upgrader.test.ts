@@ -127,6 +127,10 @@ describe('FormatUpgrader', () => {
     const payload = encodeEntry({ ...head, command, removesExpiryRows: true });
     upgrader.beforeAppend({ type: 'entry', partition: 0, index: 11, epoch: 1, payload });
     expect(format).toMatchObject({ version: 5, usesTransactions: false });
+    // A node that is held at protocol 7 stores no heads, although its store cannot tell.
+    const held = open({ version: 4, protocolMax: TRANSACTION_PROTOCOL });
+    held.upgrader.beforeAppend({ type: 'entry', partition: 0, index: 11, epoch: 1, payload });
+    expect([held.check(11, 100, 5), held.check(12, 100, 5)]).toEqual([5, 4]);
   });
 
   it('never lowers the format of a node that is not held', () => {

@@ -37,6 +37,8 @@ export class FormatUpgrader {
   readonly #format: VersionedFormat;
   readonly #log: Pick<Log, 'info' | 'warn'>;
   readonly #targetFormat: number;
+  /** True if the directory was opened with a format above the target. Otherwise its store never needs such a format. */
+  readonly #wasNewer: boolean;
   /** For each partition, the highest log index that may hold a newer entry. */
   readonly #lastNewer = new Map<number, number>();
   /**
@@ -63,8 +65,9 @@ export class FormatUpgrader {
     );
     this.#log = log;
     this.#usesTransactions = format.usesTransactions;
+    this.#wasNewer = format.version > this.#targetFormat;
     // Startup does not read the whole log, so assume that any recovered entry may be a newer one.
-    if (format.version > this.#targetFormat)
+    if (this.#wasNewer)
       for (const { partition, lastIndex } of recovered) this.#lastNewer.set(partition, lastIndex);
   }
 
@@ -133,8 +136,8 @@ export class FormatUpgrader {
    */
   check(wal: Pick<Wal, 'firstIndex'>, { appendedLsn, durableLsn }: LogPosition, storeFormat = 0): void {
     if (this.#postponed !== null && this.#postponed >= this.#format.version) this.#write(this.#postponed);
-    if (this.#format.version <= this.#targetFormat || storeFormat > this.#targetFormat) return;
-    if (this.#partitionsWithNewerState.size > 0) return;
+    if (this.#format.version <= this.#targetFormat || this.#partitionsWithNewerState.size > 0) return;
+    if (this.#wasNewer && storeFormat > this.#targetFormat) return;
     for (const [partition, index] of this.#lastNewer) if (wal.firstIndex(partition) <= index) return;
     // The newer entries may have been removed by a snapshot or a replica drop whose WAL record is not yet
     // durable. Wait until that record is durable before lowering the format.
