@@ -13,7 +13,7 @@ import { putOf } from '../operations.ts';
 import { TIMEOUT_MS } from '../target.ts';
 import type { Feature, World } from '../world.ts';
 
-const LINK_DELAY_MS = 40;
+const LINK_DELAY_MS = 60;
 
 /** A way to copy a cluster. */
 interface Method {

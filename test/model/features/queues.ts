@@ -61,8 +61,11 @@ class Queues {
   }
 
   #draw(actor: Actor, queue: QueueName, handling: Letter['handling']): Letter {
-    const isGrouped = queue === 'mail' && handling !== 'fail' && actor.chance(0.5);
-    const options = { delayMs: actor.pick([0, 0, 100]), ...(isGrouped && { group: actor.pick(['g', 'h']) }) };
+    const isGrouped = queue === 'mail' && handling !== 'fail' && actor.chance(0.3);
+    // A delay holds up its group, so those of groups are short. The others sort among the retries of failing mails.
+    const options = isGrouped
+      ? { group: actor.pick(['g', 'h', 'i']), delayMs: actor.pick([0, 0, 0, 10]) }
+      : { delayMs: actor.pick([0, 150, 150]) };
     const times = {
       sendBegan: performance.now(),
       sentAt: Infinity,
@@ -148,7 +151,7 @@ class Queues {
         weight: 3,
         accepts: ['ifFence'],
         draw: (actor, slot) => {
-          const [value, letters] = [actor.document(slot), [this.#drawAny(actor), this.#drawAny(actor)]];
+          const [value, letters] = [actor.document(slot), [0, 1, 2].map(() => this.#drawAny(actor))];
           const send = (tx: Transaction): void => {
             tx.keyspace(slot.space.keyspace).put(slot.key, value);
             for (const letter of letters) tx.queue(letter.queue).send(letter.value, letter.options);
