@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { Links } from '../../../lab/chaos/cluster/links.ts';
 import { freePort } from '../../../lab/chaos/cluster/process.ts';
 import type { Actor } from '../actor.ts';
-import { amid } from '../calls.ts';
 import { type Period, type Seen, sawEntry } from '../history.ts';
 import { PLAIN_SPACES, slotsOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
@@ -81,9 +80,7 @@ async function save(actor: Actor, method: Method): Promise<Period> {
   let began = 0;
   await world.until(async () => {
     began = performance.now();
-    const saving = method.isMoment
-      ? saveFrom(url)
-      : amid(actor, 'send in a transaction', () => fromAfar(url, saveFrom));
+    const saving = method.isMoment ? saveFrom(url) : fromAfar(url, saveFrom);
     return (await saving) !== null;
   });
   return { began, ended: performance.now() };

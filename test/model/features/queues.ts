@@ -1,23 +1,34 @@
 /**
- * Two queues. Their messages are sent alone and in transactions, and completed in transactions on the shared keys.
- * `mail` retries for ever and has message groups. Some of its messages fail until the end of the run, so its rows keep
- * moving. The failing messages of `jobs` become dead letters.
+ * Three queues. The messages of `mail` and `jobs` are sent alone and in transactions, and completed in transactions on
+ * the shared keys. `mail` has message groups, and the failing messages of `jobs` become dead letters. `backlog` fills
+ * more than a page of one shard, and its messages fail until the end of the run, so its rows keep moving between pages.
  */
-import type { Message, RingkeepClient, SendOptions, Transaction, Worker } from '../../../src/client/index.ts';
+import { setTimeout as delay } from 'node:timers/promises';
+import type {
+  Message,
+  RingkeepClient,
+  SendOptions,
+  Snapshot,
+  Transaction,
+  Worker,
+} from '../../../src/client/index.ts';
+import { shardOf } from '../../../src/client/messages/layout.ts';
 import type { Actor } from '../actor.ts';
 import { call } from '../calls.ts';
 import { type Document, tokenOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
 import { type Claims, drawProgram } from '../program.ts';
+import { TIMEOUT_MS } from '../target.ts';
 import { type Copy, collect, type Feature, ignoring, type World, type Writer } from '../world.ts';
 
-const ATTEMPTS_MAX = { mail: Infinity, jobs: 2 };
+const ATTEMPTS_MAX = { mail: Infinity, jobs: 2, backlog: Infinity };
 type QueueName = keyof typeof ATTEMPTS_MAX;
 const QUEUES = Object.keys(ATTEMPTS_MAX) as QueueName[];
-const WORKER = { concurrency: 8, backoffMs: 10, backoffMsMax: 200, claimMs: 10_000, onError: () => {} };
+const WORKER = { backoffMs: 10, backoffMsMax: 50, claimMs: 10_000, onError: () => {} };
 /** The completion of a message increments the key with its id in this keyspace. */
 const EFFECTS = 'effects';
-const FAILING_MAILS = 24;
+/** The values are small enough to lie in the rows that move. */
+const BACKLOG = { messages: 2_400, paddingBytes: 380, pauseMs: 10 };
 
 /** A message that was handed to the SDK. The times are on the monotonic clock, and Infinity stands for "not yet". */
 interface Letter {
@@ -41,9 +52,12 @@ async function drain({ until }: World, db: RingkeepClient): Promise<void> {
   for (const name of QUEUES) {
     await db.queue(name).deadLetters.retryAll();
     await until(async () => {
+      const firstRow = (source: Snapshot | RingkeepClient): Promise<unknown[]> =>
+        collect(source.keyspace(`@queue:${name}`).scan('schedule:', { limit: 1 }));
+      // A scan can miss a row that moves, but a snapshot pauses the workers.
+      if ((await firstRow(db)).length > 0) return false;
       const snapshot = await db.snapshot();
-      const scan = snapshot.keyspace(`@queue:${name}`).scan('schedule:', { limit: 1 });
-      const rows = await collect(scan).catch(ignoring('VIEW_GONE'));
+      const rows = await firstRow(snapshot).catch(ignoring('VIEW_GONE'));
       await snapshot.close();
       return rows?.length === 0;
     });
@@ -53,26 +67,24 @@ async function drain({ until }: World, db: RingkeepClient): Promise<void> {
 class Queues {
   readonly #world: World;
   readonly #letters = new Map<string, Letter>();
-  #workers: Worker[] = [];
+  readonly #workers: Worker[] = [];
   #isEnding = false;
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  #draw(actor: Actor, queue: QueueName, handling: Letter['handling']): Letter {
-    const isGrouped = queue === 'mail' && handling !== 'fail' && actor.chance(0.3);
-    // A delay holds up its group, so those of groups are short. The others sort among the retries of failing mails.
-    const options = isGrouped
-      ? { group: actor.pick(['g', 'h', 'i']), delayMs: actor.pick([0, 0, 0, 10]) }
-      : { delayMs: actor.pick([0, 150, 150]) };
+  #draw(actor: Actor, queue: QueueName, handling: Letter['handling'], padding?: string): Letter {
+    const group = queue === 'mail' && actor.chance(0.5) ? { group: actor.pick(['g', 'h', 'i']) } : {};
+    const options = { ...group, delayMs: actor.pick([0, 0, 0, 20]) };
     const times = {
       sendBegan: performance.now(),
       sentAt: Infinity,
       deliveredAt: Infinity,
       handledAt: Infinity,
     };
-    const letter = { queue, value: actor.document({ key: queue }), options, handling, ...times };
+    const value = { ...actor.document({ key: queue }), ...(padding && { padding }) };
+    const letter = { queue, value, options, handling, ...times };
     this.#letters.set(letter.value.id, letter);
     return letter;
   }
@@ -83,20 +95,23 @@ class Queues {
   }
 
   async start(actor: Actor): Promise<void> {
-    const failing = Array.from({ length: FAILING_MAILS }, async () => {
-      const letter = this.#draw(actor, 'mail', 'fail');
-      await actor.db.queue('mail').send(letter.value);
+    const idempotencyKeys: string[] = [];
+    for (let key = 0; idempotencyKeys.length < BACKLOG.messages; key++)
+      if (shardOf(Buffer.from(`${key}`)) === 0) idempotencyKeys.push(`${key}`);
+    const backlog = idempotencyKeys.map(async (idempotencyKey) => {
+      const letter = this.#draw(actor, 'backlog', 'return', ''.padEnd(BACKLOG.paddingBytes));
+      await actor.db.queue('backlog').send(letter.value, { idempotencyKey });
       letter.sentAt = performance.now();
     });
-    await Promise.all(failing);
-    this.#workers = QUEUES.map((name) => {
-      const options = { ...WORKER, attemptsMax: ATTEMPTS_MAX[name] };
-      const worker = actor.db
-        .queue<Document>(name)
-        .consume((message) => this.#handle(actor, message), options);
-      worker.done.catch((error) => this.#world.fail('worker', error));
-      return worker;
-    });
+    await Promise.all(backlog);
+    for (const name of QUEUES) this.#startWorker(actor, name, name === 'backlog' ? 1 : 8);
+  }
+
+  #startWorker(actor: Actor, name: QueueName, concurrency: number): void {
+    const options = { ...WORKER, concurrency, attemptsMax: ATTEMPTS_MAX[name] };
+    const worker = actor.db.queue<Document>(name).consume((message) => this.#handle(actor, message), options);
+    worker.done.catch((error) => this.#world.fail('worker', error));
+    this.#workers.push(worker);
   }
 
   #identify(label: string, value: Document | undefined): Letter | undefined {
@@ -115,7 +130,11 @@ class Queues {
     const letter = this.#identify('a worker', message.value);
     if (letter === undefined) return;
     letter.deliveredAt = Math.min(letter.deliveredAt, began);
-    if (letter.handling === 'fail' && !this.#isEnding) throw new Error('the handler fails');
+    if (!this.#isEnding && (letter.handling === 'fail' || letter.queue === 'backlog')) {
+      // Without a pause, the backlog would take all the time of the other features.
+      await delay(BACKLOG.pauseMs);
+      throw new Error('the handler fails');
+    }
     letter.handledAt = Math.min(letter.handledAt, began);
     if (letter.handling === 'return') return;
     const program = actor.chance(0.3) ? drawProgram(actor) : undefined;
@@ -151,7 +170,7 @@ class Queues {
         weight: 3,
         accepts: ['ifFence'],
         draw: (actor, slot) => {
-          const [value, letters] = [actor.document(slot), [0, 1, 2].map(() => this.#drawAny(actor))];
+          const [value, letters] = [actor.document(slot), [this.#drawAny(actor), this.#drawAny(actor)]];
           const send = (tx: Transaction): void => {
             tx.keyspace(slot.space.keyspace).put(slot.key, value);
             for (const letter of letters) tx.queue(letter.queue).send(letter.value, letter.options);
@@ -180,13 +199,13 @@ class Queues {
   async inspect({ label, cluster, db, began, ended, isMoment }: Copy): Promise<void> {
     const { history } = this.#world;
     const deliveries = new Map<Letter | undefined, number>();
-    const count = async ({ value, complete }: Message<Document>): Promise<void> => {
-      await complete();
+    const count = ({ value }: Message<Document>): void => {
       const letter = this.#identify(label, value);
       deliveries.set(letter, (deliveries.get(letter) ?? 0) + 1);
     };
     await cluster.advance(2 * WORKER.claimMs);
-    const options = { ...WORKER, concurrency: 64, attemptsMax: Infinity };
+    // No claim expires here, so each row is delivered once.
+    const options = { ...WORKER, concurrency: 256, claimMs: TIMEOUT_MS, attemptsMax: Infinity };
     const workers = QUEUES.map((name) => db.queue<Document>(name).consume(count, options));
     const drained = drain(this.#world, db).finally(() =>
       Promise.all(workers.map((worker) => worker.close())),
@@ -203,9 +222,12 @@ class Queues {
     }
   }
 
-  async finish({ db }: Actor): Promise<void> {
+  async finish(actor: Actor): Promise<void> {
+    const { db } = actor;
     const { history, until } = this.#world;
     this.#isEnding = true;
+    await this.#workers.pop()!.close();
+    this.#startWorker(actor, 'backlog', 256);
     // A handler that had already failed may make one more dead letter.
     await until(() => drain(this.#world, db).then(async () => (await db.queue('jobs').stats()).dead === 0));
     await Promise.all(this.#workers.map((worker) => worker.close()));
