@@ -176,8 +176,9 @@ it('keeps every route, parameter and field of the HTTP API', async () => {
       gateway.kill('SIGKILL');
       await exited;
     });
-    await soon(async () => (await fetch(`http://${address}/readyz`)).status).toBe(200);
-    return httpSchema(await (await fetch(`http://${address}/v1/openapi.json`)).json());
+    const read = (): Promise<Response> => fetch(`http://${address}/v1/openapi.json`);
+    await soon(async () => (await read()).status).toBe(200);
+    return httpSchema(await (await read()).json());
   };
   const then = await schemaOf('released');
   expect(then).toContain('/paths//v1/transactions/get');
