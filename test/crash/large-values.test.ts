@@ -101,19 +101,23 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
   },
 
   async 'transactions, with a watch that reads them late'({ db }) {
-    const earlier = db.watch('copy:');
+    const copy = (prefix: string, count: number): Promise<void> =>
+      inLanes(count / 6, 16, (at) =>
+        db.transaction(
+          async (tx) => {
+            for (const key of KEYS.slice(6 * at, 6 * at + 6)) tx.put(`${prefix}${key}`, await tx.get(key));
+          },
+          { timeoutMs: CALL_MS },
+        ),
+      );
+    await copy('copy:', SOME);
+    const earlier = db.watch('late:');
     await earlier.ready();
     const from = earlier.token;
     earlier.close();
-    await inLanes(SOME / 6, 16, (at) =>
-      db.transaction(
-        async (tx) => {
-          for (const key of KEYS.slice(6 * at, 6 * at + 6)) tx.put(`copy:${key}`, await tx.get(key));
-        },
-        { timeoutMs: CALL_MS },
-      ),
-    );
-    expect(await countValues(db.watch('copy:', { from }), SOME)).toBe(SOME);
+    // These few stay within the log that nodes retain.
+    await copy('late:', 24);
+    expect(await countValues(db.watch('late:', { from }), 24)).toBe(24);
   },
 
   async 'many watches of one key, and its copies'({ db }) {
