@@ -122,8 +122,8 @@ describe('a single node whose clock was ahead', () => {
     await watch.ready();
     await fill(db, 'long:', 1, HOUR_MS);
     const snapshot = await db.snapshot();
-    const entries = [
-      (await watch[Symbol.asyncIterator]().next()).value,
+    const entries: ({ readonly expiresAt: number | null } | undefined)[] = [
+      (await watch[Symbol.asyncIterator]().next()).value ?? undefined,
       ...(await Promise.all(KEYS.map((key) => db.getEntry(`long:${key}`)))),
       await db.getEntry('long:key0', { read: 'stale' }),
     ];
