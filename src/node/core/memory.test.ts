@@ -95,6 +95,27 @@ describe('renewals of large values', () => {
     expect(order.indexOf(id)).toBeLessThan(flood.length / 2);
   });
 
+  it('are all decided when many partitions have a backlog, and take turns entry by entry', () => {
+    const partitions = 16;
+    const bench = new CoreBench(['a'], { partitions, random: createRandom(1).next });
+    for (const at of range(partitions)) bench.lead('a', 1, bench.nodes, at - 1);
+    const { core } = bench.node('a');
+    core.valueBudget.countRewritten(REWRITTEN_BYTES_MAX);
+    for (const { leader } of core.leaderships())
+      for (const sequence of range(600))
+        leader.append(
+          { kind: 'touch', key: Buffer.of(0, 1), expiresAt: 0, condition: { kind: 'none' } },
+          { client: 'c'.repeat(16), sequence, lowWater: sequence, sessionTime: leader.clock },
+        );
+    bench.pump();
+    const backlogs = (): number[] =>
+      [...core.replicas.byPartition.values()].map(({ log, machine }) => log.lastIndex - machine.decidedIndex);
+    expect(backlogs()).toEqual(range(partitions).map(() => 600));
+    core.valueBudget.countRewritten(-REWRITTEN_BYTES_MAX);
+    bench.pump();
+    expect(backlogs()).toEqual(range(partitions).map(() => 0));
+  });
+
   it('give their memory back when the replica is dropped', () => {
     const bench = filled(['a'], KEYS);
     const node = bench.node('a');

@@ -502,8 +502,11 @@ export class NodeCore implements Host {
 
   #flushReplicas(): void {
     this.#deliverLocalMessages();
+    const turnsBefore = this.valueBudget.grantedTurns;
     for (let round = 0; this.#dirty.size > 0; round++) {
-      assert(round < 1_000, 'flushing the dirty replicas terminates');
+      // Replicas that take turns can need a round for each entry of their backlogs.
+      const turns = this.valueBudget.grantedTurns - turnsBefore;
+      assert(round < 1_000 + turns, 'flushing the dirty replicas terminates');
       const partitions = this.#dirty;
       this.#dirty = new Set();
       for (const partition of partitions) {

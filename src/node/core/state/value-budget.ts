@@ -28,6 +28,8 @@ export class ValueBudget {
   rewrittenBytes = 0;
   /** The bytes of received snapshot chunks that the store has not written yet. */
   snapshotBytes = 0;
+  /** How many turns have gone to replicas that waited. With each, a replica decides an entry or starts a store read. */
+  grantedTurns = 0;
   readonly #turns = new Set<Rewriter>();
   readonly #waiting = new Set<Rewriter>();
 
@@ -72,6 +74,7 @@ export class ValueBudget {
       if (!this.mayRewrite) return;
       this.#waiting.delete(rewriter);
       this.#turns.add(rewriter);
+      this.grantedTurns++;
       rewriter.resume();
     }
   }
