@@ -2,6 +2,7 @@ import { deflateSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { meta, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { SpaceReserve } from './space-reserve.ts';
+import { makeRoomToStart } from './start-room.ts';
 import { WAL_DEFAULTS } from './wal.ts';
 
 const MIB = 1024 * 1024;
@@ -51,6 +52,13 @@ describe('the reserve', () => {
     expect([ends, disk.readSync(PATH).length]).toEqual([['ENOSPC'], 2 * MIB]);
     disk.limitFreeBytes(0);
     expect([reserve.free(), disk.freeBytesSync()]).toEqual([true, 2 * MIB]);
+  });
+
+  test('has nothing to give after another process has used it up to start', () => {
+    const { disk, reserve } = setUp(MIB, MIB);
+    disk.limitFreeBytes(0);
+    makeRoomToStart(disk, 'wal', MIB);
+    expect([reserve.free(), reserve.isPresent]).toEqual([false, false]);
   });
 
   test('is not made whole behind the back of who has taken its space', () => {

@@ -65,6 +65,8 @@ export class SpaceReserve {
     // Unlinking an open file frees no space, so truncate it first.
     this.#filling?.truncateSync(0);
     this.#filling = null;
+    // Another process may have deleted the file in order to start (start-room.ts).
+    if (!this.#disk.existsSync(this.#path)) return false;
     this.#disk.removeSync(this.#path);
     return true;
   }
