@@ -46,13 +46,17 @@ describe('a page', () => {
     },
   );
 
-  it.each([false, true])('is empty but has a cursor if the first key is locked (reverse: %s)', (reverse) => {
-    const bench = new Bench();
-    bench.lock([putItem(A, 'new'), putItem(E, 'new')]);
-    const { rows, cursor } = bench.reply(bench.scan({ reverse }))!.rows!;
-    expect(rows).toEqual([]);
-    expect(bench.summary(bench.scan({ reverse, cursor }))).toBe('waiting');
-  });
+  it.each([false, true])(
+    'waits instead of being empty if the first key is locked (reverse: %s)',
+    (reverse) => {
+      const bench = new Bench();
+      const commit = bench.lock([putItem(A, 'new'), putItem(E, 'new')]);
+      const id = bench.scan({ reverse });
+      expect(bench.summary(id)).toBe('waiting');
+      commit();
+      expect(bench.keys(id)).toEqual(reverse ? [E, D, B, A] : [A, B, D, E]);
+    },
+  );
 
   it('ignores read locks, and write locks outside its range', () => {
     const bench = new Bench();
