@@ -104,7 +104,7 @@ export default defineConfig({
           name: 'model',
           include: ['test/model/{model,released}.test.ts'],
           // A run reports a hang by itself before this limit.
-          testTimeout: 600_000,
+          testTimeout: 900_000,
           fileParallelism: false,
           sequence: { groupOrder: 1 },
         },

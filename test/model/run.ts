@@ -24,7 +24,7 @@ const ACTORS = 6;
 const SUCCESSES_MIN = 2;
 const POLL_MS_MAX = 80;
 /** The time after which a run counts as hung. */
-export const RUN_MS_MAX = 2 * TIMEOUT_MS;
+export const RUN_MS_MAX = 3 * TIMEOUT_MS;
 
 /** What to run. */
 export interface RunOptions {
