@@ -351,6 +351,7 @@ export class DirectRoutes implements Routes {
     if (node.pipeline === pipeline) node.pipeline = null;
     if (this.#closed) return;
     const cause = node.refusal ?? error;
+    if (pipeline.hasAnswered) node.rotation.answered();
     node.rotation.failed(this.#host.now(), this.#host.random());
     if (pipeline.wasOpened && node.refusal === null) {
       this.#host.reporter.disconnected(pipeline.address, error);

@@ -84,6 +84,8 @@ export class RequestPipeline {
    * arrives.
    */
   #credit = 0;
+  /** True once the server has replied to a request. */
+  hasAnswered = false;
   /** The negotiated wire protocol version. 0 until the server's handshake reply arrives. */
   #protocol = 0;
   #wasOpened = false;
@@ -283,6 +285,7 @@ export class RequestPipeline {
   }
 
   #onReplies(replies: readonly Reply[]): void {
+    this.hasAnswered = true;
     for (const reply of replies) {
       const operation = this.#unanswered.get(reply.id);
       if (operation === undefined) continue;

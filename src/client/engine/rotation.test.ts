@@ -41,7 +41,18 @@ describe('Rotation', () => {
       rotation.failed(now, 0);
       return rotation.candidate(now) === null;
     };
-    expect([0, 1, 2, 3, 100, 5_000].map(isPausedAfterDrop)).toEqual([false, false, false, true, true, false]);
+    for (let now = 0; now < 32; now++) expect(isPausedAfterDrop(now)).toBe(false);
+    expect([32, 100, 5_000].map(isPausedAfterDrop)).toEqual([true, true, false]);
+  });
+
+  it('does not pause between connections that have answered requests', () => {
+    const rotation = new Rotation(['a', 'b']);
+    for (let now = 0; now < 100; now++) {
+      rotation.succeeded();
+      rotation.answered();
+      rotation.failed(now, 0);
+      expect(rotation.candidate(now)).not.toBeNull();
+    }
   });
 
   it('stays at the current address when the list is replaced', () => {

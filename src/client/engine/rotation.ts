@@ -11,10 +11,10 @@
 export const ROTATION_DEFAULTS = { backoffMs: 50, backoffMsMax: 1_000 };
 
 /**
- * A connection that has worked is replaced at once, but only so many times in a row if each ends this soon after the
- * one before. Otherwise servers that accept connections and then drop them would be dialed without a pause.
+ * A connection that was accepted is replaced at once, but only so many times in a row if each ends without a reply, and
+ * this soon after the one before. Otherwise servers that accept connections and then drop them would be dialed without a pause.
  */
-const QUICK_DROPS = { countMax: 3, withinMs: 1_000 };
+const QUICK_DROPS = { countMax: 32, withinMs: 1_000 };
 
 /** A round-robin list of addresses with backoff. */
 export class Rotation {
@@ -65,6 +65,11 @@ export class Rotation {
     this.#hasSucceeded = false;
     this.#quickDrops = now - this.#droppedAt < QUICK_DROPS.withinMs ? this.#quickDrops + 1 : 1;
     this.#droppedAt = now;
+  }
+
+  /** Records that a connection has answered a request, so that its end is not one of a series of drops. */
+  answered(): void {
+    this.#quickDrops = 0;
   }
 
   /** Records that the current address works, which resets the backoff. */

@@ -32,6 +32,7 @@ export const DIAL_TIMES = {
 export interface Dial {
   readonly address: string;
   readonly since: number;
+  readonly pipeline?: { readonly hasAnswered: boolean };
 }
 
 /** The router that currently serves the client. */
@@ -206,10 +207,11 @@ export class RouterDirectory {
    * Records that a router has disconnected the client. The client does not switch back to it for a while, but
    * may dial it if no other router is available.
    */
-  recordDisconnect({ address, since }: Dial, now: number, random: number): void {
+  recordDisconnect({ address, since, pipeline }: Dial, now: number, random: number): void {
     const entry = this.#entries.get(address);
     if (entry === undefined) return;
     entry.retries.dropped(now);
+    if (pipeline?.hasAnswered) entry.retries.answered();
     entry.failures = now - since > DIAL_TIMES.pauseMsMax ? 1 : entry.failures + 1;
     entry.failedAt = now;
     entry.jitter = (1 + random) / 2;
