@@ -29,6 +29,12 @@ class Scenario {
     for (const each of [...this.cluster.nodes, ...this.cluster.controllers]) each.start();
     this.within(10_000, 'leaders', () => this.isLedWithout(null));
     this.wait(3_000);
+    // A handover that a fault interrupts keeps its partition waiting for a controller, which is not what is tested here.
+    this.within(
+      10_000,
+      'balanced leaders',
+      () => this.isLedWithout(null) && this.leaderCount === SHAPE.nodes,
+    );
     this.first = this.cluster.controller!;
     this.second = this.cluster.controllers.find((each) => each !== this.first)!;
     this.client = this.cluster.addClient('u1', 0, true);
@@ -38,6 +44,12 @@ class Scenario {
   /** A node that leads a partition. */
   get leader(): SimNode {
     return this.cluster.nodes.find(({ id }) => id === this.cluster.invariants.record(0)!.leader!.node)!;
+  }
+
+  /** The number of nodes that lead a partition. */
+  private get leaderCount(): number {
+    const { ghosts, invariants } = this.cluster;
+    return new Set(ghosts.map(({ partition }) => invariants.record(partition)?.leader?.node)).size;
   }
 
   wait(durationMs: number): void {

@@ -5,7 +5,13 @@ import { VitalsSampler } from './vitals.ts';
 const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
 
 function createSampler(totalBytes = 100 * GIB) {
-  const state = { diskFull: false, leaderships: () => [], transactions: { oldLocks: () => [] }, walBytes: 0 };
+  const state = {
+    diskFull: false,
+    leaderships: () => [],
+    transactions: { oldLocks: () => [] },
+    clock: { errorMs: 0 },
+    walBytes: 0,
+  };
   const sampler = new VitalsSampler({
     core: state as unknown as NodeCore,
     reserveBytes: GIB,
