@@ -123,7 +123,11 @@ function recover(cluster: Cluster, lostNodes: string[]): Map<number, ShadowLog> 
       if (refusals.length === 0) core.recover({ ...call, apply: true });
       isDone = partitions.length + starting.length === 0;
     });
-    return isDone && isEstablished(cluster) && recordsOf(cluster).every(isServed);
+    // A wiped node's replicas count as lost only once the controller has seen it start empty.
+    const areAllKnown = cluster.nodes.every(
+      ({ id, incarnation }) => cluster.nodeRecords.get(id)?.incarnation === incarnation,
+    );
+    return isDone && areAllKnown && isEstablished(cluster) && recordsOf(cluster).every(isServed);
   });
   recordListeners.clear();
   const processes = [...cluster.controllers, ...cluster.nodes.filter(({ id }) => !lostNodes.includes(id))];
