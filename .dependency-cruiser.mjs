@@ -136,7 +136,7 @@ export const PURE = [
   '^src/cli/doctor/(findings|[a-z]+-checks)\\.ts$',
   '^src/client/engine/(retry-policy|circuits|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
-  '^src/common/(buckets|bytes|cluster-event|crc32c|damage|disk/disk|errors|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
+  '^src/common/(buckets|bytes|cluster-event|crc32c|damage|disk/disk|errors|fifo|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
   '^src/common/(access|health|latency|samples)/',
   '^src/node/shell/(disk-trend|follower-lag)\\.ts$',
   '^src/wire/auth/(rates|request-rights|rules)\\.ts$',
