@@ -191,8 +191,11 @@ function takePeaks({ processes }: ProcessCluster): Record<string, number> {
 it('no operation on large values takes a node or a router to 1 GiB', { timeout: 3_600_000 }, async () => {
   requireLinux();
   const cluster = await prepareCluster({ nodes: 3, spares: 1, partitions: 12 });
-  for (const node of [...cluster.nodes, ...cluster.spares])
+  for (const node of [...cluster.nodes, ...cluster.spares]) {
     node.wrapLaunch((launch) => ({ ...launch, args: ['--require', SLOW_DISK, ...launch.args] }));
+    // A node verifies all its values when it starts.
+    node.startTimeoutMs = STEP_MS;
+  }
   await cluster.start();
   await eventually(
     'the protocol gate',

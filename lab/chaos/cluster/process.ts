@@ -131,6 +131,8 @@ export class ClusterProcess {
    */
   isDetached = false;
   readonly #args: readonly string[];
+  /** How long `start` waits until the process is ready. */
+  startTimeoutMs = START_TIMEOUT_MS;
   readonly #launchWrappers = new Set<(launch: Launch) => Launch>();
   #child: ChildProcess | null = null;
   /** The child that was deliberately terminated, so that its exit is not reported as unexpected. */
@@ -209,10 +211,10 @@ export class ClusterProcess {
         reject(
           new RingkeepError(
             'NOT_READY',
-            `${this.name} was not ready within ${START_TIMEOUT_MS} ms, and was killed`,
+            `${this.name} was not ready within ${this.startTimeoutMs} ms, and was killed`,
           ),
         );
-      }, START_TIMEOUT_MS);
+      }, this.startTimeoutMs);
       child.on('error', reject);
       child.on('exit', (code, signal) =>
         reject(new RingkeepError('NOT_READY', `${this.name} exited before it was ready: ${code ?? signal}`)),
