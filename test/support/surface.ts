@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
 import protobuf from 'protobufjs';
 import ts from 'typescript';
-import { runIn } from './user-project.ts';
+import { ROOT, runIn } from './user-project.ts';
 
 /** Returns the specifier and the declaration file of each entry point. */
 function entryPoints(root: string): [string, string][] {
@@ -51,7 +51,12 @@ function factsOfType(name: string, type: ts.Type): string[] {
 /** Lists the exported types with their public members, and the options that a caller must pass. */
 export function exportedTypes(root: string): string[] {
   const entries = entryPoints(root);
-  const options = { module: ts.ModuleKind.NodeNext, strict: true, types: [] };
+  const options = {
+    module: ts.ModuleKind.NodeNext,
+    strict: true,
+    types: ['node'],
+    typeRoots: [join(ROOT, 'node_modules/@types')],
+  };
   const program = ts.createProgram(
     entries.map(([, file]) => file),
     options,
@@ -61,7 +66,8 @@ export function exportedTypes(root: string): string[] {
     /^[a-z]/i.test(name) &&
     declarations.some(
       (one) =>
-        one.getSourceFile().fileName.startsWith(join(root, 'dist')) &&
+        // The present build may inherit a member that a release has declared itself.
+        (root === ROOT || one.getSourceFile().fileName.startsWith(join(root, 'dist'))) &&
         !ts.getJSDocTags(one).some(({ tagName }) => tagName.text === 'internal') &&
         !(ts.getCombinedModifierFlags(one) & ts.ModifierFlags.NonPublicAccessibilityModifier),
     );
