@@ -103,7 +103,11 @@ export class SimEtcd {
         return;
       }
       this.sweep();
+      const { head } = this.keys;
       const result = effect();
+      // Writes are few, so the answers that the general losses hit are rarely theirs.
+      const isAiling = this.isFlaky() || this.slowMs > 0;
+      if (isAiling && this.keys.head !== head && world.chance(0.5)) return;
       world.schedule(this.delay(), () => {
         if (!network.isCut(ETCD, from) && !isDropped()) respond(result);
       });
