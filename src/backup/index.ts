@@ -18,7 +18,7 @@ export {
 } from './files/index.ts';
 export { KEEP_UNITS_MS, type KeepRule, prune } from './prune.ts';
 export * from './restore/index.ts';
-export { runBackupService } from './service.ts';
+export { runBackupService } from './service/index.ts';
 export * from './settings.ts';
 export * from './targets/index.ts';
 export { verify } from './verify.ts';

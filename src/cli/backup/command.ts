@@ -1,10 +1,11 @@
 /** Defines `ringkeep backup` and its subcommands. */
 import type { Command } from 'commander';
 import { formatHelp, type SetStatus } from '../shared/index.ts';
-import { addCaptureCommands } from './create.ts';
+import { addCreateCommand } from './create.ts';
 import { addForgetCommand } from './forget.ts';
 import { addInspectCommands } from './inspect.ts';
 import { addRestoreCommand } from './restore.ts';
+import { addRunCommand } from './run.ts';
 
 const EXAMPLES = [
   'backup create --to /mnt/backups',
@@ -16,7 +17,8 @@ const EXAMPLES = [
 export function addBackupCommand(program: Command, setStatus: SetStatus): void {
   const backup = program.command('backup').description('back a cluster up, and restore it to any moment');
   backup.addHelpText('after', formatHelp(EXAMPLES));
-  addCaptureCommands(backup, setStatus);
+  addCreateCommand(backup, setStatus);
+  addRunCommand(backup);
   addRestoreCommand(backup, setStatus);
   addInspectCommands(backup, setStatus);
   addForgetCommand(backup);

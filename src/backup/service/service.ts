@@ -3,41 +3,18 @@
  * reports to the cluster. It outlives every error of the cluster and the target, and keeps no state of its own.
  * INVARIANT: the schedule follows the backups in the target, so a restart or a second service adds no backups.
  */
-import type { RingkeepClient } from '../client/index.ts';
-import { RingkeepError } from '../common/errors.ts';
-import { BACKUP_ARCHIVE_INTERVAL_MS, CLOCK_DIFFERENCE_ERROR_MS } from '../common/limits.ts';
-import type { Log } from '../common/log.ts';
-import { Archiver, ClusterReader, createBackup } from './capture/index.ts';
-import { chainOf, type Manifest, type Repository, readBackups, rightlyDated } from './files/index.ts';
-import { pause } from './pacing/index.ts';
-import { type KeepRule, prune } from './prune.ts';
-import { readSettings } from './settings.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import { BACKUP_ARCHIVE_INTERVAL_MS, CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
+import { type Archiver, ClusterReader, createBackup } from '../capture/index.ts';
+import { chainOf, type Manifest, type Repository, readBackups, rightlyDated } from '../files/index.ts';
+import { prune } from '../prune.ts';
+import { readSettings } from '../settings.ts';
+import { createArchiver, finishArchive } from './archive.ts';
+import type { ServiceOptions } from './options.ts';
+import { RETRY_MS, Tasks } from './tasks.ts';
 
-/** The pause after a failed step of the archive, and the resolution of the schedule. */
-const RETRY_MS = 1_000;
 /** The pause after a failed backup doubles up to this time. */
 const BACKUP_RETRY_MS_MAX = 60_000;
-
-/** The options of `runBackupService`. Times are in ms. */
-export interface ServiceOptions {
-  readonly targetId: string;
-  /** The time between two backups. */
-  readonly everyMs: number;
-  /** The time after which a backup copies everything again. */
-  readonly fullEveryMs: number;
-  /** The time between two segments of the archive. */
-  readonly intervalMs?: number;
-  /** The timeout of one request of a backup. */
-  readonly timeoutMs: number;
-  readonly bytesPerSecond?: number;
-  /** What to keep when pruning after each backup. Without it, nothing is pruned. */
-  readonly keep?: readonly KeepRule[];
-  readonly log: Log;
-  /** Stops the service. */
-  readonly signal: AbortSignal;
-}
-
-type Task = 'archive' | 'backup' | 'report';
 
 class BackupService {
   readonly #client: RingkeepClient;
@@ -45,7 +22,7 @@ class BackupService {
   readonly #repository: Repository;
   readonly #options: ServiceOptions;
   readonly #archiver: Archiver;
-  readonly #problems = new Map<Task, string>();
+  readonly #tasks: Tasks;
   /** The newest backup that the archiver's chain continues, as far as this process knows. */
   #base: Manifest | undefined;
   #lastBackupAt = 0;
@@ -57,62 +34,26 @@ class BackupService {
     this.#reader = new ClusterReader(client.context);
     this.#repository = repository;
     this.#options = options;
-    const { targetId, signal, timeoutMs, intervalMs = BACKUP_ARCHIVE_INTERVAL_MS, log } = options;
-    this.#archiver = new Archiver(this.#reader, repository, {
-      targetId,
-      signal,
-      timeoutMs,
-      intervalMs,
-      readSettings: () => readSettings(client),
-      onHistoryLost: (reason, until) => {
-        this.#gapFrom ??= until;
-        log.error('history_lost', { reason, restorableUntil: new Date(this.#gapFrom).toISOString() });
-      },
-      onClockChanged: (period) => {
-        const [from, until] = [period.from, period.until].map((time) => new Date(time).toISOString());
-        log.warn('period_not_restorable', { from, until, reason: "the cluster's clock was changed" });
-      },
+    this.#tasks = new Tasks(options.log, options.signal);
+    this.#archiver = createArchiver(client, this.#reader, repository, options, (reason, until) => {
+      this.#gapFrom ??= until;
+      options.log.error('history_lost', { reason, restorableUntil: new Date(this.#gapFrom).toISOString() });
     });
   }
 
   async run(): Promise<void> {
     const { intervalMs = BACKUP_ARCHIVE_INTERVAL_MS } = this.#options;
     await Promise.all([
-      this.#repeat('report', RETRY_MS, () => this.#report().then(() => intervalMs)),
-      this.#repeat('archive', RETRY_MS, () => this.#archiver.step()),
-      this.#repeat('backup', BACKUP_RETRY_MS_MAX, () => this.#backUpIfDue()),
+      this.#tasks.repeat('report', RETRY_MS, () => this.#report().then(() => intervalMs)),
+      this.#tasks.repeat(
+        'archive',
+        RETRY_MS,
+        () => this.#archiver.step(),
+        () => this.#archiver.problem,
+      ),
+      this.#tasks.repeat('backup', BACKUP_RETRY_MS_MAX, () => this.#backUpIfDue()),
     ]);
-    await this.#archiver.flush();
-  }
-
-  /** Runs `step`, which resolves with the pause that follows it, until the service stops. */
-  async #repeat(task: Task, retryMsMax: number, step: () => Promise<number>): Promise<void> {
-    const { signal } = this.#options;
-    for (let retryMs = RETRY_MS; !signal.aborted; ) {
-      try {
-        const pauseMs = await step();
-        this.#setProblem(task, task === 'archive' ? this.#archiver.problem : null);
-        retryMs = RETRY_MS;
-        await pause(pauseMs, signal);
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-        if (!signal.aborted) this.#setProblem(task, error);
-        await pause(retryMs, signal);
-        retryMs = Math.min(2 * retryMs, retryMsMax);
-      }
-    }
-  }
-
-  /** Logs when a task starts to fail, and when it works again. */
-  #setProblem(task: Task, error: RingkeepError | null): void {
-    const { log } = this.#options;
-    if (error === null) {
-      if (this.#problems.delete(task)) log.info(`${task}_recovered`);
-      return;
-    }
-    if (!this.#problems.get(task)?.startsWith(error.code))
-      log.warn(`${task}_failed`, { code: error.code, reason: error.message });
-    this.#problems.set(task, error.message);
+    await finishArchive(this.#archiver);
   }
 
   get #hasBase(): boolean {
@@ -172,7 +113,7 @@ class BackupService {
       ? Math.max(this.#archiver.until, this.#base!.time)
       : (this.#gapFrom ?? 0);
     const gap = this.#gapFrom === null ? '' : 'history was lost, and a new backup is being taken';
-    const problem = this.#problems.get('archive') ?? this.#problems.get('backup') ?? gap;
+    const problem = this.#tasks.problemOf('archive') ?? this.#tasks.problemOf('backup') ?? gap;
     await this.#client.admin.reportBackup(
       {
         target,

@@ -1,0 +1,61 @@
+/** Connects `backup create` and `backup run` to their cluster and their target. */
+import type { Command } from 'commander';
+import { ClusterReader, type Repository, readSettings } from '../../backup/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BACKUP_PROTOCOL, BACKUP_REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { type ClusterOptions, withClient, withCluster } from '../shared/index.ts';
+import { rateOption, type TargetFlags, withTarget, writingBackups } from './options.ts';
+
+/** The flags of both commands. */
+export interface CaptureFlags extends ClusterOptions, TargetFlags {
+  readonly rate?: number;
+}
+
+/** The warning about a secure cluster whose backups have no key. */
+export const UNENCRYPTED_USERS =
+  'the backups contain the hashes of passwords and tokens, and are not encrypted; see --key-file';
+
+/** Adds to the error of a backup what the operator can do. */
+export function withAdvice(error: RingkeepError): RingkeepError {
+  if (/^(UNAUTHENTICATED|PERMISSION_DENIED)$/.test(error.code)) return error;
+  const advice =
+    error.code === 'VERSION_MISMATCH'
+      ? `backups need protocol ${BACKUP_PROTOCOL}, so use \`ringkeep export\` until the upgrade is complete`
+      : 'repeat the command to resume the backup';
+  return new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice}`);
+}
+
+/** Rejects if the cluster is too old for backups, or refuses the caller. A partition that is down may come back. */
+async function checkCanCapture(client: RingkeepClient): Promise<void> {
+  try {
+    await new ClusterReader(client.context).logEnds({ timeoutMs: CONNECT_TIMEOUT_MS });
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    if (/^(VERSION_MISMATCH|PERMISSION_DENIED)$/.test(error.code)) throw withAdvice(error);
+  }
+}
+
+/** Connects to the cluster, and opens the target. No target is set up if the cluster cannot be backed up. */
+export function capturing<T>(
+  flags: CaptureFlags,
+  warn: { readonly ofRetry: (problem: string) => void; readonly ofUnencryptedUsers: () => void },
+  use: (client: RingkeepClient, repository: Repository, targetId: string) => Promise<T>,
+): Promise<T> {
+  return withClient(flags, async (client) => {
+    await checkCanCapture(client);
+    const { access } = await readSettings(client);
+    return writingBackups(flags, client, warn.ofRetry, (repository, targetId) => {
+      if (access !== null && !repository.isEncrypted) warn.ofUnencryptedUsers();
+      return use(client, repository, targetId);
+    });
+  });
+}
+
+/** Adds the options of both commands. */
+export function withCapture(command: Command): Command {
+  return withCluster(
+    withTarget(command, 'to').addOption(rateOption('that a backup reads from the nodes')),
+    BACKUP_REQUEST_TIMEOUT_MS,
+  );
+}

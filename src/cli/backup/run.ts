@@ -1,0 +1,93 @@
+/** Implements `ringkeep backup run`, the service. */
+import { type Command, Option } from 'commander';
+import { type KeepRule, runBackupService } from '../../backup/index.ts';
+import { BACKUP_ARCHIVE_INTERVAL_MS } from '../../common/limits.ts';
+import { createLog, LOG_LEVELS, type LogLevel } from '../../common/log.ts';
+import {
+  durationParser,
+  EXIT,
+  escapeText,
+  formatHelp,
+  ignoreClosedOutput,
+  omitUndefined,
+  parseDurationMs,
+  printResult,
+} from '../shared/index.ts';
+import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withCapture } from './capturing.ts';
+import { interruptibly, parseKeep } from './options.ts';
+
+interface RunFlags extends CaptureFlags {
+  readonly every: number;
+  readonly fullEvery: number;
+  readonly archiveEvery: number;
+  readonly keep?: KeepRule[];
+  readonly logLevel?: LogLevel;
+}
+
+/** The service exits this long after a signal, even if the target has not taken its last segment. */
+const STOP_MS = 10_000;
+
+function serve(flags: RunFlags): Promise<void> {
+  const destination = { write: (line: string) => process.stderr.write(line) };
+  const log = createLog({ process: 'backup', ...omitUndefined({ level: flags.logLevel }), destination });
+  ignoreClosedOutput();
+  const warn = {
+    ofRetry: (problem: string) => log.warn('target_retry', { problem }),
+    ofUnencryptedUsers: () => log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS }),
+  };
+  return capturing(flags, warn, async (client, repository, targetId) => {
+    const { location } = repository.target;
+    await interruptibly(async (signal) => {
+      signal.addEventListener('abort', () => setTimeout(() => process.exit(EXIT.OK), STOP_MS).unref());
+      await printResult(
+        flags,
+        { event: 'ready', location, pid: process.pid },
+        `backing up to ${escapeText(location)}; stop with Ctrl-C`,
+      );
+      await runBackupService(client, repository, {
+        targetId,
+        everyMs: flags.every,
+        fullEveryMs: flags.fullEvery,
+        intervalMs: flags.archiveEvery,
+        timeoutMs: flags.timeout,
+        ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
+        log,
+        signal,
+      });
+    });
+  });
+}
+
+function durationOption(flags: string, text: string, fallback: string, max: string): Option {
+  return new Option(flags, text)
+    .argParser(durationParser('1s', max))
+    .default(parseDurationMs(fallback), fallback);
+}
+
+/** Adds the subcommand `run` to the command `backup`. */
+export function addRunCommand(backup: Command): void {
+  const runHelp =
+    'The nodes keep their logs for this service while it is stopped. To retire it, run `ringkeep backup forget`.';
+  withCapture(
+    backup.command('run').description('archive all changes continuously, and take backups on a schedule'),
+  )
+    .addOption(durationOption('--every <duration>', 'time between two backups', '6h', '30d'))
+    .addOption(durationOption('--full-every <duration>', 'time between two full backups', '7d', '365d'))
+    .addOption(
+      durationOption(
+        '--archive-every <duration>',
+        'time between two files of the archive',
+        `${BACKUP_ARCHIVE_INTERVAL_MS / 1_000}s`,
+        '30s',
+      ),
+    )
+    .option('--keep <rules>', 'prune after each backup, as `backup prune` does, such as 7d,4w', parseKeep)
+    .addOption(
+      new Option('--log-level <level>', 'what is logged to stderr').choices(LOG_LEVELS).env('RINGKEEP_LOG'),
+    )
+    .addHelpText(
+      'after',
+      formatHelp(['backup run --to s3://acme-backups/ringkeep --key-file backup.key --keep 7d,4w'], runHelp),
+    )
+    .action(serve);
+}
