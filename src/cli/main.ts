@@ -7,7 +7,14 @@ import { Command, CommanderError } from 'commander';
 import { maskSecrets } from '../common/secrets.ts';
 import { rowsFor } from './commands.ts';
 import { dashHint } from './dash-hint.ts';
-import { announceChanges, EXIT, exitOnClosedOutput, printError, type SetStatus } from './shared/index.ts';
+import {
+  announceChanges,
+  EXIT,
+  exitOnClosedOutput,
+  printError,
+  refuseEmptySelectors,
+  type SetStatus,
+} from './shared/index.ts';
 
 function version(): string {
   const file = new URL('../../package.json', import.meta.url);
@@ -48,6 +55,7 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
       'after',
       '\nExamples:\n  ringkeep up\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep get user:1\n  ringkeep status\n',
     );
+  refuseEmptySelectors(program);
   announceChanges(program);
   const rows = rowsFor(argv.slice(2));
   const loaded = await Promise.all(rows.map(async ({ heading, load }) => ({ heading, add: await load() })));

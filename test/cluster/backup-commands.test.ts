@@ -80,7 +80,7 @@ describe('a cluster that has keys', () => {
     ['--clean', { ...CONTENT, other: undefined }],
     ['--clean --dry-run', {}],
     ['--prefix a: --clean', { '': { 'a:1': 1, 'a:2': 2, 'b:1': 'changed' } }],
-    ['--keyspace= --clean', { '': CONTENT[''] }],
+    ['--default-keyspace --clean', { '': CONTENT[''] }],
     ['--keyspace users --as-keyspace before', { before: CONTENT.users }],
     ['--prefix a: --as-prefix old:', { '': { ...LIVE[''], 'old:1': 1, 'old:2': 2 } }],
     ['--keyspace users --prefix a: --as-keyspace= --as-prefix u', { '': { ...LIVE[''], u1: 'Ada' } }],

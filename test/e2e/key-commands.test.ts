@@ -48,12 +48,13 @@ it('del and clear ask no script, and take no missing prefix for all', async () =
   for (const args of [
     ['clear'],
     ['clear', '', '--yes'],
+    ['del', 'q', ''],
     ['clear', 'p', '--all'],
     ['del', 'a', 'q', '--if-exists'],
   ])
     expect((await there(...args)).status).toBe(2);
   expect(await there('del', 'a', 'b', 'a')).toEqual({ status: 0, stdout: 'deleted 2 keys\n', stderr: '' });
-  expect(await there('del', 'c', '')).toMatchObject({ status: 1, stdout: 'deleted 1 key\n' });
+  expect(await there('del', 'c', 'k'.repeat(5_000))).toMatchObject({ status: 1, stdout: 'deleted 1 key\n' });
   expect(JSON.parse((await there('clear', 'p', '--json')).stdout)).toMatchObject({ deleted: 2 });
   expect((await there('clear', '--all')).stdout).toBe('deleted 1 key\n');
 });

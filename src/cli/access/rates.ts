@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { EVERY_USER, type Rate } from '../../common/access/index.ts';
 import { formatBytes } from '../../common/format.ts';
-import { formatHelp, integerParser, invalidArgument } from '../shared/index.ts';
+import { formatHelp, integerParser, invalidArgument, withFlagForEmpty } from '../shared/index.ts';
 import {
   changePolicy,
   defineAccessCommand,
@@ -39,9 +39,10 @@ function formatSubject({ of, name }: Pick<Rate, 'of' | 'name'>): string {
 }
 
 function withSubject(command: Command): Command {
-  return command
+  command
     .option('--user <name>', "the user; '*' means each user without a rate of their own")
-    .addOption(new Option('--keyspace <name>', "the keyspace; '' is the default one").conflicts('user'));
+    .addOption(new Option('--keyspace <name>', 'the keyspace').conflicts('user'));
+  return withFlagForEmpty(command, 'keyspace', '--default-keyspace', 'the default keyspace');
 }
 
 function parseSubject({ user, keyspace }: SubjectFlags, command: Command): Pick<Rate, 'of' | 'name'> {

@@ -34,6 +34,7 @@ import {
   type SetStatus,
   withClient,
   withCluster,
+  withFlagForEmpty,
 } from '../shared/index.ts';
 import { beforeRecovery } from './before-recovery.ts';
 import { formatKeys, formatMoment, withProgress } from './format.ts';
@@ -252,10 +253,13 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
       parseTime(text),
     )
     .addOption(new Option('--backup <id>', 'restore exactly this backup').conflicts('until'))
-    .option('--keyspace <name>', "restore only this keyspace; '' is the default one")
+    .option('--keyspace <name>', 'restore only this keyspace')
     .option('--prefix <prefix>', 'restore only the keys with this prefix, of --keyspace or the default one')
     .option('--as-keyspace <name>', 'the keyspace that receives them')
-    .option('--as-prefix <prefix>', 'the prefix that replaces --prefix')
+    .option('--as-prefix <prefix>', 'the prefix that replaces --prefix');
+  withFlagForEmpty(command, 'keyspace', '--default-keyspace', 'restore only the default keyspace');
+  withFlagForEmpty(command, 'as-keyspace', '--as-default-keyspace', 'restore into the default keyspace');
+  withFlagForEmpty(command, 'as-prefix', '--strip-prefix', 'remove --prefix from the restored keys')
     .addOption(
       new Option('--partitions <list>', 'restore only these partitions of the backup, such as 3,5')
         .argParser(parsePartitions)

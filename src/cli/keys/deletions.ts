@@ -107,7 +107,7 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
   if (flags.all && prefix !== '')
     command.error('error: --all deletes every key of the keyspace and cannot be used with a prefix');
   if (prefix === '' && !flags.all && !shouldConfirm(flags))
-    command.error('error: the prefix is missing or empty; to delete every key of the keyspace, add --all');
+    command.error('error: the prefix is missing; to delete every key of the keyspace, add --all');
   return inKeyspace(flags, async (target, client) => {
     let found: number | null = null;
     if (shouldConfirm(flags)) found = await countKeys(target, prefix);

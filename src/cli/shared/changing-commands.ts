@@ -7,14 +7,17 @@ import { announceCluster } from './cluster-name.ts';
 import { findTarget } from './endpoint.ts';
 import type { AccessFlags } from './options.ts';
 
-/** Decides from an invocation's options and arguments whether it changes the cluster. */
-type Rule = (flags: Readonly<Record<string, unknown>>, args: readonly string[]) => boolean;
+/** Decides from an invocation's options and arguments whether something applies to it. */
+export type Rule = (flags: Readonly<Record<string, unknown>>, args: readonly string[]) => boolean;
 
-const always: Rule = () => true;
-const never: Rule = () => false;
+/** The rule that applies to every invocation. */
+export const always: Rule = () => true;
+/** The rule that applies to no invocation. */
+export const never: Rule = () => false;
 const unlessDryRun: Rule = ({ dryRun }) => !dryRun;
 
-function commands(rule: Rule, ...lists: string[]): [string, Rule][] {
+/** Pairs a rule with each command of `lists`, in which commas separate the commands. */
+export function commands(rule: Rule, ...lists: string[]): [string, Rule][] {
   return lists.flatMap((list) => list.split(', ')).map((path) => [path, rule]);
 }
 

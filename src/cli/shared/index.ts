@@ -8,6 +8,7 @@ export { announceChanges } from './changing-commands.ts';
 export { announceCluster } from './cluster-name.ts';
 export * from './config.ts';
 export * from './connection.ts';
+export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
 export * from './endpoint.ts';
 export { nullIfMissing, requireFile, requireWritable } from './files.ts';
 export {
