@@ -24,7 +24,8 @@ const DIRECTIONS = {
     pacing: [],
     files: ['targets'],
     capture: ['files', 'pacing'],
-    restore: ['capture', 'files', 'pacing'],
+    restorable: ['files'],
+    restore: ['capture', 'files', 'pacing', 'restorable'],
   },
 
   'src/gateway': {

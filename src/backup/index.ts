@@ -6,18 +6,20 @@ export { type BackupProgress, ClusterReader, createBackup } from './capture/inde
 export {
   type Catalog,
   DamagedFileError,
+  DESCRIPTOR_FILE,
   filesOf,
   type Manifest,
   openForReading,
   openForWriting,
   type Period,
   parseSegmentName,
-  periodsOf,
   type Repository,
   readCatalog,
 } from './files/index.ts';
-export { KEEP_UNITS_MS, type KeepRule, prune } from './prune.ts';
+export { prune } from './prune.ts';
+export { Inspection } from './restorable/index.ts';
 export * from './restore/index.ts';
+export { KEEP_UNITS_MS, type KeepRule } from './retention.ts';
 export { runBackupService } from './service/index.ts';
 export * from './settings.ts';
 export * from './targets/index.ts';

@@ -1,4 +1,4 @@
-/** Tests what `prune` keeps, in generated targets whose data files and segments are empty. */
+/** Tests what `prune` keeps, in generated targets whose data files have no rows and whose segments are empty. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MemoryTarget } from '../../test/support/doubles/memory-target.ts';
@@ -15,18 +15,22 @@ import {
   readCatalog,
   unfinishedName,
 } from './files/index.ts';
-import { KEEP_UNITS_MS, prune } from './prune.ts';
-import { choosePoint } from './restore/index.ts';
+import { prune } from './prune.ts';
+import { Inspection } from './restorable/index.ts';
+import { choosePoint, type Moment } from './restore/index.ts';
+import { KEEP_UNITS_MS } from './retention.ts';
 
 const { h: HOUR_MS, d: DAY_MS } = KEEP_UNITS_MS;
 const HOURS = 60;
 const START = Date.UTC(2020, 0, 6);
 
-function addChunk(target: MemoryTarget, id: string): Chunk {
-  const [rows, keys] = ['rows', 'keys'].map((kind) => ({ name: `data/${id}/1.${kind}`, bytes: 0 }));
-  for (const { name } of [rows!, keys!]) target.files.set(name, Buffer.alloc(0));
-  return { rows: rows!, keys: keys!, count: 1, first: 'a', last: 'a' };
+async function addChunk(repository: Repository, id: string): Promise<Chunk> {
+  const write = (kind: string) => repository.write(`data/${id}/1.${kind}`, Buffer.alloc(0));
+  return { rows: await write('rows'), keys: await write('keys'), count: 1, first: 'a', last: 'a' };
 }
+
+const pointOf = (catalog: Catalog, moment: Moment) =>
+  choosePoint(new Inspection(new Repository(new MemoryTarget(), null), catalog), moment);
 
 /** Fills a target as up to two services and manual backups would, with outages and lost history. */
 async function generateTarget(random: Random): Promise<Repository> {
@@ -46,7 +50,7 @@ async function generateTarget(random: Random): Promise<Repository> {
     if (hour > 0 && random.integer(5) > 0) continue;
     const id = newBackupId(now);
     const isFull = random.integer(4) === 0;
-    layers = [...(isFull ? [] : layers), [addChunk(target, id)]];
+    layers = [...(isFull ? [] : layers), [await addChunk(repository, id)]];
     const anchor = [...chains.values()][random.integer(2)] ?? null;
     const manifest = { id, isFull, images: [{ layers }], log: [], anchor, time: now + 1_000 };
     await repository.writeJson(manifestName(id), manifest);
@@ -57,7 +61,7 @@ async function generateTarget(random: Random): Promise<Repository> {
 /** Returns whether a moment can be chosen, and the target has its files and every segment up to it. */
 function isRestorable(catalog: Catalog, until: number): boolean {
   try {
-    const { backup, segments } = choosePoint(catalog, { until });
+    const { backup, segments } = pointOf(catalog, { until });
     const first = catalog.segments.find(({ name }) => name === backup.anchor)?.sequence ?? Number.NaN;
     const isComplete = segments.every(({ sequence }, at) => sequence === first + at + 1);
     return isComplete && filesOf(backup).every(({ name }) => catalog.dataFiles.has(name));
@@ -92,7 +96,7 @@ it('keeps every moment of the window, the last backup of each day, and exactly t
       );
       // A moment that has lost its segments must not be offered any more.
       for (const until of older!.filter((moment) => !isRestorable(after, moment)))
-        expect(() => choosePoint(after, { until })).toThrow('cannot be restored');
+        expect(() => pointOf(after, { until })).toThrow('cannot be restored');
       const dayOf = ({ time }: Manifest): number => Math.floor(time / DAY_MS);
       const wanted = before.backups.filter(
         (backup, at, all) =>
@@ -101,7 +105,7 @@ it('keeps every moment of the window, the last backup of each day, and exactly t
             !all.slice(at + 1).some((next) => dayOf(next) === dayOf(backup))),
       );
       expect(after.backups).toEqual(expect.arrayContaining(wanted));
-      expect(choosePoint(after, {})).toEqual(choosePoint(before, {}));
+      expect(pointOf(after, {})).toEqual(pointOf(before, {}));
       expect(new Set(after.dataFiles.keys())).toEqual(
         new Set(after.backups.flatMap(filesOf).map(({ name }) => name)),
       );
@@ -117,7 +121,7 @@ it('removes an unfinished backup only after a day without progress', async () =>
   const repository = new Repository(target, null);
   const ids = [25, 23].map((hours) => newBackupId(Date.now() - hours * HOUR_MS));
   for (const [at, id] of ids.entries()) {
-    addChunk(target, id);
+    await addChunk(repository, id);
     const updatedAt = Date.now() - (25 - 2 * at) * HOUR_MS;
     await repository.writeJson(unfinishedName(id), { id, images: [], updatedAt });
   }

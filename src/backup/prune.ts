@@ -1,42 +1,22 @@
 /**
  * Removes old backups and segments from a target, and the files that no backup needs.
  * INVARIANT: a file is removed only if no kept backup, and no backup that may still be running or resumed, names it.
+ * INVARIANT: a kept moment that could be restored before can be restored afterwards (./retention.ts).
  * INVARIANT: manifests are removed before their files, so an interrupted run leaves only garbage for the next one.
  */
 import { RingkeepError } from '../common/errors.ts';
 import { BACKUP_RESUME_MS } from '../common/limits.ts';
 import {
   backupIdOf,
-  type Catalog,
   filesOf,
-  latestBase,
-  type Manifest,
   manifestName,
   PRUNED_FILE,
-  parseSegmentName,
   type Repository,
   readCatalog,
   unfinishedName,
 } from './files/index.ts';
-
-const DAY_MS = 86_400_000;
-/** The length of each unit of `--keep`. Periods are counted from a Monday, 00:00 UTC. */
-export const KEEP_UNITS_MS = {
-  h: 3_600_000,
-  d: DAY_MS,
-  w: 7 * DAY_MS,
-  mo: 30 * DAY_MS,
-  y: 365 * DAY_MS,
-} as const;
-const FIRST_MONDAY_MS = 4 * DAY_MS;
-/** Segments are kept for this long before the oldest that is needed, because those of two services overlap. */
-const OVERLAP_MS = 60_000;
-
-/** Keeps the last backup of each period of `unitMs`, for `count` times that length. */
-export interface KeepRule {
-  readonly count: number;
-  readonly unitMs: number;
-}
+import { Inspection } from './restorable/index.ts';
+import { chooseRetention, type KeepRule } from './retention.ts';
 
 /** The options of `prune`. */
 export interface PruneOptions {
@@ -52,48 +32,58 @@ export interface PruneResult {
   readonly removedBackups: string[];
   readonly removedFiles: number;
   readonly removedBytes: number;
+  /** A sentence about each backup that is kept because a newer one is damaged. */
+  readonly warnings: string[];
 }
 
-/**
- * Chooses the backups to keep, and the time from which on they keep their archive. Ages count from the newest moment
- * in the target, so nothing expires while no backups are taken.
- */
-export function chooseKept(
-  catalog: Catalog,
-  keep: readonly KeepRule[],
-  now: number,
-): { kept: Manifest[]; archiveFrom: number } {
-  const { backups, segments } = catalog;
-  const newest = Math.min(now, Math.max(backups.at(-1)?.time ?? 0, segments.at(-1)?.until ?? 0));
-  const windowStart = newest - Math.min(...keep.map(({ count, unitMs }) => count * unitMs));
-  // The last backup before the window need not be the one whose archive reaches furthest into it.
-  const older = backups.filter(({ time }) => time <= windowStart);
-  const archiveFrom = (latestBase({ ...catalog, backups: older }) ?? backups[0])?.time ?? 0;
-  const kept = backups.filter(
-    ({ time }, at) =>
-      time >= archiveFrom ||
-      keep.some(({ count, unitMs }) => {
-        const periodOf = (moment: number): number => Math.floor((moment - FIRST_MONDAY_MS) / unitMs);
-        const isLastOfPeriod = periodOf(backups[at + 1]!.time) > periodOf(time);
-        return isLastOfPeriod && periodOf(time) >= periodOf(newest - count * unitMs);
-      }),
+/** Throws DAMAGED if it is unknown which files are needed, or if any backup may be needed for a salvage. */
+function checkCanPrune(inspection: Inspection): void {
+  const { backups, damagedManifests, damagedProgress } = inspection.catalog;
+  const refuse = (text: string, advice: string): never => {
+    throw new RingkeepError('DAMAGED', `${text}. Nothing was removed. ${advice}`);
+  };
+  const [damage] = [...damagedManifests, ...damagedProgress];
+  if (damage !== undefined)
+    refuse(
+      `the backup file ${damage.file} ${damage.problem}`,
+      'Put the file back, or give its backup up: delete the file and take a new backup',
+    );
+  if (backups.length > 0 && !backups.some((backup) => inspection.isIntact(backup)))
+    refuse('no backup is intact', 'Take a new one with `ringkeep backup create --full`');
+}
+
+/** Removes segments, and notes first that their absence is no damage. A full target can take that note only afterwards. */
+async function removeSegments(
+  repository: Repository,
+  names: string[],
+  archiveFrom: number | null,
+): Promise<void> {
+  const note = async (): Promise<void> => {
+    if (archiveFrom !== null) await repository.writeJson(PRUNED_FILE, { archiveFrom });
+  };
+  const isNoted = await note().then(
+    () => true,
+    (error: unknown) =>
+      error instanceof RingkeepError && error.code === 'DISK_FULL' ? false : Promise.reject(error),
   );
-  return { kept, archiveFrom: Math.max(archiveFrom, catalog.archiveFrom) };
+  await repository.target.delete(names);
+  if (!isNoted) await note();
 }
 
 /**
- * Prunes a target. It is safe while backups are taken, but not while a removed backup is being restored.
- * @throws RingkeepError DAMAGED if a manifest cannot be read, because the files that it needs are then unknown
+ * Prunes a target, even a full one. It is safe while backups are taken, but not while a removed backup is being restored.
+ * @throws RingkeepError DAMAGED if a manifest cannot be read, or if no backup is intact
  */
 export async function prune(repository: Repository, { keep, isDryRun }: PruneOptions): Promise<PruneResult> {
   const catalog = await readCatalog(repository);
-  const [damage] = [...catalog.damagedManifests, ...catalog.damagedProgress];
-  if (damage !== undefined) {
-    const advice =
-      'Nothing was removed. Put the file back, or give its backup up: delete the file and take a new backup';
-    throw new RingkeepError('DAMAGED', `the backup file ${damage.file} ${damage.problem}. ${advice}`);
-  }
-  const { kept, archiveFrom } = chooseKept(catalog, keep, Date.now());
+  const inspection = new Inspection(repository, catalog);
+  const {
+    backups: kept,
+    standIns,
+    archiveFrom,
+    archive,
+  } = await chooseRetention(inspection, keep, Date.now());
+  checkCanPrune(inspection);
   const removed = catalog.backups.filter((backup) => !kept.includes(backup));
   const attempts = [...catalog.unfinished, ...catalog.superseded];
   const live = attempts.filter(({ updatedAt }) => updatedAt > Date.now() - 2 * BACKUP_RESUME_MS);
@@ -102,24 +92,30 @@ export async function prune(repository: Repository, { keep, isDryRun }: PruneOpt
   const data = [...catalog.dataFiles]
     .filter(([name]) => !needed.has(name) && !live.some(({ id }) => id === backupIdOf(name)))
     .map(([name, bytes]) => ({ name, bytes }));
-  const anchors = kept
-    .filter(({ time }) => time >= archiveFrom)
-    .flatMap(({ anchor }) => parseSegmentName(anchor ?? '')?.until ?? []);
-  const keepFrom = Math.min(archiveFrom, ...anchors) - OVERLAP_MS;
   // The service continues after the newest segment.
-  const segments = catalog.segments.slice(0, -1).filter(({ until }) => until < keepFrom);
-  const clockChanges = catalog.clockChanges.filter(({ until }) => until < keepFrom);
-  const files = [...segments, ...clockChanges, ...data];
+  const segments = catalog.segments
+    .slice(0, -1)
+    .filter(({ until }) => !archive.some((period) => period.from <= until && until <= period.until));
+  const clockChanges = catalog.clockChanges.filter(({ until }) => archive.every(({ from }) => until < from));
+  const files = [...data, ...segments, ...clockChanges];
+  const namesOf = (list: readonly { name: string }[]): string[] => list.map(({ name }) => name);
   if (!isDryRun) {
-    if (segments.length > 0) await repository.writeJson(PRUNED_FILE, { archiveFrom });
+    const isCut = segments.length > 0 || kept.some(({ time }) => time < archiveFrom);
+    const isNoteDue = isCut && archiveFrom > catalog.archiveFrom;
     await repository.target.delete(removed.map(({ id }) => manifestName(id)));
-    await repository.target.delete(files.map(({ name }) => name));
+    await repository.target.delete(namesOf(data));
     await repository.target.delete(abandoned.map(({ id }) => unfinishedName(id)));
+    await removeSegments(repository, namesOf(segments), isNoteDue ? archiveFrom : null);
+    await repository.target.delete(namesOf(clockChanges));
   }
   return {
     keptBackups: kept.map(({ id }) => id),
     removedBackups: removed.map(({ id }) => id),
     removedFiles: files.length + removed.length + abandoned.length,
     removedBytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
+    warnings: standIns.map(({ backup, damaged }) => {
+      const { file, problem } = inspection.damageOf(damaged)[0]!;
+      return `The backup ${backup.id} is kept in place of ${damaged.id}, whose file ${file} ${problem}.`;
+    }),
   };
 }

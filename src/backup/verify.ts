@@ -1,28 +1,28 @@
 /** Reads every file that a target's backups and archive need, and works out which moments can be restored. */
-import { mapBounded } from '../client/features/index.ts';
-import { BACKUP_PARTITIONS_AT_A_TIME } from '../common/limits.ts';
-import { unpackBackupEntries, unpackBackupRows } from '../wire/protocol/index.ts';
 import {
-  type Catalog,
-  chainOf,
   DamagedFileError,
   DESCRIPTOR_FILE,
-  decodeSegment,
   filesOf,
   isMissing,
-  joinPeriods,
   type Manifest,
-  missingFile,
   orDamage,
   type Period,
   PRUNED_FILE,
-  parseSegmentName,
-  periodOf,
   type Repository,
   readCatalog,
-  segmentsAfter,
-  withoutUncertain,
 } from './files/index.ts';
+import { Throttle } from './pacing/index.ts';
+import { Inspection, type Span } from './restorable/index.ts';
+
+/** The options of `verify`. */
+export interface VerifyOptions {
+  /** Receives the bytes that have been read, and those of all files. */
+  onProgress?(bytes: number, total: number): void;
+  /** Aborting it rejects with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
+  /** Limits the bytes that are read from the target. */
+  readonly bytesPerSecond?: number | undefined;
+}
 
 /** The result of `verify`. */
 export interface Verification {
@@ -34,72 +34,58 @@ export interface Verification {
   readonly backups: { readonly backup: Manifest; readonly isRestorable: boolean }[];
   /** The periods in which every moment can be restored. */
   readonly periods: Period[];
+  /** The backup and the time of the latest state that can be restored. Undefined if no backup is intact. */
+  readonly latest: Pick<Span, 'backup' | 'until'> | undefined;
+  /** The latest time of which the target has a trace. */
+  readonly newestTime: number;
 }
 
-/** Decodes a file completely. Returns the name of its predecessor if it is a segment. */
-function decodeFile(name: string, content: Buffer): string | null {
-  if (/\.(rows|keys)$/.test(name)) return unpackBackupRows(content) && null;
-  const { parts, previous } = decodeSegment(content);
-  for (const { entries } of parts) Array.from(unpackBackupEntries(entries));
-  return previous;
+/** Returns an inspection without the files that a `prune` has removed since `inspection` began. */
+async function withoutPruned(inspection: Inspection): Promise<Inspection> {
+  const { repository, catalog } = inspection;
+  const { backups, archiveFrom, segments } = await readCatalog(repository);
+  const listed = new Set(segments.map(({ name }) => name));
+  const remaining = {
+    ...catalog,
+    archiveFrom,
+    backups: catalog.backups.filter(({ id }) => backups.some((backup) => backup.id === id)),
+    segments: catalog.segments.filter(({ name, until }) => listed.has(name) || until >= archiveFrom),
+  };
+  return new Inspection(repository, remaining, inspection);
 }
 
-/** Returns whether a segment belongs to the archive that follows a backup, from its anchor on. */
-function continues(name: string, backup: Manifest, { archiveFrom }: Catalog): boolean {
-  const chain = parseSegmentName(name)?.chain;
-  return chain === chainOf(backup) && backup.time >= archiveFrom && name >= backup.anchor!;
-}
-
-/** Verifies a target. `onProgress` receives the bytes that have been read, and those of all files. */
-export async function verify(
-  repository: Repository,
-  onProgress?: (bytes: number, total: number) => void,
-): Promise<Verification> {
+/** Verifies a target. Backups may be taken and pruned meanwhile. */
+export async function verify(repository: Repository, options: VerifyOptions = {}): Promise<Verification> {
   const catalog = await readCatalog(repository);
-  const problems = new Map(
-    [...catalog.damagedManifests, ...catalog.damagedProgress].map((error) => [error.file, error]),
-  );
+  let inspection = new Inspection(repository, catalog);
+  const problems: DamagedFileError[] = [];
   for (const name of [DESCRIPTOR_FILE, PRUNED_FILE]) {
     const result = await orDamage(repository.readJson(name));
     if (result instanceof DamagedFileError && !(name === PRUNED_FILE && isMissing(result)))
-      problems.set(name, result);
+      problems.push(result);
   }
-  const files = new Map(
-    [...catalog.backups.flatMap(filesOf), ...catalog.segments].map(({ name, bytes }) => [name, bytes]),
-  );
-  const total = [...files.values()].reduce((sum, size) => sum + size, 0);
-  const expected = catalog.backups.flatMap(({ anchor }) => anchor ?? []);
+  const named = [...catalog.backups.flatMap(filesOf), ...catalog.segments];
+  const files = [...new Map(named.map((file) => [file.name, file])).values()];
+  const total = files.reduce((sum, file) => sum + file.bytes, 0);
+  const throttle = new Throttle(options.bytesPerSecond);
   let bytes = 0;
-  const check = async ([name, size]: [string, number]): Promise<void> => {
-    const previous = await orDamage(repository.read(name, (content) => decodeFile(name, content)));
-    if (previous instanceof DamagedFileError) problems.set(name, previous);
-    else if (previous !== null) expected.push(previous);
-    bytes += size;
-    onProgress?.(bytes, total);
-  };
-  await mapBounded([...files], check, BACKUP_PARTITIONS_AT_A_TIME);
-  for (const name of expected.filter((each) => !files.has(each)))
-    if (catalog.backups.some((backup) => continues(name, backup, catalog)))
-      problems.set(name, missingFile(name));
-  const damaged = [...problems.keys()].sort();
-  const backups = catalog.backups.map((backup) => ({
-    backup,
-    isRestorable: filesOf(backup).every(({ name }) => name.endsWith('.keys') || !problems.has(name)),
-  }));
-  const periods = backups
-    .filter(({ isRestorable }) => isRestorable)
-    .map(({ backup }) => {
-      const end = damaged.find((name) => name !== backup.anchor && continues(name, backup, catalog));
-      return periodOf(
-        backup,
-        segmentsAfter(catalog, backup).filter(({ name }) => end === undefined || name < end),
-      );
-    });
+  await inspection.check(files, (file) => {
+    bytes += file.bytes;
+    options.onProgress?.(bytes, total);
+    return throttle.spend(file.bytes, options.signal);
+  });
+  if (inspection.problems.some(isMissing)) inspection = await withoutPruned(inspection);
+  const { periods, latest, newestTime } = inspection;
   return {
-    files: files.size,
+    files: files.length,
     bytes,
-    problems: damaged.map((name) => problems.get(name)!),
-    backups,
-    periods: withoutUncertain(joinPeriods(periods), catalog.clockChanges),
+    problems: [...inspection.problems, ...problems].sort((a, b) => (a.file < b.file ? -1 : 1)),
+    backups: inspection.catalog.backups.map((backup) => ({
+      backup,
+      isRestorable: inspection.isIntact(backup),
+    })),
+    periods,
+    latest,
+    newestTime,
   };
 }

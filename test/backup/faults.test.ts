@@ -10,10 +10,10 @@ import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFailed, onTestFinished } from 'vitest';
 import {
   ClusterReader,
+  Inspection,
   type Moment,
   openForWriting,
   openTarget,
-  periodsOf,
   prune,
   type Repository,
   readCatalog,
@@ -26,7 +26,7 @@ import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { type Minio, startMinio } from '../support/minio.ts';
 import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
-import { type Keys, readRestoredKeys } from '../support/restored-keys.ts';
+import { inspect, type Keys, readRestoredKeys } from '../support/restored-keys.ts';
 import { History } from './history.ts';
 import { KEYSPACES, Workload } from './workload.ts';
 
@@ -170,7 +170,7 @@ class Checker {
       await this.check({ backup: id });
       this.backups.add(id);
     }
-    const periods = periodsOf(catalog);
+    const periods = new Inspection(this.#repository, catalog).periods;
     expect(periods).toHaveLength(1);
     const { from, until } = periods[0]!;
     for (let count = 0; count < MOMENTS_PER_CHECK; count++) {
@@ -237,7 +237,7 @@ class Faults {
   /** Resolves when a moment can be restored. */
   async waitForArchive(time: number): Promise<void> {
     const probe = async (): Promise<true | null> =>
-      (periodsOf(await readCatalog(this.#scene.repository)).at(-1)?.until ?? 0) > time || delay(500, null);
+      ((await inspect(this.#scene.repository)).periods.at(-1)?.until ?? 0) > time || delay(500, null);
     await eventually('the archive to catch up', probe, WAIT_MS);
   }
 
@@ -380,7 +380,7 @@ it('restores only states that the history had, and loses no acknowledged write',
   await faults.waitForArchive(stoppedAt + 2 * SKEW_MS);
   await checker.checkAll();
 
-  const time = checker.chooseMoment(periodsOf(await readCatalog(repository))[0]!.from, stoppedAt)!;
+  const time = checker.chooseMoment((await inspect(repository)).periods[0]!.from, stoppedAt)!;
   const keys = await restoreIntoNewCluster(time, processes.env);
   expect(history.judge(keys, { time, isExact: false, expiredUntil: Date.now() })).toEqual([]);
   // The same keys must not pass for a later moment.

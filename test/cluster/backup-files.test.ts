@@ -135,14 +135,46 @@ describe.each(Object.keys(HARMS))('a file that %s', (harm) => {
     return { from, file, verdict };
   }
 
-  it.each([
-    ['rows', /\.rows$/, -1],
-    ['the log of a backup', /\.log$/, -1],
-    ['a manifest', /^backups\/./, -1],
-    ['a segment of the archive', /^archive\/./, -2],
-  ])('stops a restore if it holds %s, and a salvage lists it', async (_, pattern, at) => {
-    const { from, file, verdict } = await damage(pattern, at);
-    await expect(restore(from)).rejects.toThrow(new RegExp(`^DAMAGED.*${file}.*nothing was restored`));
+  const PARTS_OF_BACKUP = [
+    ['rows', /\.rows$/],
+    ['the log of a backup', /\.log$/],
+    ['a manifest', /^backups\/./],
+  ] as const;
+
+  it.each(PARTS_OF_BACKUP)(
+    'is avoided with an older backup and the archive if it holds %s',
+    async (_, pattern) => {
+      const { from, file, verdict } = await damage(pattern);
+      const used = { status: 0, backup: verdict.backups[0].id, lost: [], avoided: [{ file }] };
+      for (const flags of [[], ['--salvage'], ['--until', verdict.periods[0].until]]) {
+        const { warnings, ...result } = await restore(from, '--clean', ...flags);
+        expect(result).toMatchObject(used);
+        expect(warnings).toEqual([expect.stringContaining('salted counters may lack the adds')]);
+        await db.delete('salted');
+        const entries = moments.latest.entries.filter(({ key }) => key !== 'salted');
+        await expectRestored(db, entries);
+      }
+    },
+  );
+
+  it.each(PARTS_OF_BACKUP)('stops a restore without an archive if it holds %s', async (_, pattern) => {
+    const { from, file, verdict } = await damage(pattern);
+    rmSync(join(from, 'archive'), { recursive: true });
+    const nearest = `--backup ${verdict.backups[0].id} .*, which is \\d+ seconds older`;
+    await expect(restore(from)).rejects.toThrow(
+      new RegExp(`^DAMAGED.*${file}.*nothing was restored.*${nearest}`),
+    );
+    expect(await contentOf(db)).toEqual({});
+    expect(await restore(from, '--salvage')).toMatchObject({ status: 3, lost: [{ file }] });
+    expect(await db.get('user:1')).toMatchObject({ name: 'Ada' });
+  });
+
+  it('stops a restore if it holds a segment of the archive, and a salvage lists it', async () => {
+    const { from, file, verdict } = await damage(/^archive\/./, -2);
+    const nearest = `--until ${verdict.periods.at(-1).until}, which is \\d+ seconds older`;
+    await expect(restore(from)).rejects.toThrow(
+      new RegExp(`^DAMAGED.*${file}.*nothing was restored.*${nearest}`),
+    );
     expect(await contentOf(db)).toEqual({});
     expect(await restore(from, '--salvage')).toMatchObject({ status: 3, lost: [{ file }] });
     expect(await db.get('user:1')).toMatchObject({ name: 'Ada' });

@@ -7,7 +7,6 @@ import {
   createBackup,
   type Moment,
   openForWriting,
-  periodsOf,
   readCatalog,
   runBackupService,
   verify,
@@ -18,7 +17,7 @@ import { createLog } from '../../src/common/log.ts';
 import { packBackupEntry, unpackBackupEntries } from '../../src/wire/protocol/index.ts';
 import { MemoryTarget } from '../support/doubles/memory-target.ts';
 import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
-import { readRestoredKeys } from '../support/restored-keys.ts';
+import { inspect, readRestoredKeys } from '../support/restored-keys.ts';
 import { ShiftedClocks } from '../support/shifted-clocks.ts';
 
 const HOUR_MS = 3_600_000;
@@ -229,7 +228,7 @@ describe('a single node whose clock was ahead', () => {
       await expect(restored({ until: during })).rejects.toThrow("the cluster's clock was changed");
       expect(await restored({ until: after })).toEqual([3]);
       expect(await restored({})).toEqual([4]);
-      const periods = periodsOf(await readCatalog(repository));
+      const periods = (await inspect(repository)).periods;
       const isListed = (time: number): boolean =>
         periods.some(({ from, until }) => from <= time && time <= until);
       expect([before, during, after].map(isListed)).toEqual([true, false, true]);

@@ -1,21 +1,23 @@
 /**
- * Lists what a target holds, and works out which moments that can restore. It reads the manifests, but no rows and
- * no segments.
+ * Lists what a target holds. It reads the manifests, but no rows and no segments.
  * INVARIANT: the folders are listed in the reverse order of a backup's writes. So every listed data file belongs to
  * a listed backup, complete or not, even while other processes write.
  */
 import { mapBounded } from '../../client/features/index.ts';
 import type { Target } from '../targets/index.ts';
-import { type ClockChange, listClockChanges, withoutUncertain } from './clock-changes.ts';
+import { type ClockChange, listClockChanges } from './clock-changes.ts';
 import { DamagedFileError } from './envelope.ts';
-import { backupIdOf, type Manifest, manifestName, type Unfinished } from './manifest.ts';
+import { backupIdOf, filesOf, type Manifest, manifestName, type Unfinished } from './manifest.ts';
 import { type FileRef, isMissing, missingFile, orDamage, type Repository } from './repository.ts';
 import { type Period, parseSegmentName, type SegmentName } from './segment.ts';
 
 /** The file in which `prune` notes `archiveFrom`. */
 export const PRUNED_FILE = 'pruned';
 
-const READS_AT_A_TIME = 8;
+const READS_AT_A_TIME = 32;
+
+/** A listed segment of the archive. */
+export type StoredSegment = SegmentName & FileRef;
 
 /** The backups of a target. */
 export interface Backups {
@@ -29,6 +31,8 @@ export interface Backups {
   readonly backups: readonly Manifest[];
   /** The manifests that are damaged, and those that are missing although the data of their backup is the newest. */
   readonly damagedManifests: readonly DamagedFileError[];
+  /** The files of complete backups that are missing or have the wrong size. */
+  readonly damagedData: readonly DamagedFileError[];
   /** The records of progress that are damaged. */
   readonly damagedProgress: readonly DamagedFileError[];
 }
@@ -36,8 +40,8 @@ export interface Backups {
 /** The backups and the archive of a target. */
 export interface Catalog extends Backups {
   /** Sorted by name. */
-  readonly segments: readonly (SegmentName & FileRef)[];
-  /** The archive that followed the backups before this time has been pruned. */
+  readonly segments: readonly StoredSegment[];
+  /** Segments that are missing after the backups before this time have been pruned, and are no damage. */
   readonly archiveFrom: number;
   /** The periods that cannot be restored because the cluster's clock has changed. */
   readonly clockChanges: readonly ClockChange[];
@@ -59,6 +63,16 @@ async function readFolder<T>(repository: Repository, folder: string): Promise<[T
   ];
 }
 
+/** Returns an error for each of the files that a listing lacks, or shows with another size. */
+export function findUnlisted(files: readonly FileRef[], listed: readonly FileRef[]): DamagedFileError[] {
+  const sizes = new Map(listed.map(({ name, bytes }) => [name, bytes]));
+  return files
+    .filter(({ name, bytes }) => sizes.get(name) !== bytes)
+    .map(({ name }) =>
+      sizes.has(name) ? new DamagedFileError(name, 'has the wrong size') : missingFile(name),
+    );
+}
+
 /** Lists the backups of a target. */
 export async function readBackups(repository: Repository): Promise<Backups> {
   const listed = (await repository.target.list('data/')).filter(({ name }) => backupIdOf(name) !== null);
@@ -76,7 +90,11 @@ export async function readBackups(repository: Repository): Promise<Backups> {
     backups.some((backup) => backup.id === id || backup.time >= updatedAt);
   const unfinished = attempts.filter((attempt) => !isSuperseded(attempt));
   const superseded = attempts.filter(isSuperseded);
-  return { dataFiles, unfinished, superseded, backups, damagedManifests, damagedProgress };
+  const needed = backups.flatMap(filesOf);
+  let damagedData = findUnlisted(needed, listed);
+  // A backup may have been completed since the data files were listed.
+  if (damagedData.length > 0) damagedData = findUnlisted(needed, await repository.target.list('data/'));
+  return { dataFiles, unfinished, superseded, backups, damagedManifests, damagedData, damagedProgress };
 }
 
 /** Lists the segments of a target's archive, sorted by name. */
@@ -102,17 +120,6 @@ export function chainOf({ anchor }: Manifest): string | null {
   return parseSegmentName(anchor ?? '')?.chain ?? null;
 }
 
-/** Returns the segments that continue a backup, sorted by name. */
-export function segmentsAfter({ segments, archiveFrom }: Catalog, backup: Manifest): SegmentName[] {
-  const chain = backup.time < archiveFrom ? null : chainOf(backup);
-  return segments.filter((segment) => segment.chain === chain && segment.name > backup.anchor!);
-}
-
-/** Returns the moments that a backup and the segments after it can restore. */
-export function periodOf(backup: Manifest, segments: readonly SegmentName[]): Period {
-  return { from: backup.time, until: Math.max(backup.time, segments.at(-1)?.until ?? 0) };
-}
-
 /** Joins the periods that overlap, and leaves out single moments. `periods` must be sorted by their start. */
 export function joinPeriods(periods: readonly Period[]): Period[] {
   const joined: Period[] = [];
@@ -124,21 +131,8 @@ export function joinPeriods(periods: readonly Period[]): Period[] {
   return joined;
 }
 
-/** Returns the periods in which any moment can be restored, provided that their files are intact. */
-export function periodsOf(catalog: Catalog): Period[] {
-  const periods = catalog.backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup)));
-  return withoutUncertain(joinPeriods(periods), catalog.clockChanges);
-}
-
 /** Returns the backups, the oldest first, without those whose time is later than that of a newer one. */
 export function rightlyDated(backups: readonly Manifest[]): Manifest[] {
   const misdated = new Set(backups.flatMap(({ follows = [] }) => follows));
   return backups.filter(({ id }) => !misdated.has(id));
-}
-
-/** Returns the backup from which the latest state can be restored. Undefined if there is none. */
-export function latestBase(catalog: Catalog): Manifest | undefined {
-  const backups = rightlyDated(catalog.backups);
-  const ends = backups.map((backup) => periodOf(backup, segmentsAfter(catalog, backup)).until);
-  return backups[ends.lastIndexOf(Math.max(...ends))];
 }

@@ -3,6 +3,7 @@ export * from './catalog.ts';
 export * from './clock-changes.ts';
 export * from './envelope.ts';
 export * from './manifest.ts';
+export * from './read-ahead.ts';
 export * from './repository.ts';
 export * from './rows.ts';
 export * from './segment.ts';

@@ -85,6 +85,11 @@ export function backupIdOf(name: string): string | null {
   return /^(?:backups|unfinished|data)\/(\d{8}T\d{6}Z-[0-9a-f]{8})(?:$|\/)/.exec(name)?.[1] ?? null;
 }
 
+/** Returns the second in which the backup of a file began, in Unix ms by the clock of the command that took it. */
+export function startOfBackup(name: string): number {
+  return Date.parse(backupIdOf(name)!.replace(/^(....)(..)(..)T(..)(..)(..)Z.*/, '$1-$2-$3T$4:$5:$6Z')) || 0;
+}
+
 /** Returns the name of a backup's manifest. */
 export function manifestName(id: string): string {
   return `backups/${id}`;

@@ -64,7 +64,11 @@ export class Repository {
 
   /** Reads a file, and returns what `decode` makes of its content. Throws `DamagedFileError`. */
   async read<T>(name: string, decode: (content: Buffer) => T): Promise<T> {
-    const file = await this.target.get(name);
+    return this.open(name, await this.target.get(name), decode);
+  }
+
+  /** Does what `read` does, with the bytes that the target has returned for the file. */
+  async open<T>(name: string, file: Buffer | null, decode: (content: Buffer) => T): Promise<T> {
     if (file === null) throw missingFile(name);
     const content = await this.#envelope.unwrap(name, file);
     try {

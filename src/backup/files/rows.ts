@@ -54,15 +54,14 @@ interface Cursor {
   at: number;
 }
 
-/** Reads until the cursor has a row. Resolves with false at the end of its source. */
-async function refill(cursor: Cursor): Promise<boolean> {
+/** Reads until the cursor has a row, or its source ends. */
+async function refill(cursor: Cursor): Promise<void> {
   while (cursor.at === cursor.rows.length) {
     const next = await cursor.source.next();
-    if (next.done) return false;
+    if (next.done) return;
     cursor.rows = next.value;
     cursor.at = 0;
   }
-  return true;
 }
 
 /**
@@ -72,10 +71,8 @@ async function refill(cursor: Cursor): Promise<boolean> {
 export async function* mergeRows(sources: readonly RowSource[]): AsyncGenerator<BackupRow[]> {
   let cursors: Cursor[] = sources.map((source) => ({ source, rows: [], at: 0 }));
   for (;;) {
-    const remaining: Cursor[] = [];
-    for (const cursor of cursors)
-      if (cursor.at < cursor.rows.length || (await refill(cursor))) remaining.push(cursor);
-    cursors = remaining;
+    await Promise.all(cursors.filter(({ at, rows }) => at === rows.length).map(refill));
+    cursors = cursors.filter(({ at, rows }) => at < rows.length);
     if (cursors.length === 0) return;
     const bound = cursors.map(({ rows }) => rows.at(-1)!).sort(byName)[0]!.name;
     const changes: BackupRow[] = [];

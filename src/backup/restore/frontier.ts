@@ -9,6 +9,7 @@
  * INVARIANT: the included entries hold every transaction whole, with all that it read or overwrote, whatever the clocks.
  */
 import type { BackupEntry, EntryLink } from '../../wire/protocol/index.ts';
+import { voteName } from '../restorable/index.ts';
 
 type Step = Pick<BackupEntry, 'kind' | 'index' | 'timestamp' | 'links'>;
 
@@ -23,10 +24,6 @@ interface PartitionFrontier {
   waiting: Step[];
   /** The `commit` of each `finish` entry after `included`, by the index of the `finish`. */
   readonly commits: Map<number, EntryLink>;
-}
-
-function voteName({ partition, index }: EntryLink): string {
-  return `${partition}:${index}`;
 }
 
 /** Receives the entries after a cut, and tells which of them a restore applies. */
@@ -61,11 +58,6 @@ export class Frontier {
     if (links.length > 0) state.waiting.push({ kind, index, timestamp, links });
     state.end = index;
     return true;
-  }
-
-  /** Returns whether a later entry, or the end of the moment, has been seen in a partition. */
-  isClosed(partition: number): boolean {
-    return this.#partitions[partition]!.isClosed;
   }
 
   /** Notes that all entries of a partition up to `index` have been added. */

@@ -1,17 +1,19 @@
-/** Chooses the backup and the segments from which a requested moment is restored, or says why there are none. */
+/**
+ * Chooses the backup and the segments from which a requested moment is restored, or says why there are none.
+ * INVARIANT: if the inspection knows an intact way to the moment, the point is such a way.
+ */
 import { RingkeepError } from '../../common/errors.ts';
 import { escapeText } from '../../common/text.ts';
 import {
   backupIdOf,
-  type Catalog,
+  chainOf,
   type DamagedFileError,
-  latestBase,
   type Manifest,
-  periodOf,
-  periodsOf,
-  type SegmentName,
-  segmentsAfter,
+  rightlyDated,
+  type StoredSegment,
+  startOfBackup,
 } from '../files/index.ts';
+import { type Inspection, type RestorableMoment, reachingFurthest, type Span } from '../restorable/index.ts';
 
 /** The moment to restore: a backup by its id, a time in Unix ms, or without either the latest state. */
 export interface Moment {
@@ -23,36 +25,35 @@ export interface Moment {
 export interface RestorePoint {
   readonly backup: Manifest;
   /** The archive after the backup. It may go on after `until`. */
-  readonly segments: readonly SegmentName[];
+  readonly segments: readonly StoredSegment[];
   /** The entries up to this time are applied. Infinity for the latest state. */
   readonly until: number;
   /** The result has every write that was acknowledged before this time. */
   readonly time: number;
-  /** The unreadable manifests of newer backups, which might have given a later state. */
+  /** The unreadable manifests of backups that began after `time`, and so had a later state. */
   readonly damage: readonly DamagedFileError[];
+  /** One damaged file of each newer backup for which `backup` and the archive stand in. */
+  readonly avoided: readonly DamagedFileError[];
 }
 
 function iso(time: number): string {
   return new Date(time).toISOString();
 }
 
-function notRestorable(catalog: Catalog, until: number, cause: string | false = false): RingkeepError {
-  const periods = periodsOf(catalog);
-  const backup = catalog.backups.findLast(({ time }) => time <= until);
-  const before = periods.findLast((period) => period.until < until && period.until > (backup?.time ?? 0));
-  const after = catalog.backups.find(({ time }) => time > until);
-  const later = cause ? periods.find(({ from }) => from > until) : undefined;
+/** Returns the option of `restore` that selects a moment. */
+export function optionFor({ time, backup }: RestorableMoment): string {
+  return backup === null ? `--until ${iso(time)}` : `--backup ${backup} (${iso(time)})`;
+}
+
+/** Returns the error for a moment that the target does not have. It names the nearest ones that it has. */
+export function notRestorable(inspection: Inspection, until: number, cause?: string): RingkeepError {
+  const [before, after] = [inspection.nearestBefore(until), inspection.nearestAfter(until)];
   const options = [
     cause,
-    before
-      ? `the nearest earlier moment is --until ${iso(before.until)}`
-      : backup && `the nearest earlier moment is --backup ${backup.id} (${iso(backup.time)})`,
-    later && later.from < (after?.time ?? Number.POSITIVE_INFINITY)
-      ? `the nearest later one is --until ${iso(later.from)}`
-      : after
-        ? `the nearest later one is --backup ${after.id} (${iso(after.time)})`
-        : 'omit --until to restore the latest state',
-    periods.length === 0 && !cause && 'moments between backups need the archive of `ringkeep backup run`',
+    before && `the nearest earlier moment is ${optionFor(before)}`,
+    after ? `the nearest later one is ${optionFor(after)}` : 'omit --until to restore the latest state',
+    inspection.catalog.segments.length === 0 &&
+      'moments between backups need the archive of `ringkeep backup run`',
   ];
   return new RingkeepError(
     'INVALID_ARGUMENT',
@@ -61,48 +62,87 @@ function notRestorable(catalog: Catalog, until: number, cause: string | false = 
 }
 
 /**
- * Chooses what to read for a moment.
+ * Returns the way that loses least if none is intact: the intended segments, after the newest intact backup from which
+ * the archive leads to the intended one. It is tried even without a salvage, because the selected keys may not need the
+ * damaged files.
+ */
+function leastDamaged(inspection: Inspection, intended: Span): Span {
+  const { time } = intended.backup;
+  const base = inspection.spans.findLast(
+    ({ backup, until }) =>
+      chainOf(backup) === chainOf(intended.backup) && backup.time <= time && until >= time,
+  );
+  if (base === undefined || base.backup === intended.backup) return intended;
+  const before = base.segments.filter(({ name }) => name <= intended.backup.anchor!);
+  return { ...intended, backup: base.backup, segments: [...before, ...intended.segments] };
+}
+
+function avoidedBy(inspection: Inspection, base: Manifest, time: number): DamagedFileError[] {
+  const { backups, damagedManifests } = inspection.catalog;
+  const isBetween = (moment: number): boolean => moment > base.time && moment <= time;
+  return [
+    ...backups
+      .filter((backup) => isBetween(backup.time))
+      .flatMap((backup) => inspection.damageOf(backup)[0] ?? []),
+    ...damagedManifests.filter(({ file }) => backupIdOf(file)! > base.id && startOfBackup(file) <= time),
+  ];
+}
+
+function chooseBackup({ catalog }: Inspection, id: string): RestorePoint {
+  const backup = catalog.backups.find((each) => each.id === id);
+  if (backup !== undefined)
+    return { backup, segments: [], until: backup.time, time: backup.time, damage: [], avoided: [] };
+  const text = `there is no backup ${escapeText(id)}; see \`ringkeep backup list\``;
+  const damage = catalog.damagedManifests.find(({ file }) => backupIdOf(file) === id);
+  throw damage ?? new RingkeepError('INVALID_ARGUMENT', text);
+}
+
+function chooseLatest(inspection: Inspection): RestorePoint {
+  const { backups, damagedManifests } = inspection.catalog;
+  const intended = reachingFurthest(
+    rightlyDated(backups).map((backup) => inspection.intendedSpanOf(backup)),
+  )!;
+  const intact = inspection.latest;
+  const last = intended.segments.at(-1);
+  const isEnough =
+    intact !== undefined &&
+    intact.until >= intended.backup.time &&
+    (intended.until === intended.backup.time || intact.segments.at(-1) === last);
+  const { backup, segments } = isEnough ? intact : leastDamaged(inspection, intended);
+  const time = Math.max(backup.time, segments.at(-1)?.until ?? 0);
+  // An id has whole seconds, and those of one second have no order.
+  const damage = damagedManifests
+    .filter(({ file }) => backupIdOf(file)!.slice(0, 16) >= backup.id.slice(0, 16))
+    .filter(({ file }) => time === backup.time || startOfBackup(file) + 1_000 > time);
+  const avoided = avoidedBy(inspection, backup, time).filter((error) => !damage.includes(error));
+  return { backup, segments, until: Number.POSITIVE_INFINITY, time, damage, avoided };
+}
+
+function chooseUntil(inspection: Inspection, until: number): RestorePoint {
+  const { backups, clockChanges } = inspection.catalog;
+  const change = clockChanges.find((period) => period.from < until && until <= period.until);
+  if (change !== undefined) {
+    const cause = `the cluster's clock was changed, so the archive cannot tell what came before this moment (${change.name})`;
+    throw notRestorable(inspection, until, cause);
+  }
+  const covers = (span: Span): boolean => span.backup.time <= until && until <= span.until;
+  const intended = backups.map((backup) => inspection.intendedSpanOf(backup)).findLast(covers);
+  if (intended === undefined) throw notRestorable(inspection, until);
+  const { backup, segments } = inspection.spans.findLast(covers) ?? leastDamaged(inspection, intended);
+  const avoided = avoidedBy(inspection, backup, until);
+  return { backup, segments: until > backup.time ? segments : [], until, time: until, damage: [], avoided };
+}
+
+/**
+ * Chooses what to read for a moment, by what the inspection knows so far.
  * @throws RingkeepError INVALID_ARGUMENT if the target does not have that moment, or DAMAGED
  */
-export function choosePoint(catalog: Catalog, { backup: id, until }: Moment): RestorePoint {
-  const { backups, damagedManifests } = catalog;
-  if (id !== undefined) {
-    const backup = backups.find((each) => each.id === id);
-    if (backup !== undefined)
-      return { backup, segments: [], until: backup.time, time: backup.time, damage: [] };
-    const unknown = new RingkeepError(
-      'INVALID_ARGUMENT',
-      `there is no backup ${escapeText(id)}; see \`ringkeep backup list\``,
-    );
-    throw damagedManifests.find(({ file }) => backupIdOf(file) === id) ?? unknown;
-  }
-  const latest = latestBase(catalog);
-  if (latest === undefined)
+export function choosePoint(inspection: Inspection, { backup, until }: Moment): RestorePoint {
+  if (backup !== undefined) return chooseBackup(inspection, backup);
+  const { backups, damagedManifests } = inspection.catalog;
+  if (backups.length === 0)
     throw (
       damagedManifests[0] ?? new RingkeepError('INVALID_ARGUMENT', 'the location has no complete backup yet')
     );
-  if (until === undefined) {
-    const segments = segmentsAfter(catalog, latest);
-    const damage = damagedManifests.filter(
-      ({ file }) => backupIdOf(file)!.slice(0, 16) >= latest.id.slice(0, 16),
-    );
-    return {
-      backup: latest,
-      segments,
-      until: Number.POSITIVE_INFINITY,
-      time: periodOf(latest, segments).until,
-      damage,
-    };
-  }
-  const change = catalog.clockChanges.find((period) => period.from < until && until <= period.until);
-  if (change !== undefined) {
-    const cause = `the cluster's clock was changed, so the archive cannot tell what came before this moment (${change.name})`;
-    throw notRestorable(catalog, until, cause);
-  }
-  const backup = backups.findLast(
-    (each) => each.time <= until && periodOf(each, segmentsAfter(catalog, each)).until >= until,
-  );
-  if (backup === undefined) throw notRestorable(catalog, until);
-  const segments = until > backup.time ? segmentsAfter(catalog, backup) : [];
-  return { backup, segments, until, time: until, damage: [] };
+  return until === undefined ? chooseLatest(inspection) : chooseUntil(inspection, until);
 }

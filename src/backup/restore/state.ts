@@ -6,31 +6,22 @@
  * INVARIANT: a damaged or missing file is either thrown or listed in `losses`. It is never skipped silently.
  */
 import { BACKUP_SORT_BYTES } from '../../common/limits.ts';
-import {
-  type BackupEntry,
-  type BackupRow,
-  unpackBackupEntries,
-  unpackBackupRows,
-} from '../../wire/protocol/index.ts';
+import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
 import {
   byName,
   type Chunk,
   DamagedFileError,
-  decodeSegment,
   mergeRows,
-  orDamage,
+  type PartitionCut,
   type Period,
   parseSegmentName,
-  type Repository,
   readLayer,
-  type Segment,
-  type SegmentPart,
 } from '../files/index.ts';
+import type { Inspection, ReadSegment } from '../restorable/index.ts';
 import { ChangeSorter, sourceOf } from './change-sorter.ts';
 import { Frontier } from './frontier.ts';
-import type { RestorePoint } from './point.ts';
+import { notRestorable, type RestorePoint } from './point.ts';
 import type { Selection } from './selection.ts';
-import { TimestampCheck } from './timestamp-check.ts';
 
 /** What a salvage could not read. */
 export interface Loss {
@@ -50,13 +41,16 @@ export interface StateOptions {
   readonly sortBytes?: number;
 }
 
+function patchesOf({ patches }: PartitionCut): BackupRow[] {
+  return unpackBackupRows(Buffer.from(patches, 'base64'));
+}
+
 /** The state of a cluster at a restore point. Close it when done. */
 export class RestoredState {
-  readonly #repository: Repository;
+  readonly #inspection: Inspection;
   readonly #options: StateOptions;
   readonly #sorter: ChangeSorter;
   readonly #frontier: Frontier;
-  readonly #timestamps: TimestampCheck;
   /** The index up to which each partition's archived entries have been read. */
   readonly #positions: number[];
   /** The totals of each partition's sub-counters at the cut, with the first entry that has folded them since. */
@@ -65,18 +59,19 @@ export class RestoredState {
   readonly #losses = new Map<string, Loss>();
   /** The time up to which the archive has been read. */
   #readUntil: number;
+  /** The latest timestamp in the segments that have been read. */
+  #latestTimestamp = 0;
   readonly point: RestorePoint;
   /** The users, roles and settings. */
   settings: unknown;
 
-  private constructor(repository: Repository, point: RestorePoint, options: StateOptions) {
-    this.#repository = repository;
+  private constructor(inspection: Inspection, point: RestorePoint, options: StateOptions) {
+    this.#inspection = inspection;
     this.#options = options;
     this.point = point;
     this.#sorter = new ChangeSorter(options.sortBytes ?? BACKUP_SORT_BYTES);
     this.#positions = point.backup.cut.map(({ index }) => index);
     this.#frontier = new Frontier(this.#positions, point.until);
-    this.#timestamps = new TimestampCheck(repository, point);
     this.#subCounters = this.#positions.map(() => new Map());
     this.#readUntil = point.backup.time;
     this.settings = point.backup.settings;
@@ -87,11 +82,11 @@ export class RestoredState {
    * INVALID_ARGUMENT if a wrong clock has stamped the changes before the point's moment.
    */
   static async load(
-    repository: Repository,
+    inspection: Inspection,
     point: RestorePoint,
     options: StateOptions,
   ): Promise<RestoredState> {
-    const state = new RestoredState(repository, point, options);
+    const state = new RestoredState(inspection, point, options);
     try {
       for (const error of point.damage) state.#lose({ error });
       await state.#readBackupLog();
@@ -121,6 +116,14 @@ export class RestoredState {
     return Math.min(this.point.time, this.#frontier.incompleteFrom ?? Number.POSITIVE_INFINITY);
   }
 
+  /** True if a backup from the point's own up to its time has salted counters, whose `add`s the archive lacks. */
+  get hasSaltedCounters(): boolean {
+    const { backup, time } = this.point;
+    return this.#inspection.catalog.backups
+      .filter((each) => each.time >= backup.time && each.time <= time)
+      .some(({ cut }) => cut.some((each) => patchesOf(each).some(({ kind }) => kind === 'add')));
+  }
+
   /** What a salvage has found to be lost so far. */
   get losses(): Loss[] {
     return [...this.#losses.values()];
@@ -137,44 +140,55 @@ export class RestoredState {
     for (const row of rows) if (selection.has(row.name)) this.#sorter.add(partition, row);
   }
 
-  async #readSegment(name: string): Promise<Segment | DamagedFileError> {
-    await this.#sorter.spillIfFull();
-    return orDamage(this.#repository.read(name, decodeSegment));
-  }
-
   async #readBackupLog(): Promise<void> {
     const { log, cut } = this.point.backup;
-    for (const { name } of log) {
-      const segment = await this.#readSegment(name);
+    for await (const [, segment] of this.#inspection.readSegments(log)) {
+      await this.#sorter.spillIfFull();
       if (segment instanceof DamagedFileError) this.#lose({ error: segment });
       else
-        for (const [partition, { entries }] of segment.parts.entries())
-          for (const { index, rows } of unpackBackupEntries(entries))
+        for (const [partition, entries] of segment.entries.entries())
+          for (const { index, rows } of entries)
             if (index <= cut[partition]!.index) this.#addRows(partition, rows);
     }
-    for (const [partition, { patches }] of cut.entries())
-      for (const row of unpackBackupRows(Buffer.from(patches, 'base64'))) {
+    for (const [partition, position] of cut.entries())
+      for (const row of patchesOf(position)) {
         if (row.kind === 'add') this.#subCounters[partition]!.set(row.name, { row, foldIndex: null });
         else this.#addRows(partition, [row]);
       }
   }
 
   async #readArchive(): Promise<void> {
-    for (const { name } of this.point.segments) {
-      if (this.#frontier.isFinal) return;
-      await this.#visit(name);
+    let last = '';
+    for await (const [name, segment] of this.#inspection.readSegments(this.point.segments)) {
+      await this.#visit(name, segment);
       this.#frontier.advance();
+      last = name;
+      if (this.#frontier.isFinal) break;
     }
     if (this.#losses.size > 0) this.#frontier.ignoreDependencies();
+    await this.#checkTimestamps(last);
+  }
+
+  async #checkTimestamps(last: string): Promise<void> {
+    const { backup, until } = this.point;
+    if (until === Number.POSITIVE_INFINITY) return;
+    await this.#inspection.checkTimestamps(this.point, last, this.#latestTimestamp);
+    const { wrongTimestamps } = this.#inspection.spanOf(backup);
+    const wrong = wrongTimestamps.find((period) => period.from < until && until <= period.until);
+    if (wrong === undefined) return;
+    const stamp = new Date(wrong.timestamp).toISOString();
+    const cause = `a node's clock was ahead, and has stamped earlier changes with ${stamp}`;
+    throw notRestorable(this.#inspection, until, cause);
   }
 
   /** Applies a segment, after those of its predecessors that are needed and have not been read. */
-  async #visit(name: string): Promise<void> {
+  async #visit(name: string, fetched?: ReadSegment | DamagedFileError): Promise<void> {
     if (this.#visited.has(name)) return;
     this.#visited.add(name);
-    const segment = await this.#readSegment(name);
+    await this.#sorter.spillIfFull();
+    const segment = fetched ?? (await this.#inspection.readSegment(name));
     if (segment instanceof DamagedFileError) return this.#loseSegment(segment);
-    const { previous, parts, until, settings } = segment;
+    const { previous, parts, entries, until, settings } = segment;
     const hasGap = (): boolean => parts.some(({ after }, partition) => after > this.#positions[partition]!);
     if (previous !== null && (hasGap() || previous > this.point.backup.anchor!)) await this.#visit(previous);
     if (hasGap()) {
@@ -186,8 +200,8 @@ export class RestoredState {
         period: { from: Math.min(this.#readUntil, until), until: parseSegmentName(previous ?? name)!.until },
       });
     }
-    const closingTimes = parts.map((part, partition) => this.#addPart(partition, part));
-    await this.#timestamps.check(name, segment, Math.max(...closingTimes), this.#readUntil);
+    for (const [partition, { through }] of parts.entries())
+      this.#addPart(partition, entries[partition]!, through);
     // After a loss, a transaction may wait for an entry that will never come.
     if (this.#losses.size > 0) this.#frontier.ignoreDependencies();
     if (settings !== undefined && until <= this.point.until) this.settings = settings;
@@ -200,18 +214,13 @@ export class RestoredState {
     this.#lose({ error, period: { from: Math.min(this.#readUntil, until), until } });
   }
 
-  /** Adds a partition's entries. Returns the timestamp of the first entry after the moment if it is among them, or 0. */
-  #addPart(partition: number, { through, entries }: SegmentPart): number {
-    let closingTime = 0;
-    for (const entry of unpackBackupEntries(entries)) {
-      if (entry.index <= this.#positions[partition]!) continue;
-      if (entry.timestamp > this.point.until && !this.#frontier.isClosed(partition))
-        closingTime = entry.timestamp;
-      this.#addEntry(partition, entry);
+  #addPart(partition: number, entries: readonly BackupEntry[], through: number): void {
+    for (const entry of entries) {
+      this.#latestTimestamp = Math.max(this.#latestTimestamp, entry.timestamp);
+      if (entry.index > this.#positions[partition]!) this.#addEntry(partition, entry);
     }
     this.#positions[partition] = Math.max(this.#positions[partition]!, through);
     this.#frontier.reach(partition, through);
-    return closingTime;
   }
 
   #addEntry(partition: number, entry: BackupEntry): void {
@@ -227,10 +236,13 @@ export class RestoredState {
     const { selection } = this.#options;
     const layers = this.point.backup.images[partition]!.layers.map((layer, age) =>
       readLayer(
-        this.#repository,
+        this.#inspection.repository,
         layer.filter(({ first, last }) => selection.overlaps(first, last)),
         'rows',
-        (error, chunk) => this.#lose({ error, rows: { partition, chunk, hasOlder: age > 0 } }),
+        (error, chunk) => {
+          this.#inspection.note(error);
+          this.#lose({ error, rows: { partition, chunk, hasOlder: age > 0 } });
+        },
       ),
     );
     const changes = this.#sorter.sources(partition, ({ version }) =>

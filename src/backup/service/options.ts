@@ -1,6 +1,6 @@
 /** Defines the options of the backup service. */
 import type { Log } from '../../common/log.ts';
-import type { KeepRule } from '../prune.ts';
+import type { KeepRule } from '../retention.ts';
 
 /** The options of `runBackupService`. Times are in ms. */
 export interface ServiceOptions {

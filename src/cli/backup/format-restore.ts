@@ -9,6 +9,7 @@ import {
   splitName,
 } from '../../backup/index.ts';
 import { formatBytes } from '../../common/format.ts';
+import { durationText } from '../../common/health/index.ts';
 import { keyText } from '../../common/text.ts';
 import { escapeText, plural } from '../shared/index.ts';
 import { formatKeys, formatMoment, summarizePeriods } from './format.ts';
@@ -91,7 +92,7 @@ export interface PlanContext {
   readonly cluster: string;
   /** The lines about users and settings. Null if they are not restored. */
   readonly settings: readonly string[] | null;
-  /** The lines about queues, consumer groups and collections. */
+  /** The lines about a state that is too old, and about queues, consumer groups and collections. */
   readonly warnings: readonly string[];
 }
 
@@ -100,14 +101,15 @@ export function describePlan(
   plan: RestorePlan,
   { state, selection, existing, cluster, settings, warnings }: PlanContext,
 ): string {
-  const { backup, segments, time } = state.point;
+  const { backup, segments, avoided } = state.point;
   const { keyspaces, expired, occupied, versions } = plan;
   const { destination, options } = selection;
   const source = destination === null ? '' : ` of ${describeSource(selection)}`;
   const partitions =
     options.partitions === undefined ? '' : `, partitions ${options.partitions.join(', ')} only`;
+  const age = durationText(Math.max(0, Date.now() - state.time));
   const lines = [
-    `Restore the state${source} as of ${formatMoment(state.time)}${partitions}`,
+    `Restore the state${source} as of ${formatMoment(state.time)} (${age} ago)${partitions}`,
     `  from the backup ${backup.id}${segments.length > 0 ? ' and the archive' : ''}`,
     `  into ${cluster}:`,
     ...keyspaces
@@ -121,15 +123,14 @@ export function describePlan(
   if (keyspaces.length > LISTED_MAX)
     lines.push(`    and ${plural(keyspaces.length - LISTED_MAX, 'more keyspace')}`);
   if (expired > 0) lines.push(`Expired since then, and left out: ${formatKeys(expired)}.`);
-  if (state.time < time - 1_000)
-    lines.push(
-      `Warning: the archive goes on to ${formatMoment(time)}, but lacks a part of a transaction. --salvage restores the rest too.`,
-    );
   if (existing !== undefined && occupied.length > 0)
     lines.push(`${EXISTING_TEXT[existing]}, in ${describeOccupied(occupied)}.`);
   lines.push(
     ...VERSIONS_TEXT[versions],
     ...(settings ?? ['Users and settings are not restored.']),
+    ...avoided.map(
+      ({ file, problem }) => `The file ${file} ${problem}, so an earlier backup and the archive are used.`,
+    ),
     ...state.losses.map(describeLoss),
     ...warnings,
   );

@@ -1,6 +1,13 @@
 /** Implements `ringkeep backup list`, `verify` and `prune`, which work on a target and need no cluster. */
 import type { Command } from 'commander';
-import { type KeepRule, periodsOf, prune, type Repository, readCatalog, verify } from '../../backup/index.ts';
+import {
+  Inspection,
+  type KeepRule,
+  prune,
+  type Repository,
+  readCatalog,
+  verify,
+} from '../../backup/index.ts';
 import { formatBytes } from '../../common/format.ts';
 import {
   EXIT,
@@ -29,18 +36,20 @@ interface PruneFlags extends TargetFlags {
 }
 
 const PRUNE_HELP = `With --keep 7d,4w, every moment of the last 7 days stays restorable, and so does the last backup of each of the
-last 4 weeks. The units are h, d, w, mo and y. The newest backup is always kept.`;
+last 4 weeks. The units are h, d, w, mo and y. The newest backup is always kept. If a kept backup is damaged, an
+intact older one is kept too, with the archive between them.`;
 
 async function list(repository: Repository, flags: TargetFlags): Promise<void> {
   const catalog = await readCatalog(repository);
-  const periods = periodsOf(catalog);
+  const inspection = new Inspection(repository, catalog);
+  const { periods } = inspection;
   const backups = catalog.backups.map(summarizeBackup);
   const unfinished = catalog.unfinished.map(({ id, updatedAt }) => ({
     id,
     updatedAt: formatMoment(updatedAt),
   }));
   const archiveBytes = catalog.segments.reduce((sum, { bytes }) => sum + bytes, 0);
-  const problems = summarizeDamage(catalog.damagedManifests);
+  const problems = summarizeDamage(inspection.problems);
   const lines = [
     formatBackups(backups),
     ...unfinished.map(
@@ -65,8 +74,10 @@ async function list(repository: Repository, flags: TargetFlags): Promise<void> {
 async function verifyAll(repository: Repository, flags: TargetFlags): Promise<number> {
   let line = '';
   const hide = flags.json ? undefined : showStatusLine(() => line);
-  const verification = await verify(repository, (done, total) => {
-    line = `${formatBar(done / total)}  ${formatBytes(done)}`;
+  const verification = await verify(repository, {
+    onProgress: (done, total) => {
+      line = `${formatBar(done / total)}  ${formatBytes(done)}`;
+    },
   }).finally(hide);
   const { files, bytes, periods } = verification;
   const problems = summarizeDamage(verification.problems);
@@ -97,9 +108,10 @@ async function verifyAll(repository: Repository, flags: TargetFlags): Promise<nu
 async function pruneOld(repository: Repository, flags: PruneFlags): Promise<void> {
   const { keep, dryRun } = flags;
   const result = await prune(repository, { keep, isDryRun: dryRun });
-  const { keptBackups, removedBackups, removedFiles, removedBytes } = result;
+  const { keptBackups, removedBackups, removedFiles, removedBytes, warnings } = result;
   const verb = dryRun ? 'Would remove' : 'Removed';
   const lines = [
+    ...warnings,
     ...removedBackups.map((id) => `${verb} the backup ${id}.`),
     `${verb} ${plural(removedFiles, 'file')} with ${formatBytes(removedBytes)}. ${plural(keptBackups.length, 'backup is', 'backups are')} kept.`,
   ];

@@ -4,10 +4,12 @@ import {
   choosePoint,
   DamagedFileError,
   type ExistingKeys,
+  findState,
+  Inspection,
   planSettings,
   type Repository,
   Restore,
-  RestoredState,
+  type RestoredState,
   type RestorePlan,
   type RestorePoint,
   readCatalog,
@@ -28,6 +30,7 @@ import {
   escapeJsonControls,
   formatHelp,
   invalidArgument,
+  type Progress,
   print,
   printNote,
   resolveCluster,
@@ -37,7 +40,7 @@ import {
   withFlagForEmpty,
 } from '../shared/index.ts';
 import { beforeRecovery } from './before-recovery.ts';
-import { formatKeys, formatMoment, withProgress } from './format.ts';
+import { formatKeys, formatMoment, summarizeDamage, withProgress } from './format.ts';
 import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
 import {
   interruptibly,
@@ -48,6 +51,7 @@ import {
   type TargetFlags,
   withTarget,
 } from './options.ts';
+import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
 import { managedKeyspaceWarnings } from './restore-warnings.ts';
 
 interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
@@ -65,8 +69,9 @@ interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
   readonly yes: boolean;
 }
 
-const HELP = `The command reads and checks everything before it writes. It refuses a keyspace or prefix that has keys, unless
---keep-existing, --overwrite or --clean says what happens to them. Users and settings are part of a whole restore only.
+const HELP = `The command reads and checks everything before it writes. If a backup is damaged, it uses an older one and the archive.
+It refuses a keyspace or prefix that has keys, unless --keep-existing, --overwrite or --clean says what happens to them.
+Users and settings are part of a whole restore only.
 
 Exit status: 0 if everything is restored; 1 if the restore is refused, declined or has failed; 3 if a salvage has lost something.`;
 
@@ -143,21 +148,38 @@ async function carryOut(
   }
 }
 
-async function restoreState(
+/** A restore that has read everything that it needs. */
+interface Planned {
+  readonly restore: Restore;
+  readonly plan: RestorePlan;
+}
+
+async function planRestore(
   client: RingkeepClient,
   state: RestoredState,
+  selection: Selection,
+  flags: RestoreFlags,
+): Promise<Planned> {
+  const options = { selection, existing: existingKeysOf(flags), bytesPerSecond: flags.rate };
+  const restore = new Restore(client, state, options);
+  const total = selection.isEverything ? state.point.backup.keys : null;
+  const progress = (): Progress => ({ count: restore.surveyed, of: 'keys', total });
+  return { restore, plan: await withProgress(flags, progress, restore.plan()) };
+}
+
+async function restoreState(
+  client: RingkeepClient,
+  {
+    state,
+    restore,
+    plan,
+    inspection,
+  }: Planned & { readonly state: RestoredState; readonly inspection: Inspection },
   selection: Selection,
   flags: RestoreFlags,
 ): Promise<number> {
   const { json, yes, dryRun } = flags;
   const existing = existingKeysOf(flags);
-  const restore = new Restore(client, state, { selection, existing, bytesPerSecond: flags.rate });
-  const total = selection.isEverything ? state.point.backup.keys : null;
-  const plan = await withProgress(
-    flags,
-    () => ({ count: restore.surveyed, of: 'keys', total }),
-    restore.plan(),
-  );
   checkPlan(plan, state, selection, flags);
   const overwrite = flags.overwriteSettings === true;
   const settings =
@@ -166,7 +188,11 @@ async function restoreState(
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
   const hasLosses = state.losses.length > 0;
-  const warnings = managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses });
+  const shortfall = await shortfallWarnings(client, inspection, state);
+  const warnings = [
+    ...shortfall,
+    ...managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses }),
+  ];
   const text = describePlan(plan, {
     state,
     selection,
@@ -177,6 +203,7 @@ async function restoreState(
   });
   if (!json) await print(text);
   else if (!yes && !dryRun) printNote(text);
+  else if (!dryRun) for (const warning of shortfall) printNote(warning);
   if (!dryRun && !yes) {
     if (!process.stdin.isTTY)
       throw invalidArgument('cannot ask for confirmation without a terminal: add --yes to restore');
@@ -200,6 +227,7 @@ async function restoreState(
     versions,
     settings: settings?.lines ?? [],
     lost,
+    avoided: summarizeDamage(state.point.avoided),
     warnings,
   };
   if (json) await print(escapeJsonControls(JSON.stringify(result)));
@@ -220,21 +248,21 @@ async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise
     if (!topology?.clusterId) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
     catalog = beforeRecovery(catalog, topology, partitions!);
   }
-  const point = choosePoint(catalog, flags);
-  const count = point.backup.cut.length;
+  const inspection = new Inspection(repository, catalog);
+  const count = choosePoint(inspection, flags).backup.cut.length;
   if (partitions?.some((partition) => partition >= count))
     throw invalidArgument(`the backup has the partitions 0 to ${count - 1}`);
-  try {
-    return await withClient(flags, async (client) => {
-      const state = await RestoredState.load(repository, point, { selection, isSalvage: flags.salvage });
-      return restoreState(client, state, selection, flags).finally(() => state.close());
+  return withClient(flags, async (client) => {
+    const options = { selection, isSalvage: flags.salvage };
+    const { state, result } = await findState(inspection, flags, options, (found) =>
+      planRestore(client, found, selection, flags),
+    ).catch((error: unknown) => {
+      throw error instanceof DamagedFileError ? damageRefusal(inspection, flags, error) : error;
     });
-  } catch (error) {
-    if (!(error instanceof DamagedFileError)) throw error;
-    const advice =
-      '`ringkeep backup verify` shows which moments are intact, and --salvage restores what is left of this one';
-    throw new RingkeepError('DAMAGED', `${messageWithoutCode(error)}, so nothing was restored; ${advice}`);
-  }
+    return restoreState(client, { ...result, state, inspection }, selection, flags).finally(() =>
+      state.close(),
+    );
+  });
 }
 
 function parsePartitions(text: string): number[] {

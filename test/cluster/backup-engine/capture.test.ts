@@ -7,7 +7,6 @@ import {
   type Manifest,
   type Moment,
   openForWriting,
-  periodsOf,
   prune,
   type Repository,
   readCatalog,
@@ -21,7 +20,7 @@ import { createLog } from '../../../src/common/log.ts';
 import { type OperatedCluster, sharedCluster } from '../../support/cluster.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
 import { InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../../support/in-process-cluster.ts';
-import { readRestoredKeys } from '../../support/restored-keys.ts';
+import { inspect, readRestoredKeys } from '../../support/restored-keys.ts';
 import { keyIn, stallCommit } from '../../support/unfinished-transactions.ts';
 
 const HOUR_MS = 3_600_000;
@@ -309,9 +308,7 @@ it('takes a new backup and reports the gap when the nodes have lost the history'
     });
     await soon(() => expect(events.map((each) => each.event)).toContain(event));
     const time = await markTime();
-    await soon(async () =>
-      expect(periodsOf(await readCatalog(repository)).at(-1)?.until).toBeGreaterThan(time),
-    );
+    await soon(async () => expect((await inspect(repository)).periods.at(-1)?.until).toBeGreaterThan(time));
     stop.abort();
     await running;
   };
@@ -324,7 +321,7 @@ it('takes a new backup and reports the gap when the nodes have lost the history'
   await small.kill('n1');
   await small.startNodes(['r1'], ['n1'], SHORT_LOG);
   await serveUntil('period_not_restorable');
-  const periods = periodsOf(await readCatalog(repository));
+  const periods = (await inspect(repository)).periods;
   expect(periods).toHaveLength(2);
   const gap = events.find(({ event }) => event === 'period_not_restorable')!;
   expect([gap.from!, gap.until!].map(Date.parse)).toEqual([periods[0]!.until, periods[1]!.from]);

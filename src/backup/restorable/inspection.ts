@@ -1,0 +1,263 @@
+/**
+ * Holds what is known about the files of a target, and judges from that which moments can be restored. It begins with
+ * what the listing shows, and learns from every file that is read through it. A file that has not been read is taken
+ * to be intact.
+ * INVARIANT: once all files have been read, exactly the intact backups and `periods` can be restored completely.
+ */
+import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
+import { unpackBackupRows } from '../../wire/protocol/index.ts';
+import {
+  type Catalog,
+  chainOf,
+  DamagedFileError,
+  type FileRef,
+  filesOf,
+  joinPeriods,
+  type Manifest,
+  missingFile,
+  orDamage,
+  type Period,
+  parseSegmentName,
+  type Repository,
+  readAhead,
+  rightlyDated,
+  type StoredSegment,
+  startOfBackup,
+  withoutUncertain,
+} from '../files/index.ts';
+import { decodeWithEntries, factsOf, type ReadSegment, type SegmentFacts } from './segment-facts.ts';
+import { type ContinuousSpan, continuousSpan, listedSpan, reachingFurthest, type Span } from './span.ts';
+import { isSteady, STEADY_SEGMENTS } from './wrong-timestamps.ts';
+
+/** A moment that can be restored. It has the id of a backup if it is that backup's own. */
+export interface RestorableMoment {
+  readonly time: number;
+  readonly backup: string | null;
+}
+
+/** The knowledge about one target. */
+export class Inspection {
+  readonly repository: Repository;
+  readonly catalog: Catalog;
+  readonly #damage = new Map<string, DamagedFileError>();
+  readonly #facts = new Map<string, SegmentFacts>();
+  /** The data files that have been read and are intact. */
+  readonly #checked = new Set<string>();
+  /** The listed segments, by chain and sequence number. */
+  readonly #bySequence = new Map<string, StoredSegment[]>();
+  /** The spans that have been computed since the last file was read. */
+  readonly #spans = new Map<Manifest, ContinuousSpan>();
+
+  /** Takes over what `earlier`, an inspection of the same target, has learned. */
+  constructor(repository: Repository, catalog: Catalog, earlier?: Inspection) {
+    this.repository = repository;
+    this.catalog = catalog;
+    for (const error of catalog.damagedData) this.note(error);
+    for (const segment of catalog.segments) {
+      const key = `${segment.chain}-${segment.sequence}`;
+      this.#bySequence.set(key, [...(this.#bySequence.get(key) ?? []), segment]);
+    }
+    if (earlier === undefined) return;
+    for (const error of earlier.#damage.values()) this.note(error);
+    for (const [name, facts] of earlier.#facts) this.#facts.set(name, facts);
+  }
+
+  /** Records that a file is damaged or missing. */
+  note(error: DamagedFileError): void {
+    this.#damage.set(error.file, error);
+    this.#spans.clear();
+  }
+
+  /** A number that grows whenever the inspection learns of damage, or reads a segment for the first time. */
+  get findings(): number {
+    return this.#damage.size + this.#facts.size;
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  /** Yields segments of the archive or of a backup's log in order, or their damage. It fetches many at a time. */
+  async *readSegments(files: readonly FileRef[]): AsyncGenerator<[string, ReadSegment | DamagedFileError]> {
+    for await (const [{ name }, stored] of this.#fetch(files))
+      yield [name, await this.#openSegment(name, stored)];
+  }
+
+  /** Reads one segment, which need not be listed. */
+  async readSegment(name: string): Promise<ReadSegment | DamagedFileError> {
+    return this.#openSegment(name, await this.repository.target.get(name));
+  }
+
+  /** Reads and decodes those of the files that have not been read. Awaits `onRead` after each. */
+  async check(files: readonly FileRef[], onRead?: (file: FileRef) => Promise<void>): Promise<void> {
+    const unread = files.filter(({ name }) => !this.#checked.has(name) && !this.#facts.has(name));
+    for await (const [file, stored] of this.#fetch(unread)) {
+      if (/\.(rows|keys)$/.test(file.name)) await this.#open(file.name, stored, unpackBackupRows);
+      else await this.#openSegment(file.name, stored);
+      await onRead?.(file);
+    }
+  }
+
+  /**
+   * Reads on in the archive after the segment `last`, until it is known whether the timestamps up to there are wrong.
+   * `timestamp` is the latest of them.
+   */
+  async checkTimestamps(
+    { segments }: Pick<Span, 'segments'>,
+    last: string,
+    timestamp: number,
+  ): Promise<void> {
+    let steady = 0;
+    for (const [at, { name, until }] of segments.entries()) {
+      if (name <= last) continue;
+      if (steady === STEADY_SEGMENTS || until >= timestamp - CLOCK_DIFFERENCE_ERROR_MS) return;
+      if (until !== segments[at - 1]?.until) await this.readSegment(name);
+      steady = isSteady(segments, at, this.#facts) ? steady + 1 : 0;
+    }
+  }
+
+  #fetch(files: readonly FileRef[]): AsyncGenerator<[FileRef, Buffer | null]> {
+    return readAhead(files, ({ name }) => this.repository.target.get(name));
+  }
+
+  async #open<T>(
+    name: string,
+    stored: Buffer | null,
+    decode: (content: Buffer) => T,
+  ): Promise<T | DamagedFileError> {
+    const result = await orDamage(this.repository.open(name, stored, decode));
+    if (result instanceof DamagedFileError) this.note(result);
+    else if (name.startsWith('data/')) this.#checked.add(name);
+    return result;
+  }
+
+  async #openSegment(name: string, stored: Buffer | null): Promise<ReadSegment | DamagedFileError> {
+    const segment = await this.#open(name, stored, decodeWithEntries);
+    const chain = parseSegmentName(name)?.chain;
+    if (chain !== undefined && !(segment instanceof DamagedFileError)) {
+      const backups = this.catalog.backups.filter((backup) => chainOf(backup) === chain);
+      this.#facts.set(name, factsOf(segment, backups));
+      this.#spans.clear();
+    }
+    return segment;
+  }
+
+  // ---------------------------------------------------------------- judging
+
+  /** Returns the known damage that keeps a backup from being restored. */
+  damageOf(backup: Manifest): DamagedFileError[] {
+    return filesOf(backup).flatMap(({ name }) =>
+      name.endsWith('.keys') ? [] : (this.#damage.get(name) ?? []),
+    );
+  }
+
+  /** Returns whether a backup's own moment can be restored. */
+  isIntact(backup: Manifest): boolean {
+    return this.damageOf(backup).length === 0;
+  }
+
+  #predecessorsOf({ name, chain, sequence }: StoredSegment): readonly StoredSegment[] {
+    const all = (this.#bySequence.get(`${chain}-${sequence - 1}`) ?? []).filter((other) => other.name < name);
+    const writer = name.slice(name.lastIndexOf('-'));
+    const own = all.filter((other) => other.name.endsWith(writer));
+    return own.length > 0 ? own : all;
+  }
+
+  /** Returns a backup with the segments that continue it. */
+  spanOf(backup: Manifest): ContinuousSpan {
+    const span =
+      this.#spans.get(backup) ??
+      continuousSpan(backup, {
+        segments: this.catalog.segments,
+        predecessorsOf: (segment) => this.#predecessorsOf(segment),
+        facts: this.#facts,
+        damage: this.#damage,
+      });
+    this.#spans.set(backup, span);
+    return span;
+  }
+
+  /** Returns the span that a backup would have without damage. The segments that `prune` has removed are no damage. */
+  intendedSpanOf(backup: Manifest): Span {
+    const { archiveFrom, segments } = this.catalog;
+    return backup.time < archiveFrom ? this.spanOf(backup) : listedSpan(backup, segments);
+  }
+
+  /** The spans of the intact backups, the oldest first. */
+  get spans(): ContinuousSpan[] {
+    return this.catalog.backups
+      .filter((backup) => this.isIntact(backup))
+      .map((backup) => this.spanOf(backup));
+  }
+
+  /** The periods in which every moment can be restored. */
+  get periods(): Period[] {
+    const periods = this.spans.flatMap((span) => span.periods).sort((a, b) => a.from - b.from);
+    return withoutUncertain(joinPeriods(periods), this.catalog.clockChanges);
+  }
+
+  /** The span that gives the latest state that can be restored. Undefined if no backup is intact. */
+  get latest(): Span | undefined {
+    const dated = rightlyDated(this.catalog.backups);
+    return reachingFurthest(this.spans.filter(({ backup }) => dated.includes(backup)));
+  }
+
+  /** Returns the last moment that can be restored and is not after `time`. */
+  nearestBefore(time: number): RestorableMoment | undefined {
+    const period = this.periods.findLast(({ from }) => from <= time);
+    const backup = this.spans.findLast((span) => span.backup.time <= time)?.backup;
+    if (period !== undefined && period.until > (backup?.time ?? 0))
+      return { time: Math.min(period.until, time), backup: null };
+    return backup && { time: backup.time, backup: backup.id };
+  }
+
+  /** Returns the first moment after `time` that can be restored and begins a period or is that of a backup. */
+  nearestAfter(time: number): RestorableMoment | undefined {
+    const period = this.periods.find(({ from }) => from > time);
+    const backup = this.spans.find((span) => span.backup.time > time)?.backup;
+    if (period !== undefined && period.from < (backup?.time ?? Number.POSITIVE_INFINITY))
+      return { time: period.from, backup: null };
+    return backup && { time: backup.time, backup: backup.id };
+  }
+
+  /** The latest time of which the target has a trace. Without damage or lost history, it can be restored. */
+  get newestTime(): number {
+    const { backups, segments, damagedManifests } = this.catalog;
+    const begun = damagedManifests.map(({ file }) => startOfBackup(file));
+    return Math.max(rightlyDated(backups).at(-1)?.time ?? 0, segments.at(-1)?.until ?? 0, ...begun);
+  }
+
+  /** The files that are known to be damaged or missing, sorted by name. */
+  get problems(): DamagedFileError[] {
+    const { backups, segments, damagedManifests, damagedProgress } = this.catalog;
+    const files = [...backups.flatMap(filesOf), ...segments];
+    const damaged = files.flatMap(({ name }) => this.#damage.get(name) ?? []);
+    const all = [...damagedManifests, ...damagedProgress, ...damaged, ...this.#missingSegments()];
+    return [...new Map(all.map((error) => [error.file, error])).values()].sort((a, b) =>
+      a.file < b.file ? -1 : 1,
+    );
+  }
+
+  /** Returns the holes in the archive that `prune` has not made. */
+  #missingSegments(): DamagedFileError[] {
+    const { backups, segments, archiveFrom } = this.catalog;
+    const anchors = backups
+      .filter(({ time }) => time >= archiveFrom)
+      .flatMap(({ anchor }) => parseSegmentName(anchor ?? '') ?? []);
+    const listed = new Set(segments.map(({ name }) => name));
+    const named = segments.flatMap(
+      ({ name }) => parseSegmentName(this.#facts.get(name)?.previous ?? '') ?? [],
+    );
+    const missing = [...anchors, ...named]
+      .filter(({ name }) => !listed.has(name))
+      .filter(({ name, chain }) => anchors.some((anchor) => anchor.chain === chain && anchor.name <= name))
+      .map(({ name }) => missingFile(name));
+    const unnamed = segments
+      .filter((segment) => !this.#facts.has(segment.name) && this.#predecessorsOf(segment).length === 0)
+      .filter(({ name, chain, sequence }) =>
+        anchors.some(
+          (anchor) => anchor.chain === chain && anchor.name < name && anchor.sequence + 1 < sequence,
+        ),
+      )
+      .map(({ name }) => this.#damage.get(name) ?? new DamagedFileError(name, 'follows a missing segment'));
+    return [...missing, ...unnamed];
+  }
+}
