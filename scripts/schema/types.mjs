@@ -79,6 +79,8 @@ const OPTIONAL = {
   Append: ['traces', 'archivedIndex'],
   ReplicaReport: ['lacksArchiveLog'],
   AppendReply: ['readsStale'],
+  BackupsRequest: ['startFailure'],
+  BackupTargetReport: ['state'],
 };
 /** Lists that their sender keeps, and nobody changes: those of these types, and those in these messages. */
 const READONLY_OF = ['Replica', 'RouterRecord', 'string'];

@@ -42,6 +42,7 @@ export {
 export type {
   BackupService,
   BackupStatus,
+  BackupVerification,
   HealthProblem,
   HealthReport,
   HealthState,

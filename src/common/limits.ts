@@ -915,6 +915,17 @@ export const BACKUP_REPORT_GRACE_MS = 30_000;
 export const ARCHIVE_LAG_WARNING_MS = 60_000;
 /** A scheduled backup is late once the last one is older than one and a half intervals plus this time. */
 export const BACKUP_LATE_MARGIN_MS = 3_600_000;
+/** A task of the backup service that fails this often in a row is a health problem. */
+export const BACKUP_FAILURES_MIN = 3;
+/** If the cluster or the target is only unreachable, the task must also have failed for longer than a failover takes. */
+export const BACKUP_OUTAGE_MS_MIN = 30_000;
+/** A router that expects a backup service makes the cluster `degraded` once it has run this long without one. */
+export const BACKUP_SERVICE_WAIT_MS = 2 * 60_000;
+/**
+ * A service's failure to start is forgotten after this time if another service works, as after a corrected location.
+ * Supervisors restart a service more often.
+ */
+export const BACKUP_START_FAILURE_MS = 15 * 60_000;
 /** A replica move does not wait for an archive that has made no progress for this long. */
 export const ARCHIVE_STALLED_MS = 5 * 60_000;
 /**

@@ -94,6 +94,8 @@ export interface AdminSources {
   addressProblems(): readonly AddressProblem[];
   routerAddressTroubles(): RouterHealthStats['routerAddressTroubles'];
   localStats(): LocalRouterStats;
+  /** Returns for how long this router has expected a backup service, or undefined if it expects none. */
+  backupsExpectedMs(): number | undefined;
   /** Returns the access tokens that expire soon. Empty unless the cluster is secure. */
   expiringTokens(): readonly TokenFacts[];
   hot(request: HotCall): Promise<HotReply>;
@@ -137,6 +139,7 @@ export function localStatus(
     routers: sources.routers(),
     ...(shell?.healthStats() ?? { missingRouters: [], handovers: [] }),
     backups: shell?.backups(),
+    backupsExpectedMs: sources.backupsExpectedMs(),
     ...sources.topologySource.etcdMemberStats(),
     ...more,
   };

@@ -5,6 +5,7 @@
  */
 import {
   archiveDelayMs,
+  BACKUP_TASKS,
   type BackupService,
   type BackupStatus,
   HEALTH_STATES,
@@ -20,8 +21,8 @@ import { type AdminSources, localStatus } from './router-admin.ts';
 /** Registers the metrics about backups. A series is absent while its value is unknown. */
 function exposeBackups(registry: Registry, sources: AdminSources): void {
   const backups = (): BackupStatus[] => sources.shell()?.backups() ?? [];
-  const define = (name: string, help: string, collect: () => MetricSeries[], label: string) =>
-    expose(registry, `ringkeep_router_${name}`, help, collect, [label]);
+  const define = (name: string, help: string, collect: () => MetricSeries[], ...labels: string[]) =>
+    expose(registry, `ringkeep_router_${name}`, help, collect, labels);
   const newestAge = (): MetricSeries[] => {
     const ageMs = backups()[0]?.ageMs ?? null;
     return ageMs === null ? [] : [[{}, ageMs / 1_000]];
@@ -43,6 +44,22 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
     'How long a scheduled backup has been late.',
     ({ overdueMs }) => overdueMs,
   );
+  perService(
+    'backup_verified_age_seconds',
+    'Age of the newest backup that a service has verified.',
+    ({ verification }) => verification?.ageMs ?? null,
+  );
+  const damagedFiles = (): MetricSeries[] =>
+    backups().flatMap(({ target, service }): MetricSeries[] =>
+      service?.verification ? [[{ target }, service.verification.damagedFiles]] : [],
+    );
+  define('backup_damaged_files', 'Files of a backup target that are damaged or missing.', damagedFiles, 'target');
+  const failing = (): MetricSeries[] =>
+    backups().flatMap(({ target, service }) => {
+      const failures = service?.failures;
+      return failures ? BACKUP_TASKS.map((task): MetricSeries => [{ target, task }, Number(task in failures)]) : [];
+    });
+  define('backup_task_failing', '1 if a task of a backup service keeps failing.', failing, 'target', 'task');
 }
 
 /** Registers the health metrics. */

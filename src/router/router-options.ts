@@ -48,6 +48,8 @@ export interface RouterOptions {
   readonly replicationFactor?: number;
   /** A new cluster's acknowledgement level for writes that do not specify one. Defaults to ACK_QUORUM. */
   readonly ack?: AckLevel;
+  /** Makes it a health problem if no backup service has reported to the cluster. */
+  readonly expectBackups?: boolean;
   /** The address of the HTTP server for metrics and health. If absent, no HTTP server is started. */
   readonly httpListen?: string;
   /** Overrides, by node or router id, the address at which this process reaches that peer. */

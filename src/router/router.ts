@@ -507,6 +507,7 @@ class Router {
 
   #adminSources(): AccessSources {
     const { id, listen, protocolMax } = this.#settings;
+    const startedAt = performance.now();
     const host = hostReporter(id, this.#options.hooks?.inMemory ? undefined : this.#options.dataDirectory);
     return {
       ...{ connector: this.#connector, topologySource: this.#source, scrubs: this.#scrubs },
@@ -526,6 +527,7 @@ class Router {
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
         host: host(),
       }),
+      backupsExpectedMs: () => (this.#options.expectBackups ? Math.round(performance.now() - startedAt) : undefined),
       expiringTokens: () => expiringTokens(parsePolicy(this.#known.access).tokens, Date.now()),
       hot: (request) => this.#fetchHotKeys(request),
       sample: (request, isClusterWide) => this.#sample(request, isClusterWide),

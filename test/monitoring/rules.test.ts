@@ -275,4 +275,23 @@ describe('the backup alerts', () => {
     const overdue = { 'ringkeep_router_backup_overdue_seconds{target="ab"}': '0x9 60+60x9 0x5' };
     expectAlert('BackupLate', overdue, { '9m': [], '17m': ['a'], '22m': [] });
   });
+
+  it('report a task that keeps failing, but not one that recovers within minutes', () => {
+    const failing = { 'ringkeep_router_backup_task_failing{target="ab",task="prune"}': '0x4 1x2 0x4 1x9 0x5' };
+    expectAlert('BackupTaskFailing', failing, { '7m': [], '15m': [], '20m': ['a'], '25m': [] });
+  });
+
+  it.each([
+    ['BackupNotRunning', 'backup_not_running'],
+    ['BackupUnverified', 'backup_unverified'],
+    ['BackupClockWrong', 'backup_clock_wrong'],
+  ])('fire %s while the problem %s lasts', (name, kind) => {
+    const problems = { [`ringkeep_router_problems{kind="${kind}"}`]: '1x9 0x9 1x19 0x5' };
+    expectAlert(name, problems, { '9m': [], '30m': [], '37m': ['a'], '42m': [] });
+  });
+
+  it('report new damage for six hours, and not again for the same files', () => {
+    const files = { 'ringkeep_router_backup_damaged_files{target="ab"}': '0x59 2x599 3x59' };
+    expectAlert('BackupDamaged', files, { '50m': [], '70m': ['a'], '6h': ['a'], '8h': [], '690m': ['a'] });
+  });
 });

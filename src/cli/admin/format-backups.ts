@@ -2,7 +2,15 @@
 import { type BackupService, type BackupStatus, durationText } from '../../common/health/index.ts';
 import { escapeText, formatTable } from '../shared/index.ts';
 
-function archiveText(service: BackupService | null): string {
+function verifiedText(service: BackupService | null): string {
+  const verification = service?.verification;
+  if (verification === undefined) return '-';
+  if (verification.ageMs !== null) return `${durationText(verification.ageMs)} old`;
+  return verification.everyMs === null ? 'off' : 'none';
+}
+
+function archiveText({ service, startProblem }: BackupStatus): string {
+  if (startProblem !== undefined) return 'the service cannot start';
   if (service === null) return 'no service';
   const { archivedUntil, lagMs, problem } = service;
   const known = lagMs === null ? 'waiting for a report' : `${durationText(lagMs)} behind`;
@@ -14,9 +22,9 @@ function archiveText(service: BackupService | null): string {
 export function backupsText(backups: readonly BackupStatus[] | null): string {
   if (backups === null) return '';
   if (backups.length === 0) return 'No backups are known. `ringkeep backup create` takes one.';
-  const rows = backups.map(({ target, location, ageMs, service }) => [
-    ...[escapeText(location), target],
-    ...[ageMs === null ? 'none' : `${durationText(ageMs)} ago`, archiveText(service)],
+  const rows = backups.map((backup) => [
+    ...[escapeText(backup.location), backup.target, verifiedText(backup.service)],
+    ...[backup.ageMs === null ? 'none' : `${durationText(backup.ageMs)} ago`, archiveText(backup)],
   ]);
-  return formatTable([['BACKUP TARGET', 'ID', 'LAST BACKUP', 'ARCHIVE'], ...rows]);
+  return formatTable([['BACKUP TARGET', 'ID', 'LAST VERIFIED', 'LAST BACKUP', 'ARCHIVE'], ...rows]);
 }

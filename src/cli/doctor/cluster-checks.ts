@@ -5,6 +5,7 @@
  */
 import { formatBytes, plural } from '../../common/format.ts';
 import {
+  type BackupService,
   type BackupStatus,
   durationText,
   type HealthProblem,
@@ -49,6 +50,14 @@ const CHECKS: Partial<Record<ProblemKind, Check>> = {
   log_time_ahead: 'clock',
   archive_lagging: 'backup',
   backup_late: 'backup',
+  backup_not_running: 'backup',
+  archive_failing: 'backup',
+  backup_failing: 'backup',
+  prune_failing: 'backup',
+  verify_failing: 'backup',
+  backup_unverified: 'backup',
+  backup_damaged: 'backup',
+  backup_clock_wrong: 'backup',
 };
 
 /** The smallest etcd cluster that survives the loss of a member. */
@@ -148,6 +157,12 @@ function judgeFreeSpace({ nodes }: ClusterObservations): Finding[] {
     });
 }
 
+function verifiedText({ verification }: BackupService): string {
+  if (verification === undefined) return '';
+  if (verification.ageMs !== null) return ` The last verified backup is ${durationText(verification.ageMs)} old.`;
+  return verification.everyMs === null ? ' Its service verifies no backups.' : ' No backup has been verified yet.';
+}
+
 function judgeTarget({ target, location, ageMs, service }: BackupStatus, isCovered: boolean): Finding {
   const { ok, notChecked, warning } = findingsFor('backup', target);
   if (ageMs === null)
@@ -162,7 +177,7 @@ function judgeTarget({ target, location, ageMs, service }: BackupStatus, isCover
       : warning(`${found}, and no service takes new ones.`, 'Run `ringkeep backup run` as a service.');
   return service.lagMs === null
     ? notChecked(`${found}, but the lag of its archive is not known yet.`, 'Check again in a minute.')
-    : ok(`${found}, and its archive is ${durationText(service.lagMs)} behind.`);
+    : ok(`${found}, and its archive is ${durationText(service.lagMs)} behind.${verifiedText(service)}`);
 }
 
 function judgeBackups({ backups }: ClusterObservations): Finding[] {
@@ -176,7 +191,9 @@ function judgeBackups({ backups }: ClusterObservations): Finding[] {
   const isCovered = backups.some(
     ({ service, ageMs }) => service !== null || (ageMs !== null && ageMs <= BACKUP_AGE_WARNING_MS),
   );
-  return backups.map((backup) => judgeTarget(backup, isCovered));
+  return backups
+    .filter(({ startProblem }) => startProblem === undefined)
+    .map((backup) => judgeTarget(backup, isCovered));
 }
 
 /** Returns the findings about a cluster that has answered. */

@@ -74,7 +74,7 @@ interface NodeFlags extends ServiceFlags, Pick<NodeOptions, CommonName | SizeNam
 
 interface RouterFlags
   extends ServiceFlags,
-    Pick<RouterOptions, CommonName | ShapeName | 'topology' | 'streamInFlightMax'> {
+    Pick<RouterOptions, CommonName | ShapeName | 'topology' | 'streamInFlightMax' | 'expectBackups'> {
   readonly data?: string;
   readonly ack?: Ack;
   readonly etcdCa?: string;
@@ -217,6 +217,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
       integerParser(1, REPLICATION_FACTOR_MAX),
     )
     .addOption(newClusterAckOption())
+    .addOption(fromEnv('--expect-backups', 'report a health problem until a backup service runs', 'EXPECT_BACKUPS'))
     // `--stream-in-flight-max` is for tests only, because the SDK's watches rely on the default limit of open
     // requests per stream.
     .addOption(

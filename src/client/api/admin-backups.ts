@@ -2,7 +2,7 @@
 import { isCount } from '../../common/json-shape.ts';
 import { BACKUP_TEXT_LENGTH_MAX } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
-import type { BackupTargetReport } from '../../wire/protocol/index.ts';
+import type { BackupServiceState, BackupsCall, BackupTargetReport } from '../../wire/protocol/index.ts';
 import { invalid } from '../calls/index.ts';
 
 /** @internal The state of a backup target. Times are in ms since the Unix epoch. */
@@ -15,8 +15,13 @@ export interface BackupReport {
   readonly lastBackupAt?: number | undefined;
   /** Present if a service reports. `archivedUntil` is 0 while there is no base backup, and `problem` may be empty. */
   readonly service?:
-    | { readonly everyMs: number; readonly archivedUntil: number; readonly problem: string }
+    | { readonly everyMs: number; readonly archivedUntil: number; readonly problem: string; readonly state?: BackupServiceState }
     | undefined;
+}
+
+/** @internal Why a backup service cannot start. `target` stands for the id of the target, which may be unknown. */
+export interface BackupStartReport extends Pick<BackupReport, 'target' | 'location'> {
+  readonly startProblem: string;
 }
 
 /** Returns a text as the cluster stores it: without credentials, and cut to the limit. */
@@ -26,14 +31,13 @@ export function displayText(text: string): string {
     .replace(/\p{Cs}/gu, '\ufffd');
 }
 
-/** Converts a report to its wire form. @throws RingkeepError INVALID_ARGUMENT */
-export function encodeBackupReport({
+function encodeTargetReport({
   target,
   location,
   lastBackupAt = 0,
   service,
 }: BackupReport): BackupTargetReport {
-  const { everyMs = 0, archivedUntil = 0, problem = '' } = service ?? {};
+  const { everyMs = 0, archivedUntil = 0, problem = '', state } = service ?? {};
   if (![lastBackupAt, everyMs, archivedUntil].every(isCount) || (service !== undefined && everyMs === 0))
     throw invalid('the times of a backup report must be whole numbers of ms, and everyMs must be positive');
   return {
@@ -43,5 +47,19 @@ export function encodeBackupReport({
     everyMs,
     archivedUntil,
     problem: displayText(problem),
+    ...(state && {
+      state: {
+        ...state,
+        failures: state.failures.map(({ task, reason }) => ({ task, reason: displayText(reason) })),
+        findings: state.findings && { ...state.findings, damage: displayText(state.findings.damage) },
+      },
+    }),
   };
+}
+
+/** Converts a report to its wire form. @throws RingkeepError INVALID_ARGUMENT */
+export function encodeBackupReport(report: BackupReport | BackupStartReport): BackupsCall {
+  if (!('startProblem' in report)) return { report: encodeTargetReport(report) };
+  const { target, location, startProblem } = report;
+  return { startFailure: { target, location: displayText(location), reason: displayText(startProblem) } };
 }

@@ -54,7 +54,7 @@ import {
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 import type { PendingCalls } from '../features/index.ts';
-import { type BackupReport, displayText, encodeBackupReport } from './admin-backups.ts';
+import { type BackupReport, type BackupStartReport, displayText, encodeBackupReport } from './admin-backups.ts';
 import {
   type PartitionRecovery,
   type RecoverOptions,
@@ -492,8 +492,8 @@ export class ClientAdmin {
    * target's archive until it is forgotten. Rejects with the errors of `sample`, and with NOT_READY without a
    * controller.
    */
-  async reportBackup(report: BackupReport, options: HealthOptions = {}): Promise<void> {
-    const request = { report: encodeBackupReport(report) };
+  async reportBackup(report: BackupReport | BackupStartReport, options: HealthOptions = {}): Promise<void> {
+    const request = encodeBackupReport(report);
     await this.callRouter(
       'backups',
       (transport, at, hello, ms) => transport.backups(at, hello, request, ms),

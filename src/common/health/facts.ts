@@ -77,6 +77,33 @@ export interface BackupService {
   readonly silentMs: number | null;
   /** The error that the service last reported. Empty if there is none. */
   readonly problem: string;
+  /**
+   * The last error of each task that keeps failing, by the task's name: `archive`, `backup`, `prune`, `inspect` or
+   * `verify`. This field and the following ones are absent if the service or the controller is older than 0.3.0.
+   */
+  readonly failures?: Readonly<Record<string, string>>;
+  /** How far its clock is ahead of the cluster's, in ms. Negative if it is behind, and 0 if they agree. */
+  readonly clockAheadMs?: number;
+  /** What its checks of the target have found. */
+  readonly verification?: BackupVerification;
+}
+
+/** What a backup service has found by listing and reading its target. Times are in ms since the Unix epoch. */
+export interface BackupVerification {
+  /** The interval between its verifications, in ms. Null if they are turned off. */
+  readonly everyMs: number | null;
+  /** For how many ms the next verification has been late. 0 if it is not late. */
+  readonly overdueMs: number;
+  /** The moment of the newest backup that was read completely and found intact. Null if there is none. */
+  readonly backupAt: number | null;
+  /** The age of that backup, in ms. Null if there is none. */
+  readonly ageMs: number | null;
+  /** The number of files that are damaged or missing. */
+  readonly damagedFiles: number;
+  /** What is wrong with one of those files. Empty if there is none. */
+  readonly damage: string;
+  /** True if damage has reached the newest backup or the latest state, and no new backup has been verified since. */
+  readonly isRepairing: boolean;
 }
 
 /** A backup target that has been reported to the cluster. */
@@ -91,6 +118,8 @@ export interface BackupStatus {
   readonly ageMs: number | null;
   /** The target's service. Null if only `ringkeep backup create` has written to the target. */
   readonly service: BackupService | null;
+  /** The error with which a service for this location has last exited at its start. Absent once one runs. */
+  readonly startProblem?: string;
 }
 
 /** All observations about a cluster at one moment. */
@@ -139,4 +168,6 @@ export interface ClusterFacts {
   readonly expiringTokens: readonly TokenFacts[];
   /** The backup targets, the newest backup first. Absent if there is no controller, or it is too old. */
   readonly backups?: readonly BackupStatus[] | undefined;
+  /** For how many ms a router with `--expect-backups` has been running. Absent without that option. */
+  readonly backupsExpectedMs?: number | undefined;
 }

@@ -2,10 +2,11 @@
  * Judges the health of a cluster, without I/O. `ringkeep status`, `db.admin.health()` and the controller's
  * metrics all call `judgeHealth`, so they apply the same rules (docs/HEALTH.md).
  */
-export { archiveDelayMs } from './backup-checks.ts';
+export { archiveDelayMs, BACKUP_TASKS, type BackupTask, clockDifferenceText } from './backup-checks.ts';
 export type {
   BackupService,
   BackupStatus,
+  BackupVerification,
   ClusterFacts,
   NodeFacts,
   NodeVitalFacts,

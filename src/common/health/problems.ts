@@ -47,7 +47,15 @@ export type ProblemKind =
   | 'certificate_expiring'
   | 'token_expiring'
   | 'archive_lagging'
-  | 'backup_late';
+  | 'backup_late'
+  | 'backup_not_running'
+  | 'archive_failing'
+  | 'backup_failing'
+  | 'prune_failing'
+  | 'verify_failing'
+  | 'backup_unverified'
+  | 'backup_damaged'
+  | 'backup_clock_wrong';
 
 /** The position of each kind among problems of the same severity. The type makes the table complete. */
 const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
@@ -79,6 +87,14 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   token_expiring: 25,
   archive_lagging: 26,
   backup_late: 27,
+  backup_not_running: 28,
+  archive_failing: 29,
+  backup_failing: 30,
+  prune_failing: 31,
+  verify_failing: 32,
+  backup_unverified: 33,
+  backup_damaged: 34,
+  backup_clock_wrong: 35,
 };
 
 /** All kinds of problems. They are also the label values of the metric `ringkeep_router_problems`. */

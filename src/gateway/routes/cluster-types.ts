@@ -93,7 +93,19 @@ export interface BackupTarget {
     readonly lagMs: number | null;
     readonly silentMs: number | null;
     readonly problem: string;
+    readonly failures?: Readonly<Record<string, string>>;
+    readonly clockAheadMs?: number;
+    readonly verification?: {
+      readonly everyMs: number | null;
+      readonly overdueMs: number;
+      readonly backupAt: number | null;
+      readonly ageMs: number | null;
+      readonly damagedFiles: number;
+      readonly damage: string;
+      readonly isRepairing: boolean;
+    };
   } | null;
+  readonly startProblem?: string;
 }
 
 /** The response of `GET /v1/status`. If no router answers, the id is empty, the counts are 0 and the lists are empty. */

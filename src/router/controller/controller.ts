@@ -70,6 +70,7 @@ import {
   refuseLostDirectory,
   rejectStaleStart,
   reportBackup,
+  reportStartFailure,
   type StoreEntry,
   type StoreKey,
   stepBackups,
@@ -288,8 +289,10 @@ export class Controller {
   updateBackups(
     now: number,
     wallMs: number,
-    { report, forget = '' }: BackupsCall,
+    { report, startFailure, forget = '' }: BackupsCall,
   ): PendingReply<BackupsReply> {
+    if (startFailure)
+      return { isStored: reportStartFailure(this.#context, startFailure, wallMs), reply: () => ({ forgotten: [] }) };
     if (report)
       return { isStored: reportBackup(this.#context, report, now, wallMs), reply: () => ({ forgotten: [] }) };
     const { locations, isStored } = forgetBackups(this.#context, forget);

@@ -737,8 +737,15 @@ export interface SnapshotChunk {
 }
 export interface BackupsRequest {
   hello: Hello | null;
-  report: BackupTargetReport | null; // Absent if `forget` is set.
+  report: BackupTargetReport | null; // Absent if `forget` or `start_failure` is set.
   forget: string; // The id or the location of the targets to forget.
+  startFailure?: BackupStartFailure | null; // Since protocol 8; older routers ignore it.
+}
+/** Why a backup service cannot start. */
+export interface BackupStartFailure {
+  target: string; // An id that is derived from the location, because the target's own is unknown.
+  location: string; // The target's directory or URL.
+  reason: string; // The error.
 }
 /** What a backup command knows about its target. Times are in ms since 1970. */
 export interface BackupTargetReport {
@@ -748,6 +755,29 @@ export interface BackupTargetReport {
   everyMs: number; // The service's interval between backups. 0 if the sender is not a service.
   archivedUntil: number; // The latest moment that can be restored. 0 while there is no base backup.
   problem: string; // The service's current error. Empty if there is none.
+  state?: BackupServiceState | null; // Since protocol 8; older routers ignore it.
+}
+/** The state of a backup service's tasks. A task that is in neither list keeps the state that was last reported. */
+export interface BackupServiceState {
+  failures: BackupTaskFailure[]; // The tasks that keep failing.
+  working: readonly string[]; // The tasks that have worked since they last failed, or have nothing to do.
+  verifyEveryMs: number; // The interval between verifications. 0 if they are turned off.
+  clockAheadMs: number; // How far the service's clock is ahead of the cluster's. 0 if they agree.
+  clockBehindMs: number; // How far it is behind.
+  findings: BackupFindings | null; // Absent until the service has listed its target.
+  replacesTimes: boolean; // The report's times come from a new listing, and count even if they are earlier.
+}
+export interface BackupTaskFailure {
+  task: string; // `archive`, `backup`, `prune`, `inspect` or `verify`.
+  reason: string; // Its last error.
+}
+/** What a backup service has found out about the files of its target. */
+export interface BackupFindings {
+  verifiedAt: number; // When a verification last found the latest state restorable. 0 if none has.
+  verifiedBackupAt: number; // The moment of the newest backup that it has read.
+  damagedFiles: number; // The number of files that are damaged or missing.
+  damage: string; // What is wrong with one of them.
+  isRepairing: boolean; // Damage has reached the latest state, and no new backup has been verified since.
 }
 export interface BackupsReply {
   forgotten: readonly string[]; // The locations of the targets that were forgotten.

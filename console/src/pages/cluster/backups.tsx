@@ -1,10 +1,12 @@
-/** Shows the cluster's backup targets, with the age of their last backup and the lag of their archive. */
+/** Shows the cluster's backup targets, with the age of their last and last verified backups, and the lag of their archive. */
 import type { BackupTarget, StatusResponse } from '../../api/types.ts';
 import { formatDateTime, formatDuration } from '../../text/format.ts';
 import { Badge, Card } from '../../ui/panels.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
 
-type Row = BackupTarget & { readonly isLate: boolean };
+type Row = BackupTarget & { readonly warnings: readonly string[] };
+
+const LATE_KINDS = ['archive_lagging', 'backup_late'];
 
 function archiveText({ service }: Row): string {
   if (service === null) return 'no service';
@@ -12,19 +14,28 @@ function archiveText({ service }: Row): string {
   return service.lagMs === null ? 'waiting for a report' : `${formatDuration(service.lagMs)} behind`;
 }
 
-function stateOf({ service, isLate }: Row) {
-  if (service === null) return <Badge>manual</Badge>;
-  return isLate ? <Badge tone="warning">late</Badge> : <Badge tone="good">on time</Badge>;
+function stateOf({ service, warnings }: Row) {
+  if (warnings.length === 0) return service === null ? <Badge>manual</Badge> : <Badge tone="good">on time</Badge>;
+  const isOnlyLate = warnings.every((kind) => LATE_KINDS.includes(kind));
+  return <Badge tone="warning">{isOnlyLate ? 'late' : 'needs attention'}</Badge>;
+}
+
+function verifiedText({ service }: Row) {
+  const verification = service?.verification;
+  if (verification === undefined) return 'unknown';
+  const { backupAt, ageMs, everyMs } = verification;
+  if (backupAt === null) return everyMs === null ? 'off' : 'none';
+  return <span title={formatDateTime(backupAt)}>{formatDuration(ageMs)} old</span>;
 }
 
 const COLUMNS: readonly Column<Row>[] = [
   {
     title: 'Target',
     kind: 'text',
-    cell: ({ location, service }) => (
+    cell: ({ location, service, startProblem: problem = service?.problem }) => (
       <div>
         {location}
-        {service?.problem && <div class="muted">{service.problem}</div>}
+        {problem && <div class="muted">{problem}</div>}
       </div>
     ),
   },
@@ -38,6 +49,7 @@ const COLUMNS: readonly Column<Row>[] = [
         <span title={formatDateTime(lastBackupAt)}>{formatDuration(ageMs)} ago</span>
       ),
   },
+  { title: 'Last verified', cell: verifiedText },
   {
     title: 'Schedule',
     cell: ({ service }) => (service ? `every ${formatDuration(service.everyMs)}` : 'none'),
@@ -49,7 +61,9 @@ const COLUMNS: readonly Column<Row>[] = [
 export function BackupsCard({ status: { backups, problems } }: { status: StatusResponse }) {
   const rows = (backups ?? []).map((backup) => ({
     ...backup,
-    isLate: problems.some(({ subject }) => subject === backup.target),
+    warnings: problems
+      .filter(({ subject, severity }) => subject === backup.target && severity !== 'notice')
+      .map(({ kind }) => kind),
   }));
   return (
     <Card title="Backups" note="As the backup commands report them">

@@ -1,8 +1,9 @@
 /**
  * Keeps the list of backup targets in the cluster record, and computes the age of their backups and the lag of
- * their archives. Services report every few seconds, but the store is written only for a new backup, a new service
- * or a forgotten target, and otherwise once per BACKUP_STORE_INTERVAL_MS. `wallMs` is the time since the Unix epoch.
- * INVARIANT: a target's times never go backwards, so several services may report on it in any order.
+ * their archives. Services report every few seconds, but the store is written only for news, such as a new backup or
+ * a failing task, and otherwise once per BACKUP_STORE_INTERVAL_MS. `wallMs` is the time since the Unix epoch.
+ * INVARIANT: a target's times go backwards only if they are in the future, or if a service has just listed the
+ * target. So several services may report on it in any order.
  * INVARIANT: a target with a service leaves the list only when an operator forgets it.
  */
 import { RingkeepError } from '../../../common/errors.ts';
@@ -12,19 +13,23 @@ import {
   ARCHIVE_MOVE_WAIT_MS_MAX,
   ARCHIVE_STALLED_MS,
   BACKUP_CLOCK_AHEAD_MS_MAX,
-  BACKUP_LATE_MARGIN_MS,
   BACKUP_REPORT_GRACE_MS,
   BACKUP_SERVICES_MAX,
+  BACKUP_START_FAILURE_MS,
   BACKUP_STORE_INTERVAL_MS,
   BACKUP_TARGETS_MAX,
   BACKUP_TEXT_LENGTH_MAX,
 } from '../../../common/limits.ts';
 import type { Replica } from '../../../common/topology.ts';
-import type { BackupTargetReport } from '../../../wire/protocol/index.ts';
+import type { BackupStartFailure, BackupTargetReport } from '../../../wire/protocol/index.ts';
+import { describeState, mergeState, overdueMsOf, troublesOf } from './backup-service-state.ts';
 import { type Context, emit } from './context.ts';
 import type { BackupRecord } from './store-entries.ts';
 
 const NEVER = { lastBackupAt: 0, everyMs: 0, archivedUntil: 0, problem: '', serviceSince: 0, reportedAt: 0 };
+
+/** The end of a trouble is stored after this time, because two services on one target may disagree in every report. */
+const RECOVERY_STORE_MS = 60_000;
 
 const hasService = ({ everyMs }: BackupRecord): boolean => everyMs > 0;
 
@@ -68,15 +73,21 @@ function refuse(text: string): never {
   throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-function checkReport(report: BackupTargetReport, wallMs: number): void {
-  const { target, location, lastBackupAt, everyMs, archivedUntil, problem } = report;
+function checkTexts(target: string, location: string, texts: readonly string[]): void {
   if (!/^[0-9a-f]{8,64}$/.test(target))
     refuse('the id of a backup target must have 8 to 64 hexadecimal digits');
-  if (location === '' || Math.max(location.length, problem.length) > BACKUP_TEXT_LENGTH_MAX)
+  if (location === '' || [location, ...texts].some(({ length }) => length > BACKUP_TEXT_LENGTH_MAX))
     refuse(
       `a backup report needs a location, and its texts have at most ${BACKUP_TEXT_LENGTH_MAX} characters`,
     );
-  if (!Number.isSafeInteger(everyMs)) refuse('the interval between backups is too long');
+}
+
+function checkReport(report: BackupTargetReport, wallMs: number): void {
+  const { target, location, lastBackupAt, everyMs, archivedUntil, problem, state } = report;
+  const reasons = state?.failures.map(({ reason }) => reason) ?? [];
+  checkTexts(target, location, [problem, state?.findings?.damage ?? '', ...reasons]);
+  if (![everyMs, state?.verifyEveryMs ?? 0].every(Number.isSafeInteger))
+    refuse('the interval between backups or verifications is too long');
   if (Math.max(lastBackupAt, archivedUntil) > wallMs + BACKUP_CLOCK_AHEAD_MS_MAX)
     refuse('the times in the backup report are in the future: check the clocks of the nodes and routers');
 }
@@ -87,6 +98,34 @@ function evictFor(context: Context, location: string, records: readonly BackupRe
   const replaced = evictable.filter((record) => record.location === location);
   if (replaced.length === 0 && records.length >= BACKUP_TARGETS_MAX) replaced.push(...evictable.slice(-1));
   for (const { target } of replaced) context.pending.backups.set(target, null);
+}
+
+/** Ends the failures to start that a running service at `location` has made obsolete. */
+function endStartFailures(context: Context, location: string, wallMs: number): void {
+  for (const { startFailure, ...record } of currentRecords(context)) {
+    if (startFailure === undefined) continue;
+    if (record.location !== location && wallMs - startFailure.at < BACKUP_START_FAILURE_MS) continue;
+    context.pending.backups.set(record.target, hasService(record) || record.lastBackupAt > 0 ? record : null);
+  }
+}
+
+/**
+ * Records why a service cannot start. The nodes keep no log for it. Returns a function that says whether that is stored.
+ * @throws RingkeepError INVALID_ARGUMENT for a malformed report
+ */
+export function reportStartFailure(
+  context: Context,
+  { target, location, reason }: BackupStartFailure,
+  wallMs: number,
+): () => boolean {
+  checkTexts(target, location, [reason]);
+  const records = currentRecords(context);
+  const known = records.find((record) => record.location === location || record.target === target);
+  if (known === undefined) evictFor(context, location, records);
+  const record = known ?? { target, location, ...NEVER };
+  context.pending.backups.set(record.target, { ...record, startFailure: { reason, at: wallMs } });
+  stepBackups(context);
+  return () => !needsWrite(context);
 }
 
 /**
@@ -100,7 +139,7 @@ export function reportBackup(
   wallMs: number,
 ): () => boolean {
   checkReport(report, wallMs);
-  const { target, location, everyMs, problem } = report;
+  const { target, location, everyMs, problem, state } = report;
   const records = currentRecords(context);
   const known = records.find((record) => record.target === target);
   const before = known ?? { target, location, ...NEVER };
@@ -112,7 +151,9 @@ export function reportBackup(
     evictFor(context, location, records);
     emit(context, 'info', 'backup_target_added', { target });
   }
-  const archivedUntil = Math.max(before.archivedUntil, report.archivedUntil);
+  const merge = (earlier: number, reported: number): number =>
+    state?.replacesTimes || earlier > wallMs + BACKUP_CLOCK_AHEAD_MS_MAX ? reported : Math.max(earlier, reported);
+  const archivedUntil = merge(before.archivedUntil, report.archivedUntil);
   const isTakingFirstBackup = archivedUntil === 0 && problem === '';
   if (everyMs > 0 && (archivedUntil > before.archivedUntil || isTakingFirstBackup))
     context.archiveProgressAt.set(target, now);
@@ -120,11 +161,13 @@ export function reportBackup(
     everyMs,
     archivedUntil,
     problem,
-    serviceSince: before.serviceSince || wallMs,
+    serviceSince: Math.min(before.serviceSince || wallMs, wallMs),
     reportedAt: wallMs,
+    state: state ? mergeState(known?.state, state, wallMs) : undefined,
   };
-  const lastBackupAt = Math.max(before.lastBackupAt, report.lastBackupAt);
+  const lastBackupAt = merge(before.lastBackupAt, report.lastBackupAt);
   context.pending.backups.set(target, { ...before, location, lastBackupAt, ...(everyMs > 0 && service) });
+  if (everyMs > 0) endStartFailures(context, location, wallMs);
   stepBackups(context);
   return () => !needsWrite(context);
 }
@@ -149,11 +192,16 @@ export function forgetBackups(
 /** Returns whether a record differs from the stored one by more than a service's routine progress. */
 function isWorthStoring(record: BackupRecord | null, stored: BackupRecord | undefined): boolean {
   if (record === null || stored === undefined) return (record === null) !== (stored === undefined);
+  const [troubles, storedTroubles] = [troublesOf(record), troublesOf(stored)];
+  const intervalMs = troubles.length < storedTroubles.length ? RECOVERY_STORE_MS : BACKUP_STORE_INTERVAL_MS;
   return (
-    record.lastBackupAt > stored.lastBackupAt ||
+    record.lastBackupAt !== stored.lastBackupAt ||
     (hasService(record) && !hasService(stored)) ||
     (record.archivedUntil > 0 && stored.archivedUntil === 0) ||
-    record.reportedAt - stored.reportedAt >= BACKUP_STORE_INTERVAL_MS
+    record.archivedUntil < stored.archivedUntil ||
+    (record.state?.findings.verifiedAt ?? 0) > (stored.state?.findings.verifiedAt ?? 0) ||
+    troubles.some((trouble) => !storedTroubles.includes(trouble)) ||
+    Math.abs(record.reportedAt - stored.reportedAt) >= intervalMs
   );
 }
 
@@ -187,11 +235,12 @@ function serviceOf(context: Context, record: BackupRecord, now: number, wallMs: 
     since(reportedAt) < BACKUP_STORE_INTERVAL_MS + ARCHIVE_LAG_WARNING_MS;
   return {
     everyMs,
-    overdueMs: since((lastBackupAt || serviceSince) + 1.5 * everyMs + BACKUP_LATE_MARGIN_MS),
+    overdueMs: overdueMsOf(lastBackupAt || serviceSince, everyMs, wallMs),
     archivedUntil: archivedUntil || null,
     lagMs: isAwaited || archivedUntil === 0 ? null : since(archivedUntil),
     silentMs: isAwaited ? null : since(reportedAt),
     problem,
+    ...(record.state && describeState(record.state, wallMs)),
   };
 }
 
@@ -203,5 +252,6 @@ export function backupStatuses(context: Context, now: number, wallMs: number): B
     lastBackupAt: record.lastBackupAt || null,
     ageMs: record.lastBackupAt === 0 ? null : Math.max(0, wallMs - record.lastBackupAt),
     service: hasService(record) ? serviceOf(context, record, now, wallMs) : null,
+    ...(record.startFailure && { startProblem: record.startFailure.reason }),
   }));
 }

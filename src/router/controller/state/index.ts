@@ -10,6 +10,7 @@ export {
   forgetBackups,
   lacksArchiveLog,
   reportBackup,
+  reportStartFailure,
   stepBackups,
 } from './backup-targets.ts';
 export {

@@ -2,6 +2,7 @@
  * Defines the contents of the topology store: the cluster record, which includes the move plan, and one
  * record for each node and each partition.
  */
+import type { BackupFindings } from '../../../wire/protocol/index.ts';
 import type {
   AckDefaults,
   MoveSettings,
@@ -61,6 +62,21 @@ export interface BackupRecord {
   /** When a service first reported. `reportedAt` is when one last did. */
   readonly serviceSince: number;
   readonly reportedAt: number;
+  /** Absent if the service is older than 0.3.0. */
+  readonly state?: BackupServiceRecord | undefined;
+  /** Why and when a service for this location has last failed to start. */
+  readonly startFailure?: { readonly reason: string; readonly at: number } | undefined;
+}
+
+/** What the cluster remembers about the tasks of a backup service. */
+export interface BackupServiceRecord {
+  /** The last error of each task that keeps failing. */
+  readonly failures: Readonly<Record<string, string>>;
+  readonly clockAheadMs: number;
+  /** The interval between verifications, and when a service first reported one. Both are 0 if they are turned off. */
+  readonly verifyEveryMs: number;
+  readonly verifySince: number;
+  readonly findings: BackupFindings;
 }
 
 /** A router that the cluster remembers, with the address at which clients last reached it. */
