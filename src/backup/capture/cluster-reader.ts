@@ -39,6 +39,11 @@ export interface LogPage {
   readonly clock: LeaderClock | null;
 }
 
+/** Returns the time of the fastest clock among the leaders that have sent these ends of their logs, in Unix ms. */
+export function clusterTimeOf(ends: readonly LogPage[]): number {
+  return Math.max(...ends.map(({ clock, time }) => clock?.time ?? time));
+}
+
 function tooOldForBackups(partition: number): RingkeepError {
   const text = `the leader of partition ${partition}, or the router, does not support backups; upgrade all of them`;
   return new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { partition });

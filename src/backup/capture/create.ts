@@ -6,7 +6,7 @@
  * on this.
  */
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { BACKUP_LAYERS_MAX, BACKUP_RESUME_MS } from '../../common/limits.ts';
+import { BACKUP_LAYERS_MAX, BACKUP_RESUME_MS, CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import {
   type Backups,
   type Copy,
@@ -28,7 +28,7 @@ import {
   unfinishedName,
 } from '../files/index.ts';
 import { forEachPartition, pause, Throttle } from '../pacing/index.ts';
-import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
+import { type ClusterReader, clusterTimeOf, type LogPage, type RequestOptions } from './cluster-reader.ts';
 import { HistoryLostError, LogFollower } from './log-follower.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
 
@@ -48,7 +48,7 @@ export interface BackupProgress {
 
 /** The options of `createBackup`. `timeoutMs` applies to each request. */
 export interface CreateOptions extends RequestOptions {
-  /** Copies everything again if the last full copy began before this time, in Unix ms. */
+  /** Copies everything again if the last full copy began before this time of the cluster's clock, in Unix ms. */
   readonly fullBefore?: number;
   /** Limits the bytes that the nodes read for the copy. */
   readonly bytesPerSecond?: number;
@@ -67,13 +67,17 @@ function chooseBase(
   { backups, unfinished }: Backups,
   clusterId: string,
   fullBefore: number,
+  now: number,
 ): Manifest | Unfinished | undefined {
   const newest = rightlyDated(backups).findLast((backup) => backup.clusterId === clusterId);
-  const mustBeFull = newest === undefined || newest.fullAt < fullBefore;
+  // A clock that was ahead has left such times. They would put off full backups, and keep an attempt resumable.
+  const isFuture = (time: number): boolean => time > now + CLOCK_DIFFERENCE_ERROR_MS;
+  const mustBeFull = newest === undefined || newest.fullAt < fullBefore || (fullBefore > 0 && isFuture(newest.fullAt));
   const resumable = unfinished.filter(
     (copy) =>
       copy.clusterId === clusterId &&
-      copy.updatedAt > Date.now() - BACKUP_RESUME_MS &&
+      copy.updatedAt > now - BACKUP_RESUME_MS &&
+      !isFuture(copy.updatedAt) &&
       (copy.isFull || !mustBeFull),
   );
   return resumable.sort((a, b) => a.updatedAt - b.updatedAt).at(-1) ?? (mustBeFull ? undefined : newest);
@@ -101,17 +105,22 @@ class Attempt {
   readonly #log: FileRef[] = [];
   /** The backups that were complete before this one began. */
   readonly #earlier: readonly Manifest[];
+  /** The cluster's time minus `performance.now()`. All times of a backup are the cluster's. */
+  readonly #clockOffsetMs: number;
 
   constructor(
     reader: ClusterReader,
     repository: Repository,
     options: CreateOptions,
     found: Backups,
-    startIndexes: readonly number[],
+    ends: readonly LogPage[],
   ) {
-    const base = chooseBase(found, reader.clusterId, options.fullBefore ?? 0);
+    const startIndexes = ends.map(({ index }) => index);
+    const now = clusterTimeOf(ends);
+    this.#clockOffsetMs = now - performance.now();
+    const base = chooseBase(found, reader.clusterId, options.fullBefore ?? 0, now);
     const isResumed = base !== undefined && 'updatedAt' in base;
-    const id = newBackupId(Date.now());
+    const id = newBackupId(now);
     let files = 0;
     this.#context = {
       reader,
@@ -123,7 +132,7 @@ class Attempt {
     this.#base = base;
     this.#earlier = found.backups;
     const isFull = base === undefined || (isResumed && base.isFull);
-    this.#header = { id, clusterId: reader.clusterId, fullAt: base?.fullAt ?? Date.now(), isFull };
+    this.#header = { id, clusterId: reader.clusterId, fullAt: base?.fullAt ?? now, isFull };
     this.#startIndexes = startIndexes;
     this.#follower = new LogFollower(reader, startIndexes, { until: 0 });
     this.#copies = reader.partitions.map((partition) => {
@@ -161,7 +170,8 @@ class Attempt {
   async #saveProgress(): Promise<void> {
     const copied = this.#context.reader.partitions.filter((partition) => this.#copies[partition]!.isDone);
     const images = this.#copies.map(({ image }) => image);
-    const progress: Unfinished = { ...this.#header, images, copied, updatedAt: Date.now() };
+    const updatedAt = Math.ceil(performance.now() + this.#clockOffsetMs);
+    const progress: Unfinished = { ...this.#header, images, copied, updatedAt };
     await this.#context.repository.writeJson(unfinishedName(progress.id), progress);
   }
 
@@ -296,8 +306,7 @@ export async function createBackup(
 ): Promise<Manifest> {
   for (let attempts = 1; ; attempts++) {
     const found = await readBackups(repository);
-    const startIndexes = (await reader.logEnds(options)).map(({ index }) => index);
-    const attempt = new Attempt(reader, repository, options, found, startIndexes);
+    const attempt = new Attempt(reader, repository, options, found, await reader.logEnds(options));
     options.onStart?.(() => attempt.progress);
     try {
       const manifest = await attempt.run();

@@ -13,8 +13,13 @@ export interface ServiceOptions {
   readonly intervalMs?: number;
   /** The timeout of one request of a backup. */
   readonly timeoutMs: number;
+  /** Limits what a backup reads from the nodes, and what a verification reads from the target. */
   readonly bytesPerSecond?: number;
-  /** What to keep when pruning after each backup. Without it, nothing is pruned. */
+  /** The time between two verifications. Without it, nothing is verified. */
+  readonly verifyEveryMs?: number;
+  /** The time between two listings of the target. By default, it grows with the cost of a listing. */
+  readonly inspectEveryMs?: number;
+  /** What to keep when pruning. Without it, nothing is pruned. */
   readonly keep?: readonly KeepRule[];
   readonly log: Log;
   /** Stops the service. */

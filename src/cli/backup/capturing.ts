@@ -12,6 +12,14 @@ export interface CaptureFlags extends ClusterOptions, TargetFlags {
   readonly rate?: number;
 }
 
+/** Where the warnings of a command go. */
+interface Warnings {
+  ofRetry(problem: string): void;
+  ofUnencryptedUsers(): void;
+  /** Is awaited if the command fails after it has reached the cluster and before it has opened its target. */
+  ofFailure?(client: RingkeepClient, error: unknown): Promise<void>;
+}
+
 /** The warning about a secure cluster whose backups have no key. */
 export const UNENCRYPTED_USERS =
   'the backups contain the hashes of passwords and tokens, and are not encrypted; see --key-file';
@@ -39,23 +47,30 @@ async function checkCanCapture(client: RingkeepClient): Promise<void> {
 /** Connects to the cluster, and opens the target. No target is set up if the cluster cannot be backed up. */
 export function capturing<T>(
   flags: CaptureFlags,
-  warn: { readonly ofRetry: (problem: string) => void; readonly ofUnencryptedUsers: () => void },
+  warn: Warnings,
   use: (client: RingkeepClient, repository: Repository, targetId: string) => Promise<T>,
 ): Promise<T> {
   return withClient(flags, async (client) => {
-    await checkCanCapture(client);
-    const { access } = await readSettings(client);
-    return writingBackups(flags, client, warn.ofRetry, (repository, targetId) => {
-      if (access !== null && !repository.isEncrypted) warn.ofUnencryptedUsers();
-      return use(client, repository, targetId);
-    });
+    let isOpen = false;
+    try {
+      await checkCanCapture(client);
+      const { access } = await readSettings(client);
+      return await writingBackups(flags, client, warn.ofRetry, (repository, targetId) => {
+        isOpen = true;
+        if (access !== null && !repository.isEncrypted) warn.ofUnencryptedUsers();
+        return use(client, repository, targetId);
+      });
+    } catch (error) {
+      if (!isOpen) await warn.ofFailure?.(client, error);
+      throw error;
+    }
   });
 }
 
-/** Adds the options of both commands. */
-export function withCapture(command: Command): Command {
+/** Adds the options of both commands. `rateOf` names the bytes that `--rate` limits. */
+export function withCapture(command: Command, rateOf = 'that a backup reads from the nodes'): Command {
   return withCluster(
-    withTarget(command, 'to').addOption(rateOption('that a backup reads from the nodes')),
+    withTarget(command, 'to').addOption(rateOption(rateOf)),
     BACKUP_REQUEST_TIMEOUT_MS,
   );
 }

@@ -1,5 +1,4 @@
 /** Implements `ringkeep backup forget`, which removes a retired backup target from the cluster's list. */
-import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { maskSecrets } from '../../common/secrets.ts';
 import {
@@ -11,6 +10,7 @@ import {
   withClient,
   withCluster,
 } from '../shared/index.ts';
+import { displayLocation } from './options.ts';
 
 const HELP = `The cluster stops warning about the target, and the nodes stop keeping their logs for its archive. No backup
 is deleted. Stop \`ringkeep backup run\` first, because a running service adds its target again.`;
@@ -19,7 +19,7 @@ async function forget(location: string, flags: ClusterOptions): Promise<void> {
   const forgotten = await withClient(flags, async ({ admin }) => {
     const exact = await admin.forgetBackup(location);
     if (exact.length > 0) return exact;
-    return admin.forgetBackup(location.includes('://') ? location.replace(/\/+$/, '') : resolve(location));
+    return admin.forgetBackup(displayLocation(location));
   });
   if (forgotten.length === 0)
     throw invalidArgument(

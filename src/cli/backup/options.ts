@@ -1,4 +1,5 @@
 /** Defines the options that the backup commands share, and opens the target that they name. */
+import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
   KEEP_UNITS_MS,
@@ -38,6 +39,11 @@ export function withTarget(command: Command, direction: 'to' | 'from'): Command 
       .addOption(location.env('RINGKEEP_BACKUP').makeOptionMandatory())
       .addOption(key.env('RINGKEEP_BACKUP_KEY_FILE')),
   );
+}
+
+/** Returns a location in the form in which the cluster lists it. */
+export function displayLocation(location: string): string {
+  return location.includes('://') ? location.replace(/\/+$/, '') : resolve(location);
 }
 
 /** Creates the option `--rate`. `what` names the bytes that it limits. */

@@ -1,7 +1,10 @@
 /** Implements `ringkeep backup run`, the service. */
+import { createHash } from 'node:crypto';
+import type { RingkeepClient } from '../../client/index.ts';
+import { maskSecrets } from '../../common/secrets.ts';
 import { type Command, Option } from 'commander';
 import { type KeepRule, runBackupService } from '../../backup/index.ts';
-import { BACKUP_ARCHIVE_INTERVAL_MS } from '../../common/limits.ts';
+import { BACKUP_ARCHIVE_INTERVAL_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { createLog, LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import {
   durationParser,
@@ -14,18 +17,29 @@ import {
   printResult,
 } from '../shared/index.ts';
 import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withCapture } from './capturing.ts';
-import { interruptibly, parseKeep } from './options.ts';
+import { displayLocation, interruptibly, parseKeep } from './options.ts';
 
 interface RunFlags extends CaptureFlags {
   readonly every: number;
   readonly fullEvery: number;
   readonly archiveEvery: number;
+  readonly verifyEvery: number | 'off';
   readonly keep?: KeepRule[];
   readonly logLevel?: LogLevel;
 }
 
 /** The service exits this long after a signal, even if the target has not taken its last segment. */
 const STOP_MS = 10_000;
+
+/** Tells the cluster why the service cannot start. If the cluster refuses that too, the command's error is all there is. */
+async function reportStartFailure(client: RingkeepClient, to: string, error: unknown): Promise<void> {
+  const location = displayLocation(to);
+  const target = createHash('sha256').update(maskSecrets(location)).digest('hex').slice(0, 16);
+  const startProblem = error instanceof Error ? error.message : String(error);
+  await client.admin
+    .reportBackup({ target, location, startProblem }, { timeoutMs: CONNECT_TIMEOUT_MS })
+    .catch(() => undefined);
+}
 
 function serve(flags: RunFlags): Promise<void> {
   const destination = { write: (line: string) => process.stderr.write(line) };
@@ -34,6 +48,7 @@ function serve(flags: RunFlags): Promise<void> {
   const warn = {
     ofRetry: (problem: string) => log.warn('target_retry', { problem }),
     ofUnencryptedUsers: () => log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS }),
+    ofFailure: (client: RingkeepClient, error: unknown) => reportStartFailure(client, flags.to!, error),
   };
   return capturing(flags, warn, async (client, repository, targetId) => {
     const { location } = repository.target;
@@ -50,6 +65,7 @@ function serve(flags: RunFlags): Promise<void> {
         fullEveryMs: flags.fullEvery,
         intervalMs: flags.archiveEvery,
         timeoutMs: flags.timeout,
+        ...(flags.verifyEvery !== 'off' && { verifyEveryMs: flags.verifyEvery }),
         ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
         log,
         signal,
@@ -70,6 +86,7 @@ export function addRunCommand(backup: Command): void {
     'The nodes keep their logs for this service while it is stopped. To retire it, run `ringkeep backup forget`.';
   withCapture(
     backup.command('run').description('archive all changes continuously, and take backups on a schedule'),
+    'that a backup or a verification reads',
   )
     .addOption(durationOption('--every <duration>', 'time between two backups', '6h', '30d'))
     .addOption(durationOption('--full-every <duration>', 'time between two full backups', '7d', '365d'))
@@ -81,7 +98,11 @@ export function addRunCommand(backup: Command): void {
         '30s',
       ),
     )
-    .option('--keep <rules>', 'prune after each backup, as `backup prune` does, such as 7d,4w', parseKeep)
+    .addOption(
+      durationOption('--verify-every <duration>', 'time between two verifications of all files, or "off"', '7d', '365d')
+        .argParser((text) => (text === 'off' ? text : durationParser('1s', '365d')(text))),
+    )
+    .option('--keep <rules>', 'prune the target, as `backup prune` does, such as 7d,4w', parseKeep)
     .addOption(
       new Option('--log-level <level>', 'what is logged to stderr').choices(LOG_LEVELS).env('RINGKEEP_LOG'),
     )

@@ -141,12 +141,15 @@ function routerService(site: Site): Service {
   const { description, history, host } = site;
   const members = hostsWith(description, 'etcd').map((member) => addressOf(member, description.ports.etcd));
   const stem = `${SETTINGS}/router/etcd-router-${idOf(host.name, 'router')}`;
-  return serverService(site, 'router', [
+  const service = serverService(site, 'router', [
     `--partitions ${description.partitions} --initial-nodes ${history.founders.nodes.length}`,
     `--topology etcds://${members.join(',')}${ETCD_PREFIX}`,
     `--etcd-ca ${SETTINGS}/router/etcd-ca.crt`,
     `--etcd-cert ${stem}.crt --etcd-key ${stem}.key`,
   ]);
+  if (hostsWith(description, 'backup').length === 0) return service;
+  // Unlike the flag, the variable does not stop a router of an earlier version.
+  return { ...service, settings: [...service.settings!, 'Environment=RINGKEEP_EXPECT_BACKUPS=true'] };
 }
 
 function gatewayService({ description: { ports }, keys, host }: Site): Service {

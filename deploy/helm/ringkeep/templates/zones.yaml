@@ -82,6 +82,9 @@ spec:
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            {{- if $.Values.backup.enabled }}
+            - { name: RINGKEEP_EXPECT_BACKUPS, value: "true" }
+            {{- end }}
             # For `kubectl exec`.
             - { name: RINGKEEP_URL, value: "{{ include "ringkeep.url" $ }}" }
             {{- if $isSecure }}

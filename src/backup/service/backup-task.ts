@@ -1,0 +1,93 @@
+/**
+ * Takes the service's backups: on the schedule, when the archive has no base, and in full after damage.
+ * INVARIANT: the schedule follows the backups in the target, so a restart or a second service adds no backups.
+ */
+import { createBackup } from '../capture/index.ts';
+import { readSettings } from '../settings.ts';
+import type { ServiceContext } from './context.ts';
+import type { Inspector } from './inspector.ts';
+import { RETRY_MS, type Task } from './tasks.ts';
+
+/** The task `backup`. */
+export class BackupTask implements Task {
+  readonly retryMsMax = 60_000;
+  readonly #context: ServiceContext;
+  readonly #inspector: Inspector;
+  /** The full backups that have been taken since damage was found. */
+  #repairs = 0;
+  /** When the last backup ended, by `performance.now()`. */
+  #doneAt = Number.NEGATIVE_INFINITY;
+  /** False until the target has been listed after that backup. */
+  #isListed = false;
+  /** The number of backups that this task has taken. */
+  count = 0;
+  /** The end of the restorable history, from the loss of history until the next backup. */
+  gapFrom: number | null = null;
+
+  constructor(context: ServiceContext, inspector: Inspector) {
+    this.#context = context;
+    this.#inspector = inspector;
+  }
+
+  get #seemsDue(): boolean {
+    const { clock, options } = this.#context;
+    const { base, view, verified } = this.#inspector;
+    if (!verified.isRepairing) this.#repairs = 0;
+    // A target that damages whatever it stores must not be filled with full backups.
+    const restMs = view?.isLatestDamaged ? Math.min(RETRY_MS * 4 ** this.#repairs, options.everyMs) : RETRY_MS;
+    if (performance.now() - this.#doneAt < restMs) return false;
+    if (base === undefined || view!.isLatestDamaged) return true;
+    // A backup from the future was taken while the clock was ahead, and must not hold up the next one.
+    return clock.isFuture(base.time) || clock.now - base.time >= options.everyMs;
+  }
+
+  async isDue(isRetry: boolean): Promise<boolean | null> {
+    const { archiver, clock } = this.#context;
+    if (archiver.last === null || !clock.isKnown) return null;
+    const mayBeDue = isRetry || this.#seemsDue;
+    if (mayBeDue || !this.#isListed) {
+      await clock.read();
+      await this.#inspector.inspect();
+      this.#isListed = true;
+    }
+    this.#trackGap();
+    return isRetry || (mayBeDue && this.#seemsDue);
+  }
+
+  async run(): Promise<number> {
+    const { client, reader, repository, archiver, clock, options } = this.#context;
+    const { log, signal, timeoutMs, bytesPerSecond, fullEveryMs } = options;
+    // An incremental backup would share the damaged files.
+    const isRepair = this.#inspector.view!.isLatestDamaged;
+    log.info('backup_started', isRepair ? { reason: 'the newest backup or the archive is damaged' } : {});
+    const { id, isFull, keys, addedBytes, time } = await createBackup(reader, repository, {
+      signal,
+      timeoutMs,
+      fullBefore: isRepair ? Number.POSITIVE_INFINITY : clock.now - fullEveryMs,
+      ...(bytesPerSecond && { bytesPerSecond }),
+      readSettings: () => readSettings(client),
+      anchor: () => archiver.last?.name ?? null,
+      onNote: (note) => log.warn('backup_note', { note }),
+    });
+    log.info('backup_complete', { id, isFull, keys, addedBytes, moment: new Date(time).toISOString() });
+    this.count++;
+    this.#repairs += Number(isRepair);
+    this.#doneAt = performance.now();
+    this.#isListed = false;
+    return 0;
+  }
+
+  /** Notes where the restorable history ends while the archive has no base, and logs the gap once it has one again. */
+  #trackGap(): void {
+    const { base, view } = this.#inspector;
+    if (base === undefined) {
+      if (view?.isLatestDamaged && view.archivedUntil > 0)
+        this.gapFrom = Math.min(view.archivedUntil, this.gapFrom ?? view.archivedUntil);
+      return;
+    }
+    if (this.gapFrom === null) return;
+    const [from, until] = [this.gapFrom, base.time].map((time) => new Date(time).toISOString());
+    this.#context.options.log.warn('period_not_restorable', { from, until });
+    this.gapFrom = null;
+  }
+}

@@ -1,0 +1,79 @@
+/** Tells the cluster what the service's target can restore, and how its tasks fare. */
+import { BACKUP_TASKS } from '../../common/health/index.ts';
+import { BACKUP_ARCHIVE_INTERVAL_MS } from '../../common/limits.ts';
+import type { BackupFindings, BackupServiceState } from '../../wire/protocol/index.ts';
+import type { BackupTask } from './backup-task.ts';
+import type { ServiceContext } from './context.ts';
+import type { Inspector } from './inspector.ts';
+import type { TargetView } from './target-view.ts';
+import { RETRY_MS, type Task } from './tasks.ts';
+
+/** The task `report`. */
+export class ReportTask implements Task {
+  readonly retryMsMax = RETRY_MS;
+  readonly #context: ServiceContext;
+  readonly #inspector: Inspector;
+  readonly #backups: Pick<BackupTask, 'gapFrom'>;
+  /** The last listing of which the cluster has been told. */
+  #reported: TargetView | undefined;
+
+  constructor(context: ServiceContext, inspector: Inspector, backups: Pick<BackupTask, 'gapFrom'>) {
+    this.#backups = backups;
+    this.#context = context;
+    this.#inspector = inspector;
+  }
+
+  async run(): Promise<number> {
+    const { client, repository, archiver, clock, options } = this.#context;
+    const { targetId: target, everyMs, intervalMs = BACKUP_ARCHIVE_INTERVAL_MS } = options;
+    const { base, view } = this.#inspector;
+    const times = [view?.archivedUntil ?? 0, ...(base === undefined ? [] : [archiver.until, base.time])];
+    const archivedUntil = Math.max(0, ...times.filter((time) => !clock.isFuture(time)));
+    await client.admin.reportBackup(
+      {
+        target,
+        location: repository.target.location,
+        lastBackupAt: view?.lastBackupAt,
+        service: { everyMs, archivedUntil, problem: this.#problem, state: this.#state },
+      },
+      { timeoutMs: BACKUP_ARCHIVE_INTERVAL_MS },
+    );
+    this.#reported = view;
+    return Math.min(intervalMs, BACKUP_ARCHIVE_INTERVAL_MS);
+  }
+
+  /** The most important current error, even if it may pass. A cluster of version 0.2.0 shows nothing else. */
+  get #problem(): string {
+    const [error] = BACKUP_TASKS.flatMap((task) => this.#context.tasks.errorOf(task) ?? []);
+    if (error !== undefined) return error.message;
+    if (this.#inspector.view?.isLatestDamaged) return 'the newest backup or the archive is damaged, and a new backup is being taken';
+    return this.#backups.gapFrom === null ? '' : 'history was lost, and a new backup is being taken';
+  }
+
+  get #state(): BackupServiceState {
+    const { tasks, clock, options } = this.#context;
+    const failing = BACKUP_TASKS.filter((task) => tasks.keepsFailing(task));
+    return {
+      failures: failing.map((task) => ({ task, reason: tasks.errorOf(task)!.message })),
+      working: BACKUP_TASKS.filter((task) => tasks.isWorking(task)),
+      verifyEveryMs: options.verifyEveryMs ?? 0,
+      clockAheadMs: Math.max(0, clock.aheadMs),
+      clockBehindMs: Math.max(0, -clock.aheadMs),
+      findings: this.#findings,
+      replacesTimes: this.#inspector.view !== this.#reported,
+    };
+  }
+
+  get #findings(): BackupFindings | null {
+    const { view, verified } = this.#inspector;
+    if (view === undefined) return null;
+    const damage = view.problems.at(-1);
+    return {
+      verifiedAt: verified.verifiedAt,
+      verifiedBackupAt: verified.backupAt,
+      damagedFiles: view.problems.length,
+      damage: damage === undefined ? '' : `${damage.file} ${damage.problem}`,
+      isRepairing: verified.isRepairing,
+    };
+  }
+}
