@@ -24,6 +24,8 @@ export interface PruneOptions {
   readonly keep: readonly KeepRule[];
   /** Removes nothing. */
   readonly isDryRun?: boolean;
+  /** The current time in Unix ms. By default, it is that of this machine. */
+  readonly now?: number;
 }
 
 /** What `prune` has removed and kept. Backups are given by id. */
@@ -74,19 +76,17 @@ async function removeSegments(
  * Prunes a target, even a full one. It is safe while backups are taken, but not while a removed backup is being restored.
  * @throws RingkeepError DAMAGED if a manifest cannot be read, or if no backup is intact
  */
-export async function prune(repository: Repository, { keep, isDryRun }: PruneOptions): Promise<PruneResult> {
+export async function prune(
+  repository: Repository,
+  { keep, isDryRun, now = Date.now() }: PruneOptions,
+): Promise<PruneResult> {
   const catalog = await readCatalog(repository);
   const inspection = new Inspection(repository, catalog);
-  const {
-    backups: kept,
-    standIns,
-    archiveFrom,
-    archive,
-  } = await chooseRetention(inspection, keep, Date.now());
+  const { backups: kept, standIns, archiveFrom, archive } = await chooseRetention(inspection, keep, now);
   checkCanPrune(inspection);
   const removed = catalog.backups.filter((backup) => !kept.includes(backup));
   const attempts = [...catalog.unfinished, ...catalog.superseded];
-  const live = attempts.filter(({ updatedAt }) => updatedAt > Date.now() - 2 * BACKUP_RESUME_MS);
+  const live = attempts.filter(({ updatedAt }) => updatedAt > now - 2 * BACKUP_RESUME_MS);
   const abandoned = attempts.filter((copy) => !live.includes(copy));
   const needed = new Set([...kept, ...live].flatMap(filesOf).map(({ name }) => name));
   const data = [...catalog.dataFiles]

@@ -53,11 +53,18 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
     backups().flatMap(({ target, service }): MetricSeries[] =>
       service?.verification ? [[{ target }, service.verification.damagedFiles]] : [],
     );
-  define('backup_damaged_files', 'Files of a backup target that are damaged or missing.', damagedFiles, 'target');
+  define(
+    'backup_damaged_files',
+    'Files of a backup target that are damaged or missing.',
+    damagedFiles,
+    'target',
+  );
   const failing = (): MetricSeries[] =>
     backups().flatMap(({ target, service }) => {
       const failures = service?.failures;
-      return failures ? BACKUP_TASKS.map((task): MetricSeries => [{ target, task }, Number(task in failures)]) : [];
+      return failures
+        ? BACKUP_TASKS.map((task): MetricSeries => [{ target, task }, Number(task in failures)])
+        : [];
     });
   define('backup_task_failing', '1 if a task of a backup service keeps failing.', failing, 'target', 'task');
 }

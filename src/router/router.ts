@@ -527,7 +527,8 @@ class Router {
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
         host: host(),
       }),
-      backupsExpectedMs: () => (this.#options.expectBackups ? Math.round(performance.now() - startedAt) : undefined),
+      backupsExpectedMs: () =>
+        this.#options.expectBackups ? Math.round(performance.now() - startedAt) : undefined,
       expiringTokens: () => expiringTokens(parsePolicy(this.#known.access).tokens, Date.now()),
       hot: (request) => this.#fetchHotKeys(request),
       sample: (request, isClusterWide) => this.#sample(request, isClusterWide),

@@ -277,7 +277,9 @@ describe('the backup alerts', () => {
   });
 
   it('report a task that keeps failing, but not one that recovers within minutes', () => {
-    const failing = { 'ringkeep_router_backup_task_failing{target="ab",task="prune"}': '0x4 1x2 0x4 1x9 0x5' };
+    const failing = {
+      'ringkeep_router_backup_task_failing{target="ab",task="prune"}': '0x4 1x2 0x4 1x9 0x5',
+    };
     expectAlert('BackupTaskFailing', failing, { '7m': [], '15m': [], '20m': ['a'], '25m': [] });
   });
 

@@ -72,7 +72,8 @@ function chooseBase(
   const newest = rightlyDated(backups).findLast((backup) => backup.clusterId === clusterId);
   // A clock that was ahead has left such times. They would put off full backups, and keep an attempt resumable.
   const isFuture = (time: number): boolean => time > now + CLOCK_DIFFERENCE_ERROR_MS;
-  const mustBeFull = newest === undefined || newest.fullAt < fullBefore || (fullBefore > 0 && isFuture(newest.fullAt));
+  const mustBeFull =
+    newest === undefined || newest.fullAt < fullBefore || (fullBefore > 0 && isFuture(newest.fullAt));
   const resumable = unfinished.filter(
     (copy) =>
       copy.clusterId === clusterId &&

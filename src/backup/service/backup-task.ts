@@ -34,7 +34,9 @@ export class BackupTask implements Task {
     const { base, view, verified } = this.#inspector;
     if (!verified.isRepairing) this.#repairs = 0;
     // A target that damages whatever it stores must not be filled with full backups.
-    const restMs = view?.isLatestDamaged ? Math.min(RETRY_MS * 4 ** this.#repairs, options.everyMs) : RETRY_MS;
+    const restMs = view?.isLatestDamaged
+      ? Math.min(RETRY_MS * 4 ** this.#repairs, options.everyMs)
+      : RETRY_MS;
     if (performance.now() - this.#doneAt < restMs) return false;
     if (base === undefined || view!.isLatestDamaged) return true;
     // A backup from the future was taken while the clock was ahead, and must not hold up the next one.

@@ -78,7 +78,9 @@ export class ClusterClock {
     const options = { signal: this.#signal, timeoutMs: ASK_EVERY_MS };
     const askLeader = async (partition: number): Promise<number[]> => {
       try {
-        return [clusterTimeOf([await this.#reader.log({ partition, now: true }, options)]) - performance.now()];
+        return [
+          clusterTimeOf([await this.#reader.log({ partition, now: true }, options)]) - performance.now(),
+        ];
       } catch (error) {
         if (error instanceof RingkeepError) return [];
         throw error;

@@ -3,7 +3,15 @@
  * INVARIANT: the service reports and builds on only what an `Inspection` calls restorable.
  * INVARIANT: damage counts only if two listings in a row show it, because one may have raced with a backup or a prune.
  */
-import { chainOf, DamagedFileError, isMissing, type Manifest, manifestName, missingFile, readCatalog } from '../files/index.ts';
+import {
+  chainOf,
+  DamagedFileError,
+  isMissing,
+  type Manifest,
+  manifestName,
+  missingFile,
+  readCatalog,
+} from '../files/index.ts';
 import { Inspection } from '../restorable/index.ts';
 import { type Verification, verify } from '../verify.ts';
 import type { ServiceContext } from './context.ts';
@@ -155,7 +163,12 @@ export class Inspector {
     const verification = await verify(this.#context.repository, { signal, bytesPerSecond });
     const { problems } = await this.inspect(verification);
     const { files, bytes } = verification;
-    log.info('verify_complete', { files, bytes, damagedFiles: problems.length, isRepairing: this.verified.isRepairing });
+    log.info('verify_complete', {
+      files,
+      bytes,
+      damagedFiles: problems.length,
+      isRepairing: this.verified.isRepairing,
+    });
   }
 }
 

@@ -33,7 +33,9 @@ export class PruneTask implements Task {
   }
 
   get #isFull(): boolean {
-    return (['archive', 'backup'] as const).some((task) => this.#context.tasks.errorOf(task)?.code === 'DISK_FULL');
+    return (['archive', 'backup'] as const).some(
+      (task) => this.#context.tasks.errorOf(task)?.code === 'DISK_FULL',
+    );
   }
 
   isDue(isRetry: boolean): boolean | null {

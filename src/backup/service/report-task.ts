@@ -46,7 +46,8 @@ export class ReportTask implements Task {
   get #problem(): string {
     const [error] = BACKUP_TASKS.flatMap((task) => this.#context.tasks.errorOf(task) ?? []);
     if (error !== undefined) return error.message;
-    if (this.#inspector.view?.isLatestDamaged) return 'the newest backup or the archive is damaged, and a new backup is being taken';
+    if (this.#inspector.view?.isLatestDamaged)
+      return 'the newest backup or the archive is damaged, and a new backup is being taken';
     return this.#backups.gapFrom === null ? '' : 'history was lost, and a new backup is being taken';
   }
 

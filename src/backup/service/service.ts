@@ -31,7 +31,12 @@ export async function runBackupService(
     backups.gapFrom ??= until;
     log.error('history_lost', { reason, restorableUntil: new Date(backups.gapFrom).toISOString() });
   });
-  const clock = new ClusterClock(reader, () => (tasks.isWorking('archive') ? archiver.clusterTime : null), log, signal);
+  const clock = new ClusterClock(
+    reader,
+    () => (tasks.isWorking('archive') ? archiver.clusterTime : null),
+    log,
+    signal,
+  );
   const context = { client, reader, repository, options, tasks, archiver, clock };
   const inspector = new Inspector(context);
   const backups: BackupTask = new BackupTask(context, inspector);
@@ -39,7 +44,11 @@ export async function runBackupService(
     clock.follow(),
     tasks.repeat('report', new ReportTask(context, inspector, backups)),
     tasks
-      .repeat('archive', { retryMsMax: RETRY_MS, run: () => archiver.step(), problem: () => archiver.problem })
+      .repeat('archive', {
+        retryMsMax: RETRY_MS,
+        run: () => archiver.step(),
+        problem: () => archiver.problem,
+      })
       .then(() => finishArchive(archiver)),
     tasks.repeat('backup', backups),
     tasks.repeat('prune', new PruneTask(context, inspector, backups)),

@@ -13,7 +13,8 @@ export const RETRY_MS = 1_000;
 /** The resolution of the schedules. */
 const TICK_MS = 200;
 /** The errors that a failover or a restart causes. */
-const OUTAGE = /^(UNAVAILABLE|DEADLINE_EXCEEDED|NOT_READY|NOT_LEADER|NO_QUORUM|OVERLOADED|CIRCUIT_OPEN|SHUTTING_DOWN)$/;
+const OUTAGE =
+  /^(UNAVAILABLE|DEADLINE_EXCEEDED|NOT_READY|NOT_LEADER|NO_QUORUM|OVERLOADED|CIRCUIT_OPEN|SHUTTING_DOWN)$/;
 
 type TaskName = BackupTask | 'report';
 
@@ -101,6 +102,10 @@ export class Tasks {
     }
     if (before?.error.code !== error.code)
       this.#log.warn(`${name}_failed`, { code: error.code, reason: error.message });
-    this.#streaks.set(name, { error, count: (before?.count ?? 0) + 1, since: before?.since ?? performance.now() });
+    this.#streaks.set(name, {
+      error,
+      count: (before?.count ?? 0) + 1,
+      since: before?.since ?? performance.now(),
+    });
   }
 }

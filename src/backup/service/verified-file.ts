@@ -44,7 +44,8 @@ export class VerifiedFile {
   /** Changes the content, which `store` then writes. */
   change(fields: Partial<Verified>): void {
     const content = { ...this.content, ...fields };
-    if (this.#state === 'stored' && JSON.stringify(content) !== JSON.stringify(this.content)) this.#state = 'changed';
+    if (this.#state === 'stored' && JSON.stringify(content) !== JSON.stringify(this.content))
+      this.#state = 'changed';
     this.content = content;
   }
 

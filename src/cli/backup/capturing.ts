@@ -69,8 +69,5 @@ export function capturing<T>(
 
 /** Adds the options of both commands. `rateOf` names the bytes that `--rate` limits. */
 export function withCapture(command: Command, rateOf = 'that a backup reads from the nodes'): Command {
-  return withCluster(
-    withTarget(command, 'to').addOption(rateOption(rateOf)),
-    BACKUP_REQUEST_TIMEOUT_MS,
-  );
+  return withCluster(withTarget(command, 'to').addOption(rateOption(rateOf)), BACKUP_REQUEST_TIMEOUT_MS);
 }

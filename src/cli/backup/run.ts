@@ -1,11 +1,11 @@
 /** Implements `ringkeep backup run`, the service. */
 import { createHash } from 'node:crypto';
-import type { RingkeepClient } from '../../client/index.ts';
-import { maskSecrets } from '../../common/secrets.ts';
 import { type Command, Option } from 'commander';
 import { type KeepRule, runBackupService } from '../../backup/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
 import { BACKUP_ARCHIVE_INTERVAL_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { createLog, LOG_LEVELS, type LogLevel } from '../../common/log.ts';
+import { maskUrl } from '../../common/secrets.ts';
 import {
   durationParser,
   EXIT,
@@ -33,8 +33,8 @@ const STOP_MS = 10_000;
 
 /** Tells the cluster why the service cannot start. If the cluster refuses that too, the command's error is all there is. */
 async function reportStartFailure(client: RingkeepClient, to: string, error: unknown): Promise<void> {
-  const location = displayLocation(to);
-  const target = createHash('sha256').update(maskSecrets(location)).digest('hex').slice(0, 16);
+  const location = displayLocation(/:.*@/s.test(to) ? maskUrl(to) : to);
+  const target = createHash('sha256').update(location).digest('hex').slice(0, 16);
   const startProblem = error instanceof Error ? error.message : String(error);
   await client.admin
     .reportBackup({ target, location, startProblem }, { timeoutMs: CONNECT_TIMEOUT_MS })
@@ -99,8 +99,12 @@ export function addRunCommand(backup: Command): void {
       ),
     )
     .addOption(
-      durationOption('--verify-every <duration>', 'time between two verifications of all files, or "off"', '7d', '365d')
-        .argParser((text) => (text === 'off' ? text : durationParser('1s', '365d')(text))),
+      durationOption(
+        '--verify-every <duration>',
+        'time between two verifications of all files, or "off"',
+        '7d',
+        '365d',
+      ).argParser((text) => (text === 'off' ? text : durationParser('1s', '365d')(text))),
     )
     .option('--keep <rules>', 'prune the target, as `backup prune` does, such as 7d,4w', parseKeep)
     .addOption(

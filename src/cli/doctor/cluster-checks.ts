@@ -159,8 +159,11 @@ function judgeFreeSpace({ nodes }: ClusterObservations): Finding[] {
 
 function verifiedText({ verification }: BackupService): string {
   if (verification === undefined) return '';
-  if (verification.ageMs !== null) return ` The last verified backup is ${durationText(verification.ageMs)} old.`;
-  return verification.everyMs === null ? ' Its service verifies no backups.' : ' No backup has been verified yet.';
+  if (verification.ageMs !== null)
+    return ` The last verified backup is ${durationText(verification.ageMs)} old.`;
+  return verification.everyMs === null
+    ? ' Its service verifies no backups.'
+    : ' No backup has been verified yet.';
 }
 
 function judgeTarget({ target, location, ageMs, service }: BackupStatus, isCovered: boolean): Finding {

@@ -178,11 +178,13 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
     });
 }
 
+function fromEnv(flags: string, text: string, name: string): Option {
+  return new Option(flags, text).env(`RINGKEEP_${name}`);
+}
+
 /** Adds the command `router`. */
 export function addRouterCommand(program: Command, setStatus: SetStatus): void {
   const command = program.command('router').description('run a router; one of them is the controller');
-  const fromEnv = (flags: string, text: string, name: string) =>
-    new Option(flags, text).env(`RINGKEEP_${name}`);
   command.option('--data <dir>', 'data directory; needed for the embedded topology store');
   withService(command, '127.0.0.1:7400')
     .option('--id <id>', 'name of the router, unique in its cluster', parseProcessId)
@@ -217,7 +219,9 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
       integerParser(1, REPLICATION_FACTOR_MAX),
     )
     .addOption(newClusterAckOption())
-    .addOption(fromEnv('--expect-backups', 'report a health problem until a backup service runs', 'EXPECT_BACKUPS'))
+    .addOption(
+      fromEnv('--expect-backups', 'report a health problem until a backup service runs', 'EXPECT_BACKUPS'),
+    )
     // `--stream-in-flight-max` is for tests only, because the SDK's watches rely on the default limit of open
     // requests per stream.
     .addOption(

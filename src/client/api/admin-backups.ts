@@ -15,7 +15,12 @@ export interface BackupReport {
   readonly lastBackupAt?: number | undefined;
   /** Present if a service reports. `archivedUntil` is 0 while there is no base backup, and `problem` may be empty. */
   readonly service?:
-    | { readonly everyMs: number; readonly archivedUntil: number; readonly problem: string; readonly state?: BackupServiceState }
+    | {
+        readonly everyMs: number;
+        readonly archivedUntil: number;
+        readonly problem: string;
+        readonly state?: BackupServiceState;
+      }
     | undefined;
 }
 

@@ -54,7 +54,12 @@ import {
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 import type { PendingCalls } from '../features/index.ts';
-import { type BackupReport, type BackupStartReport, displayText, encodeBackupReport } from './admin-backups.ts';
+import {
+  type BackupReport,
+  type BackupStartReport,
+  displayText,
+  encodeBackupReport,
+} from './admin-backups.ts';
 import {
   type PartitionRecovery,
   type RecoverOptions,

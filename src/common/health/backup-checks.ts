@@ -46,7 +46,11 @@ function delaysOf({ target, location, ageMs }: BackupStatus, service: BackupServ
   const problems: TargetProblem[] = [];
   if ((archiveDelayMs(service) ?? 0) > ARCHIVE_LAG_WARNING_MS) {
     const state = lagMs === null ? 'has no base backup' : `is ${durationText(lagMs)} behind`;
-    problems.push({ kind: 'archive_lagging', message: `The archive in ${location} ${state}.${cause}`, action });
+    problems.push({
+      kind: 'archive_lagging',
+      message: `The archive in ${location} ${state}.${cause}`,
+      action,
+    });
   }
   if (overdueMs > 0) {
     const state =
@@ -61,17 +65,21 @@ function delaysOf({ target, location, ageMs }: BackupStatus, service: BackupServ
 
 function failuresOf(location: string, { failures = {}, clockAheadMs = 0 }: BackupService): TargetProblem[] {
   // A target that cannot be listed cannot be verified either, which is one problem.
-  const failing = BACKUP_TASKS.filter((task) => task in failures && !(task === 'verify' && 'inspect' in failures));
+  const failing = BACKUP_TASKS.filter(
+    (task) => task in failures && !(task === 'verify' && 'inspect' in failures),
+  );
   const problems = failing.map((task): TargetProblem => {
     const [kind, work] = FAILURES[task];
-    const action = 'Remove the cause. `ringkeep backup run` tries again by itself, and its log has the details.';
+    const action =
+      'Remove the cause. `ringkeep backup run` tries again by itself, and its log has the details.';
     return { kind, message: `${work} ${location} keeps failing: ${failures[task]}`, action };
   });
   if (clockAheadMs !== 0)
     problems.push({
       kind: 'backup_clock_wrong',
       message: `The clock of the backup service for ${location} is ${clockDifferenceText(clockAheadMs)}.`,
-      action: "Synchronize the clock of the service's machine with NTP. If that clock is right, check those of the nodes.",
+      action:
+        "Synchronize the clock of the service's machine with NTP. If that clock is right, check those of the nodes.",
     });
   return problems;
 }
@@ -85,7 +93,8 @@ function findingsOf(location: string, { verification }: BackupService): TargetPr
       {
         kind: 'backup_unverified',
         message: `The newest backup or the archive in ${location} was found damaged, and no new backup has been verified yet.${damage && ` ${files}: ${damage}`}`,
-        action: "The service takes a full backup by itself. Check the target's storage, and what else writes to it.",
+        action:
+          "The service takes a full backup by itself. Check the target's storage, and what else writes to it.",
       },
     ];
   const problems: TargetProblem[] = [];
@@ -97,7 +106,8 @@ function findingsOf(location: string, { verification }: BackupService): TargetPr
     problems.push({
       kind: 'backup_unverified',
       message: `${state}, although a verification is due every ${durationText(everyMs ?? 0)}.`,
-      action: 'Read the log of `ringkeep backup run`. If verifying takes too long, raise --rate or --verify-every.',
+      action:
+        'Read the log of `ringkeep backup run`. If verifying takes too long, raise --rate or --verify-every.',
     });
   }
   if (damagedFiles > 0)
@@ -105,7 +115,8 @@ function findingsOf(location: string, { verification }: BackupService): TargetPr
       kind: 'backup_damaged',
       severity: 'notice',
       message: `The latest state in ${location} can be restored, but ${files}: ${damage}`,
-      action: '`ringkeep backup verify` lists the moments that are intact. This notice ends once the damaged backups are pruned.',
+      action:
+        '`ringkeep backup verify` lists the moments that are intact. This notice ends once the damaged backups are pruned.',
     });
   return problems;
 }
@@ -128,14 +139,17 @@ function problemsOf(backup: BackupStatus): HealthProblem[] {
 /** Returns the problems of each target's service, or that an expected service has never reported. */
 export function backupProblems({ backups, backupsExpectedMs, isFormed }: ClusterFacts): HealthProblem[] {
   if (backups === undefined) return [];
-  const hasReported = backups.some(({ service, startProblem }) => service !== null || startProblem !== undefined);
+  const hasReported = backups.some(
+    ({ service, startProblem }) => service !== null || startProblem !== undefined,
+  );
   if (hasReported || backupsExpectedMs === undefined || !isFormed) return backups.flatMap(problemsOf);
   return [
     {
       kind: 'backup_not_running',
       severity: backupsExpectedMs < BACKUP_SERVICE_WAIT_MS ? 'notice' : 'warning',
       message: 'The cluster is set up with a backup service, but none has reported.',
-      action: 'Start `ringkeep backup run`. If it exits, read its log, and check its URL and its credentials.',
+      action:
+        'Start `ringkeep backup run`. If it exits, read its log, and check its URL and its credentials.',
     },
   ];
 }

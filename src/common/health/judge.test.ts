@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { type Token, UP_LOGIN_NOTE } from '../access/index.ts';
 import type { PartitionRecord } from '../topology.ts';
-import type { ClusterFacts, NodeFacts, NodeVitalFacts } from './facts.ts';
+import type { BackupService, ClusterFacts, NodeFacts, NodeVitalFacts } from './facts.ts';
 import { expiringTokens, judgeHealth, judgeUnanswered, PROBLEM_KINDS } from './index.ts';
 
 const [HOUR_MS, DAY_MS, GIB] = [3_600_000, 86_400_000, 1024 ** 3];
@@ -329,6 +329,55 @@ describe('credentials', () => {
     );
     expect(selected).toEqual([{ id: 'due', user: 'due', expiresAt: NOW + 3 * DAY_MS }]);
     expect(outline({ expiringTokens: selected })).toEqual(['healthy', 'token_expiring due']);
+  });
+});
+
+describe('backups', () => {
+  const verification = {
+    everyMs: DAY_MS,
+    overdueMs: 0,
+    backupAt: NOW,
+    ageMs: 0,
+    damagedFiles: 0,
+    damage: '',
+    isRepairing: false,
+  };
+  const withService = (fields: Partial<BackupService>): string[] => {
+    const service = {
+      everyMs: DAY_MS,
+      overdueMs: 0,
+      archivedUntil: NOW,
+      lagMs: 0,
+      silentMs: 0,
+      problem: '',
+      ...fields,
+    };
+    return outline({
+      backups: [{ target: 't', location: '/b', lastBackupAt: NOW, ageMs: 0, service }],
+      backupsExpectedMs: DAY_MS,
+    });
+  };
+
+  it('misses a service only if one is expected and the controller knows none', () => {
+    expect(outline({ backups: [] })).toEqual(['healthy']);
+    expect(outline({ backupsExpectedMs: DAY_MS })).toEqual(['healthy']);
+    expect(outline({ backups: [], backupsExpectedMs: 0 })).toEqual(['healthy', 'backup_not_running']);
+    expect(outline({ backups: [], backupsExpectedMs: DAY_MS })).toEqual(['degraded', 'backup_not_running']);
+    expect(withService({ verification })).toEqual(['healthy']);
+  });
+
+  it('names each task that keeps failing, and a late verification', () => {
+    const failures = { archive: 'a', backup: 'b', prune: 'c', inspect: 'd', verify: 'e' };
+    expect(withService({ failures, verification: { ...verification, overdueMs: 1 } })).toEqual([
+      'degraded',
+      ...[
+        'archive_failing t',
+        'backup_failing t',
+        'prune_failing t',
+        'verify_failing t',
+        'backup_unverified t',
+      ],
+    ]);
   });
 });
 

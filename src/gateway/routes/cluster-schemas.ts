@@ -86,35 +86,51 @@ const BACKUP_VERIFICATION = object('BackupVerification', {
   ageMs: orNull(number('The age of that backup.')),
   damagedFiles: integer('The number of files that are damaged or missing.'),
   damage: text('What is wrong with one of them. Empty if there is none.'),
-  isRepairing: flag('Whether damage has reached the latest state, and no new backup has been verified since.'),
+  isRepairing: flag(
+    'Whether damage has reached the latest state, and no new backup has been verified since.',
+  ),
 });
 
-const BACKUP_TARGET = object('BackupTarget', {
-  target: text("The target's id."),
-  location: text("The target's directory or URL."),
-  lastBackupAt: orNull(number('The moment of the newest complete backup, in ms since 1970.')),
-  ageMs: orNull(number('The age of that backup.')),
-  service: orNull(
-    object('BackupService', {
-      everyMs: number('The interval between the backups of `ringkeep backup run`.'),
-      overdueMs: number('How long the next backup has been late. 0 if it is not late.'),
-      archivedUntil: orNull(number('The latest moment that is known to be restorable, in ms since 1970.')),
-      lagMs: orNull(
-        number('The time since then. Null before the first backup, and while `silentMs` is null.'),
+const BACKUP_TARGET = object(
+  'BackupTarget',
+  {
+    target: text("The target's id."),
+    location: text("The target's directory or URL."),
+    lastBackupAt: orNull(number('The moment of the newest complete backup, in ms since 1970.')),
+    ageMs: orNull(number('The age of that backup.')),
+    service: orNull(
+      object(
+        'BackupService',
+        {
+          everyMs: number('The interval between the backups of `ringkeep backup run`.'),
+          overdueMs: number('How long the next backup has been late. 0 if it is not late.'),
+          archivedUntil: orNull(
+            number('The latest moment that is known to be restorable, in ms since 1970.'),
+          ),
+          lagMs: orNull(
+            number('The time since then. Null before the first backup, and while `silentMs` is null.'),
+          ),
+          silentMs: orNull(
+            number('The time since the last report. Null while a new controller waits for one.'),
+          ),
+          problem: text('The error that the service last reported. Empty if there is none.'),
+        },
+        {
+          failures: {
+            type: 'object',
+            description: 'The last error of each task that keeps failing, such as `prune`.',
+            additionalProperties: { type: 'string' },
+          },
+          clockAheadMs: number(
+            "How far the service's clock is ahead of the cluster's. Negative if it is behind.",
+          ),
+          verification: BACKUP_VERIFICATION,
+        },
       ),
-      silentMs: orNull(number('The time since the last report. Null while a new controller waits for one.')),
-      problem: text('The error that the service last reported. Empty if there is none.'),
-    }, {
-      failures: {
-        type: 'object',
-        description: 'The last error of each task that keeps failing, such as `prune`.',
-        additionalProperties: { type: 'string' },
-      },
-      clockAheadMs: number("How far the service's clock is ahead of the cluster's. Negative if it is behind."),
-      verification: BACKUP_VERIFICATION,
-    }),
-  ),
-}, { startProblem: text('The error with which a service for this location has last exited at its start.') });
+    ),
+  },
+  { startProblem: text('The error with which a service for this location has last exited at its start.') },
+);
 
 const ADDRESS = text('The HOST:PORT at which clients reach it.');
 

@@ -292,7 +292,10 @@ export class Controller {
     { report, startFailure, forget = '' }: BackupsCall,
   ): PendingReply<BackupsReply> {
     if (startFailure)
-      return { isStored: reportStartFailure(this.#context, startFailure, wallMs), reply: () => ({ forgotten: [] }) };
+      return {
+        isStored: reportStartFailure(this.#context, startFailure, wallMs),
+        reply: () => ({ forgotten: [] }),
+      };
     if (report)
       return { isStored: reportBackup(this.#context, report, now, wallMs), reply: () => ({ forgotten: [] }) };
     const { locations, isStored } = forgetBackups(this.#context, forget);

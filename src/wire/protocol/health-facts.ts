@@ -12,7 +12,10 @@ import type { NodeVitals, Security, StatusReply } from './messages.ts';
 
 /** The fields that a router adds to its status JSON for health checks. */
 export interface RouterHealthStats
-  extends Pick<ClusterFacts, 'missingRouters' | 'routerAddressTroubles' | 'etcdMembers' | 'backups' | 'backupsExpectedMs'> {
+  extends Pick<
+    ClusterFacts,
+    'missingRouters' | 'routerAddressTroubles' | 'etcdMembers' | 'backups' | 'backupsExpectedMs'
+  > {
   /** The partitions that are in the short pause of a planned change of leader. */
   readonly handovers: readonly number[];
   /** True if `etcdMembers` is out of date. The router is checking the members, so the caller can ask again. */

@@ -15,7 +15,8 @@ function archiveText({ service }: Row): string {
 }
 
 function stateOf({ service, warnings }: Row) {
-  if (warnings.length === 0) return service === null ? <Badge>manual</Badge> : <Badge tone="good">on time</Badge>;
+  if (warnings.length === 0)
+    return service === null ? <Badge>manual</Badge> : <Badge tone="good">on time</Badge>;
   const isOnlyLate = warnings.every((kind) => LATE_KINDS.includes(kind));
   return <Badge tone="warning">{isOnlyLate ? 'late' : 'needs attention'}</Badge>;
 }

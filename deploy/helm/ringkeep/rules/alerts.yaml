@@ -153,7 +153,7 @@ groups:
           summary: "The certificate or CA of {{ $labels.node }} in cluster {{ $labels.cluster }} expires within 7 days."
           runbook_url: docs/RUNBOOKS.md#ringkeepcertificateabouttoexpire
 
-  # Only targets with a service (`ringkeep backup run`) have these series.
+  # These alerts concern only clusters that have or expect a backup service (`ringkeep backup run`).
   - name: ringkeep-backups
     rules:
       - alert: RingkeepArchiveLagging
@@ -171,3 +171,46 @@ groups:
         annotations:
           summary: "The scheduled backup to target {{ $labels.target }} of cluster {{ $labels.cluster }} is late."
           runbook_url: docs/RUNBOOKS.md#ringkeepbackuplate
+
+      - alert: RingkeepBackupNotRunning
+        expr: max by (cluster) (ringkeep_router_problems{kind="backup_not_running"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup service of cluster {{ $labels.cluster }} cannot start, or has never reported."
+          runbook_url: docs/RUNBOOKS.md#ringkeepbackupnotrunning
+
+      - alert: RingkeepBackupTaskFailing
+        expr: max by (cluster, target, task) (ringkeep_router_backup_task_failing) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The task {{ $labels.task }} of the service for backup target {{ $labels.target }} of cluster {{ $labels.cluster }} keeps failing."
+          runbook_url: docs/RUNBOOKS.md#ringkeepbackuptaskfailing
+
+      - alert: RingkeepBackupUnverified
+        expr: max by (cluster) (ringkeep_router_problems{kind="backup_unverified"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A verification of the backups of cluster {{ $labels.cluster }} is late, or their newest has not been replaced after damage."
+          runbook_url: docs/RUNBOOKS.md#ringkeepbackupunverified
+
+      - alert: RingkeepBackupDamaged
+        expr: |
+          max by (cluster, target) (ringkeep_router_backup_damaged_files) > 0
+          unless max by (cluster, target) (ringkeep_router_backup_damaged_files)
+            <= max by (cluster, target) (max_over_time(ringkeep_router_backup_damaged_files[1h] offset 6h))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Damaged or missing files were found in backup target {{ $labels.target }} of cluster {{ $labels.cluster }} in the last 6 hours."
+          runbook_url: docs/RUNBOOKS.md#ringkeepbackupdamaged
+
+      - alert: RingkeepBackupClockWrong
+        expr: max by (cluster) (ringkeep_router_problems{kind="backup_clock_wrong"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of a backup service differs from that of cluster {{ $labels.cluster }} by more than 10 seconds."
+          runbook_url: docs/RUNBOOKS.md#ringkeepbackupclockwrong

@@ -49,7 +49,10 @@ export function troublesOf({ state, startFailure }: BackupRecord): string[] {
     damage: findings.damagedFiles > 0,
     repair: findings.isRepairing,
   };
-  return [...Object.keys(failures), ...Object.entries(others).flatMap(([name, holds]) => (holds ? name : []))];
+  return [
+    ...Object.keys(failures),
+    ...Object.entries(others).flatMap(([name, holds]) => (holds ? name : [])),
+  ];
 }
 
 /** Describes the tasks of a service. */

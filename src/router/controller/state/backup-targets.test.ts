@@ -1,12 +1,13 @@
 import { expect, it } from 'vitest';
 import { confirmWrites, controllerOf } from '../../../../test/support/fixtures/controller-context.ts';
 import * as limits from '../../../common/limits.ts';
-import type { BackupTargetReport } from '../../../wire/protocol/index.ts';
+import type { BackupServiceState, BackupTargetReport } from '../../../wire/protocol/index.ts';
 import {
   archiveTargets,
   backupStatuses,
   forgetBackups,
   reportBackup,
+  reportStartFailure,
   stepBackups,
 } from './backup-targets.ts';
 import type { Context } from './context.ts';
@@ -25,6 +26,19 @@ function report(context: Context, ms: number, fields: Partial<BackupTargetReport
   const writes = settle(context);
   expect(isStored()).toBe(true);
   return writes;
+}
+
+function stateOf(fields: Partial<BackupServiceState> = {}): BackupServiceState {
+  const clock = { clockAheadMs: 0, clockBehindMs: 0 };
+  return {
+    failures: [],
+    working: [],
+    verifyEveryMs: 0,
+    findings: null,
+    replacesTimes: false,
+    ...clock,
+    ...fields,
+  };
 }
 
 it('stores a new backup at once, and the progress of two services only every ten minutes', () => {
@@ -88,4 +102,65 @@ it('refuses malformed reports and too many services', () => {
   expect(() => report(context, 0, { archivedUntil: START + 2 * HOUR })).toThrow('in the future');
   for (let n = 0; n < limits.BACKUP_SERVICES_MAX; n += 1) report(context, 0, { target: idOf(n) });
   expect(() => report(context, 0, { target: idOf(99) })).toThrow('backup forget');
+});
+
+it('tells a new controller of a failing task, and writes rarely while two services disagree about it', () => {
+  const first = controllerOf();
+  const failing = stateOf({ failures: [{ task: 'prune', reason: 'denied' }] });
+  report(first, 0, { state: stateOf() });
+  expect(report(first, 1, { state: failing })).toBe(1);
+  const next = controllerOf(first.store.cluster()!);
+  const failures = () => backupStatuses(next, 2, START + 2)[0]!.service!.failures;
+  report(next, 2, { state: stateOf({ working: ['archive'] }) });
+  expect(failures()).toEqual({ prune: 'denied' });
+  let writes = 0;
+  for (let ms = 5_000; ms <= 600_000; ms += 5_000)
+    writes +=
+      report(next, ms, { state: failing }) + report(next, ms, { state: stateOf({ working: ['prune'] }) });
+  expect(failures()).toEqual({});
+  expect(writes).toBeLessThanOrEqual(20);
+});
+
+it('lowers the times after a listing, and drops those from the future', () => {
+  const context = controllerOf();
+  const stored = () => context.store.cluster()!.backups![0];
+  report(context, 5 * HOUR, { lastBackupAt: START + 5 * HOUR });
+  report(context, 9);
+  expect(stored()).toMatchObject({ lastBackupAt: START, archivedUntil: START + 9, serviceSince: START + 9 });
+  const earlier = { lastBackupAt: START - 1, archivedUntil: START };
+  expect(report(context, 10, { ...earlier, state: stateOf() })).toBe(0);
+  report(context, 11, { ...earlier, state: stateOf({ replacesTimes: true }) });
+  expect(stored()).toMatchObject(earlier);
+});
+
+it('counts the time for a first verification from when verifying was turned on', () => {
+  const context = controllerOf();
+  const overdueAt = (ms: number) =>
+    backupStatuses(context, ms, START + ms)[0]!.service!.verification!.overdueMs;
+  report(context, 0);
+  report(context, 100 * HOUR, { state: stateOf({ verifyEveryMs: 2 * HOUR }) });
+  report(context, 103 * HOUR, { state: stateOf({ verifyEveryMs: 2 * HOUR }) });
+  expect([overdueAt(104 * HOUR), overdueAt(105 * HOUR)]).toEqual([0, HOUR]);
+  report(context, 105 * HOUR, { state: stateOf() });
+  expect(overdueAt(200 * HOUR)).toBe(0);
+});
+
+it('keeps a failure to start until a service runs, and keeps no log for it', () => {
+  const context = controllerOf();
+  const fail = (n: number, location: string): void => {
+    reportStartFailure(context, { target: idOf(n), location, reason: 'wrong key' }, START);
+    settle(context);
+  };
+  const failed = () =>
+    backupStatuses(context, 0, START).flatMap(({ location, startProblem }) => (startProblem ? location : []));
+  fail(1, '/backups');
+  fail(2, '/bakcups');
+  expect([failed(), archiveTargets(context)]).toEqual([['/backups', '/bakcups'], []]);
+  report(context, 1);
+  expect(failed()).toEqual(['/bakcups']);
+  fail(1, '/backups');
+  expect(failed()).toEqual(['/backups', '/bakcups']);
+  report(context, limits.BACKUP_START_FAILURE_MS);
+  expect(failed()).toEqual([]);
+  expect(context.store.cluster()!.backups).toMatchObject([{ target: idOf(0) }]);
 });

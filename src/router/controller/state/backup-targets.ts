@@ -152,7 +152,9 @@ export function reportBackup(
     emit(context, 'info', 'backup_target_added', { target });
   }
   const merge = (earlier: number, reported: number): number =>
-    state?.replacesTimes || earlier > wallMs + BACKUP_CLOCK_AHEAD_MS_MAX ? reported : Math.max(earlier, reported);
+    state?.replacesTimes || earlier > wallMs + BACKUP_CLOCK_AHEAD_MS_MAX
+      ? reported
+      : Math.max(earlier, reported);
   const archivedUntil = merge(before.archivedUntil, report.archivedUntil);
   const isTakingFirstBackup = archivedUntil === 0 && problem === '';
   if (everyMs > 0 && (archivedUntil > before.archivedUntil || isTakingFirstBackup))

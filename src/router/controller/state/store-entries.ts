@@ -2,7 +2,7 @@
  * Defines the contents of the topology store: the cluster record, which includes the move plan, and one
  * record for each node and each partition.
  */
-import type { BackupFindings } from '../../../wire/protocol/index.ts';
+
 import type {
   AckDefaults,
   MoveSettings,
@@ -10,6 +10,7 @@ import type {
   PartitionRecord,
   StoredAccess,
 } from '../../../common/topology.ts';
+import type { BackupFindings } from '../../../wire/protocol/index.ts';
 
 /**
  * The record under the key `cluster`. It is written last when the cluster is formed. After that only its
