@@ -26,6 +26,7 @@ const DIRECTIONS = {
     capture: ['files', 'pacing'],
     restorable: ['files'],
     restore: ['capture', 'files', 'pacing', 'restorable'],
+    changes: ['files', 'restorable', 'restore'],
   },
 
   'src/gateway': {

@@ -3,6 +3,7 @@
  * capture/create.ts for a backup, and at restore/state.ts for a restore.
  */
 export { type BackupProgress, ClusterReader, createBackup } from './capture/index.ts';
+export * from './changes/index.ts';
 export {
   type Catalog,
   DamagedFileError,

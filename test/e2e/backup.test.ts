@@ -76,11 +76,10 @@ it('runs every command of the manual', async () => {
   expect(await operator.ok('status')).toContain(join(operator.home, 'offsite'));
 
   // Somebody has deleted keys.
-  const moment = Date.now();
-  await soon(() => expect(Date.now()).toBeGreaterThan(moment));
   await users.clear('user1');
   await waitForArchive();
-  const atMoment = (): string => next().replace(EXAMPLE_TIME, new Date(moment).toISOString());
+  const [, moment] = /11 deletes in .* users +"user1" +--until (\S+)/.exec(await operator.type(next()))!;
+  const atMoment = (): string => next().replace(EXAMPLE_TIME, moment!);
   expect(await operator.type(atMoment())).toContain('Restored 40 keys.');
   expect(await operator.type(next())).toContain('user17');
   expect(await operator.type(atMoment())).toContain('Restored 11 keys, and kept 29 keys');

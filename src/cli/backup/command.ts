@@ -1,6 +1,7 @@
 /** Defines `ringkeep backup` and its subcommands. */
 import type { Command } from 'commander';
 import { formatHelp, type SetStatus } from '../shared/index.ts';
+import { addChangesCommand } from './changes.ts';
 import { addCreateCommand } from './create.ts';
 import { addForgetCommand } from './forget.ts';
 import { addInspectCommands } from './inspect.ts';
@@ -20,6 +21,7 @@ export function addBackupCommand(program: Command, setStatus: SetStatus): void {
   addCreateCommand(backup, setStatus);
   addRunCommand(backup);
   addRestoreCommand(backup, setStatus);
+  addChangesCommand(backup, setStatus);
   addInspectCommands(backup, setStatus);
   addForgetCommand(backup);
 }

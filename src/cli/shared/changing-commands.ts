@@ -53,7 +53,7 @@ export const CHANGES_CLUSTER: ReadonlyMap<string, Rule> = new Map([
   // These connect to no cluster.
   ...commands(
     never,
-    'logs, waldump, check-history, completion, backup list, backup verify, backup prune',
+    'logs, waldump, check-history, completion, backup list, backup changes, backup verify, backup prune',
     'certs init, certs node, certs router, certs gateway, certs user, certs etcd, certs renew, certs list',
     'context list, context use, context set, context remove, context current, deploy init, deploy render',
   ),

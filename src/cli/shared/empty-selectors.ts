@@ -32,7 +32,7 @@ export const REMOVES: ReadonlyMap<string, Rule> = new Map([
   // These only read.
   ...commands(
     never,
-    'get, scan, watch, keyspaces, export, backup list, backup verify',
+    'get, scan, watch, keyspaces, export, backup list, backup changes, backup verify',
     'queue list, queue show, queue dead, group list, group show, group dead',
     'status, doctor, top, hot, slow, upgrade plan, upgrade check, logs, waldump, check-history, completion',
     'whoami, can, user list, role list, token list, provider list, rate list',
