@@ -33,6 +33,10 @@ export const SUITES: readonly Suite[] = [
     command: (seed) =>
       `npm run --silent test:damage -- --at-rest ${range(seed, 24)} --running ${range(seed, 6)} --alone ${range(seed, 12)}`,
   },
+  {
+    name: 'backup-damage',
+    command: () => 'RINGKEEP_DAMAGE_RUNS=100 npx vitest run test/cluster/backup-engine/damage',
+  },
   { name: 'toolchains', command: vitest('--project toolchains') },
   { name: 'mutants', command: vitest('--project mutants'), packages: ETCD },
   { name: 'etcd', command: vitest('--project etcd'), packages: ETCD },

@@ -102,7 +102,7 @@ export function continuousSpan(backup: Manifest, archive: ArchiveKnowledge): Con
     archive.segments.filter(({ name }) => continuing.has(name)),
   );
   const { segments } = listed;
-  const completeUntil = firstIncomplete(backup, segments.at(-1)?.name ?? '', archive) - 1;
+  const completeUntil = firstIncomplete(backup, segments.at(-1)?.name ?? '', archive);
   const until = Math.max(backup.time, Math.min(listed.until, completeUntil));
   const wrongTimestamps = findWrongTimestamps(backup.time, segments, archive.facts);
   const periods = withoutUncertain([{ from: backup.time, until }], wrongTimestamps);

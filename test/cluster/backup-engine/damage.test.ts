@@ -17,9 +17,9 @@ import { shortfallWarnings } from '../../../src/cli/backup/restore-shortfall.ts'
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
+import { HOUR_MS, type RecordedTarget, recordTarget, type Values } from '../../support/recorded-target.ts';
 import { inspect, readKeys } from '../../support/restored-keys.ts';
 import { SEED } from '../../support/seed.ts';
-import { HOUR_MS, type RecordedTarget, recordTarget, type Values } from './recorded-target.ts';
 
 const RUNS = Number(process.env.RINGKEEP_DAMAGE_RUNS ?? 4);
 const STEPS = 5;
@@ -135,12 +135,8 @@ class Run {
     if (latest !== undefined && latest.until === newestTime && verification.problems.length === 0)
       expect(outcome, after).toMatchObject({ isWarned: false, time: newestTime });
     if (outcome === 'refused') return;
-    this.#expectReal(
-      outcome.values,
-      outcome.time === latest!.until + 1 ? latest!.until : outcome.time,
-      after,
-    );
-    expect(outcome.time - latest!.until, after).toBeOneOf([0, 1]);
+    this.#expectReal(outcome.values, outcome.time, after);
+    expect(outcome.time, after).toBe(latest!.until);
     expect(outcome.isWarned, after).toBe(outcome.time < newestTime - 1_000);
   }
 

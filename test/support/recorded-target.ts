@@ -3,13 +3,13 @@
  * full and incremental backups, two services on one chain, lost history, and transactions that span segments.
  */
 import { onTestFinished, vi } from 'vitest';
-import { Archiver } from '../../../src/backup/capture/index.ts';
-import { ClusterReader, createBackup, openForWriting } from '../../../src/backup/index.ts';
-import type { RingkeepClient } from '../../../src/client/index.ts';
-import type { Random } from '../../../src/common/random.ts';
-import { MemoryTarget } from '../../support/doubles/memory-target.ts';
-import { InProcessCluster } from '../../support/in-process-cluster.ts';
-import { keyIn, stallCommit } from '../../support/unfinished-transactions.ts';
+import { Archiver } from '../../src/backup/capture/index.ts';
+import { ClusterReader, createBackup, openForWriting } from '../../src/backup/index.ts';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import type { Random } from '../../src/common/random.ts';
+import { MemoryTarget } from './doubles/memory-target.ts';
+import { InProcessCluster } from './in-process-cluster.ts';
+import { keyIn, stallCommit } from './unfinished-transactions.ts';
 
 export const HOUR_MS = 3_600_000;
 const HOURS = 12;
@@ -42,10 +42,10 @@ async function nextMillisecond(): Promise<number> {
   return time;
 }
 
-/** Records a target. It moves this process's wall clock ahead until the test ends. */
+/** Records a target that ends an hour ago. This process's wall clock stays behind until the test ends. */
 export async function recordTarget(random: Random): Promise<RecordedTarget> {
   const realNow = Date.now;
-  let aheadMs = 0;
+  let aheadMs = -(HOURS + 1) * HOUR_MS;
   const clock = vi.spyOn(Date, 'now').mockImplementation(() => realNow() + aheadMs);
   onTestFinished(() => clock.mockRestore());
   const cluster = new InProcessCluster();
