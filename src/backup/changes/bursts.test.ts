@@ -88,6 +88,17 @@ it.each([7_000, 7_130, 7_249])('begins a surge of the same keys at %i shortly be
   expect(bursts[1]!.count).toBeGreaterThanOrEqual(1_000);
 });
 
+it('marks the bursts that go on after a stall', () => {
+  const { bursts } = find(
+    series(0, 8, 0, user),
+    series(1_200, 100, 1, user),
+    series(5_000, 100, 1, (at) => `cart:${at}`),
+    series(9_000, 100, 1, user),
+    series(30_000, 100, 1, user),
+  );
+  expect(bursts.map(({ isResumed }) => isResumed)).toEqual([true, false, true, false]);
+});
+
 it('finds no surge in steady batches', () => {
   const batches = Array.from({ length: 50 }, (_, at) => series(at * 700, 200, 0, user));
   expect(find(...batches).bursts).toHaveLength(1);

@@ -13,6 +13,8 @@ import type { Change } from './reader.ts';
 const CHANGES_MIN = 10;
 /** The pause that ends a run or a surge. */
 export const PAUSE_MS = 1_000;
+/** The longest pause after which a run is said to resume another. A failover or an overload can stall a `clear` so long. */
+const STALL_MS = 10_000;
 /** The period in which rates are measured, and within which a new family joins a run. */
 const SLOT_MS = 250;
 /** A surge begins with this many times the changes of the busiest of the last `SLOTS_COMPARED` slots, plus `CHANGES_MIN`. */
@@ -38,6 +40,8 @@ export interface Burst {
   readonly peak: number;
   /** True for a surge, which includes the steady changes of up to half a second before it, and those during it. */
   readonly isApproximate: boolean;
+  /** True if similar changes have paused shortly before it. They may belong to the same mistake. */
+  readonly isResumed: boolean;
 }
 
 /** Receives the results of a `BurstFinder`. */
@@ -63,6 +67,7 @@ function join(a: Burst | null, b: Burst): Burst {
     count: a.count + b.count,
     peak: Math.max(a.peak, b.peak),
     isApproximate: a.isApproximate || b.isApproximate,
+    isResumed: (a.from <= b.from ? a : b).isResumed,
   };
 }
 
@@ -88,6 +93,7 @@ class Run {
   from = Number.POSITIVE_INFINITY;
   until = 0;
   readonly #sink: BurstSink;
+  readonly #isResumed: boolean;
   #slot: Slot | null = null;
   /** The slot before it, which belongs to a surge if `#slot` turns out to begin one. */
   #previous: Slot | null = null;
@@ -99,8 +105,9 @@ class Run {
   /** The time of the last change in a slot that was busy enough to continue the surge. */
   #surgedAt = 0;
 
-  constructor(sink: BurstSink) {
+  constructor(sink: BurstSink, isResumed: boolean) {
     this.#sink = sink;
+    this.#isResumed = isResumed;
   }
 
   add(change: Change): void {
@@ -108,7 +115,16 @@ class Run {
     // A late change is part of the current slot, whose start it moves back.
     if (this.#slot !== null && time - this.#slot.changes[0]!.time >= SLOT_MS) this.#closeSlot();
     const peak = (this.#slot?.summary.count ?? 0) + 1;
-    const single = { kind, prefix: name, from: time, until: time, count: 1, peak, isApproximate: false };
+    const single = {
+      kind,
+      prefix: name,
+      from: time,
+      until: time,
+      count: 1,
+      peak,
+      isApproximate: false,
+      isResumed: this.#isResumed,
+    };
     const changes = this.#slot?.changes ?? [];
     if (changes.length < CHANGES_MIN) changes.push(change);
     this.#slot = { summary: join(this.#slot?.summary ?? null, single), changes };
@@ -128,7 +144,8 @@ class Run {
     this.#slot = null;
     if (isHigh) {
       for (const each of [this.#previous, slot])
-        if (each !== null) this.#surge = join(this.#surge, { ...each.summary, isApproximate: true });
+        if (each !== null)
+          this.#surge = join(this.#surge, { ...each.summary, isApproximate: true, isResumed: false });
       this.#previous = null;
       this.#surgedAt = until;
       return;
@@ -178,7 +195,9 @@ function isContinuedBy(burst: Burst, next: Burst): boolean {
 interface Stream {
   /** The open runs, the oldest first. */
   runs: Run[];
-  /** The ended runs that an open one may still continue. */
+  /** The runs that have ended within `STALL_MS`. */
+  paused: Run[];
+  /** The changes of the ended runs that an open one may still continue. */
   ended: Slot[];
 }
 
@@ -198,12 +217,17 @@ export class BurstFinder {
     if (Math.abs(time - this.#sweptAt) >= PAUSE_MS) this.#sweep(time);
     const keyAt = 1 + name.charCodeAt(0);
     const id = kind + name.slice(0, keyAt);
-    const stream = this.#streams.get(id) ?? { runs: [], ended: [] };
+    const stream = this.#streams.get(id) ?? { runs: [], paused: [], ended: [] };
     this.#streams.set(id, stream);
     const family = familyOf(name.slice(keyAt));
     let run = stream.runs.find(({ families, until }) => time - until < PAUSE_MS && families.has(family));
     if (run === undefined) {
-      run = stream.runs.findLast(({ grownAt }) => time - grownAt <= SLOT_MS) ?? new Run(this.#sink);
+      const isResumed = (): boolean =>
+        [...stream.paused, ...stream.runs].some(
+          ({ families, until }) => time - until <= STALL_MS && families.has(family),
+        );
+      run =
+        stream.runs.findLast(({ grownAt }) => time - grownAt <= SLOT_MS) ?? new Run(this.#sink, isResumed());
       if (run.families.size === 0) stream.runs.push(run);
       if (run.families.size < FAMILIES_MAX) run.families.add(family);
       run.grownAt = Math.max(run.grownAt, time);
@@ -221,13 +245,15 @@ export class BurstFinder {
     this.#sweptAt = time;
     for (const [id, stream] of this.#streams) {
       const isOpen = ({ until }: Run): boolean => time - until < PAUSE_MS;
-      for (const run of stream.runs) if (!isOpen(run)) this.#end(stream, run.close());
+      const closing = stream.runs.filter((run) => !isOpen(run));
+      for (const run of closing) this.#end(stream, run.close());
+      stream.paused = [...stream.paused, ...closing].filter(({ until }) => time - until <= STALL_MS);
       stream.runs = stream.runs.filter(isOpen);
       const mayGoOn = ({ summary }: Slot): boolean =>
         stream.runs.some(({ from }) => Math.abs(from - summary.until) <= SLOT_MS);
       for (const ended of stream.ended) if (!mayGoOn(ended)) this.#report(ended);
       stream.ended = stream.ended.filter(mayGoOn);
-      if (stream.runs.length === 0) this.#streams.delete(id);
+      if (stream.runs.length + stream.paused.length === 0) this.#streams.delete(id);
     }
   }
 

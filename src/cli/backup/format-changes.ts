@@ -111,6 +111,7 @@ export function summaryJson({ bursts, changes, omitted }: ChangeSummary, inspect
         keyspace,
         prefix: JSON.parse(json),
         approximate: burst.isApproximate,
+        resumed: burst.isResumed,
         before: burst.hasStart ? beforeJson(momentBefore(burst.from, inspection)) : null,
       };
     }),
@@ -139,12 +140,12 @@ function changesTable(changes: readonly Change[], inspection: Inspection): strin
 
 function burstsTable(bursts: ChangeSummary['bursts'], inspection: Inspection): string {
   const rows = bursts.map((burst) => {
-    const { from, until, count, kind, isApproximate, hasStart } = burst;
+    const { from, until, count, kind, isApproximate, isResumed, hasStart } = burst;
     const { keyspace, json } = prefixOf(burst);
     const seconds = ((until - from) / 1_000).toLocaleString('en', { maximumFractionDigits: 2 });
     return [
       formatMoment(from),
-      `${isApproximate ? '~' : ''}${count.toLocaleString('en')} ${KIND_NAMES[kind]}s in ${seconds} s`,
+      `${isApproximate ? '~' : ''}${isResumed ? '+' : ''}${count.toLocaleString('en')} ${KIND_NAMES[kind]}s in ${seconds} s`,
       keyspaceCell(keyspace),
       keyCell(json),
       hasStart ? beforeText(momentBefore(from, inspection)) : 'began earlier; use an earlier --since',
@@ -167,6 +168,8 @@ export function summaryText({ bursts, changes, omitted }: ChangeSummary, inspect
   const notes = [
     bursts.some(({ isApproximate }) => isApproximate) &&
       '~ marks a surge within an earlier burst of similar keys. If that burst is part of the mistake, use its moment.',
+    bursts.some(({ isResumed }) => isResumed) &&
+      '+ marks a burst that follows similar changes after a short pause. If they are part of the mistake, use their moment.',
     leftOut.length > 0 &&
       `Not shown are ${leftOut.join(', and ')}. Narrow the search with --since, --until, --keyspace or --prefix, or raise --limit.`,
   ];
