@@ -136,6 +136,7 @@ describe('deploy render', () => {
     for (const unit of units) {
       const line = /^ExecStart=\/usr\/bin\/env ringkeep (.*)/m.exec(unit.replace(/\\\n +/g, ''))![1]!;
       const args = line.replace(/\$\{RINGKEEP_URL\}/, url).split(' ');
+      expect(unit.includes('\nEnvironment=RINGKEEP_EXPECT_BACKUPS=true\n')).toBe(args[0] === 'router');
       if (args[0] !== 'backup') {
         expect(['a', 'no', '01']).toContain((await parseServer(args)).zone);
         continue;

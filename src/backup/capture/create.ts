@@ -311,7 +311,13 @@ export async function createBackup(
     options.onStart?.(() => attempt.progress);
     try {
       const manifest = await attempt.run();
-      await repository.target.delete([unfinishedName(manifest.id)]);
+      // The backup is complete even if the target refuses deletions. `prune` removes the record later.
+      await repository.target.delete([unfinishedName(manifest.id)]).catch((error: unknown) => {
+        if (!(error instanceof RingkeepError)) throw error;
+        options.onNote?.(
+          `the backup is complete, but its record of progress remains: ${messageWithoutCode(error)}`,
+        );
+      });
       return manifest;
     } catch (error) {
       const mayRetry = error instanceof HistoryLostError || error instanceof DamagedFileError;

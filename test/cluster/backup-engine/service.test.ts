@@ -72,8 +72,8 @@ async function start(routerOptions = {}) {
 it('reports a prune that keeps failing until one has worked, even across a restart', async () => {
   const { target, serve, logged, waitForLog, problems, metrics } = await start();
   const release = gate();
-  target.beforeDelete = (names) => {
-    if (!names[0]?.startsWith('unfinished/')) throw new RingkeepError('PERMISSION_DENIED', 'no deletions');
+  target.beforeDelete = () => {
+    throw new RingkeepError('PERMISSION_DENIED', 'no deletions');
   };
   const stop = serve({ keep: KEEP_AN_HOUR });
   await waitForLog('prune_failed');
@@ -91,6 +91,7 @@ it('reports a prune that keeps failing until one has worked, even across a resta
   expect(await problems()).toMatchObject(failing);
   release.open();
   await soon(async () => expect(await problems()).toEqual([]));
+  expect(logged('backup_complete')).toHaveLength(1);
   expect([...logged('backup_failed'), ...logged('backup_recovered'), ...logged('prune_recovered')]).toEqual(
     [],
   );
