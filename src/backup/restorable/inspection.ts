@@ -21,12 +21,11 @@ import {
   type Repository,
   readAhead,
   rightlyDated,
-  type StoredSegment,
   startOfBackup,
   withoutUncertain,
 } from '../files/index.ts';
 import { decodeWithEntries, factsOf, type ReadSegment, type SegmentFacts } from './segment-facts.ts';
-import { type ContinuousSpan, continuousSpan, listedSpan, reachingFurthest, type Span } from './span.ts';
+import { type ContinuousSpan, continuousSpan, inferPredecessors, listedSpan, type Span } from './span.ts';
 import { isSteady, STEADY_SEGMENTS } from './wrong-timestamps.ts';
 
 /** A moment that can be restored. It has the id of a backup if it is that backup's own. */
@@ -43,8 +42,7 @@ export class Inspection {
   readonly #facts = new Map<string, SegmentFacts>();
   /** The data files that have been read and are intact. */
   readonly #checked = new Set<string>();
-  /** The listed segments, by chain and sequence number. */
-  readonly #bySequence = new Map<string, StoredSegment[]>();
+  readonly #predecessors: ReadonlyMap<string, readonly string[]>;
   /** The spans that have been computed since the last file was read. */
   readonly #spans = new Map<Manifest, ContinuousSpan>();
 
@@ -53,10 +51,7 @@ export class Inspection {
     this.repository = repository;
     this.catalog = catalog;
     for (const error of catalog.damagedData) this.note(error);
-    for (const segment of catalog.segments) {
-      const key = `${segment.chain}-${segment.sequence}`;
-      this.#bySequence.set(key, [...(this.#bySequence.get(key) ?? []), segment]);
-    }
+    this.#predecessors = inferPredecessors(catalog.segments);
     if (earlier === undefined) return;
     for (const error of earlier.#damage.values()) this.note(error);
     for (const [name, facts] of earlier.#facts) this.#facts.set(name, facts);
@@ -154,20 +149,13 @@ export class Inspection {
     return this.damageOf(backup).length === 0;
   }
 
-  #predecessorsOf({ name, chain, sequence }: StoredSegment): readonly StoredSegment[] {
-    const all = (this.#bySequence.get(`${chain}-${sequence - 1}`) ?? []).filter((other) => other.name < name);
-    const writer = name.slice(name.lastIndexOf('-'));
-    const own = all.filter((other) => other.name.endsWith(writer));
-    return own.length > 0 ? own : all;
-  }
-
   /** Returns a backup with the segments that continue it. */
   spanOf(backup: Manifest): ContinuousSpan {
     const span =
       this.#spans.get(backup) ??
       continuousSpan(backup, {
         segments: this.catalog.segments,
-        predecessorsOf: (segment) => this.#predecessorsOf(segment),
+        predecessors: this.#predecessors,
         facts: this.#facts,
         damage: this.#damage,
       });
@@ -196,8 +184,15 @@ export class Inspection {
 
   /** The span that gives the latest state that can be restored. Undefined if no backup is intact. */
   get latest(): Span | undefined {
-    const dated = rightlyDated(this.catalog.backups);
-    return reachingFurthest(this.spans.filter(({ backup }) => dated.includes(backup)));
+    const intact = rightlyDated(this.catalog.backups).filter((backup) => this.isIntact(backup));
+    const end = this.catalog.segments.at(-1)?.until ?? 0;
+    let latest: Span | undefined;
+    for (const backup of intact.toReversed()) {
+      if (latest !== undefined && latest.until >= end) break;
+      const span = this.spanOf(backup);
+      if (span.until > (latest?.until ?? -1)) latest = span;
+    }
+    return latest;
   }
 
   /** Returns the last moment that can be restored and is not after `time`. */
@@ -242,16 +237,17 @@ export class Inspection {
     const anchors = backups
       .filter(({ time }) => time >= archiveFrom)
       .flatMap(({ anchor }) => parseSegmentName(anchor ?? '') ?? []);
-    const listed = new Set(segments.map(({ name }) => name));
     const named = segments.flatMap(
       ({ name }) => parseSegmentName(this.#facts.get(name)?.previous ?? '') ?? [],
     );
     const missing = [...anchors, ...named]
-      .filter(({ name }) => !listed.has(name))
+      .filter(({ name }) => !this.#predecessors.has(name))
       .filter(({ name, chain }) => anchors.some((anchor) => anchor.chain === chain && anchor.name <= name))
       .map(({ name }) => missingFile(name));
     const unnamed = segments
-      .filter((segment) => !this.#facts.has(segment.name) && this.#predecessorsOf(segment).length === 0)
+      .filter(
+        (segment) => !this.#facts.has(segment.name) && this.#predecessors.get(segment.name)!.length === 0,
+      )
       .filter(({ name, chain, sequence }) =>
         anchors.some(
           (anchor) => anchor.chain === chain && anchor.name < name && anchor.sequence + 1 < sequence,

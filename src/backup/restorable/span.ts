@@ -4,7 +4,6 @@
  * chain, either fork is enough. A segment that has not been read is taken to be intact, and its name tells its predecessor.
  */
 import {
-  chainOf,
   type DamagedFileError,
   type Manifest,
   type Period,
@@ -19,8 +18,8 @@ import { findWrongTimestamps, type WrongTimestamp } from './wrong-timestamps.ts'
 export interface ArchiveKnowledge {
   /** Sorted by name. */
   readonly segments: readonly StoredSegment[];
-  /** Returns the listed segments that can be the predecessor of one that has not been read. */
-  predecessorsOf(segment: StoredSegment): readonly StoredSegment[];
+  /** For each listed segment, by its name, the listed ones that can be its predecessor. */
+  readonly predecessors: ReadonlyMap<string, readonly string[]>;
   readonly facts: ReadonlyMap<string, SegmentFacts>;
   readonly damage: ReadonlyMap<string, DamagedFileError>;
 }
@@ -41,10 +40,32 @@ export interface ContinuousSpan extends Span {
   readonly periods: readonly Period[];
 }
 
+/** Infers `ArchiveKnowledge.predecessors` from the sequence numbers. A writer's own segment excludes those of others. */
+export function inferPredecessors(segments: readonly StoredSegment[]): Map<string, string[]> {
+  const bySequence = new Map<string, string[]>();
+  const predecessors = new Map<string, string[]>();
+  for (const { name, chain, sequence } of segments) {
+    const all = bySequence.get(`${chain}-${sequence - 1}`) ?? [];
+    const own = all.filter((other) => other.endsWith(name.slice(name.lastIndexOf('-'))));
+    predecessors.set(name, own.length > 0 ? own : all);
+    const key = `${chain}-${sequence}`;
+    bySequence.set(key, [...(bySequence.get(key) ?? []), name]);
+  }
+  return predecessors;
+}
+
 /** Returns a backup with all listed segments of its chain after its anchor, whether they continue it or not. */
 export function listedSpan(backup: Manifest, listed: readonly StoredSegment[]): Span {
-  const chain = chainOf(backup);
-  const segments = listed.filter((segment) => segment.chain === chain && segment.name > backup.anchor!);
+  const anchor = parseSegmentName(backup.anchor ?? '');
+  const isAfter = ({ name, until }: StoredSegment): boolean =>
+    until === anchor!.until ? name > anchor!.name : until > anchor!.until;
+  return toSpan(
+    backup,
+    anchor ? listed.filter((segment) => isAfter(segment) && segment.chain === anchor.chain) : [],
+  );
+}
+
+function toSpan(backup: Manifest, segments: readonly StoredSegment[]): Span {
   return { backup, segments, until: Math.max(backup.time, segments.at(-1)?.until ?? 0) };
 }
 
@@ -54,23 +75,37 @@ export function reachingFurthest<T extends Span>(spans: readonly T[]): T | undef
   return spans.findLast(({ until }) => until === end);
 }
 
-/** Returns the names of the segments that continue a backup, and of those before its anchor that they may need. */
-function findContinuing(backup: Manifest, archive: ArchiveKnowledge): Set<string> {
+/** Returns whether a segment whose predecessor is not after the anchor has a way back to the cut. */
+function reachesCut(
+  backup: Manifest,
+  first: SegmentFacts,
+  { predecessors, facts, damage }: ArchiveKnowledge,
+): boolean {
+  for (let read: SegmentFacts | undefined = first; read?.beginsAfter.includes(backup.id); ) {
+    const previous: string = read.previous ?? '';
+    if (!predecessors.has(previous) || damage.has(previous)) return false;
+    read = facts.get(previous);
+  }
+  return true;
+}
+
+/** Returns the segments after a backup's anchor that continue the backup. */
+function findContinuing(backup: Manifest, archive: ArchiveKnowledge): StoredSegment[] {
+  const { predecessors, facts, damage } = archive;
   const anchor = parseSegmentName(backup.anchor ?? '');
-  const continuing = new Set<string>();
-  const continues = (segment: StoredSegment): boolean => {
-    const facts = archive.facts.get(segment.name);
-    if (facts !== undefined) {
-      const previous = facts.previous ?? '';
-      return continuing.has(previous) || (previous <= anchor!.name && !facts.beginsAfter.includes(backup.id));
-    }
-    if (segment.name <= anchor!.name || segment.sequence === anchor!.sequence + 1) return true;
-    return archive.predecessorsOf(segment).some(({ name }) => name <= anchor!.name || continuing.has(name));
+  const broken = new Set<string>();
+  const continues = ({ name, sequence }: StoredSegment): boolean => {
+    const read = facts.get(name);
+    if (read === undefined)
+      return predecessors.get(name)!.some((other) => !broken.has(other)) || sequence === anchor!.sequence + 1;
+    const previous = read.previous ?? '';
+    if (previous <= anchor!.name) return reachesCut(backup, read, archive);
+    return predecessors.has(previous) && !broken.has(previous);
   };
-  for (const segment of archive.segments)
-    if (segment.chain === anchor?.chain && !archive.damage.has(segment.name) && continues(segment))
-      continuing.add(segment.name);
-  return continuing;
+  const { segments } = listedSpan(backup, archive.segments);
+  for (const segment of segments)
+    if (damage.has(segment.name) || !continues(segment)) broken.add(segment.name);
+  return segments.filter(({ name }) => !broken.has(name));
 }
 
 /**
@@ -96,11 +131,7 @@ function firstIncomplete(backup: Manifest, last: string, { facts }: ArchiveKnowl
 
 /** Returns a backup with the segments that continue it. It does not judge the backup's own files. */
 export function continuousSpan(backup: Manifest, archive: ArchiveKnowledge): ContinuousSpan {
-  const continuing = findContinuing(backup, archive);
-  const listed = listedSpan(
-    backup,
-    archive.segments.filter(({ name }) => continuing.has(name)),
-  );
+  const listed = toSpan(backup, findContinuing(backup, archive));
   const { segments } = listed;
   const completeUntil = firstIncomplete(backup, segments.at(-1)?.name ?? '', archive);
   const until = Math.max(backup.time, Math.min(listed.until, completeUntil));

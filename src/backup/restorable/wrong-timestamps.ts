@@ -35,6 +35,7 @@ export function findWrongTimestamps(
   segments: readonly SegmentName[],
   facts: ReadonlyMap<string, SegmentFacts>,
 ): WrongTimestamp[] {
+  if (facts.size === 0) return [];
   // For each segment, a time before which it was certainly stored.
   const storedBefore: number[] = Array(segments.length + 1).fill(Number.POSITIVE_INFINITY);
   for (let at = segments.length - 1, steady = 0; at >= 0; at--) {

@@ -125,10 +125,15 @@ function chooseUntil(inspection: Inspection, until: number): RestorePoint {
     const cause = `the cluster's clock was changed, so the archive cannot tell what came before this moment (${change.name})`;
     throw notRestorable(inspection, until, cause);
   }
-  const covers = (span: Span): boolean => span.backup.time <= until && until <= span.until;
-  const intended = backups.map((backup) => inspection.intendedSpanOf(backup)).findLast(covers);
+  const earlier = backups.filter(({ time }) => time <= until);
+  const intended = earlier.findLast((each) => inspection.intendedSpanOf(each).until >= until);
   if (intended === undefined) throw notRestorable(inspection, until);
-  const { backup, segments } = inspection.spans.findLast(covers) ?? leastDamaged(inspection, intended);
+  const intact = earlier.findLast(
+    (each) => inspection.isIntact(each) && inspection.spanOf(each).until >= until,
+  );
+  const { backup, segments } = intact
+    ? inspection.spanOf(intact)
+    : leastDamaged(inspection, inspection.intendedSpanOf(intended));
   const avoided = avoidedBy(inspection, backup, until);
   return { backup, segments: until > backup.time ? segments : [], until, time: until, damage: [], avoided };
 }
