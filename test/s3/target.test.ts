@@ -173,6 +173,17 @@ describe('faults', () => {
       true,
       true,
     ]);
+    const landmarks = [
+      'data/1005',
+      'data/0500',
+      'data/1002x',
+      'data/0999',
+      'data/1005',
+      'data/1009',
+      'data/2',
+    ];
+    expect(await reader.list('data/', landmarks)).toEqual(names.map((name) => ({ name, bytes: 1 })));
+    expect(proxy.requests.filter((line) => line.includes('start-after'))).toHaveLength(4);
     await target.delete(names.slice(1));
     expect(await target.list('')).toHaveLength(1);
   });

@@ -97,9 +97,13 @@ export async function readBackups(repository: Repository): Promise<Backups> {
   return { dataFiles, unfinished, superseded, backups, damagedManifests, damagedData, damagedProgress };
 }
 
-/** Lists the segments of a target's archive, sorted by name. */
-export async function listSegments(target: Target): Promise<Catalog['segments']> {
-  return (await target.list('archive/')).flatMap(({ name, bytes }) => {
+/** Lists the segments of a target's archive, sorted by name. The anchors of `backups` speed a long listing up. */
+export async function listSegments(
+  target: Target,
+  backups: readonly Manifest[] = [],
+): Promise<Catalog['segments']> {
+  const anchors = backups.flatMap(({ anchor }) => anchor ?? []);
+  return (await target.list('archive/', anchors)).flatMap(({ name, bytes }) => {
     const parsed = parseSegmentName(name);
     return parsed === null ? [] : { ...parsed, bytes };
   });
@@ -108,7 +112,7 @@ export async function listSegments(target: Target): Promise<Catalog['segments']>
 /** Lists the backups and the archive of a target. */
 export async function readCatalog(repository: Repository): Promise<Catalog> {
   const backups = await readBackups(repository);
-  const segments = await listSegments(repository.target);
+  const segments = await listSegments(repository.target, backups.backups);
   const pruned = await orDamage(repository.readJson<Pick<Catalog, 'archiveFrom'>>(PRUNED_FILE));
   const archiveFrom = pruned instanceof DamagedFileError ? 0 : pruned.archiveFrom;
   const clockChanges = await listClockChanges(repository.target, segments);

@@ -23,8 +23,11 @@ export interface Target {
   put(name: string, bytes: Uint8Array): Promise<void>;
   /** Reads a file. Resolves with null if it does not exist. */
   get(name: string): Promise<Buffer | null>;
-  /** Lists all files below a folder such as `data/`, or all files for `''`, in ascending order of their names. */
-  list(folder: string): Promise<ListedFile[]>;
+  /**
+   * Lists all files below a folder such as `data/`, or all files for `''`, in ascending order of their names. A long
+   * listing may be faster with `landmarks`, which are names that divide it into parts. They need not exist.
+   */
+  list(folder: string, landmarks?: readonly string[]): Promise<ListedFile[]>;
   /** Deletes files. Ignores those that do not exist. */
   delete(names: readonly string[]): Promise<void>;
   /** Closes connections. */

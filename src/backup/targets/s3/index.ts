@@ -25,6 +25,9 @@ function nullIfNoSuchKey(error: unknown): null {
   throw error;
 }
 
+/** Where a page of a listing begins, and how long it may be. */
+type Paging = { MaxKeys?: number; ContinuationToken?: string; StartAfter?: string };
+
 class S3Target implements Target {
   readonly location: string;
   readonly #sdk: Sdk;
@@ -69,18 +72,31 @@ class S3Target implements Target {
     });
   }
 
-  async list(folder: string): Promise<ListedFile[]> {
+  async list(folder: string, landmarks: readonly string[] = []): Promise<ListedFile[]> {
     assertFolder(folder);
-    const files: ListedFile[] = [];
-    let next: string | undefined;
-    do {
-      const position = { ContinuationToken: next };
-      const page = await this.#requests.run(`list ${this.location}/${folder}`, (signal) =>
-        this.#listPage(folder, position, signal),
+    const readPage = (paging: Paging): Promise<Page> =>
+      this.#requests.run(`list ${this.location}/${folder}`, (signal) =>
+        this.#listPage(folder, paging, signal),
       );
-      files.push(...page.files);
-      next = page.next;
-    } while (next !== undefined);
+    const first = await readPage({});
+    if (first.next === undefined) return sortByName(first.files);
+    const { files } = first;
+    // The pages of one range must be read one after another, but several ranges can be read at a time.
+    const ends = [...new Set(landmarks)].filter((name) => name > (files.at(-1)?.name ?? '')).sort();
+    const starts = [
+      { ContinuationToken: first.next },
+      ...ends.map((name) => ({ StartAfter: this.#place.prefix + name })),
+    ];
+    await forEachConcurrently([...starts.entries()], async ([at, start]) => {
+      const [after = '', end] = [ends[at - 1], ends[at]];
+      const isBeyond = ({ name }: ListedFile): boolean => end !== undefined && name > end;
+      for (let paging: Paging = start; ; ) {
+        const page = await readPage(paging);
+        files.push(...page.files.filter((file) => file.name > after && !isBeyond(file)));
+        if (page.next === undefined || page.files.some(isBeyond)) return;
+        paging = { ContinuationToken: page.next };
+      }
+    });
     return sortByName(files);
   }
 
@@ -104,11 +120,7 @@ class S3Target implements Target {
     return { Bucket: this.#place.bucket, Key: this.#place.prefix + name };
   }
 
-  async #listPage(
-    folder: string,
-    paging: { MaxKeys?: number; ContinuationToken?: string | undefined },
-    abortSignal: AbortSignal,
-  ): Promise<Page> {
+  async #listPage(folder: string, paging: Paging, abortSignal: AbortSignal): Promise<Page> {
     const { bucket, prefix } = this.#place;
     const command = new this.#sdk.ListObjectsV2Command({
       Bucket: bucket,
