@@ -72,7 +72,7 @@ it('runs every command of the manual', async () => {
   operator.env[name!] = value;
   const stopService = operator.start(next());
   await waitForArchive();
-  expect(await operator.type(next())).toContain('All are intact');
+  expect(await operator.type(lines.pop()!)).toContain('All are intact');
   expect(await operator.ok('status')).toContain(join(operator.home, 'offsite'));
 
   // Somebody has deleted keys.
@@ -122,8 +122,9 @@ it('runs every command of the manual', async () => {
   expect(await operator.type(next(), { url: other.url, status: 3 })).toMatch(
     /\.rows is missing: \d+ keys? of partition/,
   );
+  await operator.ok('backup create --to offsite --full');
 
-  expect(await operator.type(next())).toContain('2 backups are kept');
+  expect(await operator.type(next())).toContain('3 backups are kept');
   expect(await operator.type(next())).toContain('has forgotten');
   expect(lines).toEqual([]);
 });
