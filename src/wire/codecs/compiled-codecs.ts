@@ -580,9 +580,10 @@ function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation):
   if (message.archive) writer.bool(10, message.archive);
   if (message.archiveTarget) writer.text(11, message.archiveTarget);
   if (message.archivedIndex) writer.uint(12, message.archivedIndex);
+  if (message.oneEntry) writer.bool(13, message.oneEntry);
 }
 function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOperation {
-  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0 };
+  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.after = reader.uint();
@@ -596,6 +597,7 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
     else if (field === 10) message.archive = reader.bool();
     else if (field === 11) message.archiveTarget = reader.text();
     else if (field === 12) message.archivedIndex = reader.uint();
+    else if (field === 13) message.oneEntry = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -748,9 +750,10 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
   if (message.archive) writer.bytes(4, message.archive);
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
+  if (message.stamp) { const max = 24, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
 }
 function readChanges(reader: ProtoReader, outer: number): wire.Changes {
-  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null };
+  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null, stamp: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.changes.push(readChange(reader, reader.enter(), message.changes.at(-1)));
     else if (field === 2) message.index = reader.uint();
@@ -758,6 +761,7 @@ function readChanges(reader: ProtoReader, outer: number): wire.Changes {
     else if (field === 4) message.archive = reader.bytes();
     else if (field === 5) message.time = reader.uint();
     else if (field === 6) message.clock = readLeaderClock(reader, reader.enter());
+    else if (field === 7) message.stamp = readLogStamp(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1399,6 +1403,20 @@ function readLeaderClock(reader: ProtoReader, outer: number): wire.LeaderClock {
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.time = reader.uint();
     else if (field === 2) message.logAheadMs = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeLogStamp(writer: ProtoWriter, message: wire.LogStamp): void {
+  writer.uint(1, message.entryTime);
+  writer.uint(2, message.leadership);
+}
+function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
+  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.entryTime = reader.uint();
+    else if (field === 2) message.leadership = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -293,6 +293,7 @@ export interface WatchOperation {
   archive?: boolean; // Returns the changes in Changes.archive, and sets Changes.time. Since protocol 7.
   archiveTarget?: string; // With `archive`: id of the backup target for which the nodes keep their log.
   archivedIndex?: number; // The index up to which that target has stored this partition's changes.
+  oneEntry?: boolean; // With `archive`: the reply ends at the entry that follows `after`, even if that has changed nothing. Since protocol 8.
 }
 export interface Reply {
   id: number;
@@ -398,6 +399,12 @@ export interface Changes {
   archive?: Uint8Array; // For WatchOperation.archive: the log entries that changed keys or committed a transaction, as in docs/internals/backup.md.
   time?: number; // For WatchOperation.archive: all writes that were acknowledged before this time, in ms by the leader's clock, have an index of at most `index`.
   clock?: LeaderClock | null; // For WatchOperation.archive. Since protocol 8.
+  stamp?: LogStamp | null; // For WatchOperation.archive. Since protocol 8.
+}
+/** Tells a log from one that has grown to the same index again, after the cluster was rolled back to a disk snapshot. */
+export interface LogStamp {
+  entryTime: number; // The timestamp of the entry at Changes.index, as it is stored.
+  leadership: number; // A number that stays the same for as long as the leader does, and then changes.
 }
 /** The clock of a partition's leader when a request arrived. */
 export interface LeaderClock {

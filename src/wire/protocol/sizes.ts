@@ -98,7 +98,7 @@ export function sizeOfRequest(request: Request): number {
   }
   if (request.watch) {
     const { from, to, archiveTarget = '' } = request.watch;
-    size += bytes(from) + bytes(to) + text(archiveTarget) + 9 * NUMBER;
+    size += bytes(from) + bytes(to) + text(archiveTarget) + 10 * NUMBER;
   }
   if (request.batch) {
     for (const { key, put } of request.batch.items)
@@ -176,8 +176,9 @@ function sizeOfRows(rows: Rows): number {
   return size;
 }
 
-function sizeOfChanges({ changes, archive, clock }: Changes): number {
+function sizeOfChanges({ changes, archive, clock, stamp }: Changes): number {
   let size = 3 * NUMBER + (archive ? bytes(archive) : 0) + (clock ? NESTED + 2 * NUMBER : 0);
+  if (stamp) size += NESTED + 2 * NUMBER;
   for (const change of changes) {
     size +=
       NESTED +

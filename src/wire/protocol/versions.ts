@@ -30,7 +30,8 @@
  *     8   log entries in which a transaction's write replaces the key's row in the expiry index. Leaders append
  *         them only once all nodes and the controller speak version 8
  *         Also PeerMessage.clock_probe and clock_reply, which nodes send only to peers of this version; and
- *         Changes.clock and the clock fields of NodeVitals, which earlier versions ignore
+ *         Changes.clock, Changes.stamp, WatchOperation.one_entry and the clock fields of NodeVitals,
+ *         which earlier versions ignore
  *         Also BackupTargetReport.state and BackupsRequest.start_failure, which earlier versions ignore
  *
  * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`

@@ -331,6 +331,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
       index: uint64,
       more: fc.boolean(),
       clock: fc.option(fc.record({ time: uint64, logAheadMs: uint64 })),
+      stamp: fc.option(fc.record({ entryTime: uint64, leadership: uint64 })),
     }),
   }),
   fc.record({

@@ -16,7 +16,7 @@
 
 import { DiskError } from '../../../common/disk/disk.ts';
 import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
-import type { Change, Changes, LeaderClock, Request } from '../../../wire/protocol/index.ts';
+import type { Change, Changes, LeaderClock, LogStamp, Request } from '../../../wire/protocol/index.ts';
 import type { Page, StoreRow } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -73,6 +73,8 @@ interface Watcher extends WatchFilter {
   readonly changes: Change[];
   /** The entries for a backup, which receives them instead of `changes`. Null for other watches. */
   readonly archive: Uint8Array[] | null;
+  /** True if the reply ends after one entry of the log, whatever it has changed. */
+  readonly isOneEntry: boolean;
   /** The leader's clock when the request arrived, in Unix ms. */
   readonly arrivalTime: number;
   /** The timestamp of the entry at `scannedIndex`, or 0 if none has been scanned. */
@@ -101,6 +103,8 @@ export class Watches {
    * `serve`.
    */
   readonly #effects = new Map<number, DecidedEntry>();
+  /** The log time of the first `LogStamp`, by which a backup tells this leadership from all others. */
+  #firstStampAt = 0;
 
   constructor(replica: Replica, leader: Leader, limiter: WatchLimiter) {
     this.#host = replica.host;
@@ -120,7 +124,7 @@ export class Watches {
    * before that confirmation, which says nothing about the writes that were acknowledged while it took place.
    */
   add(handle: RequestHandle, { watch, keyspace }: Request, arrivalTime: number): void {
-    const { after, now, keysOnly, bytesMax, waitMs, archive } = watch!;
+    const { after, now, keysOnly, bytesMax, waitMs, archive, oneEntry = false } = watch!;
     const decided = this.#machine.decidedIndex;
     const { archiveTarget, archivedIndex } = watch!;
     if (archive && archiveTarget && archivedIndex) this.#leader.onArchived(archiveTarget, archivedIndex);
@@ -128,7 +132,11 @@ export class Watches {
       const changes = {
         changes: [],
         index: decided,
-        ...(archive && { time: arrivalTime, clock: clockAt(arrivalTime, handle) }),
+        ...(archive && {
+          time: arrivalTime,
+          clock: clockAt(arrivalTime, handle),
+          stamp: this.#stamp(decided, 0, arrivalTime),
+        }),
       };
       return this.#host.reply(handle, { result: 'changes', changes });
     }
@@ -148,6 +156,7 @@ export class Watches {
       scannedIndex: after,
       changes: [],
       archive: archive ? [] : null,
+      isOneEntry: oneEntry,
       arrivalTime,
       scannedTime: 0,
       bytes: 0,
@@ -260,7 +269,7 @@ export class Watches {
     } else {
       const packed = packArchiveEntry(this.#replica.partition, decided, watcher.range);
       if (packed !== null) watcher.archive.push(packed);
-      watcher.bytes += packed?.length ?? 0;
+      watcher.bytes += watcher.isOneEntry ? watcher.bytesMax : (packed?.length ?? 0);
     }
     watcher.scannedIndex = index;
     watcher.scannedTime = timestamp;
@@ -276,8 +285,16 @@ export class Watches {
       reply.archive = Buffer.concat(archive);
       reply.time = reply.more ? watcher.scannedTime : watcher.arrivalTime;
       reply.clock = clockAt(watcher.arrivalTime, watcher.handle);
+      reply.stamp = this.#stamp(index, watcher.scannedTime, watcher.arrivalTime);
     }
     this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
+  }
+
+  /** Describes the entry at `index`, which is the last decided one, or was scanned and has the timestamp `scannedTime`. */
+  #stamp(index: number, scannedTime: number, arrivalTime: number): LogStamp {
+    const { mark } = this.#machine;
+    this.#firstStampAt ||= arrivalTime;
+    return { entryTime: index === mark.index ? mark.logTime : scannedTime, leadership: this.#firstStampAt };
   }
 
   #remove(watcher: Watcher): void {
