@@ -16,6 +16,7 @@ export {
   parseSegmentName,
   type Repository,
   readCatalog,
+  targetGoneError,
 } from './files/index.ts';
 export { prune } from './prune.ts';
 export { Inspection } from './restorable/index.ts';

@@ -1084,6 +1084,10 @@ export const BACKUP_LAYERS_MAX = 30;
 export const BACKUP_REQUEST_TIMEOUT_MS = 60_000;
 /** How often the service stores the changes that it has read. With the upload, it keeps the lag below 10 s. */
 export const BACKUP_ARCHIVE_INTERVAL_MS = 5_000;
+/** How often the service stores a segment while nothing changes. It stays well below ARCHIVE_LAG_WARNING_MS. */
+export const BACKUP_IDLE_INTERVAL_MS = 30_000;
+/** How long a stopping service archives the last writes. Docker kills a process after 10 s, and `deploy`'s units after 15 s. */
+export const BACKUP_STOP_MS = 9_000;
 /** An unfinished backup can be resumed for this long after its last progress. `prune` removes it after twice that. */
 export const BACKUP_RESUME_MS = 12 * 3_600_000;
 /** A restore sorts this many bytes of changes in memory, and the rest in a temporary file. */

@@ -55,6 +55,7 @@ function withCache(target: Target): Target {
   return {
     location: target.location,
     put: (name, bytes) => target.put(name, bytes),
+    sizeOf: (name) => target.sizeOf(name),
     list: (folder) => target.list(folder),
     delete: (names) => {
       files.clear();

@@ -1,13 +1,14 @@
 /**
  * Appends the cluster's changes to the archive of a target. It continues the newest chain of segments, and begins a
- * new one if the nodes no longer have the changes that follow it.
- * INVARIANT: a segment is stored before the nodes are told that they may discard its entries.
+ * new one if the nodes no longer have the changes that follow it, or the cluster was rolled back.
+ * INVARIANT: a segment is stored, and found beside its predecessor, before the nodes are told that they may discard
+ * its entries.
  * INVARIANT: at most one segment is kept in memory. While the target fails, the nodes keep the rest.
  */
 import { randomBytes } from 'node:crypto';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
-  DamagedFileError,
+  DESCRIPTOR_FILE,
   decodeSegment,
   encodeSegment,
   listSegments,
@@ -16,16 +17,20 @@ import {
   orDamage,
   type Period,
   type Repository,
+  readBackups,
   type SegmentName,
 } from '../files/index.ts';
-import { pause } from '../pacing/index.ts';
+import { checkSignal, pause } from '../pacing/index.ts';
 import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
-import { HistoryLostError, LogFollower, leadsOf } from './log-follower.ts';
+import { LogFollower } from './log-follower.ts';
+import { HistoryLostError, positionsAfter } from './log-position.ts';
+import { type SettledCut, settledCut } from './settled-cut.ts';
 
 /** How long a segment waits for the settings, which cannot be read while there is no controller. */
 const SETTINGS_WAIT_MS = 500;
-/** The pause before a new chain begins, because whatever has ended the last one may end it too. */
-const NEW_CHAIN_PAUSE_MS = 250;
+const LAST_SETTINGS_WAIT_MS = 3_000;
+/** The pause before a new chain begins, because whatever has ended the last one may end it too, and between the last polls. */
+const RETRY_MS = 250;
 
 /** The options of an `Archiver`. */
 export interface ArchiverOptions extends RequestOptions {
@@ -33,9 +38,13 @@ export interface ArchiverOptions extends RequestOptions {
   readonly targetId: string;
   /** How often a segment is stored, in ms. */
   readonly intervalMs: number;
+  /** How often a segment is stored while nothing changes. By default, `intervalMs`. */
+  readonly idleIntervalMs?: number;
   readSettings(): Promise<unknown>;
   /** Is called when no moment after `until` can be restored before the next backup. */
   onHistoryLost(reason: string, until: number): void;
+  /** Is called when the target has lost the newest segment, and so may have lost backups too. */
+  onTargetChanged?(): void;
   /** Is called when a change of the cluster's clock has made the moments of a period uncertain. */
   onClockChanged?(period: Period): void;
 }
@@ -43,9 +52,16 @@ export interface ArchiverOptions extends RequestOptions {
 /** A segment that has been encoded and is not yet stored, with the clock change that must be recorded before it. */
 interface PendingSegment {
   readonly name: SegmentName;
+  readonly previous: string | null;
   readonly bytes: Buffer;
   readonly until: number;
   readonly clockChange: Period | null;
+}
+
+/** Why the archive cannot be continued, and the time up to which it is complete. */
+interface Loss {
+  readonly reason: string;
+  readonly until: number;
 }
 
 function randomId(): string {
@@ -61,7 +77,11 @@ export class Archiver {
   #follower: LogFollower | null = null;
   /** The segment that is being stored. After a failure, it is stored again under the same name. */
   #pending: PendingSegment | null = null;
+  /** When a segment was last due, and when one was last stored, by `performance.now()`. */
+  #dueAt = Number.NEGATIVE_INFINITY;
   #storedAt = Number.NEGATIVE_INFINITY;
+  /** The time at which this process began to archive, by the cluster's clock. */
+  #beganAt: number | null = null;
   /** The settings in the newest segment that has any, as JSON. */
   #settings = '';
   #reading: Promise<{ settings: unknown } | { error: unknown }> | null = null;
@@ -94,89 +114,151 @@ export class Archiver {
    * Rejects with the errors of the target and the cluster, after which a later step goes on without a gap.
    */
   async step(): Promise<number> {
-    const { signal, intervalMs } = this.#options;
-    this.#follower ??= await this.#open();
+    const { signal, intervalMs, idleIntervalMs = intervalMs } = this.#options;
+    const follower = await this.#poll(signal, intervalMs / 10);
+    if (follower === null) return RETRY_MS;
+    const now = performance.now();
+    if (follower.isFull || now - this.#dueAt >= intervalMs) {
+      this.#dueAt = now;
+      // The settings of a cluster that was rolled back do not belong in this chain.
+      const settings = follower.isInDoubt ? undefined : await this.#changedSettings(SETTINGS_WAIT_MS);
+      if (!follower.isIdle || settings !== undefined || now - this.#storedAt >= idleIntervalMs) {
+        this.#storedAt = now;
+        await this.#store(follower, settings);
+      }
+    }
+    return Math.min(follower.pauseMs, this.#dueAt + intervalMs - performance.now());
+  }
+
+  /**
+   * Archives every write that was acknowledged before the call, and the settings. It retries the errors of the target
+   * and the cluster until `signal` aborts, and then rejects with the last one.
+   */
+  async finish(signal: AbortSignal): Promise<SettledCut> {
+    for (let problem: unknown = null; ; await pause(RETRY_MS, signal)) {
+      try {
+        return await this.#catchUp(signal);
+      } catch (error) {
+        if (!(error instanceof RingkeepError)) throw error;
+        if (signal.aborted) throw problem ?? error;
+        problem = error;
+      }
+    }
+  }
+
+  async #catchUp(signal: AbortSignal): Promise<SettledCut> {
+    const { timeoutMs } = this.#options;
+    // The partitions that can be read are archived first, because a cut needs all of them.
+    let follower = await this.#pollUntil(({ hasBacklog }) => !hasBacklog, signal);
+    if (!follower.isIdle) await this.#store(follower);
+    if (follower.problem !== null) throw follower.problem;
+    const cut = await settledCut(this.#reader, { signal, timeoutMs });
+    const cutAt = performance.now();
+    follower = await this.#pollUntil(
+      (each) => each.problem !== null || each.hasReached(cut.indexes, cutAt),
+      signal,
+    );
+    if (follower.problem !== null) throw follower.problem;
+    // A read of the settings that began earlier may have missed a change.
+    this.#reading = null;
+    await this.#store(follower, await this.#changedSettings(LAST_SETTINGS_WAIT_MS));
+    if (this.#settingsProblem !== null) throw this.#settingsProblem;
+    if (this.#reading !== null)
+      throw new RingkeepError('UNAVAILABLE', 'the cluster does not send its settings');
+    return cut;
+  }
+
+  async #pollUntil(isDone: (follower: LogFollower) => boolean, signal: AbortSignal): Promise<LogFollower> {
+    for (;;) {
+      checkSignal(signal);
+      const follower = await this.#poll(signal, 0);
+      if (follower === null) continue;
+      if (follower.isFull) await this.#store(follower);
+      if (isDone(follower)) return follower;
+    }
+  }
+
+  /** Reads the new changes. Resolves with null if the chain has ended. */
+  async #poll(signal: AbortSignal, spreadMs: number): Promise<LogFollower | null> {
+    this.#follower ??= await this.#open(signal);
     const follower = this.#follower;
     await this.#storePending();
     try {
-      await follower.poll(signal, intervalMs / 10);
+      await follower.poll(signal, spreadMs);
+      return follower;
     } catch (error) {
       if (!(error instanceof HistoryLostError)) throw error;
-      // What the other partitions have returned is still worth keeping.
+      // What the earlier leaders have returned is still worth keeping.
       await this.#store(follower);
       this.#loss = error;
       this.#follower = null;
-      return NEW_CHAIN_PAUSE_MS;
+      return null;
     }
-    if (follower.isFull || performance.now() - this.#storedAt >= intervalMs) await this.#store(follower);
-    return Math.min(follower.pauseMs, this.#storedAt + intervalMs - performance.now());
-  }
-
-  /** Stores what has been read and not yet stored. */
-  async flush(): Promise<void> {
-    await this.#storePending();
-    if (this.#follower !== null) await this.#store(this.#follower, false);
   }
 
   /** Continues after the newest segment, which another service may have written, or begins a new chain. */
-  async #open(): Promise<LogFollower> {
-    const { targetId, onHistoryLost } = this.#options;
+  async #open(signal: AbortSignal): Promise<LogFollower> {
     const newest = (await listSegments(this.#repository.target)).at(-1);
-    let loss: RingkeepError | null = newest?.name === this.last?.name ? this.#loss : null;
-    if (newest !== undefined && loss === null) {
-      const segment = await orDamage(this.#repository.read(newest.name, decodeSegment));
-      if (segment instanceof DamagedFileError) loss = segment;
-      else {
-        this.last = newest;
-        this.until = segment.until;
-        this.#loss = null;
-        return new LogFollower(
-          this.#reader,
-          segment.parts.map(({ through }) => through),
-          segment,
-          targetId,
-        );
-      }
-    }
-    const ends = await this.#reader.logEnds(this.#options);
-    if (newest !== undefined && loss !== null) onHistoryLost(messageWithoutCode(loss), newest.until);
-    // The new chain must sort after the old one, even if a leader's clock is behind.
-    const until = Math.max(Math.min(...ends.map(({ time }) => time)), (newest?.until ?? 0) + 1);
-    const follower = new LogFollower(
-      this.#reader,
-      ends.map(({ index }) => index),
-      { until, logAheadMs: leadsOf(ends) },
-      targetId,
-    );
-    const name = nameSegment(until, 1, randomId(), this.#writer);
-    this.#pending = { name, bytes: encodeSegment(follower.take()), until, clockChange: null };
-    this.last = null;
-    this.#loss = null;
     this.#settings = '';
+    this.#reading = null;
+    if (newest === undefined) return this.#beginChain(signal, await this.#lossOfArchive());
+    const segment =
+      (newest.name === this.last?.name && this.#loss) ||
+      (await orDamage(this.#repository.read(newest.name, decodeSegment)));
+    if (segment instanceof RingkeepError)
+      return this.#beginChain(signal, { reason: messageWithoutCode(segment), until: newest.until });
+    const positions = await positionsAfter(this.#repository, segment);
+    this.last = newest;
+    this.until = segment.until;
+    this.#beganAt ??= segment.until;
+    this.#loss = null;
+    return new LogFollower(this.#reader, positions, segment, this.#options.targetId);
+  }
+
+  /** Resolves with what a target without segments has lost. Null if it has never had an archive. */
+  async #lossOfArchive(): Promise<Loss | null> {
+    const { backups } = await readBackups(this.#repository);
+    const until = backups.findLast(({ anchor }) => anchor !== null)?.time ?? this.#beganAt;
+    return until === null ? null : { reason: 'the archive has disappeared from the target', until };
+  }
+
+  async #beginChain(signal: AbortSignal, loss: Loss | null): Promise<LogFollower> {
+    const { targetId, timeoutMs, onHistoryLost } = this.#options;
+    const ends = await this.#reader.logEnds({ signal, timeoutMs });
+    if (loss !== null) onHistoryLost(loss.reason, loss.until);
+    // The new chain must sort after the old one, even if a leader's clock is behind.
+    const until = Math.max(Math.min(...ends.map(({ time }) => time)), (loss?.until ?? 0) + 1);
+    const follower = LogFollower.atEnds(this.#reader, ends, until, targetId);
+    const name = nameSegment(until, 1, randomId(), this.#writer);
+    this.#pending = { name, previous: null, bytes: encodeSegment(follower.take()), until, clockChange: null };
+    this.last = null;
+    this.#beganAt ??= until;
+    this.#loss = null;
     return follower;
   }
 
-  /** Stores a segment, with the settings if they have changed. The changes are stored even if the settings cannot be read. */
-  async #store(follower: LogFollower, withSettings = true): Promise<void> {
+  /** Stores a segment. `settings` are given if they have changed. */
+  async #store(follower: LogFollower, settings?: unknown): Promise<void> {
     const { name: previous, until: namedUntil, sequence, chain } = this.last!;
     const { clockChange } = follower;
     const segment = follower.take();
     const { until } = segment;
     if (clockChange !== null) this.#options.onClockChanged?.(clockChange);
-    this.#storedAt = performance.now();
-    const settings = withSettings ? await this.#changedSettings() : undefined;
     const name = nameSegment(Math.max(until, namedUntil), sequence + 1, chain, this.#writer);
-    this.#pending = { name, bytes: encodeSegment({ ...segment, previous, settings }), until, clockChange };
+    const bytes = encodeSegment({ ...segment, previous, settings });
+    this.#pending = { name, previous, bytes, until, clockChange };
     await this.#storePending();
   }
 
-  /** Resolves with the settings if they have changed. If reading them is slow, a later segment gets them. */
-  async #changedSettings(): Promise<unknown> {
+  /** Resolves with the settings if they have changed. If reading them takes more than `waitMs`, a later call gets them. */
+  async #changedSettings(waitMs: number): Promise<unknown> {
     this.#reading ??= this.#options.readSettings().then(
       (settings) => ({ settings }),
       (error: unknown) => ({ error }),
     );
-    const result = await Promise.race([this.#reading, pause(SETTINGS_WAIT_MS, undefined)]);
+    const timer = new AbortController();
+    const result = await Promise.race([this.#reading, pause(waitMs, timer.signal)]);
+    timer.abort();
     if (result === undefined) return undefined;
     this.#reading = null;
     if ('error' in result) {
@@ -192,11 +274,28 @@ export class Archiver {
 
   async #storePending(): Promise<void> {
     if (this.#pending === null) return;
-    const { name, bytes, until, clockChange } = this.#pending;
+    const { name, previous, bytes, until, clockChange } = this.#pending;
+    await this.#checkTargetHas(previous);
     if (clockChange !== null) await this.#repository.writeJson(nameClockChange(clockChange), {});
     await this.#repository.write(name.name, bytes);
+    // The target may have been unmounted during the write.
+    await this.#checkTargetHas(previous);
     this.last = name;
     this.until = until;
     this.#pending = null;
+  }
+
+  /** Rejects if the target has lost the segment `previous`. The next step then continues after the newest one that is left. */
+  async #checkTargetHas(previous: string | null): Promise<void> {
+    const { target } = this.#repository;
+    if ((await target.sizeOf(previous ?? DESCRIPTOR_FILE)) !== null || previous === null) return;
+    this.#follower = null;
+    this.#pending = null;
+    this.last = null;
+    this.#options.onTargetChanged?.();
+    const text =
+      `${previous} has disappeared from ${target.location}, so files were deleted or an older copy was put back; ` +
+      'the service reads the changes again, or takes a new backup if the nodes no longer have them';
+    throw new RingkeepError('UNAVAILABLE', text);
   }
 }

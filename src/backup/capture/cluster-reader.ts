@@ -7,6 +7,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import {
   type BackupRow,
   type LeaderClock,
+  type LogStamp,
   packBackupRows,
   type Reply,
   unpackBackupRows,
@@ -37,6 +38,8 @@ export interface LogPage {
   readonly more: boolean;
   /** The leader's clock at the request. Null if the leader or the router is too old to report it. */
   readonly clock: LeaderClock | null;
+  /** Identifies the entry at `index`, and the leadership. Null under the same condition. */
+  readonly stamp: LogStamp | null;
 }
 
 /** Returns the time of the fastest clock among the leaders that have sent these ends of their logs, in Unix ms. */
@@ -105,9 +108,10 @@ export class ClusterReader {
       time = 0,
       more = false,
       clock = null,
+      stamp = null,
     } = await this.#context.runner.submit(spec);
     if (time === 0) throw tooOldForBackups(watch.partition);
-    return { entries: archive, index, time, more, clock };
+    return { entries: archive, index, time, more, clock, stamp };
   }
 
   /** Resolves with the end of each partition's log. */

@@ -29,7 +29,8 @@ import {
 } from '../files/index.ts';
 import { forEachPartition, pause, Throttle } from '../pacing/index.ts';
 import { type ClusterReader, clusterTimeOf, type LogPage, type RequestOptions } from './cluster-reader.ts';
-import { HistoryLostError, LogFollower } from './log-follower.ts';
+import { LogFollower } from './log-follower.ts';
+import { HistoryLostError, isRolledBackSince } from './log-position.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
 
 /** How often a backup starts again from its own progress, because the log that it followed was lost. */
@@ -116,7 +117,6 @@ class Attempt {
     found: Backups,
     ends: readonly LogPage[],
   ) {
-    const startIndexes = ends.map(({ index }) => index);
     const now = clusterTimeOf(ends);
     this.#clockOffsetMs = now - performance.now();
     const base = chooseBase(found, reader.clusterId, options.fullBefore ?? 0, now);
@@ -134,8 +134,8 @@ class Attempt {
     this.#earlier = found.backups;
     const isFull = base === undefined || (isResumed && base.isFull);
     this.#header = { id, clusterId: reader.clusterId, fullAt: base?.fullAt ?? now, isFull };
-    this.#startIndexes = startIndexes;
-    this.#follower = new LogFollower(reader, startIndexes, { until: 0 });
+    this.#startIndexes = ends.map(({ index }) => index);
+    this.#follower = LogFollower.atEnds(reader, ends, 0);
     this.#copies = reader.partitions.map((partition) => {
       const image = base?.images[partition] ?? EMPTY_IMAGE;
       const damage = findMissing(filesOfImage(image), found.dataFiles);
@@ -250,9 +250,21 @@ class Attempt {
     });
   }
 
-  async #cut(options: RequestOptions): Promise<Moment> {
+  /** Resolves with the newest segment of the archive, unless it belongs to a history that the cluster no longer has. */
+  async #chooseAnchor(options: RequestOptions): Promise<string | null> {
     const { reader, repository } = this.#context;
-    const anchor = this.#options.anchor?.() ?? (await listSegments(repository.target)).at(-1)?.name ?? null;
+    const newest = this.#options.anchor?.() ?? (await listSegments(repository.target)).at(-1)?.name;
+    if (newest === undefined) return null;
+    if (!(await isRolledBackSince(reader, repository, newest, options))) return newest;
+    this.#options.onNote?.(
+      'the cluster was rolled back, so the existing archive does not continue this backup',
+    );
+    return null;
+  }
+
+  async #cut(options: RequestOptions): Promise<Moment> {
+    const { reader } = this.#context;
+    const anchor = await this.#chooseAnchor(options);
     let settings = await this.#options.readSettings();
     for (;;) {
       const { cut, time } = await reader.cut(options);
@@ -267,7 +279,9 @@ class Attempt {
     const { repository } = this.#context;
     const { signal, timeoutMs } = this.#options;
     const indexes = moment.cut.map(({ index }) => index);
-    for (let deadline = performance.now() + timeoutMs; !this.#follower.hasReached(indexes); ) {
+    // Only reads after the cut show that it belongs to the same history as the copy.
+    const cutAt = performance.now();
+    for (let deadline = cutAt + timeoutMs; !this.#follower.hasReached(indexes, cutAt); ) {
       await this.#follow(signal);
       if (this.#follower.problem === null) deadline = performance.now() + timeoutMs;
       else if (performance.now() > deadline) throw this.#follower.problem;

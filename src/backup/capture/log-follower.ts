@@ -1,34 +1,46 @@
 /**
  * Follows the logs of all partitions, and collects their entries into segments.
  * INVARIANT: each segment begins in every partition exactly where the one before it ends.
- * INVARIANT: a partition that cannot be read delays no other, but `until` waits for it.
+ * INVARIANT: the entries of a new leader are collected only after all logs were checked for a rollback, because a
+ * partition that was idle since the disk snapshot does not show the rollback itself.
+ * INVARIANT: a partition that cannot be read delays the others by at most CHECK_WAIT_MS, but `until` waits for it.
  */
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { mapBounded } from '../../client/features/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { LeaderClock } from '../../wire/protocol/index.ts';
 import type { Period, Segment } from '../files/index.ts';
 import { checkSignal, pause } from '../pacing/index.ts';
-import { type ClusterReader, LOG_REQUESTS_AT_A_TIME } from './cluster-reader.ts';
+import { type ClusterReader, LOG_REQUESTS_AT_A_TIME, type LogPage } from './cluster-reader.ts';
+import {
+  checkPosition,
+  explainReadError,
+  HistoryLostError,
+  type LogPosition,
+  positionAfter,
+} from './log-position.ts';
 
 /** How long one partition may delay a round. It is longer than a failover. */
 const READ_TIMEOUT_MS = 3_000;
 const POLL_INTERVAL_MS = 500;
 /** Clusters with many partitions are polled less often, so that polling stays below 200 requests a second. */
 const POLL_MS_PER_PARTITION = 5;
+/** How long the check for a rollback waits for partitions that cannot be read while others can. */
+const CHECK_WAIT_MS = 30_000;
+/** A server before 0.3.0 does not say whether its leader has changed. That is assumed if an answer is this late. */
+const RESTART_MS_MIN = 1_000;
 
-/** The error for a partition whose log no longer continues from the follower's position. */
-export class HistoryLostError extends RingkeepError {
-  constructor(partition: number, cause: RingkeepError) {
-    const text = `partition ${partition} no longer has the changes that the backup needs (${messageWithoutCode(cause)})`;
-    super('TOO_OLD', text, 'not_applied', { partition, cause });
-  }
-}
-
-interface Position {
+/** What is known about one partition. */
+interface Progress {
   /** The index at which the last segment ended. */
   after: number;
-  through: number;
+  /** The end of the collected entries. */
+  position: LogPosition;
   time: number;
+  /** When the last collected page was requested, by `performance.now()`. */
+  readAt: number;
+  /** The leadership that has sent that page. Null if it is unknown. */
+  leadership: number | null;
   /** The leader's clock at the last read. */
   clock: LeaderClock;
   /** The time of that clock minus `performance.now()`. Null if the last read did not report it, or there was none. */
@@ -36,19 +48,27 @@ interface Position {
   entries: Uint8Array[];
 }
 
-/** Returns how far the logs are ahead of the cluster's time, by partition, without those that are not. */
-export function leadsOf(
-  partitions: readonly { readonly clock: LeaderClock | null }[],
-): Record<number, number> {
-  return Object.fromEntries(
-    partitions.flatMap(({ clock }, partition) => (clock?.logAheadMs ? [[partition, clock.logAheadMs]] : [])),
-  );
+/** A page with the times of its request and its arrival, by `performance.now()`. */
+interface Read {
+  readonly partition: number;
+  readonly page: LogPage;
+  readonly requestedAt: number;
+  readonly arrivedAt: number;
 }
 
-/** Reads the logs from given indexes on. */
+/** What one poll has found. */
+interface Round {
+  /** The pages that wait for the check for a rollback. */
+  readonly held: Read[];
+  /** The partitions that could not be read. */
+  readonly failed: Set<number>;
+  hasAnswer: boolean;
+}
+
+/** Reads the logs from given positions on. */
 export class LogFollower {
   readonly #reader: ClusterReader;
-  readonly #positions: Position[];
+  readonly #progress: Progress[];
   readonly #archiveTarget: string;
   /** The partitions that the current round has not yet read to their end. */
   #waiting: number[] = [];
@@ -56,6 +76,9 @@ export class LogFollower {
   #isBehind = false;
   /** When the last poll began, by `performance.now()`. */
   #polledAt = performance.now();
+  /** Since when some partitions can be read and others cannot, by `performance.now()`. */
+  #partlyDownSince: number | null = null;
+  /** The size of the collected entries and the held pages. */
   #bytes = 0;
   /** The last error of the current or the last round. Null if it has reached every partition. */
   problem: RingkeepError | null = null;
@@ -63,27 +86,44 @@ export class LogFollower {
   clockChange: Period | null = null;
   /** The `until` of the last segment. */
   #takenUntil: number;
-  /** True if a reply since then has come from a version that neither corrects nor reports clocks. */
+  /** The time of the latest page with entries. */
+  #changedUntil = 0;
+  /** True if a reply since the last `take` has come from a version that neither corrects nor reports clocks. */
   #hasOldServer = false;
 
   /**
-   * `start` describes the logs at `indexes`, as a segment that ends there would. With `archiveTarget`, the nodes keep their
+   * `start` describes the logs at `positions`, as a segment that ends there would. With `archiveTarget`, the nodes keep their
    * logs from the end of the last segment on, so the caller must store each segment before it polls again.
    */
   constructor(
     reader: ClusterReader,
-    indexes: readonly number[],
+    positions: readonly LogPosition[],
     start: Pick<Segment, 'until' | 'logAheadMs'>,
     archiveTarget = '',
   ) {
     const { until, logAheadMs = {} } = start;
     this.#reader = reader;
-    this.#positions = indexes.map((index, partition) => ({
-      ...{ after: index, through: index, time: until, entries: [], offsetMs: null },
+    this.#progress = positions.map((position, partition) => ({
+      ...{ after: position.index, position, time: until, entries: [], offsetMs: null },
+      ...{ readAt: Number.NEGATIVE_INFINITY, leadership: null },
       clock: { time: until, logAheadMs: logAheadMs[partition] ?? 0 },
     }));
     this.#takenUntil = until;
     this.#archiveTarget = archiveTarget;
+  }
+
+  /** Returns a follower that begins at the ends of the logs, which have just been read. */
+  static atEnds(
+    reader: ClusterReader,
+    ends: readonly LogPage[],
+    until: number,
+    archiveTarget = '',
+  ): LogFollower {
+    const positions = ends.map((end) => positionAfter(end));
+    const follower = new LogFollower(reader, positions, { until, logAheadMs: leadsOf(ends) }, archiveTarget);
+    for (const [partition, { stamp }] of ends.entries())
+      follower.#progress[partition]!.leadership = stamp?.leadership ?? null;
+    return follower;
   }
 
   /** True if the collected entries should be taken before the next poll. */
@@ -91,21 +131,48 @@ export class LogFollower {
     return this.#bytes >= BACKUP_FILE_BYTES;
   }
 
+  /** True if the last poll has ended before the end of a log. */
+  get hasBacklog(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /**
+   * True if the next segment would only say that time has passed since the last change. It never is with an old server,
+   * whose wrong clocks a restore can find only between segments that are close together.
+   */
+  get isIdle(): boolean {
+    const hasGrown = this.#progress.some(({ after, position }) => position.index > after);
+    return (
+      !hasGrown && this.#takenUntil >= this.#changedUntil && this.clockChange === null && !this.#hasOldServer
+    );
+  }
+
+  /** True while a partition that cannot be read may yet show that the cluster was rolled back. */
+  get isInDoubt(): boolean {
+    const waitedMs = performance.now() - (this.#partlyDownSince ?? Number.POSITIVE_INFINITY);
+    return this.problem !== null && waitedMs < CHECK_WAIT_MS;
+  }
+
   /** The time of the fastest leader's clock, in Unix ms. Null if no leader has reported its clock. */
   get clusterTime(): number | null {
-    const offsets = this.#positions.flatMap(({ offsetMs }) => offsetMs ?? []);
+    const offsets = this.#progress.flatMap(({ offsetMs }) => offsetMs ?? []);
     return offsets.length > 0 ? performance.now() + Math.max(...offsets) : null;
+  }
+
+  get #intervalMs(): number {
+    return Math.max(POLL_INTERVAL_MS, POLL_MS_PER_PARTITION * this.#progress.length);
   }
 
   /** How long to wait before the next poll, in ms. */
   get pauseMs(): number {
-    const intervalMs = Math.max(POLL_INTERVAL_MS, POLL_MS_PER_PARTITION * this.#positions.length);
-    return this.#waiting.length > 0 ? 0 : Math.max(0, this.#polledAt + intervalMs - performance.now());
+    return this.hasBacklog ? 0 : Math.max(0, this.#polledAt + this.#intervalMs - performance.now());
   }
 
-  /** Returns whether every partition has been read up to its index in `indexes`. */
-  hasReached(indexes: readonly number[]): boolean {
-    return this.#positions.every(({ through }, partition) => through >= indexes[partition]!);
+  /** Returns whether every partition has been read up to its index in `indexes`, and after `since` by `performance.now()`. */
+  hasReached(indexes: readonly number[], since: number): boolean {
+    return this.#progress.every(
+      ({ position, readAt }, partition) => position.index >= indexes[partition]! && readAt >= since,
+    );
   }
 
   /**
@@ -114,79 +181,132 @@ export class LogFollower {
    * @throws HistoryLostError, or RingkeepError CANCELLED
    */
   async poll(signal: AbortSignal, spreadMs = 0): Promise<void> {
-    const gapMs = this.#isBehind ? 0 : spreadMs / this.#positions.length;
+    const gapMs = this.#isBehind ? 0 : spreadMs / this.#progress.length;
     this.#isBehind = false;
     this.#polledAt = performance.now();
     let nextAt = this.#polledAt;
     // Under heavy writes some partition is always behind. The others must still be read again.
     this.#waiting = [...new Set([...this.#waiting, ...this.#reader.partitions])];
     this.problem = null;
+    const round: Round = { held: [], failed: new Set(), hasAnswer: false };
     const work = async (): Promise<void> => {
       while (this.#waiting.length > 0 && !this.isFull && !signal.aborted) {
         const partition = this.#waiting.shift()!;
         if (!this.#isBehind) nextAt += gapMs;
         await pause(this.#isBehind ? 0 : nextAt - performance.now(), signal);
-        await this.#read(partition, signal);
+        await this.#read(partition, round, signal).catch((error) =>
+          this.#noteFailure(partition, round, explainReadError(partition, error)),
+        );
       }
     };
     const results = await Promise.allSettled(Array.from({ length: LOG_REQUESTS_AT_A_TIME }, work));
+    for (const { page } of round.held) this.#bytes -= page.entries.length;
     checkSignal(signal);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
+    if (round.held.length > 0) await this.#checkForRollback(round, signal);
+    checkSignal(signal);
+    const isPartlyDown = round.hasAnswer && round.failed.size > 0;
+    this.#partlyDownSince = isPartlyDown ? (this.#partlyDownSince ?? performance.now()) : null;
+    if (!this.isInDoubt) for (const read of round.held) this.#collect(read);
   }
 
-  async #read(partition: number, signal: AbortSignal): Promise<void> {
-    const position = this.#positions[partition]!;
-    const readers = Math.min(this.#positions.length, LOG_REQUESTS_AT_A_TIME);
+  #noteFailure(partition: number, round: Round, error: unknown): void {
+    if (!(error instanceof RingkeepError) || error instanceof HistoryLostError) throw error;
+    round.failed.add(partition);
+    this.problem = error;
+  }
+
+  async #read(partition: number, round: Round, signal: AbortSignal): Promise<void> {
+    const { position, after, leadership, readAt } = this.#progress[partition]!;
+    const readers = Math.min(this.#progress.length, LOG_REQUESTS_AT_A_TIME);
     const bytesMax = Math.min(SCAN_BYTES_MAX, Math.ceil(BACKUP_FILE_BYTES / readers));
-    const retention = { archiveTarget: this.#archiveTarget, archivedIndex: position.after };
-    try {
-      const { entries, index, time, more, clock } = await this.#reader.log(
-        { partition, after: position.through, bytesMax, ...retention },
-        { signal, timeoutMs: READ_TIMEOUT_MS },
-      );
-      // The copy lets go of the message, which may have carried the replies of other requests.
-      if (entries.length > 0) position.entries.push(Buffer.from(entries));
-      this.#bytes += entries.length;
-      position.through = index;
-      if (clock !== null) this.#noteClock(position, clock);
-      position.offsetMs = clock && clock.time - performance.now();
-      this.#hasOldServer ||= clock === null;
-      position.time = Math.max(position.time, time);
-      this.#isBehind ||= more;
-      if (more) this.#waiting.push(partition);
-    } catch (error) {
-      if (!(error instanceof RingkeepError)) throw error;
-      // INVALID_ARGUMENT means that the log ends before the position, as after a rollback of the nodes' disks.
-      if (error.code === 'TOO_OLD' || error.code === 'INVALID_ARGUMENT')
-        throw new HistoryLostError(partition, error);
-      this.problem = error;
-    }
+    const requestedAt = performance.now();
+    const page = await this.#reader.log(
+      {
+        partition,
+        after: position.index,
+        bytesMax,
+        archiveTarget: this.#archiveTarget,
+        archivedIndex: after,
+      },
+      { signal, timeoutMs: READ_TIMEOUT_MS },
+    );
+    round.hasAnswer = true;
+    const read = { partition, page, requestedAt, arrivedAt: performance.now() };
+    const isSameLeader =
+      page.stamp === null
+        ? read.arrivedAt - readAt < this.#intervalMs + RESTART_MS_MIN
+        : page.stamp.leadership === leadership;
+    if (isSameLeader) return this.#collect(read);
+    round.held.push(read);
+    this.#bytes += page.entries.length;
+  }
+
+  async #checkForRollback(round: Round, signal: AbortSignal): Promise<void> {
+    const options = { signal, timeoutMs: READ_TIMEOUT_MS };
+    await mapBounded(
+      this.#reader.partitions.filter((partition) => !round.failed.has(partition)),
+      (partition) =>
+        checkPosition(this.#reader, partition, this.#progress[partition]!.position, options).catch((error) =>
+          this.#noteFailure(partition, round, error),
+        ),
+      LOG_REQUESTS_AT_A_TIME,
+    );
+  }
+
+  #collect({ partition, page, requestedAt, arrivedAt }: Read): void {
+    const progress = this.#progress[partition]!;
+    const { entries, time, more, clock, stamp } = page;
+    // The copy lets go of the message, which may have carried the replies of other requests.
+    if (entries.length > 0) progress.entries.push(Buffer.from(entries));
+    if (entries.length > 0) this.#changedUntil = Math.max(this.#changedUntil, time);
+    this.#bytes += entries.length;
+    progress.position = positionAfter(page, progress.position);
+    progress.readAt = requestedAt;
+    progress.leadership = stamp?.leadership ?? null;
+    if (clock !== null) this.#noteClock(progress, clock);
+    progress.offsetMs = clock && clock.time - arrivedAt;
+    this.#hasOldServer ||= clock === null;
+    progress.time = Math.max(progress.time, time);
+    this.#isBehind ||= more;
+    if (more) this.#waiting.push(partition);
   }
 
   /** Notices a clock that has been set back, and a change of the lead by which the leader corrects its timestamps. */
-  #noteClock(position: Position, clock: LeaderClock): void {
-    const before = position.clock;
-    position.clock = clock;
+  #noteClock(progress: Progress, clock: LeaderClock): void {
+    const before = progress.clock;
+    progress.clock = clock;
     const changeMs = Math.max(before.time - clock.time, Math.abs(clock.logAheadMs - before.logAheadMs));
     if (changeMs < LOG_AHEAD_MS_MIN) return;
     const { from = this.#takenUntil, until = 0 } = this.clockChange ?? {};
     this.clockChange = { from: Math.min(from, clock.time), until: Math.max(until, before.time, clock.time) };
-    position.time = Math.min(position.time, clock.time);
+    progress.time = Math.min(progress.time, clock.time);
+    this.#changedUntil = Math.min(this.#changedUntil, clock.time);
   }
 
   /** Returns the entries that were read since the last call. */
   take(): Segment {
-    const parts = this.#positions.map(({ after, through, entries }) => ({
+    const parts = this.#progress.map(({ after, position, entries }) => ({
       after,
-      through,
+      through: position.index,
       entries: Buffer.concat(entries),
     }));
-    for (const position of this.#positions) Object.assign(position, { after: position.through, entries: [] });
+    for (const progress of this.#progress)
+      Object.assign(progress, { after: progress.position.index, entries: [] });
     this.#bytes = 0;
     this.clockChange = null;
-    this.#takenUntil = Math.min(...this.#positions.map(({ time }) => time));
-    const leads = this.#hasOldServer ? {} : { logAheadMs: leadsOf(this.#positions) };
+    this.#takenUntil = Math.min(...this.#progress.map(({ time }) => time));
+    const leads = this.#hasOldServer ? {} : { logAheadMs: leadsOf(this.#progress) };
     this.#hasOldServer = false;
-    return { previous: null, until: this.#takenUntil, parts, ...leads };
+    const entryTimes = this.#progress.map(({ position }) => position.entryTime);
+    const stamps = entryTimes.some((time) => time > 0) ? { entryTimes } : {};
+    return { previous: null, until: this.#takenUntil, parts, ...leads, ...stamps };
   }
+}
+
+/** Returns how far the logs are ahead of the cluster's time, by partition, without those that are not. */
+function leadsOf(partitions: readonly { readonly clock: LeaderClock | null }[]): Record<number, number> {
+  return Object.fromEntries(
+    partitions.flatMap(({ clock }, partition) => (clock?.logAheadMs ? [[partition, clock.logAheadMs]] : [])),
+  );
 }

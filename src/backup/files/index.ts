@@ -1,6 +1,7 @@
 /** The stored format of backups (docs/internals/backup.md). */
 export * from './catalog.ts';
 export * from './clock-changes.ts';
+export * from './descriptor.ts';
 export * from './envelope.ts';
 export * from './manifest.ts';
 export * from './read-ahead.ts';

@@ -31,6 +31,8 @@ export interface Segment {
   readonly parts: readonly SegmentPart[];
   /** How far the logs were ahead of the cluster's time, by partition, where they were. Absent if the service or a server was older than 0.3.0. */
   readonly logAheadMs?: Readonly<Record<number, number>>;
+  /** By partition, the stored timestamp of the entry at `through`, which reveals a rollback. 0 or absent like `logAheadMs`. */
+  readonly entryTimes?: readonly number[];
   /** The users, roles and settings, if they have changed (../settings.ts). */
   readonly settings?: unknown;
 }

@@ -3,6 +3,7 @@
  * INVARIANT: if the inspection knows an intact way to the moment, the point is such a way.
  */
 import { RingkeepError } from '../../common/errors.ts';
+import { BACKUP_ARCHIVE_INTERVAL_MS, BACKUP_IDLE_INTERVAL_MS } from '../../common/limits.ts';
 import { escapeText } from '../../common/text.ts';
 import {
   backupIdOf,
@@ -48,8 +49,12 @@ export function optionFor({ time, backup }: RestorableMoment): string {
 /** Returns the error for a moment that the target does not have. It names the nearest ones that it has. */
 export function notRestorable(inspection: Inspection, until: number, cause?: string): RingkeepError {
   const [before, after] = [inspection.nearestBefore(until), inspection.nearestAfter(until)];
+  const isJustAfterEnd =
+    !after && before && until - before.time <= BACKUP_IDLE_INTERVAL_MS + BACKUP_ARCHIVE_INTERVAL_MS;
   const options = [
-    cause,
+    cause ??
+      (isJustAfterEnd &&
+        `the archive has not reached it; a running service extends it every ${BACKUP_IDLE_INTERVAL_MS / 1_000} s while nothing changes`),
     before && `the nearest earlier moment is ${optionFor(before)}`,
     after ? `the nearest later one is ${optionFor(after)}` : 'omit --until to restore the latest state',
     inspection.catalog.segments.length === 0 &&

@@ -1,18 +1,19 @@
-/** Runs the archiver of the backup service, and logs the periods that it loses. */
+/** Creates the archiver of the backup service, and archives the last writes when the service stops. */
 import type { RingkeepClient } from '../../client/index.ts';
-import { BACKUP_ARCHIVE_INTERVAL_MS } from '../../common/limits.ts';
-import { Archiver, type ClusterReader } from '../capture/index.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BACKUP_ARCHIVE_INTERVAL_MS, BACKUP_STOP_MS } from '../../common/limits.ts';
+import { Archiver, type ArchiverOptions, type ClusterReader } from '../capture/index.ts';
 import type { Repository } from '../files/index.ts';
 import { readSettings } from '../settings.ts';
 import type { ServiceOptions } from './options.ts';
 
-/** Creates the archiver. It calls `onHistoryLost` with the end of the history that can be restored. */
+/** Creates the archiver. */
 export function createArchiver(
   client: RingkeepClient,
   reader: ClusterReader,
   repository: Repository,
   options: ServiceOptions,
-  onHistoryLost: (reason: string, until: number) => void,
+  events: Pick<ArchiverOptions, 'onHistoryLost' | 'onTargetChanged'>,
 ): Archiver {
   const { targetId, signal, timeoutMs, intervalMs = BACKUP_ARCHIVE_INTERVAL_MS, log } = options;
   return new Archiver(reader, repository, {
@@ -20,8 +21,9 @@ export function createArchiver(
     signal,
     timeoutMs,
     intervalMs,
+    idleIntervalMs: options.idleIntervalMs ?? intervalMs,
     readSettings: () => readSettings(client),
-    onHistoryLost,
+    ...events,
     onClockChanged: (period) => {
       const [from, until] = [period.from, period.until].map((time) => new Date(time).toISOString());
       log.warn('period_not_restorable', { from, until, reason: "the cluster's clock was changed" });
@@ -29,7 +31,40 @@ export function createArchiver(
   });
 }
 
-/** Stores the last changes, once the service has been told to stop. */
-export async function finishArchive(archiver: Archiver): Promise<void> {
-  await archiver.flush();
+/** Returns a signal that aborts when the time for stopping is over. */
+export function stopDeadline({ signal, stopMs = BACKUP_STOP_MS }: ServiceOptions): AbortSignal {
+  const deadline = new AbortController();
+  const start = (): unknown => setTimeout(() => deadline.abort(), stopMs).unref();
+  if (signal.aborted) start();
+  else signal.addEventListener('abort', start);
+  return deadline.signal;
+}
+
+/**
+ * Makes every acknowledged write restorable, once the service has been told to stop. That takes a backup if the archive
+ * has no base, or lacks the `add`s of salted counters.
+ * @throws RingkeepError UNAVAILABLE if it has not succeeded when `deadline` aborts
+ */
+export async function finishArchive(
+  archiver: Archiver,
+  backups: { hasBase(): Promise<boolean>; take(signal: AbortSignal): Promise<unknown> },
+  { log }: ServiceOptions,
+  deadline: AbortSignal,
+): Promise<void> {
+  let missing = 'the last writes may be missing from the target';
+  try {
+    const { hasSubCounters } = await archiver.finish(deadline);
+    const hasBase = await backups.hasBase();
+    missing = hasBase
+      ? 'the last additions to salted counters are missing from the target'
+      : 'the archive cannot be restored, because its first backup is unfinished';
+    if (!hasBase || hasSubCounters) await backups.take(deadline);
+    log.info('stopped', { restorableUntil: new Date(archiver.until).toISOString() });
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    const cause = error.code === 'CANCELLED' ? 'the time for stopping is over' : messageWithoutCode(error);
+    const reason = `${missing} (${cause}); start the service again, or run \`ringkeep backup create\``;
+    log.error('stop_incomplete', { reason });
+    throw new RingkeepError('UNAVAILABLE', reason);
+  }
 }

@@ -56,9 +56,9 @@ export class BackupTask implements Task {
     return isRetry || (mayBeDue && this.#seemsDue);
   }
 
-  async run(): Promise<number> {
+  async run(signal = this.#context.options.signal): Promise<number> {
     const { client, reader, repository, archiver, clock, options } = this.#context;
-    const { log, signal, timeoutMs, bytesPerSecond, fullEveryMs } = options;
+    const { log, timeoutMs, bytesPerSecond, fullEveryMs } = options;
     // An incremental backup would share the damaged files.
     const isRepair = this.#inspector.view!.isLatestDamaged;
     log.info('backup_started', isRepair ? { reason: 'the newest backup or the archive is damaged' } : {});

@@ -60,6 +60,11 @@ export class Inspector {
     return base !== undefined && chainOf(base) === this.#context.archiver.last?.chain ? base : undefined;
   }
 
+  /** Forgets the base until the next listing, which the backup task then makes at once. */
+  doubtBase(): void {
+    this.view &&= { ...this.view, base: undefined };
+  }
+
   /** The task that lists the target. */
   get inspectTask(): Task {
     return {

@@ -11,6 +11,10 @@ export interface ServiceOptions {
   readonly fullEveryMs: number;
   /** The time between two segments of the archive. */
   readonly intervalMs?: number;
+  /** The same while nothing changes. By default, `intervalMs`. */
+  readonly idleIntervalMs?: number;
+  /** How long the service may archive the last writes once `signal` has aborted. */
+  readonly stopMs?: number;
   /** The timeout of one request of a backup. */
   readonly timeoutMs: number;
   /** Limits what a backup reads from the nodes, and what a verification reads from the target. */

@@ -3,10 +3,11 @@
  * target, and reports to the cluster. It outlives every error of the cluster and the target, and keeps its state there.
  * INVARIANT: each task has its own loop, so none that is slow or failing holds up the archive.
  */
+import { once } from 'node:events';
 import type { RingkeepClient } from '../../client/index.ts';
 import { ClusterReader } from '../capture/index.ts';
 import type { Repository } from '../files/index.ts';
-import { createArchiver, finishArchive } from './archive.ts';
+import { createArchiver, finishArchive, stopDeadline } from './archive.ts';
 import { BackupTask } from './backup-task.ts';
 import { ClusterClock } from './cluster-clock.ts';
 import { Inspector } from './inspector.ts';
@@ -16,8 +17,8 @@ import { ReportTask } from './report-task.ts';
 import { RETRY_MS, Tasks } from './tasks.ts';
 
 /**
- * Runs the service with a connected client. Resolves once `signal` has stopped it and the last changes that it has
- * read are stored.
+ * Runs the service with a connected client. Resolves once `signal` has stopped it and every write that was
+ * acknowledged before can be restored. Rejects with UNAVAILABLE if that has not succeeded in time.
  */
 export async function runBackupService(
   client: RingkeepClient,
@@ -27,9 +28,12 @@ export async function runBackupService(
   const { log, signal } = options;
   const reader = new ClusterReader(client.context);
   const tasks = new Tasks(log, signal);
-  const archiver = createArchiver(client, reader, repository, options, (reason, until) => {
-    backups.gapFrom ??= until;
-    log.error('history_lost', { reason, restorableUntil: new Date(backups.gapFrom).toISOString() });
+  const archiver = createArchiver(client, reader, repository, options, {
+    onHistoryLost: (reason, until) => {
+      backups.gapFrom ??= until;
+      log.error('history_lost', { reason, restorableUntil: new Date(backups.gapFrom).toISOString() });
+    },
+    onTargetChanged: () => inspector.doubtBase(),
   });
   const clock = new ClusterClock(
     reader,
@@ -40,19 +44,29 @@ export async function runBackupService(
   const context = { client, reader, repository, options, tasks, archiver, clock };
   const inspector = new Inspector(context);
   const backups: BackupTask = new BackupTask(context, inspector);
-  await Promise.all([
+  const deadline = stopDeadline(options);
+  const timeIsOver = once(deadline, 'abort');
+  const others = Promise.all([
     clock.follow(),
     tasks.repeat('report', new ReportTask(context, inspector, backups)),
-    tasks
-      .repeat('archive', {
-        retryMsMax: RETRY_MS,
-        run: () => archiver.step(),
-        problem: () => archiver.problem,
-      })
-      .then(() => finishArchive(archiver)),
-    tasks.repeat('backup', backups),
     tasks.repeat('prune', new PruneTask(context, inspector, backups)),
     tasks.repeat('inspect', inspector.inspectTask),
     tasks.repeat('verify', inspector.verifyTask),
+  ]);
+  const archiving = tasks.repeat('archive', {
+    retryMsMax: RETRY_MS,
+    run: () => archiver.step(),
+    problem: () => archiver.problem,
+  });
+  const backingUp = tasks.repeat('backup', backups);
+  const lastBackup = {
+    hasBase: async () =>
+      (inspector.base ?? (await backingUp.then(() => inspector.inspect())).base) !== undefined,
+    take: (until: AbortSignal) => backingUp.then(() => backups.run(until)),
+  };
+  await Promise.all([
+    archiving.then(() => finishArchive(archiver, lastBackup, options, deadline)),
+    // A slow listing must not make a complete stop look incomplete.
+    Promise.race([Promise.all([others, backingUp]), timeIsOver]),
   ]);
 }

@@ -47,6 +47,39 @@ it('creates a missing directory only if asked to, and only for its owner', async
   expect(modes).toEqual([0o700, 0o700, 0o600]);
 });
 
+it("gives what root creates to the directory's owner, and follows no symbolic link", async () => {
+  const [root, outside] = [await temporaryDirectory(), await temporaryDirectory()];
+  const isRoot = process.geteuid!() === 0;
+  // Without root's rights, the test can only pretend to have them, and give the files to their present owner.
+  if (isRoot) await fs.chown(root, 65_534, 65_534);
+  else {
+    const geteuid = vi.spyOn(process as Required<typeof process>, 'geteuid').mockReturnValue(0);
+    onTestFinished(() => geteuid.mockRestore());
+  }
+  await fs.symlink(outside, join(root, 'link'));
+  const target = await openForTest(root);
+  await Promise.all(['a/b/c', 'a/b/d', 'link/e'].map((name) => target.put(name, BYTE)));
+  const ownerOf = async (path: string): Promise<number> => (await fs.lstat(path)).uid;
+  const created = ['.tmp', 'a', 'a/b', 'a/b/c', 'a/b/d'].map((name) => ownerOf(join(root, name)));
+  expect(new Set(await Promise.all(created))).toEqual(new Set([await ownerOf(root)]));
+  expect(await ownerOf(outside)).toBe(await ownerOf(join(root, 'link')));
+  expect([await fs.readdir(root), await fs.readdir(join(root, 'a'))]).toEqual([['.tmp', 'a', 'link'], ['b']]);
+});
+
+it('names the owner of the folder that denies access', async () => {
+  const root = await temporaryDirectory();
+  const target = await openForTest(root);
+  const { uid } = await fs.stat(root);
+  const geteuid = vi.spyOn(process as Required<typeof process>, 'geteuid').mockReturnValue(54_321);
+  onTestFinished(() => geteuid.mockRestore());
+  await interceptSync(() =>
+    Promise.reject(Object.assign(new Error(), { code: 'EACCES', path: join(root, 'a/b') })),
+  );
+  await expect(target.put('file', BYTE)).rejects.toThrow(
+    new RegExp(`${root} belongs to the user .*${uid}\\)?, and this process runs as the user 54321`),
+  );
+});
+
 it('refuses a path that is a file', async () => {
   const file = join(await temporaryDirectory(), 'file');
   await fs.writeFile(file, '');

@@ -11,8 +11,10 @@ import { makeDirectories } from '../../common/disk/directories.ts';
 import { TARGET_TEMPORARY_AGE_MS } from '../../common/limits.ts';
 import { assertFolder, assertName, isValidName, sortByName } from './names.ts';
 import type { TargetOptions } from './options.ts';
+import { explainDenial, giveTo, makeFolderFor, type Owner, ownerToKeep } from './ownership.ts';
 import { forEachConcurrently, type Problem, Requests } from './requests.ts';
-import type { ListedFile, Target } from './target.ts';
+import { codeOf, ignoring } from './system-errors.ts';
+import type { BeforeRetry, ListedFile, Target } from './target.ts';
 
 const TEMPORARY_FOLDER = '.tmp';
 const TEMPORARY_NAME = /^ringkeep-[\da-f-]{36}$/;
@@ -25,17 +27,11 @@ const NOT_A_DIRECTORY: Problem = {
   code: 'INVALID_ARGUMENT',
   reason: 'the path, or a part of it, is a file and not a directory',
 };
-const NO_PERMISSION: Problem = {
-  code: 'PERMISSION_DENIED',
-  reason: 'permission denied; run as the user who owns the backup directory',
-};
 /** The system errors that an operator must resolve. All others count as transient. */
 const PERMANENT: Readonly<Record<string, Problem>> = {
   ENOSPC: { code: 'DISK_FULL', reason: 'the disk is full; free some space or prune old backups' },
   EDQUOT: { code: 'DISK_FULL', reason: 'the disk quota is used up; raise it or prune old backups' },
   EFBIG: { code: 'DISK_FULL', reason: 'the file exceeds the size limit of the process or file system' },
-  EACCES: NO_PERMISSION,
-  EPERM: NO_PERMISSION,
   EROFS: { code: 'PERMISSION_DENIED', reason: 'the file system is read-only' },
   ENOTDIR: NOT_A_DIRECTORY,
   EEXIST: NOT_A_DIRECTORY,
@@ -43,13 +39,6 @@ const PERMANENT: Readonly<Record<string, Problem>> = {
   ELOOP: { code: 'INVALID_ARGUMENT', reason: 'the path has a loop of symbolic links' },
   ENAMETOOLONG: { code: 'INVALID_ARGUMENT', reason: 'the path is too long' },
 };
-
-const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
-
-/** Resolves with null if `call` fails with one of the system errors in `codes`. */
-function ignoring<T>(codes: readonly string[], call: Promise<T>): Promise<T | null> {
-  return call.catch((error: unknown) => (codes.includes(codeOf(error)) ? null : Promise.reject(error)));
-}
 
 /** Returns the folders that contain the file `name`, from the outermost: `a` and `a/b` for `a/b/c`. */
 function foldersOf(name: string): string[] {
@@ -60,6 +49,23 @@ function foldersOf(name: string): string[] {
 async function syncFolder(path: string): Promise<void> {
   const handle = await ignoring(['ENOENT'], fs.open(path, 'r'));
   if (handle !== null) await ignoring(['EINVAL', 'ENOTSUP'], handle.sync()).finally(() => handle.close());
+}
+
+/** Creates a file, and syncs it. */
+async function writeNewFile(
+  path: string,
+  bytes: Uint8Array,
+  owner: Owner | null,
+  signal: AbortSignal,
+): Promise<void> {
+  const handle = await fs.open(path, 'wx', FILE_MODE);
+  try {
+    if (owner !== null) await giveTo(handle, owner);
+    await handle.writeFile(bytes, { signal });
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
 }
 
 class DirectoryTarget implements Target {
@@ -84,16 +90,18 @@ class DirectoryTarget implements Target {
     this.#isOpen = true;
   }
 
-  async put(name: string, bytes: Uint8Array): Promise<void> {
+  async put(name: string, bytes: Uint8Array, beforeRetry?: BeforeRetry): Promise<void> {
     assertName(name);
-    await this.#requests.run(`write ${join(this.location, name)}`, async (signal) => {
-      await this.#makeFolder(TEMPORARY_FOLDER);
+    const attempt = async (signal: AbortSignal): Promise<void> => {
+      // In a directory of root that others may write to, the first writer has created the temporary folder.
+      const owner = await ownerToKeep([this.#root, join(this.#root, TEMPORARY_FOLDER)]);
+      await this.#makeFolder(TEMPORARY_FOLDER, owner);
       await this.#sweep();
       const temporary = join(this.#root, TEMPORARY_FOLDER, `ringkeep-${randomUUID()}`);
       try {
-        await fs.writeFile(temporary, bytes, { flag: 'wx', mode: FILE_MODE, flush: true, signal });
+        await writeNewFile(temporary, bytes, owner, signal);
         signal.throwIfAborted();
-        await this.#rename(temporary, name);
+        await this.#rename(temporary, name, owner);
       } catch (error) {
         // The first error is the one to report, and a later sweep removes what is left.
         await fs.unlink(temporary).catch(() => {});
@@ -101,7 +109,8 @@ class DirectoryTarget implements Target {
       }
       // Existing folders are synced too, because the writer that created them may not have done so yet.
       await this.#sync(foldersOf(name));
-    });
+    };
+    await this.#requests.run(`write ${join(this.location, name)}`, attempt, beforeRetry);
   }
 
   async get(name: string): Promise<Buffer | null> {
@@ -110,6 +119,15 @@ class DirectoryTarget implements Target {
       const bytes = await ignoring(['ENOENT'], fs.readFile(join(this.#root, name), { signal }));
       if (bytes === null) await fs.access(this.#root);
       return bytes;
+    });
+  }
+
+  async sizeOf(name: string): Promise<number | null> {
+    assertName(name);
+    return this.#requests.run(`find ${join(this.location, name)}`, async () => {
+      const found = await ignoring(['ENOENT'], fs.stat(join(this.#root, name)));
+      if (found === null) await fs.access(this.#root);
+      return found?.isFile() ? found.size : null;
     });
   }
 
@@ -133,21 +151,24 @@ class DirectoryTarget implements Target {
     });
   }
 
-  async delete(names: readonly string[]): Promise<void> {
+  async delete(names: readonly string[], beforeRetry?: BeforeRetry): Promise<void> {
     for (const name of names) assertName(name);
     await forEachConcurrently(names, (name) =>
-      this.#requests.run(`delete ${join(this.location, name)}`, () =>
-        ignoring(['ENOENT'], fs.unlink(join(this.#root, name))),
+      this.#requests.run(
+        `delete ${join(this.location, name)}`,
+        () => ignoring(['ENOENT'], fs.unlink(join(this.#root, name))),
+        beforeRetry,
       ),
     );
-    await this.#requests.run(`delete files in ${this.location}`, async () => {
+    const cleanUp = async (): Promise<void> => {
       await fs.access(this.#root);
       const innermostFirst = [...new Set(names.flatMap(foldersOf))].sort().reverse();
       // Removal fails for a folder that still has files, or is a mount point. Such a folder simply stays.
       for (const folder of innermostFirst) await fs.rmdir(join(this.#root, folder)).catch(() => {});
       await this.#sync(innermostFirst);
       await this.#sweep();
-    });
+    };
+    await this.#requests.run(`delete files in ${this.location}`, cleanUp, beforeRetry);
   }
 
   close(): void {
@@ -162,14 +183,16 @@ class DirectoryTarget implements Target {
     for (const parent of parents) await syncFolder(parent);
   }
 
-  async #makeFolder(folder: string): Promise<void> {
-    await ignoring(['EEXIST'], fs.mkdir(join(this.#root, folder), FOLDER_MODE));
+  async #makeFolder(folder: string, owner: Owner | null): Promise<void> {
+    const path = join(this.#root, folder);
+    if (owner === null) await ignoring(['EEXIST'], fs.mkdir(path, FOLDER_MODE));
+    else await makeFolderFor(path, FOLDER_MODE, owner);
   }
 
-  async #rename(temporary: string, name: string): Promise<void> {
+  async #rename(temporary: string, name: string, owner: Owner | null): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
-        for (const folder of foldersOf(name)) await this.#makeFolder(folder);
+        for (const folder of foldersOf(name)) await this.#makeFolder(folder, owner);
         return await fs.rename(temporary, join(this.#root, name));
       } catch (error) {
         if (codeOf(error) !== 'ENOENT' || attempt === RENAME_ATTEMPTS) throw error;
@@ -197,6 +220,10 @@ class DirectoryTarget implements Target {
 
   #explain(error: unknown): Problem {
     const code = codeOf(error);
+    if (code === 'EACCES' || code === 'EPERM') {
+      const { path = this.#root, dest = path } = error as { path?: string; dest?: string };
+      return { code: 'PERMISSION_DENIED', reason: `permission denied; ${explainDenial(dest, this.#root)}` };
+    }
     if (code !== 'ENOENT')
       return PERMANENT[code] ?? { code: 'UNAVAILABLE', reason: (error as Error).message };
     return this.#isOpen

@@ -5,6 +5,7 @@ import { AssertionError, type ErrorCode, RingkeepError } from '../../common/erro
 import { TARGET_BACKOFF_MS_MAX, TARGET_CONCURRENCY, TARGET_RETRY_MS } from '../../common/limits.ts';
 import { escapeText } from '../../common/text.ts';
 import type { TargetOptions } from './options.ts';
+import type { BeforeRetry } from './target.ts';
 
 const FIRST_BACKOFF_MS = 50;
 
@@ -34,10 +35,15 @@ export class Requests {
    * Calls `attempt` until it succeeds, fails permanently, or the time for retries is over. `action` completes the
    * message "cannot …". The original error is never attached, because it may quote a signed request.
    */
-  async run<T>(action: string, attempt: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async run<T>(
+    action: string,
+    attempt: (signal: AbortSignal) => Promise<T>,
+    beforeRetry?: BeforeRetry,
+  ): Promise<T> {
     const { signal } = this.#closed;
     let giveUpAt: number | undefined;
     for (let attempts = 1; !signal.aborted; attempts++) {
+      if (attempts > 1) await beforeRetry?.();
       try {
         return await this.#untilClosed(attempt);
       } catch (error) {

@@ -5,7 +5,7 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_PROTOCOL, BACKUP_REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { type ClusterOptions, withClient, withCluster } from '../shared/index.ts';
-import { rateOption, type TargetFlags, withTarget, writingBackups } from './options.ts';
+import { rateOption, type TargetFlags, type TargetWarnings, withTarget, writingBackups } from './options.ts';
 
 /** The flags of both commands. */
 export interface CaptureFlags extends ClusterOptions, TargetFlags {
@@ -13,8 +13,7 @@ export interface CaptureFlags extends ClusterOptions, TargetFlags {
 }
 
 /** Where the warnings of a command go. */
-interface Warnings {
-  ofRetry(problem: string): void;
+interface Warnings extends TargetWarnings {
   ofUnencryptedUsers(): void;
   /** Is awaited if the command fails after it has reached the cluster and before it has opened its target. */
   ofFailure?(client: RingkeepClient, error: unknown): Promise<void>;
@@ -55,7 +54,7 @@ export function capturing<T>(
     try {
       await checkCanCapture(client);
       const { access } = await readSettings(client);
-      return await writingBackups(flags, client, warn.ofRetry, (repository, targetId) => {
+      return await writingBackups(flags, client, warn, (repository, targetId) => {
         isOpen = true;
         if (access !== null && !repository.isEncrypted) warn.ofUnencryptedUsers();
         return use(client, repository, targetId);

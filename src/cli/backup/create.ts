@@ -96,6 +96,7 @@ export function addCreateCommand(backup: Command, setStatus: SetStatus): void {
     .action(async (flags: CreateFlags) => {
       const warn = {
         ofRetry: (problem: string) => note(flags, `retrying: ${problem}`),
+        ofNewTarget: (text: string) => note(flags, `warning: ${escapeText(text)}`),
         ofUnencryptedUsers: () => note(flags, `warning: ${UNENCRYPTED_USERS}`),
       };
       setStatus(

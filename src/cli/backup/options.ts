@@ -15,6 +15,7 @@ import { parseSecret, secretFile } from '../../common/credentials/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_KEY_CHARACTERS_MIN } from '../../common/limits.ts';
 import { invalidArgument, parseBytes, parseDurationMs, printNote } from '../shared/index.ts';
+import { checkDirectoryIsNotGone, findServedTarget } from './known-target.ts';
 import { type S3Flags, s3OptionsOf, withS3 } from './target-options.ts';
 
 const RATE_BYTES_MIN = 16 * 1024;
@@ -145,15 +146,24 @@ export function readingBackups<T>(
   );
 }
 
+/** Tells the operator about the target of a command that writes. */
+export interface TargetWarnings {
+  ofRetry(problem: string): void;
+  ofNewTarget(text: string): void;
+}
+
 /** Runs `use` with the target at `--to` and its id. Sets the target up for the client's cluster if it is new. */
-export function writingBackups<T>(
+export async function writingBackups<T>(
   flags: TargetFlags,
   client: RingkeepClient,
-  onRetry: (problem: string) => void,
+  warn: TargetWarnings,
   use: (repository: Repository, id: string) => Promise<T>,
 ): Promise<T> {
-  return usingTarget(flags, onRetry, async (target, key) => {
-    const { repository, id } = await openForWriting(target, key, client.context.cluster.clusterId);
+  await checkDirectoryIsNotGone(client, displayLocation(flags.to!));
+  return usingTarget(flags, warn.ofRetry, async (target, key) => {
+    const { repository, id } = await openForWriting(target, key, client.context.cluster.clusterId, () =>
+      findServedTarget(client, target.location, warn.ofNewTarget),
+    );
     return use(repository, id);
   });
 }

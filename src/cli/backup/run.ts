@@ -3,7 +3,12 @@ import { createHash } from 'node:crypto';
 import { type Command, Option } from 'commander';
 import { type KeepRule, runBackupService } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
-import { BACKUP_ARCHIVE_INTERVAL_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import {
+  BACKUP_ARCHIVE_INTERVAL_MS,
+  BACKUP_IDLE_INTERVAL_MS,
+  BACKUP_STOP_MS,
+  CONNECT_TIMEOUT_MS,
+} from '../../common/limits.ts';
 import { createLog, LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import {
@@ -28,8 +33,8 @@ interface RunFlags extends CaptureFlags {
   readonly logLevel?: LogLevel;
 }
 
-/** The service exits this long after a signal, even if the target has not taken its last segment. */
-const STOP_MS = 10_000;
+/** The service exits this long after a signal, even if a request to the target hangs. */
+const STOP_MS = BACKUP_STOP_MS + 500;
 
 /** Tells the cluster why the service cannot start. If the cluster refuses that too, the command's error is all there is. */
 async function reportStartFailure(client: RingkeepClient, to: string, error: unknown): Promise<void> {
@@ -41,19 +46,27 @@ async function reportStartFailure(client: RingkeepClient, to: string, error: unk
     .catch(() => undefined);
 }
 
-function serve(flags: RunFlags): Promise<void> {
+function serve(flags: RunFlags, command: Command): Promise<void> {
   const destination = { write: (line: string) => process.stderr.write(line) };
   const log = createLog({ process: 'backup', ...omitUndefined({ level: flags.logLevel }), destination });
   ignoreClosedOutput();
   const warn = {
     ofRetry: (problem: string) => log.warn('target_retry', { problem }),
+    ofNewTarget: (reason: string) => log.warn('target_is_new', { reason }),
     ofUnencryptedUsers: () => log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS }),
     ofFailure: (client: RingkeepClient, error: unknown) => reportStartFailure(client, flags.to!, error),
   };
-  return capturing(flags, warn, async (client, repository, targetId) => {
-    const { location } = repository.target;
-    await interruptibly(async (signal) => {
-      signal.addEventListener('abort', () => setTimeout(() => process.exit(EXIT.OK), STOP_MS).unref());
+  const giveUp = (): void => {
+    const reason =
+      'the target or the cluster does not answer, so the last writes may be missing from the target';
+    log.error('stop_incomplete', { reason });
+    process.exit(EXIT.FAILED);
+  };
+  // A signal during the start must not end the service before it has archived the writes since its last run.
+  return interruptibly((signal) => {
+    signal.addEventListener('abort', () => setTimeout(giveUp, STOP_MS).unref());
+    return capturing(flags, warn, async (client, repository, targetId) => {
+      const { location } = repository.target;
       await printResult(
         flags,
         { event: 'ready', location, pid: process.pid },
@@ -64,6 +77,9 @@ function serve(flags: RunFlags): Promise<void> {
         everyMs: flags.every,
         fullEveryMs: flags.fullEvery,
         intervalMs: flags.archiveEvery,
+        ...(command.getOptionValueSource('archiveEvery') === 'default' && {
+          idleIntervalMs: BACKUP_IDLE_INTERVAL_MS,
+        }),
         timeoutMs: flags.timeout,
         ...(flags.verifyEvery !== 'off' && { verifyEveryMs: flags.verifyEvery }),
         ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
@@ -93,7 +109,7 @@ export function addRunCommand(backup: Command): void {
     .addOption(
       durationOption(
         '--archive-every <duration>',
-        'time between two files of the archive',
+        `time between two files of the archive; unless given, ${BACKUP_IDLE_INTERVAL_MS / 1_000}s while nothing changes`,
         `${BACKUP_ARCHIVE_INTERVAL_MS / 1_000}s`,
         '30s',
       ),

@@ -18,6 +18,10 @@ export class MemoryTarget implements Target {
     return this.files.get(name) ?? null;
   }
 
+  async sizeOf(name: string): Promise<number | null> {
+    return this.files.get(name)?.length ?? null;
+  }
+
   async list(folder: string): Promise<ListedFile[]> {
     const names = [...this.files.keys()].filter((name) => name.startsWith(folder)).sort();
     return names.map((name) => ({ name, bytes: this.files.get(name)!.length }));

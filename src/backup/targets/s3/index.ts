@@ -9,7 +9,7 @@ import type { S3Location } from '../location.ts';
 import { assertFolder, assertName, isValidName, sortByName } from '../names.ts';
 import type { TargetOptions } from '../options.ts';
 import { forEachConcurrently, Requests } from '../requests.ts';
-import type { ListedFile, Target } from '../target.ts';
+import type { BeforeRetry, ListedFile, Target } from '../target.ts';
 import { createClient, loadSdk, type Sdk } from './client.ts';
 import { explainS3Error } from './errors.ts';
 
@@ -48,15 +48,19 @@ class S3Target implements Target {
     await this.#requests.run(`open ${this.location}`, (signal) => this.#listPage('', { MaxKeys: 1 }, signal));
   }
 
-  async put(name: string, bytes: Uint8Array): Promise<void> {
+  async put(name: string, bytes: Uint8Array, beforeRetry?: BeforeRetry): Promise<void> {
     assertName(name);
     const ContentMD5 = createHash('md5').update(bytes).digest('base64');
     const input = { ...this.#objectOf(name), Body: bytes, ContentMD5 };
-    await this.#requests.run(`write ${this.location}/${name}`, async (abortSignal) => {
-      const { ETag } = await this.#client.send(new this.#sdk.PutObjectCommand(input), { abortSignal });
-      if (ETag === undefined)
-        throw new RingkeepError('UNAVAILABLE', 'the response does not confirm the upload');
-    });
+    await this.#requests.run(
+      `write ${this.location}/${name}`,
+      async (abortSignal) => {
+        const { ETag } = await this.#client.send(new this.#sdk.PutObjectCommand(input), { abortSignal });
+        if (ETag === undefined)
+          throw new RingkeepError('UNAVAILABLE', 'the response does not confirm the upload');
+      },
+      beforeRetry,
+    );
   }
 
   async get(name: string): Promise<Buffer | null> {
@@ -70,6 +74,15 @@ class S3Target implements Target {
       for await (const chunk of response.Body as AsyncIterable<Buffer>) chunks.push(chunk);
       return Buffer.concat(chunks);
     });
+  }
+
+  /** Lists the one name, because the answer to HeadObject does not tell a missing file from a missing bucket. */
+  async sizeOf(name: string): Promise<number | null> {
+    assertName(name);
+    const { files } = await this.#requests.run(`find ${this.location}/${name}`, (signal) =>
+      this.#listPage(name, { MaxKeys: 1 }, signal),
+    );
+    return files.find((file) => file.name === name)?.bytes ?? null;
   }
 
   async list(folder: string, landmarks: readonly string[] = []): Promise<ListedFile[]> {
@@ -101,13 +114,17 @@ class S3Target implements Target {
   }
 
   /** Deletes one object per request, because servers disagree about the checksum that DeleteObjects needs. */
-  async delete(names: readonly string[]): Promise<void> {
+  async delete(names: readonly string[], beforeRetry?: BeforeRetry): Promise<void> {
     for (const name of names) assertName(name);
     await forEachConcurrently(names, (name) =>
-      this.#requests.run(`delete ${this.location}/${name}`, (abortSignal) => {
-        const command = new this.#sdk.DeleteObjectCommand(this.#objectOf(name));
-        return this.#client.send(command, { abortSignal }).catch(nullIfNoSuchKey);
-      }),
+      this.#requests.run(
+        `delete ${this.location}/${name}`,
+        (abortSignal) => {
+          const command = new this.#sdk.DeleteObjectCommand(this.#objectOf(name));
+          return this.#client.send(command, { abortSignal }).catch(nullIfNoSuchKey);
+        },
+        beforeRetry,
+      ),
     );
   }
 

@@ -1,0 +1,154 @@
+/**
+ * Checks that a partition's log is still the one that was read. After the cluster was rolled back to a disk snapshot,
+ * its logs reach the same indexes and epochs again with other entries, but those have later timestamps.
+ * INVARIANT: an entry that the leader has discarded is no evidence of a rollback.
+ */
+import { mapBounded } from '../../client/features/index.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import { type BackupEntry, unpackBackupEntries } from '../../wire/protocol/index.ts';
+import { DamagedFileError, decodeSegment, orDamage, type Repository, type Segment } from '../files/index.ts';
+import {
+  type ClusterReader,
+  LOG_REQUESTS_AT_A_TIME,
+  type LogPage,
+  type RequestOptions,
+} from './cluster-reader.ts';
+
+/** Without a stamp, this many earlier segments are searched for the last change of each partition. */
+const SEGMENTS_SEARCHED = 8;
+/** Without a stamp and a last change, this many entries are read again. */
+const ENTRIES_READ_AGAIN = 16;
+
+type Change = Pick<BackupEntry, 'index' | 'timestamp'>;
+
+/** A place in a partition's log, with what is known about the entries up to it. */
+export interface LogPosition {
+  readonly index: number;
+  /** The stamp of the entry at `index`. 0 if a server or the service was older than 0.3.0, and the other fields must do. */
+  readonly entryTime: number;
+  /** The last entry up to `index` that has changed anything, if it is known. */
+  readonly lastChange: Change | null;
+  /** No entry up to `index` was written after this time. */
+  readonly time: number;
+}
+
+/** The error for a partition whose log no longer continues from a position. */
+export class HistoryLostError extends RingkeepError {
+  /** True if the log has other entries up to the position. False if it has only discarded the next ones. */
+  readonly isRolledBack: boolean;
+
+  constructor(partition: number, detail: string, isRolledBack: boolean) {
+    const text = isRolledBack
+      ? `the cluster was rolled back: partition ${partition} no longer has changes that were backed up`
+      : `partition ${partition} no longer has the changes that the backup needs`;
+    super('TOO_OLD', `${text} (${detail})`, 'not_applied', { partition });
+    this.isRolledBack = isRolledBack;
+  }
+}
+
+/** Returns the error of a read of a log, or a `HistoryLostError` if it means that the log cannot be continued. */
+export function explainReadError(partition: number, error: unknown): unknown {
+  // INVALID_ARGUMENT means that the log ends before the position.
+  if (!(error instanceof RingkeepError) || !/^(TOO_OLD|INVALID_ARGUMENT)$/.test(error.code)) return error;
+  return new HistoryLostError(partition, messageWithoutCode(error), error.code === 'INVALID_ARGUMENT');
+}
+
+function lastChangeIn(entries: Uint8Array): Change | null {
+  let last: Change | null = null;
+  for (const { index, timestamp } of unpackBackupEntries(entries)) last = { index, timestamp };
+  return last;
+}
+
+/** Returns the position at the end of a page that was read from `before`. */
+export function positionAfter({ index, time, stamp, entries }: LogPage, before?: LogPosition): LogPosition {
+  const lastChange = stamp === null ? (lastChangeIn(entries) ?? before?.lastChange ?? null) : null;
+  return { index, entryTime: stamp?.entryTime ?? 0, lastChange, time };
+}
+
+/** Resolves with the positions at which a segment of the archive ends. */
+export async function positionsAfter(repository: Repository, segment: Segment): Promise<LogPosition[]> {
+  const { parts, until, entryTimes = [] } = segment;
+  const isStamped = parts.every((_, partition) => entryTimes[partition]);
+  const changes = parts.map((): Change | null => null);
+  let isSteady = !isStamped;
+  for (let next = segment, searched = 0; !isStamped; searched++) {
+    for (const [partition, { entries }] of next.parts.entries()) changes[partition] ??= lastChangeIn(entries);
+    // `until` is earlier than the last entries while a partition cannot be read, and during a backlog.
+    isSteady &&= next.parts.reduce((sum, { entries }) => sum + entries.length, 0) < BACKUP_FILE_BYTES;
+    if (next.previous === null) break;
+    const previous =
+      searched < SEGMENTS_SEARCHED && (await orDamage(repository.read(next.previous, decodeSegment)));
+    if (previous === false || previous instanceof DamagedFileError) {
+      isSteady &&= next.until < until;
+      break;
+    }
+    next = previous;
+  }
+  return parts.map(({ through }, partition) => ({
+    index: through,
+    entryTime: entryTimes[partition] ?? 0,
+    lastChange: changes[partition]!,
+    time: isSteady ? until : Number.POSITIVE_INFINITY,
+  }));
+}
+
+/** Returns whether a page that was read after the index `after` fits a position. */
+function fits(page: LogPage, after: number, { index, entryTime, lastChange, time }: LogPosition): boolean {
+  if (page.index < index && !page.more) return false;
+  if (entryTime > 0 && page.stamp !== null && page.index === index) return page.stamp.entryTime === entryTime;
+  const changes = [...unpackBackupEntries(page.entries)].filter((entry) => entry.index <= index);
+  if (lastChange === null) return changes.every(({ timestamp }) => timestamp <= time + LOG_AHEAD_MS_MIN);
+  if (lastChange.index <= after) return changes.length === 0;
+  // A leader whose log is ahead corrects the timestamps that it sends, by an amount that shrinks.
+  const isCorrected = (page.clock?.logAheadMs ?? 0) > 0;
+  const [change, ...others] = changes;
+  const isSame =
+    change?.index === lastChange.index && (isCorrected || change.timestamp === lastChange.timestamp);
+  return isSame && others.length === 0;
+}
+
+/**
+ * Reads the entries before a position again, and compares them with what is known about them.
+ * @throws HistoryLostError, or the errors of `ClusterReader.log`
+ */
+export async function checkPosition(
+  reader: ClusterReader,
+  partition: number,
+  position: LogPosition,
+  options: RequestOptions,
+): Promise<void> {
+  const { index, entryTime, lastChange } = position;
+  const oneEntry = entryTime > 0;
+  const first = oneEntry ? index : (lastChange?.index ?? index + 1 - ENTRIES_READ_AGAIN);
+  // The leader may have discarded the earlier of these.
+  for (const after of new Set([first - 1, index - 1, index].map((each) => Math.max(each, 0)))) {
+    let page: LogPage;
+    try {
+      page = await reader.log({ partition, after, oneEntry, bytesMax: SCAN_BYTES_MAX }, options);
+    } catch (error) {
+      if (after < index && error instanceof RingkeepError && error.code === 'TOO_OLD') continue;
+      throw explainReadError(partition, error);
+    }
+    if (fits(page, after, position)) return;
+    throw new HistoryLostError(partition, `its log differs at or before entry ${index}`, true);
+  }
+}
+
+/** Resolves with true if the cluster no longer has all the changes up to the segment `name`. False if that cannot be told. */
+export async function isRolledBackSince(
+  reader: ClusterReader,
+  repository: Repository,
+  name: string,
+  options: RequestOptions,
+): Promise<boolean> {
+  const segment = await orDamage(repository.read(name, decodeSegment));
+  if (segment instanceof DamagedFileError) return false;
+  const positions = await positionsAfter(repository, segment);
+  const isRolledBack = (partition: number): Promise<boolean> =>
+    checkPosition(reader, partition, positions[partition]!, options).then(
+      () => false,
+      (error: unknown) => (error instanceof HistoryLostError ? error.isRolledBack : Promise.reject(error)),
+    );
+  return (await mapBounded(reader.partitions, isRolledBack, LOG_REQUESTS_AT_A_TIME)).includes(true);
+}

@@ -1,0 +1,48 @@
+/**
+ * Keeps `backup create` and `backup run` from setting a new target up where the cluster knows another one, as on the
+ * empty mount point of a disk that is not mounted.
+ */
+import { stat } from 'node:fs/promises';
+import { isAbsolute } from 'node:path';
+import { targetGoneError } from '../../backup/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import type { BackupStatus } from '../../common/health/index.ts';
+
+function readKnownTargets({ admin }: RingkeepClient): Promise<readonly BackupStatus[]> {
+  return admin.callRouter('backups', async (transport, endpoint, hello, timeoutMs) => {
+    const { topology, json } = await transport.adminStatus(endpoint, hello, { recordsTag: '' }, timeoutMs);
+    const { backups } = JSON.parse(json || '{}') as { backups?: BackupStatus[] | null };
+    if (!backups && topology?.archives?.targets.length)
+      throw new RingkeepError('NOT_READY', 'the cluster cannot list its backup targets without a controller');
+    return backups ?? [];
+  });
+}
+
+/**
+ * Resolves with the id of the target that has a service at `location`, which has no descriptor. Calls `warn` if the
+ * cluster knows only backups without a service there, since those may have been removed on purpose.
+ */
+export async function findServedTarget(
+  client: RingkeepClient,
+  location: string,
+  warn: (text: string) => void = () => {},
+): Promise<string | undefined> {
+  const known = (await readKnownTargets(client)).filter((each) => each.location === location);
+  const served = known.find(({ service }) => service !== null);
+  if (served === undefined && known.some(({ lastBackupAt }) => lastBackupAt !== null))
+    warn(
+      `${location} has lost the backups that the cluster knows there, or their descriptor; check that its disk is mounted`,
+    );
+  return served?.target;
+}
+
+/** Rejects with UNAVAILABLE if `location` is a directory that does not exist, although it has a service. */
+export async function checkDirectoryIsNotGone(client: RingkeepClient, location: string): Promise<void> {
+  if (!isAbsolute(location)) return;
+  const isMissing = await stat(location).then(
+    () => false,
+    (error: NodeJS.ErrnoException) => error.code === 'ENOENT',
+  );
+  if (isMissing && (await findServedTarget(client, location)) !== undefined) throw targetGoneError(location);
+}

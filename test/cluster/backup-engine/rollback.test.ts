@@ -1,0 +1,156 @@
+/** Puts a cluster back to a copy of its disks, and checks that no backup or archive mixes the two histories. */
+import { cpSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, vi } from 'vitest';
+import { type ClusterReader, verify } from '../../../src/backup/index.ts';
+import { RingkeepError } from '../../../src/common/errors.ts';
+import { InProcessCluster, SHORT_LOG, shortenLogs } from '../../support/in-process-cluster.ts';
+import { SteppedArchive } from '../../support/stepped-archive.ts';
+import { keyIn } from '../../support/unfinished-transactions.ts';
+
+const [x, y] = [keyIn(0, 'x', 2), keyIn(1, 'y', 2)];
+const ROLLED_BACK = expect.stringContaining('the cluster was rolled back');
+
+/** Starts a cluster of two partitions, takes a snapshot of its disks, and starts it again. */
+async function startWithSnapshot(nodeOptions = {}) {
+  const cluster = new InProcessCluster();
+  const start = async (): Promise<void> => {
+    await cluster.router('r1', { initialNodes: 1, replicationFactor: 1, partitions: 2 });
+    await cluster.startNodes(['r1'], ['n1'], nodeOptions);
+    await cluster.waitUntilSettled('r1');
+  };
+  const restart = async (change: (data: string, copy: string) => void = () => {}): Promise<void> => {
+    for (const id of ['n1', 'r1']) await cluster.kill(id);
+    for (const id of ['n1', 'r1']) change(join(cluster.directory, id), join(cluster.directory, `${id}-copy`));
+    await start();
+  };
+  await start();
+  const db = cluster.client('r1');
+  const put = async (key: string, ...values: string[]): Promise<void> => {
+    for (const value of values) await db.put(key, value, { timeoutMs: 60_000 });
+  };
+  await put(x, 'early');
+  await restart((data, copy) => cpSync(data, copy, { recursive: true }));
+  const rollBack = (): Promise<void> =>
+    restart((data, copy) => {
+      rmSync(data, { recursive: true });
+      cpSync(copy, data, { recursive: true });
+    });
+  return { cluster, db, put, restart, rollBack };
+}
+
+/** Makes the replies look like those of version 0.2.0. */
+function withoutStamps(reader: ClusterReader): void {
+  const log = reader.log.bind(reader);
+  vi.spyOn(reader, 'log').mockImplementation(async (watch, options) => ({
+    ...(await log({ ...watch, oneEntry: false }, options)),
+    ...{ stamp: null, clock: null },
+  }));
+}
+
+describe('after a rollback', () => {
+  it('a running archiver begins a new chain, whether the log is shorter, as long or longer', async () => {
+    const { db, put, rollBack } = await startWithSnapshot();
+    const archive = await SteppedArchive.start(db);
+    await put(x, 'a', 'b');
+    await archive.catchUp();
+    let before: object = { [x]: 'b' };
+    for (const values of [['c', 'd'], ['e', 'f', 'g', 'h'], ['i']]) {
+      await rollBack();
+      await put(x, ...values);
+      await put(y, values[0]!);
+      await archive.catchUp();
+      expect(archive.losses.splice(0)).toEqual([ROLLED_BACK]);
+      expect(await archive.restored()).toEqual(before);
+      await archive.backUp();
+      before = { [x]: values.at(-1), [y]: values[0] };
+      expect(await archive.restored()).toEqual(before);
+    }
+    expect((await verify(archive.repository)).problems).toEqual([]);
+  });
+
+  it.each([
+    ['this version', () => {}],
+    ['version 0.2.0', withoutStamps],
+  ])('a backup and a restarted archiver leave the old chain, with servers of %s', async (_, prepare) => {
+    const { db, put, restart, rollBack } = await startWithSnapshot();
+    const archive = await SteppedArchive.start(db, prepare);
+    await put(x, 'a');
+    await archive.catchUp();
+    await restart();
+    await put(x, 'undone');
+    archive.restart();
+    await archive.catchUp();
+    await archive.catchUp();
+    expect([archive.losses, (await archive.backUp()).anchor]).toEqual([[], archive.archiver.last!.name]);
+
+    await rollBack();
+    await put(x, 'b');
+    await restart();
+    await put(x, 'c', 'since');
+    expect(await archive.backUp()).toMatchObject({ isFull: false, anchor: null });
+    archive.restart();
+    await archive.catchUp();
+    expect([archive.losses, await archive.restored()]).toEqual([[ROLLED_BACK], { [x]: 'since' }]);
+  });
+
+  it('the old chain gets nothing from an idle partition while the changed one cannot be read', async () => {
+    const { db, put, rollBack } = await startWithSnapshot();
+    const archive = await SteppedArchive.start(db);
+    await put(x, 'undone');
+    await archive.catchUp();
+    const { index, stamp } = await archive.reader.log({ partition: 1, now: true }, { timeoutMs: 60_000 });
+    await rollBack();
+    await put(x, 'since');
+    await put(y, 'since');
+    const log = archive.reader.log.bind(archive.reader);
+    let isDown = true;
+    vi.spyOn(archive.reader, 'log').mockImplementation(async (watch, options) => {
+      if (watch.partition === 0 && isDown) throw new RingkeepError('UNAVAILABLE', 'no leader');
+      const page = await log(watch, options);
+      // As if the snapshot had been taken while the cluster ran, and so had this partition's last entry.
+      return watch.partition === 1 && page.index === index ? { ...page, stamp } : page;
+    });
+    await archive.archiver.step();
+    expect([archive.losses, await archive.restored()]).toEqual([[], { [x]: 'undone' }]);
+    isDown = false;
+    await archive.catchUp();
+    expect([archive.losses, await archive.restored()]).toEqual([[ROLLED_BACK], { [x]: 'undone' }]);
+  });
+
+  it('a backup that has copied the old history starts again', async () => {
+    const { db, put, rollBack } = await startWithSnapshot();
+    const archive = await SteppedArchive.start(db);
+    await put(x, 'undone');
+    const cut = archive.reader.cut.bind(archive.reader);
+    vi.spyOn(archive.reader, 'cut').mockImplementationOnce(async (options) => {
+      await rollBack();
+      await put(keyIn(0, 'z', 2), 'since');
+      return cut(options);
+    });
+    const { id } = await archive.backUp();
+    expect(await archive.restored({ backup: id })).toEqual({ [x]: 'early', [keyIn(0, 'z', 2)]: 'since' });
+  });
+});
+
+it('continues the chain after a restart, although the nodes have discarded the last archived entries', async () => {
+  const { cluster, db, put, restart } = await startWithSnapshot(SHORT_LOG);
+  const archive = await SteppedArchive.start(db);
+  await db.admin.reportBackup({
+    target: '0123456789abcdef',
+    location: 'memory',
+    service: { everyMs: 1, archivedUntil: 0, problem: '' },
+  });
+  const archiver = archive.restart({ targetId: '0123456789abcdef' });
+  let isShort = false;
+  const shortening = shortenLogs(cluster, db, ['n1']).finally(() => (isShort = true));
+  while (!isShort) await archiver.step();
+  await shortening;
+  await archive.catchUp();
+  await restart();
+  await put(x, 'later');
+  await put(y, 'later');
+  archive.restart();
+  await archive.catchUp();
+  expect([archive.losses, await archive.restored()]).toMatchObject([[], { [x]: 'later', [y]: 'later' }]);
+});
