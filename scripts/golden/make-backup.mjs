@@ -1,14 +1,16 @@
 /**
  * Makes test/golden/backups/format-N: a plain and an encrypted target of one secure cluster, each with a full backup, an
- * incremental one and an archive. manifest.json lists the keys that were written before each of four moments.
+ * incremental one and an archive. manifest.json lists the keys that were written before each of four moments. A third
+ * target, `set-back`, has the records of a clock that was an hour ahead.
  *
- *     npm run build && node scripts/golden/make-backup.mjs N
+ *     npm run build && node scripts/golden/make-backup.mjs N [SUFFIX]
  *
- * Run it once for each number of the backup format (FORMAT in src/backup/files/envelope.ts). It refuses to replace a sample.
+ * Run it once for each number of the backup format (FORMAT in src/backup/files/envelope.ts), and with a suffix when a format
+ * has gained optional fields. It refuses to replace a sample.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '../../dist/client/index.js';
@@ -21,17 +23,25 @@ const PASSWORD = 'a public password, for tests only';
 const TARGETS = ['plain', 'encrypted'];
 /** Separates a moment from the writes before and after it. */
 const QUIET_MS = 100;
+const AHEAD_MS = 3_600_000;
 
 const format = Number(process.argv[2]);
-const folder = join(ROOT, `test/golden/backups/format-${format}`);
+const folder = join(ROOT, 'test/golden/backups', ['format', ...process.argv.slice(2, 4)].join('-'));
 if (!Number.isInteger(format)) throw new Error('name the number of the format');
 if (existsSync(folder)) throw new Error(`${folder} exists: a golden sample is never replaced`);
+
+/** Sets the clock of each server ahead by the ms in the file `clock`, which lies beside its data directory. */
+const CLOCK = `import { readFileSync } from 'node:fs';
+const file = process.argv[process.argv.indexOf('--data') + 1].replace(/[^/]+$/, 'clock');
+const { now } = Date;
+Date.now = () => now() + Number(readFileSync(file, 'utf8'));`;
 
 const cluster = new GoldenCluster('backups', {
   checkout: ROOT,
   protocol: PROTOCOL_MAX,
   partitions: 4,
   nodeFlags: [],
+  preload: `data:text/javascript,${encodeURIComponent(CLOCK)}`,
 });
 const certs = join(cluster.directory, 'certs');
 const keyFile = join(cluster.directory, 'key');
@@ -39,13 +49,35 @@ const services = [];
 const moments = {};
 
 function flagsOf(direction, target) {
-  return [direction, join(cluster.directory, target), ...(target === 'plain' ? [] : ['--key-file', keyFile])];
+  return [
+    direction,
+    join(cluster.directory, target),
+    ...(target === 'encrypted' ? ['--key-file', keyFile] : []),
+  ];
 }
 
-/** Waits until the archives of both targets reach the present. */
-async function waitForArchives() {
-  const now = Date.now();
-  for (const target of TARGETS) {
+function setClock(aheadMs) {
+  writeFileSync(join(cluster.directory, 'next-clock'), `${aheadMs}`);
+  renameSync(join(cluster.directory, 'next-clock'), join(cluster.directory, 'clock'));
+}
+
+async function startService(target, signedIn) {
+  const args = ['backup', 'run', ...flagsOf('--to', target), '--archive-every', '1s', ...signedIn];
+  const env = { PATH: process.env.PATH, HOME: cluster.directory };
+  const options = { env, stdio: ['ignore', 'pipe', 'inherit'] };
+  services.push(spawn(process.execPath, [join(ROOT, 'bin/ringkeep.js'), ...args], options));
+  await once(services.at(-1).stdout, 'data');
+}
+
+async function stopServices() {
+  for (const service of services) service.kill('SIGTERM');
+  const ends = await Promise.all(services.splice(0).map((service) => once(service, 'exit')));
+  if (ends.some(([status]) => status !== 0)) throw new Error('a service has not stopped cleanly');
+}
+
+/** Waits until the archives of the targets reach `now`. */
+async function waitForArchives(targets = TARGETS, now = Date.now()) {
+  for (const target of targets) {
     const list = () => JSON.parse(cluster.run(['backup', 'list', ...flagsOf('--from', target), '--json']));
     while (!(Date.parse(list().periods.at(-1)?.until) > now)) await delay(500);
   }
@@ -80,7 +112,32 @@ async function addToSalted(db, times, total) {
   note(db, 'salted', { counter: `${total}` });
 }
 
+/** Archives a write at the right time, one while the clock is ahead, and one after it was set back. Returns their moments. */
+async function setBack(db, signedIn) {
+  const create = () => cluster.run(['backup', 'create', ...flagsOf('--to', 'set-back'), ...signedIn]);
+  const write = async (value) => {
+    await db.put('clock', value);
+    await delay(QUIET_MS);
+    return new Date().toISOString();
+  };
+  await startService('set-back', signedIn);
+  await waitForArchives(['set-back']);
+  const before = await write('right');
+  await waitForArchives(['set-back']);
+  setClock(AHEAD_MS);
+  const ahead = await write('ahead');
+  await waitForArchives(['set-back'], Date.now() + AHEAD_MS);
+  create();
+  setClock(0);
+  while (!existsSync(join(cluster.directory, 'set-back/clock-changes'))) await delay(500);
+  create();
+  await write('set back');
+  await stopServices();
+  return { before, ahead };
+}
+
 async function fill() {
+  setClock(0);
   writeFileSync(keyFile, KEY);
   for (const args of [['init'], ['router', 'router'], ...NODES.map((name) => ['node', name])])
     cluster.run(['certs', ...args, '--dir', certs]);
@@ -100,17 +157,7 @@ async function fill() {
   admin('role allow shop read,write --prefix user:');
   admin('user add ada --role shop --password-file -', PASSWORD);
   await noteMoment('full');
-  for (const target of TARGETS) {
-    const args = ['backup', 'run', ...flagsOf('--to', target), '--archive-every', '1s', ...signedIn];
-    const env = { PATH: process.env.PATH, HOME: cluster.directory };
-    services.push(
-      spawn(process.execPath, [join(ROOT, 'bin/ringkeep.js'), ...args], {
-        env,
-        stdio: ['ignore', 'pipe', 'inherit'],
-      }),
-    );
-    await once(services.at(-1).stdout, 'data');
-  }
+  for (const target of TARGETS) await startService(target, signedIn);
   await waitForArchives();
 
   await transact(db, 'first');
@@ -136,23 +183,20 @@ async function fill() {
   note(db, 'user:2', { absent: true });
   await noteMoment('latest');
   await waitForArchives();
+  await stopServices();
+  const clock = await setBack(db, signedIn);
   db.destroy();
-  for (const service of services) service.kill('SIGTERM');
-  await Promise.all(services.map((service) => once(service, 'exit')));
-  return { key: KEY, password: PASSWORD, token };
+  return { testOnlyCredentials: { key: KEY, password: PASSWORD, token }, clock };
 }
 
 try {
-  const testOnlyCredentials = await fill();
+  const facts = await fill();
   if (readFileSync(join(cluster.directory, 'plain/ringkeep-backup'))[4] !== format)
     throw new Error(`this build does not write format ${format}`);
   const filter = (path) => basename(path) !== '.tmp';
-  for (const target of TARGETS)
+  for (const target of [...TARGETS, 'set-back'])
     cpSync(join(cluster.directory, target), join(folder, target), { recursive: true, filter });
-  const text = JSON.stringify({ format, testOnlyCredentials, moments }).replaceAll(
-    '{"keyspace"',
-    '\n  {"keyspace"',
-  );
+  const text = JSON.stringify({ format, ...facts, moments }).replaceAll('{"keyspace"', '\n  {"keyspace"');
   writeFileSync(join(folder, 'manifest.json'), `${text}\n`);
   console.log(folder);
 } finally {
