@@ -42,6 +42,13 @@ describe('the chart', () => {
     await expect(plane.run(`helm template ${CHART} ${REQUIRED} --set ${values}`)).rejects.toThrow(reason);
   });
 
+  it('makes the routers expect a backup service only if it has one', async () => {
+    const render = (values = ''): Promise<string> =>
+      plane.run(`helm template ${CHART} ${REQUIRED} ${values}`.trim());
+    expect(await render(`${BACKUP},backup.to=s3://bucket`)).toContain('RINGKEEP_EXPECT_BACKUPS');
+    expect(await render()).not.toContain('RINGKEEP_EXPECT_BACKUPS');
+  });
+
   it('gets all pods of a larger, open cluster admitted as restricted', async () => {
     await plane.createNamespace('open');
     const values = `${BACKUP},backup.to=s3://bucket,backup.envSecret=aws,tls.enabled=false,node.perZone=2`;

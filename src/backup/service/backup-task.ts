@@ -83,8 +83,8 @@ export class BackupTask implements Task {
   #trackGap(): void {
     const { base, view } = this.#inspector;
     if (base === undefined) {
-      if (view?.isLatestDamaged && view.archivedUntil > 0)
-        this.gapFrom = Math.min(view.archivedUntil, this.gapFrom ?? view.archivedUntil);
+      if (view?.isLatestDamaged && view.intactUntil !== undefined)
+        this.gapFrom = Math.min(view.intactUntil, this.gapFrom ?? view.intactUntil);
       return;
     }
     if (this.gapFrom === null) return;

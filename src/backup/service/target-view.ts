@@ -21,6 +21,8 @@ export interface TargetView {
   readonly archivedUntil: number;
   /** True if damage has reached the newest backup, or the way to the service's last segment. */
   readonly isLatestDamaged: boolean;
+  /** Where such damage makes the restorable history end. Undefined if no backup tells. */
+  readonly intactUntil: number | undefined;
   readonly problems: readonly DamagedFileError[];
   readonly periods: readonly Period[];
   /** About how many requests the listing has taken. */
@@ -55,6 +57,7 @@ export function viewOf(
     lastBackupAt: spans.findLast(({ backup }) => !isFuture(backup.time))?.backup.time ?? 0,
     archivedUntil: latest?.backup.anchor ? latest.until : 0,
     isLatestDamaged: isNewestDamaged || (base === undefined && backups.some(isOfChain)),
+    intactUntil: latest?.until ?? backups[0]?.time,
     problems: inspection.problems,
     periods: inspection.periods,
     requests: FIXED_REQUESTS + catalog.backups.length + files / FILES_PER_PAGE,

@@ -117,6 +117,8 @@ it('replaces a backup that a verification finds damaged, and remembers both afte
   await soon(async () => expect(await problems()).toMatchObject(notice));
   const { backup: replacement } = (await verify(repository)).latest!;
   expect(replacement.isFull).toBe(true);
+  const [first, second] = logged('backup_complete');
+  expect(logged('period_not_restorable')).toMatchObject([{ from: first!.moment, until: second!.moment }]);
   await stop();
   serve({ verifyEveryMs: 2 * HOUR_MS });
   const verification = { everyMs: 2 * HOUR_MS, backupAt: replacement.time, damagedFiles: 1 };
