@@ -188,6 +188,25 @@ describe('faults', () => {
     expect(await target.list('')).toHaveLength(1);
   });
 
+  it('a listing in no order, like that of a directory bucket, is read without ranges', async () => {
+    const target = await open();
+    const pages = [['b', 'a'], ['e'], ['c']];
+    proxy.choose = (line) => {
+      if (line.includes('start-after')) return s3Error(501, 'NotImplemented');
+      const at = Number(/continuation-token=(\d)/.exec(line)?.[1] ?? 0);
+      const prefix = new URL(line.split(' ')[1]!, proxy.endpoint).searchParams.get('prefix');
+      const keys = pages[at]!.map((name) => `<Contents><Key>${prefix}${name}</Key><Size>1</Size></Contents>`);
+      const next = `<IsTruncated>${at < 2}</IsTruncated><NextContinuationToken>${at + 1}</NextContinuationToken>`;
+      return {
+        kind: 'reply',
+        status: 200,
+        body: `<ListBucketResult>${next}${keys.join('')}</ListBucketResult>`,
+      };
+    };
+    const files = await target.list('data/', ['data/d']);
+    expect(files.map(({ name }) => name)).toEqual(['data/a', 'data/b', 'data/c', 'data/e']);
+  });
+
   it('a call outlasts a restart of the server', async () => {
     const target = await open({ endpoint: minio.endpoint });
     await minio.kill();

@@ -95,7 +95,11 @@ class S3Target implements Target {
     if (first.next === undefined) return sortByName(first.files);
     const { files } = first;
     // The pages of one range must be read one after another, but several ranges can be read at a time.
-    const ends = [...new Set(landmarks)].filter((name) => name > (files.at(-1)?.name ?? '')).sort();
+    // A directory bucket has no ranges, and shows that by listing its names in no order.
+    const isOrdered = files.every(({ name }, at) => name > (files[at - 1]?.name ?? ''));
+    const ends = [...new Set(isOrdered ? landmarks : [])]
+      .filter((name) => name > (files.at(-1)?.name ?? ''))
+      .sort();
     const starts = [
       { ContinuationToken: first.next },
       ...ends.map((name) => ({ StartAfter: this.#place.prefix + name })),
