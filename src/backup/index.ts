@@ -6,6 +6,7 @@ export { type BackupProgress, ClusterReader, createBackup } from './capture/inde
 export * from './changes/index.ts';
 export {
   type Catalog,
+  chainOf,
   DamagedFileError,
   DESCRIPTOR_FILE,
   filesOf,

@@ -2,12 +2,12 @@
  * Finds the backups from before `ringkeep recover`. The service also backs up partitions that were started empty, so the
  * latest state lacks their keys. A recovery makes a partition's log index jump, which orders it and the backups without clocks.
  */
-import type { Catalog } from '../../backup/index.ts';
+import { type Catalog, chainOf } from '../../backup/index.ts';
 import { recoveryEpochOf, type Topology } from '../../common/topology.ts';
 import { invalidArgument } from '../shared/index.ts';
 
 /**
- * Returns the catalog without the backups that followed the latest recovery of `partitions`.
+ * Returns the catalog without the backups that followed the latest recovery of `partitions`, and without their archive.
  * @throws RingkeepError INVALID_ARGUMENT unless the partitions have the same backups before their recovery
  */
 export function beforeRecovery(
@@ -28,5 +28,7 @@ export function beforeRecovery(
   if (others.some(({ length }) => length !== backups.length))
     throw invalidArgument('the partitions were recovered at different times; restore them separately');
   if (backups.length === 0) throw invalidArgument('the location has no backup from before the recovery');
-  return { ...catalog, backups };
+  const laterChains = new Set(catalog.backups.map(chainOf));
+  for (const backup of backups) laterChains.delete(chainOf(backup));
+  return { ...catalog, backups, segments: catalog.segments.filter(({ chain }) => !laterChains.has(chain)) };
 }

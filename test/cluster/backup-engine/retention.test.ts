@@ -2,16 +2,20 @@
 import { expect, it, vi } from 'vitest';
 import { Repository } from '../../../src/backup/files/index.ts';
 import {
+  type Catalog,
   DESCRIPTOR_FILE,
   findState,
+  Inspection,
   prune,
   readCatalog,
   Selection,
   verify,
 } from '../../../src/backup/index.ts';
+import { beforeRecovery } from '../../../src/cli/backup/before-recovery.ts';
 import { shortfallWarnings } from '../../../src/cli/backup/restore-shortfall.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { createRandom } from '../../../src/common/random.ts';
+import type { Topology } from '../../../src/common/topology.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
 import { HOUR_MS, type RecordedTarget, recordTarget } from '../../support/recorded-target.ts';
 import { inspect, readKeys, readRestoredKeys } from '../../support/restored-keys.ts';
@@ -40,8 +44,8 @@ it('says how much older the latest state is than the target should have', async 
   const { copies, db } = await record();
   const files = copies.at(-1)!;
 
-  const warningsFor = async (repository: Repository): Promise<string[]> => {
-    const inspection = await inspect(repository);
+  const warningsFor = async (repository: Repository, catalog?: Catalog): Promise<string[]> => {
+    const inspection = new Inspection(repository, catalog ?? (await readCatalog(repository)));
     const { state } = await findState(inspection, {}, { selection: new Selection() }, readKeys);
     await state.close();
     return shortfallWarnings(db, inspection, state);
@@ -56,6 +60,13 @@ it('says how much older the latest state is than the target should have', async 
   const lastBackupAt = (await readCatalog(repository)).backups.at(-1)!.time;
   await db.admin.reportBackup({ target: id, location: 'memory', lastBackupAt });
   expect(await warningsFor(repository)).toEqual([]);
+  // With --before-recovery, the state is meant to be older. The third backup is the first of the new chain.
+  const catalog = await readCatalog(repository);
+  const { clusterId, cut } = catalog.backups[2]!;
+  const partition = cut.findIndex(({ index }, at) => index > catalog.backups[1]!.cut[at]!.index);
+  const records = cut.map(({ index }) => ({ jump: { recoveryEpoch: 2, floor: index } }));
+  const earlier = beforeRecovery(catalog, { clusterId, records } as unknown as Topology, [partition]);
+  expect([earlier.backups.length, await warningsFor(repository, earlier)]).toEqual([2, []]);
   expect(await warningsFor(open(copies[7]!).repository)).toEqual([
     expect.stringMatching(/is \d hours older than .*has lost its newest files, or is an older copy/),
   ]);
