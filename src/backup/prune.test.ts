@@ -1,4 +1,4 @@
-/** Tests what `prune` keeps, in generated targets whose data files have no rows and whose segments are empty. */
+/** Tests what `prune` keeps, in generated targets whose data files and segments have no rows. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MemoryTarget } from '../../test/support/doubles/memory-target.ts';
@@ -6,6 +6,7 @@ import { createRandom, type Random } from '../common/random.ts';
 import {
   type Catalog,
   type Chunk,
+  encodeSegment,
   filesOf,
   type Manifest,
   manifestName,
@@ -19,6 +20,7 @@ import { prune } from './prune.ts';
 import { Inspection } from './restorable/index.ts';
 import { choosePoint, type Moment } from './restore/index.ts';
 import { KEEP_UNITS_MS } from './retention.ts';
+import { verify } from './verify.ts';
 
 const { h: HOUR_MS, d: DAY_MS } = KEEP_UNITS_MS;
 const HOURS = 60;
@@ -34,8 +36,7 @@ const pointOf = (catalog: Catalog, moment: Moment) =>
 
 /** Fills a target as up to two services and manual backups would, with outages and lost history. */
 async function generateTarget(random: Random): Promise<Repository> {
-  const target = new MemoryTarget();
-  const repository = new Repository(target, null);
+  const repository = new Repository(new MemoryTarget(), null);
   const chains = new Map<string, string | null>();
   let layers: Chunk[][] = [];
   for (let hour = 0; hour < HOURS; hour++) {
@@ -44,7 +45,7 @@ async function generateTarget(random: Random): Promise<Repository> {
     if (chains.size < 2 && random.integer(3) === 0) chains.set(random.id().slice(0, 8), null);
     for (const chain of chains.keys()) {
       const { name } = nameSegment(now, hour, chain, chain);
-      target.files.set(name, Buffer.alloc(0));
+      await repository.write(name, encodeSegment({ previous: chains.get(chain)!, until: now, parts: [] }));
       chains.set(chain, name);
     }
     if (hour > 0 && random.integer(5) > 0) continue;
@@ -52,7 +53,7 @@ async function generateTarget(random: Random): Promise<Repository> {
     const isFull = random.integer(4) === 0;
     layers = [...(isFull ? [] : layers), [await addChunk(repository, id)]];
     const anchor = [...chains.values()][random.integer(2)] ?? null;
-    const manifest = { id, isFull, images: [{ layers }], log: [], anchor, time: now + 1_000 };
+    const manifest = { id, isFull, images: [{ layers }], cut: [], log: [], anchor, time: now + 1_000 };
     await repository.writeJson(manifestName(id), manifest);
   }
   return repository;
@@ -114,6 +115,33 @@ it('keeps every moment of the window, the last backup of each day, and exactly t
   );
   await fc.assert(property, { numRuns: 25 });
   expect(removed).toBeGreaterThan(30);
+});
+
+it('keeps the backup of a second chain whose archive is intact where that of the newer backup is not', async () => {
+  const target = new MemoryTarget();
+  const repository = new Repository(target, null);
+  const ids: string[] = [];
+  for (const [at, chain] of ['aaaaaaaa', 'bbbbbbbb'].entries()) {
+    const names = Array.from({ length: 10 }, (_, hour) =>
+      nameSegment(START + hour * HOUR_MS, hour, chain, chain),
+    );
+    for (const [hour, { name, until }] of names.entries())
+      await repository.write(
+        name,
+        encodeSegment({ previous: names[hour - 1]?.name ?? null, until, parts: [] }),
+      );
+    const { name: anchor, until: time } = names[at]!;
+    const id = newBackupId(time);
+    const images = [{ layers: [[await addChunk(repository, id)]] }];
+    await repository.writeJson(manifestName(id), { id, images, cut: [], log: [], anchor, time });
+    ids.push(id);
+  }
+  const keep = [{ count: 5, unitMs: HOUR_MS }];
+  expect((await prune(repository, { keep, isDryRun: true })).keptBackups).toEqual([ids[1]]);
+  target.files.get(nameSegment(START + 6 * HOUR_MS, 6, 'bbbbbbbb', 'bbbbbbbb').name)!.fill(0);
+  const { periods } = await verify(repository);
+  expect((await prune(repository, { keep })).keptBackups).toEqual(ids);
+  expect((await verify(repository)).periods).toEqual(periods);
 });
 
 it('removes an unfinished backup only after a day without progress', async () => {

@@ -2,7 +2,14 @@
  * Chooses the backups and segments that `prune` keeps. The rules name moments. Where the backup of such a moment is
  * damaged, an intact older one is kept too, with the archive that leads from it to that moment.
  */
-import { filesOf, type Manifest, type Period, parseSegmentName, rightlyDated } from './files/index.ts';
+import {
+  chainOf,
+  filesOf,
+  type Manifest,
+  type Period,
+  parseSegmentName,
+  rightlyDated,
+} from './files/index.ts';
 import { type Inspection, reachingFurthest } from './restorable/index.ts';
 
 const DAY_MS = 86_400_000;
@@ -45,18 +52,43 @@ function archiveStart({ time, anchor }: Manifest): number {
   return Math.min(time, parseSegmentName(anchor ?? '')?.until ?? time) - OVERLAP_MS;
 }
 
+/**
+ * Resolves with the one of `backups` whose archive reaches furthest. If an older one leads beyond `time` on another
+ * chain, it first reads the segments that would replace that chain.
+ */
+async function findFurthest(
+  inspection: Inspection,
+  backups: readonly Manifest[],
+  time: number,
+): Promise<Manifest | undefined> {
+  for (;;) {
+    const spans = backups.map((backup) => inspection.spanOf(backup));
+    const best = reachingFurthest(spans);
+    if (best === undefined) return undefined;
+    const other = reachingFurthest(
+      spans.filter(
+        ({ backup }) => backup.time < best.backup.time && chainOf(backup) !== chainOf(best.backup),
+      ),
+    );
+    const { findings } = inspection;
+    if (other !== undefined && other.until > time)
+      await inspection.check(best.segments.filter(({ until }) => until <= other.until + OVERLAP_MS));
+    if (inspection.findings === findings) return best.backup;
+  }
+}
+
 /** Applies the rules. Ages count from the newest moment in the target, so nothing expires while no backups are taken. */
-function keptByRules(
+async function keptByRules(
   inspection: Inspection,
   keep: readonly KeepRule[],
   now: number,
-): { kept: Manifest[]; archiveFrom: number } {
+): Promise<{ kept: Manifest[]; archiveFrom: number }> {
   const { backups, segments } = inspection.catalog;
   const newest = Math.min(now, Math.max(backups.at(-1)?.time ?? 0, segments.at(-1)?.until ?? 0));
   const windowStart = newest - Math.min(...keep.map(({ count, unitMs }) => count * unitMs));
   // The last backup before the window need not be the one whose archive reaches furthest into it.
   const older = rightlyDated(backups).filter(({ time }) => time <= windowStart);
-  const base = reachingFurthest(older.map((backup) => inspection.spanOf(backup)))?.backup;
+  const base = await findFurthest(inspection, older, windowStart);
   const archiveFrom = (base ?? backups[0])?.time ?? 0;
   const kept = backups.filter(
     ({ time }, at) =>
@@ -85,9 +117,10 @@ async function checkBackup(
 /** Resolves with the intact backup before `damaged` whose archive reaches furthest. */
 async function findStandIn(inspection: Inspection, damaged: Manifest): Promise<Manifest | undefined> {
   for (;;) {
-    const best = reachingFurthest(
-      inspection.spans.filter(({ backup }) => backup.time < damaged.time),
-    )?.backup;
+    const older = inspection.catalog.backups.filter(
+      (backup) => backup.time < damaged.time && inspection.isIntact(backup),
+    );
+    const best = await findFurthest(inspection, older, damaged.time - 1);
     if (best === undefined) return undefined;
     await checkBackup(inspection, best);
     if (inspection.isIntact(best)) return best;
@@ -104,7 +137,7 @@ export async function chooseRetention(
   now: number,
 ): Promise<Retention> {
   const { backups } = inspection.catalog;
-  const { kept, archiveFrom } = keptByRules(inspection, keep, now);
+  const { kept, archiveFrom } = await keptByRules(inspection, keep, now);
   const keepFrom = Math.min(...kept.filter(({ time }) => time >= archiveFrom).map(archiveStart));
   const archive: Period[] = [{ from: kept.length > 0 ? keepFrom : 0, until: Number.POSITIVE_INFINITY }];
   const losing = backups.filter(
