@@ -18,6 +18,7 @@ export {
   type Repository,
   readCatalog,
   targetGoneError,
+  UnreadableFileError,
 } from './files/index.ts';
 export { prune } from './prune.ts';
 export { Inspection } from './restorable/index.ts';

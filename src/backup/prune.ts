@@ -9,10 +9,12 @@ import { BACKUP_RESUME_MS } from '../common/limits.ts';
 import {
   backupIdOf,
   filesOf,
+  type Manifest,
   manifestName,
   PRUNED_FILE,
   type Repository,
   readCatalog,
+  UnreadableFileError,
   unfinishedName,
 } from './files/index.ts';
 import { Inspection } from './restorable/index.ts';
@@ -39,16 +41,20 @@ export interface PruneResult {
 }
 
 /** Throws DAMAGED if it is unknown which files are needed, or if any backup may be needed for a salvage. */
-function checkCanPrune(inspection: Inspection): void {
+function checkCanPrune(inspection: Inspection, removed: readonly Manifest[]): void {
   const { backups, damagedManifests, damagedProgress } = inspection.catalog;
   const refuse = (text: string, advice: string): never => {
     throw new RingkeepError('DAMAGED', `${text}. Nothing was removed. ${advice}`);
   };
-  const [damage] = [...damagedManifests, ...damagedProgress];
+  // An unreadable backup may be intact, and the only way to a kept moment.
+  const unreadable = removed
+    .flatMap((backup) => inspection.damageOf(backup))
+    .filter((error) => error instanceof UnreadableFileError);
+  const [damage] = [...damagedManifests, ...damagedProgress, ...unreadable];
   if (damage !== undefined)
     refuse(
       `the backup file ${damage.file} ${damage.problem}`,
-      'Put the file back, or give its backup up: delete the file and take a new backup',
+      `${damage instanceof UnreadableFileError ? 'Make the file readable' : 'Put the file back'}, or give its backup up: delete the file and take a new backup`,
     );
   if (backups.length > 0 && !backups.some((backup) => inspection.isIntact(backup)))
     refuse('no backup is intact', 'Take a new one with `ringkeep backup create --full`');
@@ -83,8 +89,8 @@ export async function prune(
   const catalog = await readCatalog(repository);
   const inspection = new Inspection(repository, catalog);
   const { backups: kept, standIns, archiveFrom, archive } = await chooseRetention(inspection, keep, now);
-  checkCanPrune(inspection);
   const removed = catalog.backups.filter((backup) => !kept.includes(backup));
+  checkCanPrune(inspection, removed);
   const attempts = [...catalog.unfinished, ...catalog.superseded];
   const live = attempts.filter(({ updatedAt }) => updatedAt > now - 2 * BACKUP_RESUME_MS);
   const abandoned = attempts.filter((copy) => !live.includes(copy));

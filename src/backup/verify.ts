@@ -2,6 +2,7 @@
 import {
   DamagedFileError,
   DESCRIPTOR_FILE,
+  fetchJson,
   filesOf,
   isMissing,
   type Manifest,
@@ -28,7 +29,7 @@ export interface VerifyOptions {
 export interface Verification {
   readonly files: number;
   readonly bytes: number;
-  /** The files that are damaged or missing, sorted by name. */
+  /** The files that are damaged, missing or unreadable, sorted by name. */
   readonly problems: DamagedFileError[];
   /** The backups whose manifests are intact, the oldest first. */
   readonly backups: { readonly backup: Manifest; readonly isRestorable: boolean }[];
@@ -60,7 +61,7 @@ export async function verify(repository: Repository, options: VerifyOptions = {}
   let inspection = new Inspection(repository, catalog);
   const problems: DamagedFileError[] = [];
   for (const name of [DESCRIPTOR_FILE, PRUNED_FILE]) {
-    const result = await orDamage(repository.readJson(name));
+    const result = await orDamage(fetchJson(repository, name));
     if (result instanceof DamagedFileError && !(name === PRUNED_FILE && isMissing(result)))
       problems.push(result);
   }

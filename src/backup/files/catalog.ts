@@ -10,6 +10,7 @@ import { DamagedFileError } from './envelope.ts';
 import { backupIdOf, filesOf, type Manifest, manifestName, type Unfinished } from './manifest.ts';
 import { type FileRef, isMissing, missingFile, orDamage, type Repository } from './repository.ts';
 import { type Period, parseSegmentName, type SegmentName } from './segment.ts';
+import { fetchJson } from './unreadable.ts';
 
 /** The file in which `prune` notes `archiveFrom`. */
 export const PRUNED_FILE = 'pruned';
@@ -52,7 +53,7 @@ async function readFolder<T>(repository: Repository, folder: string): Promise<[T
   const files = (await repository.target.list(folder)).filter(({ name }) => backupIdOf(name) !== null);
   const results = await mapBounded(
     files,
-    ({ name }) => orDamage(repository.readJson<T>(name)),
+    ({ name }) => orDamage(fetchJson<T>(repository, name)),
     READS_AT_A_TIME,
   );
   return [
@@ -113,7 +114,7 @@ export async function listSegments(
 export async function readCatalog(repository: Repository): Promise<Catalog> {
   const backups = await readBackups(repository);
   const segments = await listSegments(repository.target, backups.backups);
-  const pruned = await orDamage(repository.readJson<Pick<Catalog, 'archiveFrom'>>(PRUNED_FILE));
+  const pruned = await orDamage(fetchJson<Pick<Catalog, 'archiveFrom'>>(repository, PRUNED_FILE));
   const archiveFrom = pruned instanceof DamagedFileError ? 0 : pruned.archiveFrom;
   const clockChanges = await listClockChanges(repository.target, segments);
   return { ...backups, segments, archiveFrom, clockChanges };

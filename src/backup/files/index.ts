@@ -8,3 +8,4 @@ export * from './read-ahead.ts';
 export * from './repository.ts';
 export * from './rows.ts';
 export * from './segment.ts';
+export * from './unreadable.ts';

@@ -4,6 +4,7 @@ import { type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
 import { DamagedFileError } from './envelope.ts';
 import type { Chunk } from './manifest.ts';
 import { orDamage, type Repository } from './repository.ts';
+import { fetchFile } from './unreadable.ts';
 
 /** Rows in batches, sorted by name. Changes of the same name are adjacent, the oldest first. */
 export type RowSource = AsyncIterator<readonly BackupRow[]>;
@@ -19,7 +20,9 @@ export async function* readLayer(
   onDamage?: (error: DamagedFileError, chunk: Chunk) => void,
 ): AsyncGenerator<readonly BackupRow[]> {
   for (const chunk of chunks) {
-    const rows = await orDamage(repository.read(chunk[file].name, unpackBackupRows));
+    const { name } = chunk[file];
+    const fetching = fetchFile(repository.target, name);
+    const rows = await orDamage(fetching.then((stored) => repository.open(name, stored, unpackBackupRows)));
     if (!(rows instanceof DamagedFileError)) yield rows;
     else if (onDamage === undefined) throw rows;
     else onDamage(rows, chunk);

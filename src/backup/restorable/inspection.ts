@@ -11,6 +11,7 @@ import {
   chainOf,
   DamagedFileError,
   type FileRef,
+  fetchFile,
   filesOf,
   joinPeriods,
   type Manifest,
@@ -22,6 +23,7 @@ import {
   readAhead,
   rightlyDated,
   startOfBackup,
+  UnreadableFileError,
   withoutUncertain,
 } from '../files/index.ts';
 import { decodeWithEntries, factsOf, type ReadSegment, type SegmentFacts } from './segment-facts.ts';
@@ -33,6 +35,9 @@ export interface RestorableMoment {
   readonly time: number;
   readonly backup: string | null;
 }
+
+/** The stored bytes of a file, null if it is missing, or the error if it is unreadable. */
+type Fetched = Buffer | null | DamagedFileError;
 
 /** The knowledge about one target. */
 export class Inspection {
@@ -78,7 +83,7 @@ export class Inspection {
 
   /** Reads one segment, which need not be listed. */
   async readSegment(name: string): Promise<ReadSegment | DamagedFileError> {
-    return this.#openSegment(name, await this.repository.target.get(name));
+    return this.#openSegment(name, await this.#fetchOne(name));
   }
 
   /** Reads and decodes those of the files that have not been read. Awaits `onRead` after each. */
@@ -109,22 +114,31 @@ export class Inspection {
     }
   }
 
-  #fetch(files: readonly FileRef[]): AsyncGenerator<[FileRef, Buffer | null]> {
-    return readAhead(files, ({ name }) => this.repository.target.get(name));
+  /** Does not ask again for a file that is known to be unreadable, because that may take minutes to fail. */
+  async #fetchOne(name: string): Promise<Fetched> {
+    const known = this.#damage.get(name);
+    return known instanceof UnreadableFileError ? known : orDamage(fetchFile(this.repository.target, name));
+  }
+
+  #fetch(files: readonly FileRef[]): AsyncGenerator<[FileRef, Fetched]> {
+    return readAhead(files, ({ name }) => this.#fetchOne(name));
   }
 
   async #open<T>(
     name: string,
-    stored: Buffer | null,
+    stored: Fetched,
     decode: (content: Buffer) => T,
   ): Promise<T | DamagedFileError> {
-    const result = await orDamage(this.repository.open(name, stored, decode));
+    const result =
+      stored instanceof DamagedFileError
+        ? stored
+        : await orDamage(this.repository.open(name, stored, decode));
     if (result instanceof DamagedFileError) this.note(result);
     else if (name.startsWith('data/')) this.#checked.add(name);
     return result;
   }
 
-  async #openSegment(name: string, stored: Buffer | null): Promise<ReadSegment | DamagedFileError> {
+  async #openSegment(name: string, stored: Fetched): Promise<ReadSegment | DamagedFileError> {
     const segment = await this.#open(name, stored, decodeWithEntries);
     const chain = parseSegmentName(name)?.chain;
     if (chain !== undefined && !(segment instanceof DamagedFileError)) {

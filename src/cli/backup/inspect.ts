@@ -6,6 +6,7 @@ import {
   prune,
   type Repository,
   readCatalog,
+  UnreadableFileError,
   verify,
 } from '../../backup/index.ts';
 import { formatBytes } from '../../common/format.ts';
@@ -85,10 +86,11 @@ async function verifyAll(repository: Repository, flags: TargetFlags): Promise<nu
     ...summarizeBackup(backup),
     restorable: isRestorable,
   }));
+  const isUnreadable = verification.problems.some((error) => error instanceof UnreadableFileError);
   const verdict =
     problems.length === 0
       ? `Read ${plural(files, 'file')} with ${formatBytes(bytes)}. All are intact.`
-      : `${plural(problems.length, 'file is', 'files are')} damaged or missing. Take a new backup with \`ringkeep backup create --full\`.`;
+      : `${plural(problems.length, 'file is', 'files are')} ${isUnreadable ? 'unreadable, ' : ''}damaged or missing. Take a new backup with \`ringkeep backup create --full\`.`;
   const lines = [
     formatBackups(backups),
     '',
@@ -102,6 +104,7 @@ async function verifyAll(repository: Repository, flags: TargetFlags): Promise<nu
     { ok, files, bytes, backups, periods: summarizePeriods(periods), problems },
     lines.join('\n'),
   );
+  if (isUnreadable) return EXIT.UNANSWERED;
   return ok ? EXIT.OK : EXIT.FAILED;
 }
 
@@ -126,7 +129,7 @@ export function addInspectCommands(backup: Command, setStatus: SetStatus): void 
     .addHelpText('after', formatHelp(['backup list --from /mnt/backups']))
     .action((flags: TargetFlags) => readingBackups(flags, (repository) => list(repository, flags)));
   const verifyHelp =
-    'Exit status: 0 if all files are intact; 1 if one is not, or there is no backup; 4 after another error.';
+    'Exit status: 0 if all files are intact; 1 if one is not, or there is no backup; 4 if one cannot be read, or after another error.';
   add('verify', 'read every file, and say which moments can be restored')
     .addHelpText('after', formatHelp(['backup verify --from /mnt/backups'], verifyHelp))
     .action(async (flags: TargetFlags) => {
