@@ -2,7 +2,9 @@
 import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { decodeSegment, openForReading, readCatalog } from '../../src/backup/files/index.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
+import { openForTest } from '../contract/backup-target.ts';
 import {
   backup,
   backupJson,
@@ -66,6 +68,22 @@ it.each(
     await expectRestored(db, moment.entries);
   }
   expect((await db.increment('salted')).exact).toBe(18n);
+});
+
+it('restores the golden backup of a cluster whose clock was set back', async () => {
+  const { before, ahead } = goldenBackup('format-1-clocks').clock!;
+  const from = copyGoldenBackup('set-back', 'format-1-clocks');
+  const repository = await openForReading(await openForTest(from), null);
+  const { backups, segments, clockChanges } = await readCatalog(repository);
+  const last = await repository.read(segments.at(-1)!.name, decodeSegment);
+  expect([Object.keys(last.logAheadMs!).length, last.entryTimes!.length]).toEqual([3, 4]);
+  expect(backups.flatMap(({ follows = [] }) => follows)).toContain(backups.at(-1)!.id);
+  expect(await backupJson('verify', '--from', from)).toMatchObject({ ok: true, problems: [] });
+  await restore(from, '--clean', '--until', before);
+  expect(await db.get('clock')).toBe('right');
+  await expect(restore(from, '--clean', '--until', ahead)).rejects.toThrow(clockChanges[0]!.name);
+  await restore(from, '--clean');
+  expect(await db.get('clock')).toBe('set back');
 });
 
 it('names the nearest moments if the requested one is not in the target', async () => {

@@ -10,12 +10,14 @@ import { runInProcess } from './in-process-command.ts';
 
 const GOLDEN = join(import.meta.dirname, '../golden/backups');
 
-/** The names of the golden backups: one for each format, and one for each release that has backups. */
+/** The names of the golden backups: one for each format or set of new fields, and one for each release that has backups. */
 export const GOLDEN_BACKUPS: readonly string[] = readdirSync(GOLDEN);
 
 /** Returns the manifest of golden backups (scripts/golden/make-backup.mjs). */
 export function goldenBackup(sample = 'format-1'): {
   readonly testOnlyCredentials: Record<'key' | 'password' | 'token', string>;
+  /** Moments of the target `set-back`, which only the sample `format-1-clocks` has: before and while the clock was ahead. */
+  readonly clock?: Record<'before' | 'ahead', string>;
   readonly moments: Record<
     'full' | 'archived' | 'incremental' | 'latest',
     { time: string; entries: GoldenEntry[] }
@@ -32,7 +34,7 @@ export function temporaryFolder(): string {
 }
 
 /** Returns the path of a temporary copy of a golden target. */
-export function copyGoldenBackup(name: 'plain' | 'encrypted', sample = 'format-1'): string {
+export function copyGoldenBackup(name: 'plain' | 'encrypted' | 'set-back', sample = 'format-1'): string {
   const folder = temporaryFolder();
   cpSync(join(GOLDEN, sample, name), folder, { recursive: true });
   return folder;
