@@ -63,7 +63,7 @@ it('goes on archiving with a new certificate after the one that it started with 
   const { ca, cert, key: keyFile } = certificateFiles(cluster.certs, 'user', 'backup');
   const host = new ManualReader();
   host.start(
-    `ringkeep backup run --to bk --url ${cluster.url('r1')} --tls-ca ${ca} --tls-cert ${cert} --tls-key ${keyFile}`,
+    `ringkeep backup run --to bk --archive-every 1s --url ${cluster.url('r1')} --tls-ca ${ca} --tls-cert ${cert} --tls-key ${keyFile}`,
   );
   const waitForArchive = (time = Date.now()) =>
     soon(async () =>

@@ -92,6 +92,8 @@ export class Archiver {
   last: SegmentName | null = null;
   /** The cluster's time up to which that segment is complete. */
   until = 0;
+  /** The cluster does not count as idle before `until` has passed this time, so that a new backup soon has a period. */
+  wantedUntil = 0;
 
   constructor(reader: ClusterReader, repository: Repository, options: ArchiverOptions) {
     this.#reader = reader;
@@ -122,7 +124,8 @@ export class Archiver {
       this.#dueAt = now;
       // The settings of a cluster that was rolled back do not belong in this chain.
       const settings = follower.isInDoubt ? undefined : await this.#changedSettings(SETTINGS_WAIT_MS);
-      if (!follower.isIdle || settings !== undefined || now - this.#storedAt >= idleIntervalMs) {
+      const isIdle = follower.isIdle && settings === undefined && this.until > this.wantedUntil;
+      if (!isIdle || now - this.#storedAt >= idleIntervalMs) {
         this.#storedAt = now;
         await this.#store(follower, settings);
       }

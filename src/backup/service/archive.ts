@@ -59,7 +59,7 @@ export async function finishArchive(
       ? 'the last additions to salted counters are missing from the target'
       : 'the archive cannot be restored, because its first backup is unfinished';
     if (!hasBase || hasSubCounters) await backups.take(deadline);
-    log.info('stopped', { restorableUntil: new Date(archiver.until).toISOString() });
+    log.info('stopped');
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
     const cause = error.code === 'CANCELLED' ? 'the time for stopping is over' : messageWithoutCode(error);

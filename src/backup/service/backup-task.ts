@@ -72,6 +72,7 @@ export class BackupTask implements Task {
       onNote: (note) => log.warn('backup_note', { note }),
     });
     log.info('backup_complete', { id, isFull, keys, addedBytes, moment: new Date(time).toISOString() });
+    archiver.wantedUntil = time;
     this.count++;
     this.#repairs += Number(isRepair);
     this.#doneAt = performance.now();

@@ -3,7 +3,7 @@
  * target, and reports to the cluster. It outlives every error of the cluster and the target, and keeps its state there.
  * INVARIANT: each task has its own loop, so none that is slow or failing holds up the archive.
  */
-import { once } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import type { RingkeepClient } from '../../client/index.ts';
 import { ClusterReader } from '../capture/index.ts';
 import type { Repository } from '../files/index.ts';
@@ -26,6 +26,9 @@ export async function runBackupService(
   options: ServiceOptions,
 ): Promise<void> {
   const { log, signal } = options;
+  const deadline = stopDeadline(options);
+  // Every task and every request listens to them, and Node's warning would end up among the lines of the log.
+  setMaxListeners(0, signal, deadline);
   const reader = new ClusterReader(client.context);
   const tasks = new Tasks(log, signal);
   const archiver = createArchiver(client, reader, repository, options, {
@@ -44,7 +47,6 @@ export async function runBackupService(
   const context = { client, reader, repository, options, tasks, archiver, clock };
   const inspector = new Inspector(context);
   const backups: BackupTask = new BackupTask(context, inspector);
-  const deadline = stopDeadline(options);
   const timeIsOver = once(deadline, 'abort');
   const others = Promise.all([
     clock.follow(),

@@ -198,6 +198,9 @@ it('stores a segment for an idle cluster only at the longer interval, but change
   settings = 'second';
   await archiver.step();
   expect((await archive.repository.read(archiver.last!.name, decodeSegment)).settings).toBe('second');
+  archiver.wantedUntil = Date.now();
+  await untilIdle();
+  expect(archiver.until).toBeGreaterThan(archiver.wantedUntil);
   const idler = archive.restart({ idleIntervalMs: 20 });
   for (let segments = 0; segments < 3; segments++) await archive.catchUp();
   expect(idler.until).toBeGreaterThan(archiver.until);
