@@ -240,3 +240,70 @@ describe('deploy render', () => {
     await expect(render()).rejects.toThrow('ca.key is missing');
   });
 });
+
+describe('a description with restoreFrom', () => {
+  const restoreFrom = (from: string) => edit('to: /mnt/backups', `to: /mnt/new\n  restoreFrom: ${from}`);
+
+  it('is refused if the new cluster would write to the old target, or if the cluster is not new', async () => {
+    await init();
+    await render();
+    restoreFrom('/mnt/new/');
+    await expect(render('--new-cluster')).rejects.toThrow(
+      ':15: /mnt/new has the backups of the lost cluster',
+    );
+    edit('/mnt/new/', '/mnt/backups');
+    await expect(render()).rejects.toThrow(':14: restoreFrom is for a new cluster');
+  });
+
+  it('needs the old key, and nothing else of the lost cluster', async () => {
+    await init();
+    restoreFrom('/mnt/backups');
+    await expect(render()).rejects.toThrow('a new key cannot read /mnt/backups');
+    expect(readdirSync(root)).toEqual(['ringkeep.yaml']);
+    mkdirSync(path('private'));
+    writeFileSync(path('private/backup.key'), 'the key of the lost cluster\n');
+    expect((await render()).warnings).toEqual([expect.stringContaining('no backups are taken')]);
+    expect(read('hosts/db1/backup/backup.key')).toBe('the key of the lost cluster\n');
+    expect(existsSync(path('hosts/db2/backup'))).toBe(false);
+  });
+
+  it("keeps the lost cluster's machines and etcd members out, and restarts nothing when it is removed", async () => {
+    const identities = () => [
+      /^identity=.*/m.exec(read('hosts/db2/install.sh'))![0],
+      /--initial-cluster-token=\S+/.exec(read('hosts/db2/units/ringkeep-etcd.service'))![0],
+    ];
+    await init();
+    await render();
+    const lost = identities();
+    restoreFrom('/mnt/backups');
+    expect((await render('--new-cluster')).hosts[0].start).not.toContain('ringkeep-backup');
+    const restored = identities();
+    expect(restored.filter((identity) => lost.includes(identity))).toEqual([]);
+    edit('\n  restoreFrom: /mnt/backups', '');
+    expect((await render()).hosts).toMatchObject([{ name: 'db1', start: ['ringkeep-backup'], restart: [] }]);
+    expect(identities()).toEqual(restored);
+  });
+
+  it('passes the credentials for S3 to commands that only read, without expanding them', async () => {
+    await init();
+    await render();
+    restoreFrom('s3://bucket/old');
+    await render('--new-cluster');
+    writeFileSync(
+      path('private/backup.env'),
+      '# A=1\r\nAWS_REGION = "eu west"\r\nAWS_SECRET_ACCESS_KEY=a$b&c=',
+    );
+    await render();
+    const script = read('hosts/db1/backup/old-target.sh').replaceAll('/etc/ringkeep', path('hosts/db1'));
+    const echo = 'echo "$* $RINGKEEP_BACKUP $AWS_REGION $AWS_SECRET_ACCESS_KEY"';
+    writeFileSync(path('ringkeep'), `#!/bin/sh\n${echo}\n`, { mode: 0o755 });
+    const options = {
+      env: { PATH: `${root}:${process.env.PATH}` },
+      encoding: 'utf8',
+      stdio: 'pipe',
+    } as const;
+    const run = (command: string) => execFileSync('sh', ['-c', script, 'sh', command], options);
+    expect(run('verify')).toBe('backup verify s3://bucket/old eu west a$b&c=\n');
+    expect(() => run('prune')).toThrow('name a command that only reads');
+  });
+});

@@ -22,10 +22,11 @@ import {
   withJson,
   writeConfig,
 } from '../shared/index.ts';
-import type { Description } from './description.ts';
+import { type Description, hostsWith } from './description.ts';
 import { firstDescription, type InitSettings } from './init.ts';
-import { clusterUrl, idOf } from './names.ts';
+import { clusterUrl, idOf, usesS3 } from './names.ts';
 import { type HostChange, type Rendered, type RenderOptions, render } from './render.ts';
+import { OLD_TARGET_SCRIPT } from './restore-files.ts';
 
 interface Flags {
   readonly file: string;
@@ -35,7 +36,8 @@ interface Flags {
 const FILE_DEFAULT = 'ringkeep.yaml';
 const INIT_EXAMPLE = 'deploy init db1=10.0.0.1@a db2=10.0.0.2@b db3=10.0.0.3@c --backup-to /mnt/backups';
 const RENDER_HELP = `It writes the folders hosts, monitoring and private beside the description, and saves a context with the
-cluster's name. Rendering again keeps all keys, and says what to install and restart.`;
+cluster's name. Rendering again keeps all keys, and says what to install and restart.
+To replace a lost cluster, name its target as backup.restoreFrom in the description, and pass --new-cluster.`;
 
 const shown = (path: string): string => escapeText(shellQuote(path));
 
@@ -88,6 +90,17 @@ function retirementSteps({ description, retired }: Rendered, context: string): s
   ];
 }
 
+/** Returns the steps that follow the installation of a cluster that replaces a lost one. */
+function restoreSteps({ description }: Rendered): string[] {
+  const from = description.backup?.restoreFrom;
+  if (!from) return [];
+  return [
+    '',
+    `Then restore ${from}, before any application starts. Run this as root on ${hostsWith(description, 'backup')[0]!.name}:`,
+    `  sh ${OLD_TARGET_SCRIPT} restore --overwrite-settings`,
+  ];
+}
+
 function nextSteps(root: string, rendered: Rendered): string {
   const { description, isNew, changes } = rendered;
   const path = (...parts: string[]) => shown(join(root, ...parts));
@@ -109,6 +122,7 @@ function nextSteps(root: string, rendered: Rendered): string {
   ];
   return [
     ...(changes.length === 0 ? ["No host's folder has changed since the last render."] : installation),
+    ...restoreSteps(rendered),
     ...(isNew ? firstSteps : []),
     ...retirementSteps(rendered, context),
   ].join('\n');
@@ -126,8 +140,10 @@ async function renderAndReport(flags: Flags & RenderOptions): Promise<void> {
         `\`ringkeep context set ${name} --url ${shellQuote(url)} --certs ${shown(join(root, 'private', 'certs'))}\``,
     backup === null &&
       'the cluster has no backups: add "backup:" to the description, and give a host the role backup',
+    Boolean(backup?.restoreFrom) &&
+      'no backups are taken while the description has restoreFrom: after the restore, remove it, render and push',
     isNew &&
-      backup?.to.startsWith('s3:') === true &&
+      usesS3(description) &&
       `put the credentials for S3 into ${shown(join(root, 'private', 'backup.env'))}, and render again`,
     retiredEarlier.length > 0 &&
       'the cluster accepts the certificates of retired processes until you run `ringkeep certs revoke`: ' +
@@ -157,7 +173,11 @@ export function addDeployCommand(program: Command): void {
     .action(init);
   withFile(deploy.command('render').description("write each host's certificates, units and install script"))
     .option('--renew', 'renew all certificates for a year, keeping their keys', false)
-    .option('--new-cluster', 'ignore earlier renders, because no host is installed; keeps the keys', false)
+    .option(
+      '--new-cluster',
+      'ignore earlier renders, because no host is installed or all are lost; keeps the keys',
+      false,
+    )
     .addHelpText('after', formatHelp(['deploy render', 'deploy render --renew'], RENDER_HELP))
     .action(renderAndReport);
 }

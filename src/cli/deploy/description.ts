@@ -46,10 +46,16 @@ export interface Description {
   /** Further names or addresses at which clients reach routers and gateways, such as a load balancer's. */
   readonly aliases: readonly string[];
   readonly ports: typeof PORTS;
-  readonly backup: { readonly to: string; readonly every: string; readonly keep: string } | null;
+  readonly backup: {
+    readonly to: string;
+    readonly every: string;
+    readonly keep: string;
+    /** The target of a lost cluster. While it is set, the backup service does not run. */
+    readonly restoreFrom: string | null;
+  } | null;
   readonly hosts: readonly Host[];
   /** The lines of the settings that a later change may be refused for. */
-  readonly lines: { readonly partitions: number; readonly hosts: number };
+  readonly lines: { readonly partitions: number; readonly hosts: number; readonly backup: number };
 }
 
 /** A mistake in a description. The text says what to do. */
@@ -211,9 +217,17 @@ function readPorts(reader: Reader, field: Field | undefined): typeof PORTS {
 
 function readBackup(reader: Reader, field: Field | undefined): Description['backup'] {
   if (field === undefined) return null;
-  const entries = reader.entries(field, ['to', 'every', 'keep'], ['to']);
+  const entries = reader.entries(field, ['to', 'every', 'keep', 'restoreFrom'], ['to']);
+  const target = (key: string) => reader.text(entries.get(key), TARGET).replace(/\/$/, '');
+  const [to, restoreFrom] = [target('to'), target('restoreFrom') || null];
+  if (to === restoreFrom)
+    reader.report(
+      entries.get('to')!.line,
+      `${to} has the backups of the lost cluster, and a target holds those of one cluster only: set "to" to a new, empty target`,
+    );
   return {
-    to: reader.text(entries.get('to'), TARGET).replace(/\/$/, ''),
+    to,
+    restoreFrom,
     every: reader.text(entries.get('every'), EVERY, '6h'),
     keep: reader.text(entries.get('keep'), KEEP, '7d,4w'),
   };
@@ -290,7 +304,11 @@ export function parseDescription(text: string): Description | Mistake[] {
     ports: readPorts(reader, top.get('ports')),
     backup: readBackup(reader, top.get('backup')),
     hosts: [...reader.entries(top.get('hosts')).values()].map((field) => readHost(reader, field)),
-    lines: { partitions: top.get('partitions')?.line ?? 1, hosts: top.get('hosts')?.line ?? 1 },
+    lines: {
+      partitions: top.get('partitions')?.line ?? 1,
+      hosts: top.get('hosts')?.line ?? 1,
+      backup: top.get('backup')?.line ?? 1,
+    },
   };
   if (reader.mistakes.length === 0) checkLayout(reader, description);
   return reader.mistakes.length === 0 ? description : reader.mistakes.sort((a, b) => a.line - b.line);

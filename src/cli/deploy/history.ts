@@ -25,6 +25,8 @@ export interface History {
   readonly retired: readonly Placement[];
   /** The names of the hosts, in the order in which to install them. */
   readonly order: readonly string[];
+  /** The target from which the cluster was founded. It tells the cluster from the lost one, whose CAs it may share. */
+  readonly restoredFrom?: string | undefined;
 }
 
 /** Returns the placements of `all` that are not in `others`. */
@@ -40,6 +42,11 @@ export function impossibleChanges(history: History, description: Description): M
     mistakes.push({
       line: lines.partitions,
       text: `the number of partitions cannot change: set it back to ${history.partitions}`,
+    });
+  if (description.backup?.restoreFrom && history.restoredFrom === undefined)
+    mistakes.push({
+      line: lines.backup,
+      text: 'restoreFrom is for a new cluster that replaces a lost one: remove it, if this cluster is still in use',
     });
   const kept = etcdMembers(description).filter((member) => history.etcd.includes(member));
   if (kept.length * 2 <= history.etcd.length)
@@ -81,5 +88,6 @@ export function advance(earlier: History | undefined, description: Description):
     etcd,
     retired: without([...(earlier?.retired ?? []), ...(earlier?.placements ?? [])], placements),
     order: [...new Set([...known.filter(isStaying), ...names.filter(hasEtcd), ...known, ...names])],
+    restoredFrom: earlier?.restoredFrom ?? description.backup?.restoreFrom ?? undefined,
   };
 }

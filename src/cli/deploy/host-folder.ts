@@ -8,6 +8,7 @@ import { DEPLOY_READY_SECONDS, DEPLOY_STOP_WAIT_SECONDS } from '../../common/lim
 import { TOPOLOGY_NAME } from '../../node/meta/index.ts';
 import { ROLES } from './description.ts';
 import { clusterUrl, DATA, idOf, listenAddressOf, SETTINGS } from './names.ts';
+import { OLD_TARGET_SCRIPT, restoreFiles } from './restore-files.ts';
 import { ROUTERS_FILE, SERVICE_NAMES, type Service, type Site, servicesOf, unitOf } from './services.ts';
 import { etcdctl } from './setup-scripts.ts';
 
@@ -151,7 +152,17 @@ function unitArguments(name: Service['name'], services: readonly Service[]): str
   return `ringkeep-${name} "${startDigest(service)}${version}" ${service.readyCheck ?? 'true'}`;
 }
 
-function installScript({ description, history, keys, host }: Site, services: readonly Service[]): string {
+/** Returns the commands that install the files of a restore, or remove its script once the restore is over. */
+function restoreCopies(site: Site): string[] {
+  if (site.history.restoredFrom === undefined) return [];
+  const files = Object.keys(restoreFiles(site));
+  if (files.length === 0) return [`rm -f ${OLD_TARGET_SCRIPT}`];
+  return files.map((file) => `put 640 ringkeep-backup ${file} ${SETTINGS}/${file}`);
+}
+
+function installScript(site: Site, services: readonly Service[]): string {
+  const { description, history, keys, host } = site;
+  const origin = history.restoredFrom === undefined ? '' : `, restored from ${history.restoredFrom}`;
   const roles = ROLES.filter((role) => host.roles.includes(role));
   // The ports of an installed service are in use by that service.
   const portChecks = services
@@ -184,7 +195,7 @@ cd "$(dirname "$0")"
 # This is where systemd looks for programs.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 host=${host.name}
-identity='${host.name} of the cluster with the CA ${keys.fingerprint()}'
+identity='${host.name} of the cluster with the CA ${keys.fingerprint()}${origin}'
 founder=${history.founders.hosts.includes(host.name) ? 'yes' : 'no'}
 units=/etc/systemd/system
 started=${SETTINGS}/started
@@ -242,7 +253,7 @@ echo "$identity" >${SETTINGS}/identity
 ${removals.join('\n')}
 ${roles.map((role) => `add_role ${role}`).join('\n')}
 put 644 root ${ROUTERS_FILE} ${SETTINGS}/${ROUTERS_FILE}
-${copies.join('\n')}
+${[...copies, ...restoreCopies(site)].join('\n')}
 
 systemctl daemon-reload
 ${starts.join('\n')}
@@ -260,6 +271,7 @@ export function hostFolder(site: Site): HostFolder {
   return {
     files: {
       ...Object.fromEntries(files),
+      ...restoreFiles(site),
       [ROUTERS_FILE]: `RINGKEEP_URL=${clusterUrl(site.description)}\n`,
       'install.sh': installScript(site, services),
     },

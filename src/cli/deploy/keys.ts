@@ -14,7 +14,7 @@ import { ETCD_MEMBER_NAME, initCa, issue, renew, writeRevocationList } from '../
 import { invalidArgument, nullIfMissing, PRIVATE_MODE } from '../shared/index.ts';
 import type { Description, Role } from './description.ts';
 import type { Placement } from './history.ts';
-import { BACKUP_USER, idOf, PROMETHEUS_USER } from './names.ts';
+import { BACKUP_USER, idOf, PROMETHEUS_USER, usesS3 } from './names.ts';
 
 /** The folder of the cluster's CA, or that of etcd's. */
 type Authority = 'certs' | 'etcd-certs';
@@ -136,7 +136,7 @@ export class Keys {
   ): Promise<EtcdSerials> {
     for (const name of [ADMIN, PROMETHEUS_USER])
       await this.#provide({ authority: 'certs', role: 'user', name }, []);
-    if (description.backup?.to.startsWith('s3:')) this.#createOnce('backup.env', S3_SETTINGS);
+    if (usesS3(description)) this.#createOnce('backup.env', S3_SETTINGS);
     const issued: Record<string, readonly string[]> = {};
     for (const { name, address, roles } of description.hosts) {
       for (const holder of roles.flatMap((role) => holdersOf({ host: name, role }))) {

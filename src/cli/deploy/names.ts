@@ -41,3 +41,8 @@ export function etcdMembers(description: Description): string[] {
     (host) => `${idOf(host.name, 'etcd')}=https://${addressOf(host, description.ports.etcdPeer)}`,
   );
 }
+
+/** Returns whether the host with the role backup needs credentials for S3. */
+export function usesS3({ backup }: Description): boolean {
+  return [backup?.to, backup?.restoreFrom].some((location) => location?.startsWith('s3:'));
+}

@@ -96,11 +96,19 @@ function writeIfChanged(file: string, text: string): void {
   replaceFile(file, text.replace(/\n$/, ''), { mode, flush: file.endsWith('.json') });
 }
 
+/** Recognizes a copy of the folder `private` that lacks the hidden file, or has only the secrets of the backups. */
+function isCopyOfPrivate(names: readonly string[]): boolean {
+  const isWhole = ['state.json', 'etcd-certs', 'backup.key'].every((name) => names.includes(name));
+  return isWhole || names.every((name) => name === 'backup.key' || name === 'backup.env');
+}
+
 function claimFolders(root: string): void {
   const folders = FOLDERS.map((name) => join(root, name));
   for (const folder of folders) {
     const isOwn = nullIfMissing(() => readFileSync(join(folder, '.gitignore'), 'utf8')) === GITIGNORE;
-    if (!isOwn && existsSync(folder) && readdirSync(folder).length > 0)
+    const names = nullIfMissing(() => readdirSync(folder)) ?? [];
+    const isCopy = folder === join(root, 'private') && isCopyOfPrivate(names);
+    if (!isOwn && !isCopy && names.length > 0)
       throw invalidArgument(`${folder} has other files: move the description into a directory of its own`);
   }
   for (const folder of folders) writeIfChanged(join(folder, '.gitignore'), GITIGNORE);
@@ -138,6 +146,11 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
   const impossible = earlier === undefined ? [] : impossibleChanges(earlier.history, description);
   if (impossible.length > 0)
     throw refusal(file, impossible, 'If no host is installed yet, pass --new-cluster.');
+  const keyFile = join(root, 'private', 'backup.key');
+  if (description.backup?.restoreFrom && !existsSync(keyFile))
+    throw invalidArgument(
+      `${keyFile} is missing, and a new key cannot read ${description.backup.restoreFrom}: put the lost cluster's key there`,
+    );
   claimFolders(root);
 
   const history = advance(earlier?.history, description);

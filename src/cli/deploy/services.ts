@@ -75,7 +75,7 @@ function etcdService({ description, history, keys, host }: Site): Service {
       `--advertise-client-urls=https://${addressOf(host, client)}`,
       `--listen-peer-urls=https://${listenAddressOf(host, peer)}`,
       `--initial-advertise-peer-urls=https://${addressOf(host, peer)}`,
-      `--initial-cluster-token=ringkeep-${keys.fingerprint()}`,
+      `--initial-cluster-token=ringkeep-${keys.fingerprint()}${history.restoredFrom ?? ''}`,
       ...(isFounder ? [`--initial-cluster=${history.founders.etcd.join(',')}`] : []),
       ...tls(''),
       ...tls('peer-'),
@@ -208,7 +208,8 @@ export function servicesOf(site: Site): Service[] {
       history.founders.hosts.includes(host.name) &&
       setupService('user-setup', 'router', "Setup of Ringkeep's service users", userSetupScript(host)),
     has('gateway') && gatewayService(site),
-    has('backup') && backupService(site),
+    // The service would back up a cluster that is empty or half restored.
+    has('backup') && description.backup!.restoreFrom === null && backupService(site),
   ];
   return services.filter((service) => service !== false);
 }
