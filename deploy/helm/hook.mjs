@@ -1,5 +1,5 @@
 /**
- * What the Helm chart's hooks share: their command line, which begins with the directory of the service account, and
+ * What the Helm chart's Jobs share: their command line, which begins with the directory of the service account, and
  * calls of the Kubernetes API as that account.
  */
 import { readFileSync } from 'node:fs';

@@ -7,6 +7,8 @@ interface Certificate {
     readonly secretName: string;
     readonly issuerRef: { readonly name: string };
     readonly commonName: string;
+    /** Such as `2160h`. */
+    readonly duration: string;
     readonly isCA?: boolean;
     readonly subject?: { readonly organizationalUnits: readonly [string] };
     readonly dnsNames?: readonly string[];
@@ -47,7 +49,7 @@ export class CertManager {
       if (ca === undefined || this.secrets.has(secretName)) continue;
       const role = /^ringkeep-(.*)/.exec(subject!.organizationalUnits[0])![1]!;
       // etcd compares a peer's certificate with the source of its connection, which on loopback is 127.0.0.1.
-      const { cert, key } = await ca.issue(role, commonName, 1, [
+      const { cert, key } = await ca.issue(role, commonName, Number.parseInt(spec.duration, 10) / 24, [
         '127.0.0.1',
         ...dnsNames.map(this.#addressOf),
       ]);

@@ -25,6 +25,9 @@ describe('the chart', () => {
     '',
     `${BACKUP},backup.to=s3://bucket/prefix,backup.envSecret=aws,monitoring.enabled=true`,
     '--set tls.enabled=false',
+    `${BACKUP},backup.to=s3://bucket/new,restore.from=s3://bucket/old,restore.serviceAccountName=reader`,
+    // The values of a chart without a restore, as --reuse-values passes them.
+    `${BACKUP},backup.to=s3://bucket/new,restore=null`,
   ])('passes helm lint with %j', async (values) => {
     expect(await plane.run(`helm lint --strict ${CHART} ${REQUIRED} ${values}`.trim())).toContain(
       '0 chart(s) failed',
@@ -38,6 +41,15 @@ describe('the chart', () => {
     ['tls.existingSecret=certs', /set both/],
     ['backup.enabled=true', /set either backup.to or/],
     ['backup.enabled=true,backup.to=s3://bucket', /set backup.keySecret/],
+    ['restore.from=s3://bucket', /set restore.keySecret/],
+    ['restore.from=s3://bucket,restore.existingClaim=old', /set either restore.from or/],
+    ['restore.until=2027-01-31T14:05:00Z', /restore.until needs/],
+    ['restore.from=s3://bucket,restore.until=2027-01-31T14:05:00', /until/],
+    [
+      'backup.enabled=true,backup.keySecret=key,backup.to=s3://bucket/a,restore.from=s3://bucket/a/',
+      /both use/,
+    ],
+    ['backup.enabled=true,backup.keySecret=key,backup.existingClaim=a,restore.existingClaim=a', /both use/],
   ])('refuses %s', async (values, reason) => {
     await expect(plane.run(`helm template ${CHART} ${REQUIRED} --set ${values}`)).rejects.toThrow(reason);
   });

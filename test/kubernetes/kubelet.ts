@@ -9,6 +9,7 @@ import { randomInt } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { IConfigMapKeySelector } from 'kubernetes-models/v1/ConfigMapKeySelector';
 import type { IContainer } from 'kubernetes-models/v1/Container';
 import type { IPod } from 'kubernetes-models/v1/Pod';
 import type { IProbe } from 'kubernetes-models/v1/Probe';
@@ -66,6 +67,11 @@ export class Kubelet {
     const name = host.split('.')[0]!.replace(/^router-[a-e]$/, '$&-0');
     if (!this.#hosts.includes(name)) this.#hosts.push(name);
     return `${this.#network}.${this.#hosts.indexOf(name) + 1}`;
+  }
+
+  /** Returns the directory that stands for the volume of a claim. */
+  volumeOf(claim: string): string {
+    return join(this.#plane.directory, this.#namespace, 'volumes', claim);
   }
 
   /** The names of the pods that are ready, in order. */
@@ -191,16 +197,25 @@ export class Kubelet {
     return (await this.#plane.call<{ data: Record<string, string> }>('GET', path)).data;
   }
 
+  async #configEntry({ name, key }: IConfigMapKeySelector): Promise<string> {
+    const path = `/api/v1/namespaces/${this.#namespace}/configmaps/${name}`;
+    const entry = (await this.#plane.call<{ data: Record<string, string> }>('GET', path)).data[key];
+    if (entry === undefined) throw new Error(`the ConfigMap ${name} has no entry ${key}`);
+    return entry;
+  }
+
   async #prepare(pod: IPod): Promise<RunningPod> {
     const [name, container] = [this.#nameOf(pod), pod.spec!.containers[0]!];
     const home = join(this.#plane.directory, this.#namespace, name);
     const paths = new Map([['/opt/ringkeep/', ROOT]]);
     for (const mount of container.volumeMounts ?? []) {
-      const directory = join(home, mount.name);
+      const { projected, persistentVolumeClaim: claim } = pod.spec!.volumes!.find(
+        (each) => each.name === mount.name,
+      )!;
+      const directory = claim === undefined ? join(home, mount.name) : this.volumeOf(claim.claimName);
       mkdirSync(directory, { recursive: true });
       paths.set(mount.mountPath, directory);
-      for (const source of pod.spec!.volumes!.find((each) => each.name === mount.name)!.projected?.sources ??
-        [])
+      for (const source of projected?.sources ?? [])
         for (const [path, contents] of await this.#filesOf(pod, source))
           writeFileSync(join(directory, path), contents, { mode: 0o640 });
     }
@@ -218,8 +233,13 @@ export class Kubelet {
       'metadata.name': pod.metadata!.name!,
       'status.podIP': this.addressOf(name),
     };
-    for (const { name: variable, value, valueFrom } of container.env ?? [])
-      env[variable] = value === undefined ? fields[valueFrom!.fieldRef!.fieldPath] : translate(value);
+    for (const [label, value] of Object.entries(pod.metadata!.labels ?? {}))
+      fields[`metadata.labels['${label}']`] = value;
+    for (const { name: variable, value, valueFrom } of container.env ?? []) {
+      if (value !== undefined) env[variable] = translate(value);
+      else if (valueFrom!.fieldRef) env[variable] = fields[valueFrom!.fieldRef.fieldPath];
+      else env[variable] = await this.#configEntry(valueFrom!.configMapKeyRef!);
+    }
     for (const { secretRef } of container.envFrom ?? [])
       for (const [variable, value] of Object.entries(await this.#secret(secretRef!.name!)))
         env[variable] ??= Buffer.from(value, 'base64').toString();

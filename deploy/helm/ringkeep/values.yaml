@@ -74,6 +74,23 @@ backup:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 1Gi }
 
+# Restores the backups of a lost cluster into a new installation, once. See docs/TOTAL-LOSS.md.
+restore:
+  # The old target, which is only read: either s3://BUCKET/PREFIX, or the name of a PersistentVolumeClaim. Backups need another one.
+  from: ""
+  existingClaim: ""
+  # The moment to restore, such as "2027-01-31T14:05:00Z". If it is empty, the latest state is restored.
+  until: ""
+  # If these are empty, those of "backup" are used.
+  keySecret: ""
+  envSecret: ""
+  serviceAccountName: ""
+  # Further options of `ringkeep backup restore`, such as --salvage.
+  extraArgs: []
+  resources:
+    requests: { cpu: 500m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
 # Needs the Prometheus operator.
 monitoring:
   enabled: false

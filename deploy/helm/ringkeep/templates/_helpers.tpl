@@ -114,6 +114,22 @@ A subPath could select one pod's files, but Kubernetes would not update them whe
 - { name: RINGKEEP_KEY, value: "/etc/ringkeep/certs/{{ . }}.key" }
 {{- end }}
 
+{{/* The volume with the encryption key of backups. Takes the name of its secret. */}}
+{{- define "ringkeep.keyVolume" -}}
+- name: key
+  projected:
+    defaultMode: 288 # 0440
+    sources:
+      - secret:
+          name: {{ quote . }}
+          items: [{ key: backup.key, path: backup.key }]
+{{- end }}
+
+{{/* Not empty if the values name backups to restore. With --reuse-values, those of an earlier chart lack "restore". */}}
+{{- define "ringkeep.isRestoring" -}}
+{{ if or (.Values.restore).from (.Values.restore).existingClaim }}true{{ end }}
+{{- end }}
+
 {{/* The pod template of a hook's Job. It runs `script` of deploy/helm with `args`, as the service account `name`.
 With `optionalSecret`, the pod starts even if the administrator's certificate does not exist yet. */}}
 {{- define "ringkeep.hookPod" -}}

@@ -40,6 +40,10 @@ spec:
             - { name: RINGKEEP_URL, value: "{{ include "ringkeep.url" . }}" }
             - { name: RINGKEEP_BACKUP, value: {{ $backup.to | default "/var/backups/ringkeep/target" | quote }} }
             - { name: RINGKEEP_BACKUP_KEY_FILE, value: /etc/ringkeep/backup/backup.key }
+            {{- if include "ringkeep.isRestoring" . }}
+            # The container cannot start until the restore Job has written this entry, so no backup has half of the data.
+            - { name: RESTORED_AT, valueFrom: { configMapKeyRef: { name: restore, key: finishedAt } } }
+            {{- end }}
             {{- if .Values.tls.enabled }}
             {{- include "ringkeep.credentials" "user-admin" | nindent 12 }}
             {{- end }}
@@ -58,13 +62,7 @@ spec:
             - { name: ringkeep-certs, mountPath: /etc/ringkeep/certs, readOnly: true }
             {{- end }}
       volumes:
-        - name: key
-          projected:
-            defaultMode: 288 # 0440
-            sources:
-              - secret:
-                  name: {{ required "set backup.keySecret to a secret with the entry backup.key" $backup.keySecret | quote }}
-                  items: [{ key: backup.key, path: backup.key }]
+        {{- include "ringkeep.keyVolume" (required "set backup.keySecret to a secret with the entry backup.key" $backup.keySecret) | nindent 8 }}
         - { name: tmp, emptyDir: {} }
         {{- with $backup.existingClaim }}
         - { name: target, persistentVolumeClaim: { claimName: {{ quote . }} } }

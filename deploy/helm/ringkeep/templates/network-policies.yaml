@@ -51,7 +51,7 @@ spec:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: ringkeep
-        {{- if or .Values.gateway.enabled .Values.backup.enabled .Values.upgrade.enabled }}
+        {{- if or .Values.gateway.enabled .Values.backup.enabled .Values.upgrade.enabled (include "ringkeep.isRestoring" .) }}
         - podSelector:
             matchLabels:
               ringkeep/client: "true"
