@@ -47,7 +47,7 @@ export const SUITES: readonly Suite[] = [
     packages: [...ETCD, ...PEERS, 'zsh', 'fish', 'tmux', 'curl', 'python3', 'bsdutils', 'procps'],
   },
   { name: 'grpcurl', command: vitest('--project grpcurl'), packages: ['grpcurl'] },
-  { name: 's3', command: vitest('--project s3'), packages: ['minio-server'] },
+  { name: 's3', command: vitest('--project s3'), packages: ['minio-server', 'rclone'] },
   { name: 'backup', command: vitest('--project backup'), packages: ['minio-server'] },
   {
     name: 'console',

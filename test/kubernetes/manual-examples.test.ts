@@ -1,30 +1,13 @@
 /** Runs the examples of docs/KUBERNETES.md against a real API server, with containers run as processes. */
-import { symlinkSync } from 'node:fs';
-import { join } from 'node:path';
-import { expect, it, onTestFailed, onTestFinished } from 'vitest';
-import { followPage, ManualReader } from '../support/manual-examples.ts';
+import { expect, it, onTestFinished } from 'vitest';
+import { followPage } from '../support/manual-examples.ts';
 import { startMinio } from '../support/minio.ts';
-import { ControlPlane, ROOT } from './control-plane.ts';
-import { Kubelet } from './kubelet.ts';
+import { startKubernetes } from './reader.ts';
 
 const SERVERS = ['node-a-0', 'node-b-0', 'node-c-0', 'router-a-0', 'router-b-0', 'router-c-0'];
 const SECOND_NODES = ['node-a-1', 'node-b-1', 'node-c-1'];
 const UPGRADE = 'helm upgrade db deploy/helm/ringkeep -n ringkeep -f values.yaml';
 const POLLING = { timeout: 120_000, interval: 2_000 };
-
-/** Starts a Kubernetes cluster, with a reader in a checkout who administers it. */
-async function startKubernetes() {
-  const plane = await ControlPlane.start();
-  onTestFinished(() => plane.stop());
-  const kubelet = new Kubelet(plane, 'ringkeep');
-  onTestFinished(() => kubelet.stop());
-  onTestFailed(() => console.log(kubelet.describe()));
-  const reader = new ManualReader();
-  reader.env.KUBECONFIG = plane.env.KUBECONFIG;
-  reader.env.PATH = `${join(import.meta.dirname, 'stand-ins')}:${reader.env.PATH}`;
-  symlinkSync(join(ROOT, 'deploy'), join(reader.home, 'deploy'));
-  return { plane, kubelet, reader };
-}
 
 it('runs the examples of docs/KUBERNETES.md', { timeout: 1_200_000 }, async () => {
   let { plane, kubelet, reader } = await startKubernetes();

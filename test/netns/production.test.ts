@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed, vi } from 'vitest';
 import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { connect } from '../../src/client/index.ts';
+import { applyDiff } from '../support/manual-examples.ts';
 import { requireFault, requirePackages } from '../support/programs.ts';
 import { Hosts } from './hosts.ts';
 
@@ -48,13 +49,7 @@ async function follow(heading: string): Promise<string> {
       for (const line of lines) output += await type(line);
       continue;
     }
-    const side = (skipped: string) =>
-      lines.flatMap((line) => (line[0] === skipped ? [] : `\n${line.slice(1)}`)).join('');
-    expect(read('ringkeep.yaml')).toContain(side('+'));
-    writeFileSync(
-      join(hosts.directory, 'ringkeep.yaml'),
-      read('ringkeep.yaml').replace(side('+'), side('-')),
-    );
+    writeFileSync(join(hosts.directory, 'ringkeep.yaml'), applyDiff(read('ringkeep.yaml'), lines.join('\n')));
   }
   return output;
 }

@@ -53,6 +53,15 @@ export function commandsOf(code: string): string[] {
   return code.split(/(?<!\\)\n/).filter((line) => line !== '' && !line.startsWith('#'));
 }
 
+/** Returns a file's text with the change that a block of the language `diff` shows. Fails if the file lacks its old lines. */
+export function applyDiff(text: string, diff: string): string {
+  const lines = diff.trimEnd().split('\n');
+  const without = (sign: string): string =>
+    lines.flatMap((line) => (line[0] === sign ? [] : `\n${line.slice(1)}`)).join('');
+  expect(text).toContain(without('+'));
+  return text.replace(without('+'), without('-'));
+}
+
 /** A reader of the manual, who has installed the package and types its examples into a shell. */
 export class ManualReader extends ShellUser {
   readonly #replacements: Replacements;

@@ -8,6 +8,7 @@ const PACKAGES = {
   openssl: ['openssl'],
   curl: ['curl'],
   jq: ['jq'],
+  rclone: ['rclone'],
   python3: ['python3'],
   strace: ['strace'],
   faketime: ['faketime'],
