@@ -8,7 +8,10 @@ import type { ListedFile, Target } from '../targets/index.ts';
 /** The number of files that are deleted after one check. */
 const DELETIONS_PER_CHECK = 100;
 
-/** Rejects unless the location still holds the target. `written` is the last file that this process has stored there. */
+/** The files whose names have a random part, so that no other target has them. */
+const UNIQUE_NAME = /^(archive|backups|data|unfinished)\//;
+
+/** Rejects unless the location still holds the target. `written` is the last unique file that this process has stored. */
 export type PlaceCheck = (use: {
   readonly isWrite: boolean;
   readonly written: string | null;
@@ -39,7 +42,7 @@ export class GuardedTarget implements Target {
   async put(name: string, bytes: Uint8Array): Promise<void> {
     await this.#check(true);
     await this.#target.put(name, bytes, () => this.#check(true));
-    this.#written = name;
+    if (UNIQUE_NAME.test(name)) this.#written = name;
   }
 
   async get(name: string): Promise<Buffer | null> {

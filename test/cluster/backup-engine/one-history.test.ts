@@ -75,6 +75,18 @@ describe('a target that is changed behind the back of a command', () => {
     expect([archive.losses, await archive.restored()]).toEqual([[], { key0: 0, key1: 1, key2: 2, key3: 3 }]);
   });
 
+  it.each(['verified', 'pruned'])(
+    'is not confused with another one that has a file `%s` too',
+    async (name) => {
+      await archive.repository.writeJson(name, {});
+      const other = await newTargetFiles(archive.reader.clusterId);
+      other.set(name, archive.target.files.get(name)!);
+      const real = replaceFiles(other);
+      await expect(archive.backUp()).rejects.toThrow('now holds another backup target');
+      expect(replaceFiles(real)).toEqual(other);
+    },
+  );
+
   it('gets a segment again that was written during an unmount, before the nodes may discard it', async () => {
     await db.put(x, 1);
     let real = new Map<string, Buffer>();
