@@ -31,10 +31,10 @@ export function createArchiver(
   });
 }
 
-/** Returns a signal that aborts when the time for stopping is over. */
-export function stopDeadline({ signal, stopMs = BACKUP_STOP_MS }: ServiceOptions): AbortSignal {
+/** Returns a signal that aborts when the time for stopping is over, or the given share of it. */
+export function stopDeadline({ signal, stopMs = BACKUP_STOP_MS }: ServiceOptions, share = 1): AbortSignal {
   const deadline = new AbortController();
-  const start = (): unknown => setTimeout(() => deadline.abort(), stopMs).unref();
+  const start = (): unknown => setTimeout(() => deadline.abort(), share * stopMs).unref();
   if (signal.aborted) start();
   else signal.addEventListener('abort', start);
   return deadline.signal;
@@ -57,7 +57,7 @@ export async function finishArchive(
     const hasBase = await backups.hasBase();
     missing = hasBase
       ? 'the last additions to salted counters are missing from the target'
-      : 'the archive cannot be restored, because its first backup is unfinished';
+      : 'the archive cannot be restored, because it has no complete, intact backup';
     if (!hasBase || hasSubCounters) await backups.take(deadline);
     log.info('stopped');
   } catch (error) {

@@ -3,6 +3,7 @@
  * INVARIANT: the service reports and builds on only what an `Inspection` calls restorable.
  * INVARIANT: damage counts only if two listings in a row show it, because one may have raced with a backup or a prune.
  */
+import { once } from 'node:events';
 import {
   chainOf,
   DamagedFileError,
@@ -97,6 +98,16 @@ export class Inspector {
     return listing;
   }
 
+  /**
+   * Lists the target, and resolves with whether the archive has a base. If the last listing has found one, that answer
+   * stands when the new one fails, or is not done when `patience` aborts.
+   */
+  async hasBase(patience: AbortSignal): Promise<boolean> {
+    const listing = this.inspect();
+    await Promise.allSettled([Promise.race([listing, patience.aborted || once(patience, 'abort')])]);
+    return (this.base ?? (await listing).base) !== undefined;
+  }
+
   async #inspect(verification: Verification | undefined): Promise<TargetView> {
     const { options, clock } = this.#context;
     await this.#file.load();
@@ -113,8 +124,9 @@ export class Inspector {
     const newest = verification?.backups.findLast(({ backup }) => backup.time <= view.lastBackupAt);
     const isProven = !this.#isSpoiled && newest?.isRestorable === true;
     const isRepaired = isProven || (options.verifyEveryMs === undefined && view.base !== undefined);
+    const damagedFiles = new Set(view.problems.map(({ file }) => file));
     this.#file.change({
-      damage: damage.filter(({ file }) => view.problems.some((problem) => problem.file === file)),
+      damage: damage.filter(({ file }) => damagedFiles.has(file)),
       isRepairing: isDamaged || (this.verified.isRepairing && !isRepaired),
       ...(isProven && { verifiedAt: clock.now, backupAt: newest.backup.time }),
     });

@@ -27,6 +27,8 @@ export async function runBackupService(
 ): Promise<void> {
   const { log, signal } = options;
   const deadline = stopDeadline(options);
+  // The rest of the time is for the backup that the last listing may call for.
+  const listingDeadline = stopDeadline(options, 1 / 3);
   // Every task and every request listens to them, and Node's warning would end up among the lines of the log.
   setMaxListeners(0, signal, deadline);
   const reader = new ClusterReader(client.context);
@@ -62,8 +64,11 @@ export async function runBackupService(
   });
   const backingUp = tasks.repeat('backup', backups);
   const lastBackup = {
-    hasBase: async () =>
-      (inspector.base ?? (await backingUp.then(() => inspector.inspect())).base) !== undefined,
+    hasBase: async () => {
+      // A backup that was being completed at the signal may be the base.
+      if (inspector.base === undefined) await backingUp;
+      return inspector.hasBase(listingDeadline);
+    },
     take: (until: AbortSignal) => backingUp.then(() => backups.run(until)),
   };
   await Promise.all([

@@ -146,6 +146,16 @@ it('takes a new base when a segment or a whole backup is removed behind its back
   expect(await verify(repository)).toMatchObject({ problems: [], backups: [{ isRestorable: true }] });
 });
 
+it('takes a new base at its stop if the last one has been removed since it listed the target', async () => {
+  const { db, target, repository, serve, status, namesIn } = await start();
+  const stop = serve({ inspectEveryMs: HOUR_MS, stopMs: 120_000 });
+  await soon(async () => expect((await status()).lastBackupAt).not.toBeNull());
+  for (const name of namesIn('data/')) target.files.delete(name);
+  await db.put('last', 1);
+  await stop();
+  expect((await verify(repository)).latest?.backup.keys).toBe(2);
+});
+
 it('prunes when the target is full, by the clock of the cluster, and names its own clock', async () => {
   const { clocks, target, serve, logged, waitForLog, takeBackup, problems, namesIn } = await start();
   clocks.set(['n1'], -5 * HOUR_MS);
