@@ -19,6 +19,8 @@ export class BackupTask implements Task {
   #doneAt = Number.NEGATIVE_INFINITY;
   /** False until the target has been listed after that backup. */
   #isListed = false;
+  /** The chain that the last backup could not continue. No backup becomes a base until the archive has left it. */
+  #staleChain: string | null = null;
   /** The number of backups that this task has taken. */
   count = 0;
   /** The end of the restorable history, from the loss of history until the next backup. */
@@ -30,14 +32,15 @@ export class BackupTask implements Task {
   }
 
   get #seemsDue(): boolean {
-    const { clock, options } = this.#context;
+    const { archiver, clock, options } = this.#context;
     const { base, view, verified } = this.#inspector;
     if (!verified.isRepairing) this.#repairs = 0;
     // A target that damages whatever it stores must not be filled with full backups.
     const restMs = view?.isLatestDamaged
       ? Math.min(RETRY_MS * 4 ** this.#repairs, options.everyMs)
       : RETRY_MS;
-    if (performance.now() - this.#doneAt < restMs) return false;
+    const isStale = archiver.last?.chain === this.#staleChain;
+    if (performance.now() - this.#doneAt < (isStale ? options.everyMs : restMs)) return false;
     if (base === undefined || view!.isLatestDamaged) return true;
     // A backup from the future was taken while the clock was ahead, and must not hold up the next one.
     return clock.isFuture(base.time) || clock.now - base.time >= options.everyMs;
@@ -62,17 +65,22 @@ export class BackupTask implements Task {
     // An incremental backup would share the damaged files.
     const isRepair = this.#inspector.view!.isLatestDamaged;
     log.info('backup_started', isRepair ? { reason: 'the newest backup or the archive is damaged' } : {});
-    const { id, isFull, keys, addedBytes, time } = await createBackup(reader, repository, {
+    let chain: string | null = null;
+    const { id, isFull, keys, addedBytes, time, anchor } = await createBackup(reader, repository, {
       signal,
       timeoutMs,
       fullBefore: isRepair ? Number.POSITIVE_INFINITY : clock.now - fullEveryMs,
       ...(bytesPerSecond && { bytesPerSecond }),
       readSettings: () => readSettings(client),
-      anchor: () => archiver.last?.name ?? null,
+      anchor: () => {
+        chain = archiver.last?.chain ?? null;
+        return archiver.last?.name ?? null;
+      },
       onNote: (note) => log.warn('backup_note', { note }),
     });
     log.info('backup_complete', { id, isFull, keys, addedBytes, moment: new Date(time).toISOString() });
     archiver.wantedUntil = time;
+    this.#staleChain = anchor === null ? chain : null;
     this.count++;
     this.#repairs += Number(isRepair);
     this.#doneAt = performance.now();

@@ -1,5 +1,6 @@
 /** What the backup service does when its tasks fail, its files are damaged or a clock is wrong, and what health shows. */
 import { expect, it, onTestFinished } from 'vitest';
+import { decodeSegment, encodeSegment } from '../../../src/backup/files/index.ts';
 import {
   ClusterReader,
   createBackup,
@@ -154,6 +155,30 @@ it('takes a new base at its stop if the last one has been removed since it liste
   await db.put('last', 1);
   await stop();
   expect((await verify(repository)).latest?.backup.keys).toBe(2);
+});
+
+it('keeps to its schedule while a failing archive belongs to a history that was rolled back', async () => {
+  const { target, repository, serve, logged, waitForLog, namesIn } = await start();
+  const everyMs = 3_000;
+  serve({ everyMs });
+  await waitForLog('backup_complete');
+  let isDenied = true;
+  const denied = new Set<string>();
+  target.beforePut = (name) => {
+    if (!isDenied || !name.startsWith('archive/') || target.files.has(name)) return;
+    denied.add(name);
+    throw new RingkeepError('PERMISSION_DENIED', 'no segments');
+  };
+  await soon(() => expect(denied.size).toBe(1));
+  // With other stamps, the last segment is one of another history.
+  const last = namesIn('archive/').at(-1)!;
+  const segment = await repository.read(last, decodeSegment);
+  await repository.write(last, encodeSegment({ ...segment, entryTimes: [1, 1] }));
+  await waitForLog('backup_note', 2);
+  await waitForLog('backup_complete', logged('backup_started').length);
+  isDenied = false;
+  const [first, second] = (await readCatalog(repository)).backups.filter(({ anchor }) => anchor === null);
+  expect(second!.time - first!.time).toBeGreaterThanOrEqual(everyMs);
 });
 
 it('prunes when the target is full, by the clock of the cluster, and names its own clock', async () => {
