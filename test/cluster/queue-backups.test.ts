@@ -206,7 +206,7 @@ it('warns before a restore that can break a queue, a group or a collection', asy
     ['--clean --salvage', ['restores the group "totals"']],
     ['--keyspace @collection:users --as-keyspace @collection:before', []],
     ['--keyspace @queue:jobs --prefix schedule: --as-keyspace bodies', []],
-    ['--keyspace= --overwrite', []],
+    ['--default-keyspace --overwrite', []],
   ] as const)
     expect(await causesOf(flags), flags).toEqual(causes);
 
