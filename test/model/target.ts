@@ -18,18 +18,29 @@ export class Build {
   readonly sdk: typeof Sdk;
   readonly testing: typeof Testing;
   readonly program: string;
+  readonly version: string;
 
   constructor(directory: string) {
     const require = createRequire(join(directory, 'package.json'));
     this.sdk = require('ringkeep');
     this.testing = require('ringkeep/testing');
     this.program = join(directory, 'bin/ringkeep.js');
+    this.version = require('./package.json').version;
   }
 
   /** Runs `ringkeep ARGS` against a cluster. */
   run(url: string, args: readonly string[], input = ''): Promise<CommandResult> {
     const command = [this.program, ...args, '--url', url, '--timeout', `${TIMEOUT_MS}`];
     return runProgram(process.execPath, command, { input, timeoutMs: TIMEOUT_MS });
+  }
+
+  /** Runs `ringkeep ARGS` without a cluster, and resolves with its output. Rejects unless it exits with 0. */
+  async runAlone(args: readonly string[]): Promise<string> {
+    const { status, stdout, stderr } = await runProgram(process.execPath, [this.program, ...args], {
+      timeoutMs: TIMEOUT_MS,
+    });
+    if (status !== 0) throw new Error(`ringkeep ${args.join(' ')}: status ${status}: ${stdout}${stderr}`);
+    return stdout;
   }
 }
 

@@ -86,7 +86,8 @@ async function save(actor: Actor, method: Method): Promise<Period> {
   return { began, ended: performance.now() };
 }
 
-async function restore(actor: Actor, method: Method, period: Period): Promise<void> {
+/** Restores a copy into a new cluster, and lets every feature inspect it. */
+export async function restoreCopy(actor: Actor, method: Omit<Method, 'save'>, period: Period): Promise<void> {
   const { world } = actor;
   const cluster = await world.build.testing.startCluster({ partitions: actor.between(1, 4) });
   try {
@@ -135,7 +136,7 @@ export function copies({ directory }: World): Feature {
       }
     },
     async finish(actor) {
-      for (const [method, period] of saved) await restore(actor, method, period);
+      for (const [method, period] of saved) await restoreCopy(actor, method, period);
     },
   };
 }

@@ -1,5 +1,6 @@
 /** The features of the model test. To add one, write a file like the others and list it here. */
 import type { Feature, World } from '../world.ts';
+import { archive } from './archive.ts';
 import { closing } from './closing.ts';
 import { collections } from './collections.ts';
 import { copies } from './copies.ts';
@@ -19,5 +20,5 @@ import { writes } from './writes.ts';
 /** Features finish in this order. Those that write in the background therefore precede those that read the final state. */
 export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   ...{ queues, writes, transactions, collections, idempotency, locks, salts, closing },
-  ...{ reads, views, watches, groups, copies, faults, storage },
+  ...{ reads, views, watches, groups, archive, copies, faults, storage },
 };
