@@ -27,4 +27,4 @@ export { KEEP_UNITS_MS, type KeepRule } from './retention.ts';
 export { runBackupService } from './service/index.ts';
 export * from './settings.ts';
 export * from './targets/index.ts';
-export { verify } from './verify.ts';
+export { type Verification, verify } from './verify.ts';

@@ -129,6 +129,46 @@ it('refuses a location that is missing, is empty, or belongs to another cluster'
   expect(readdirSync(empty)).toEqual([]);
 });
 
+it('warns if the archive that continued the latest backup is missing', async () => {
+  const from = copyGoldenBackup('plain');
+  rmSync(join(from, 'archive'), { recursive: true });
+  const { warnings, backup: id } = await restore(from, '--dry-run');
+  expect(warnings).toEqual([expect.stringContaining('the archive that continued this backup is missing')]);
+  expect((await restore(from, '--dry-run', '--backup', id)).warnings).toEqual([]);
+});
+
+it('lists the same periods as verify if a segment is empty', async () => {
+  const from = copyGoldenBackup('plain');
+  const file = `archive/${readdirSync(join(from, 'archive')).sort().at(-2)}`;
+  truncateSync(join(from, file));
+  const { periods } = await backupJson('verify', '--from', from);
+  expect(await backupJson('list', '--from', from)).toMatchObject({
+    periods,
+    problems: [{ file, problem: 'is empty' }],
+  });
+});
+
+it.each(['list', 'verify'])(
+  'says in %s that no moment can be restored if no backup is intact',
+  async (command) => {
+    const from = copyGoldenBackup('plain');
+    rmSync(join(from, 'data'), { recursive: true });
+    expect((await backup(command, '--from', from)).stdout).toContain('No moment can be restored');
+  },
+);
+
+it.each([
+  [5, 'The newest backup and the latest state are intact'],
+  [-2, 'Take a new backup'],
+])('advises a new backup only if it helps: segment %i is damaged', async (at, advice) => {
+  const from = copyGoldenBackup('plain');
+  truncateSync(join(from, 'archive', readdirSync(join(from, 'archive')).sort().at(at)!), 9);
+  expect(await backup('verify', '--from', from)).toMatchObject({
+    status: 1,
+    stdout: expect.stringContaining(advice),
+  });
+});
+
 const HARMS: Record<string, (path: string) => void> = {
   'has a flipped bit': (path) => {
     const bytes = readFileSync(path);

@@ -56,6 +56,8 @@ export class Inspection {
     this.repository = repository;
     this.catalog = catalog;
     for (const error of catalog.damagedData) this.note(error);
+    for (const { name, bytes } of catalog.segments)
+      if (bytes === 0) this.note(new DamagedFileError(name, 'is empty'));
     this.#predecessors = inferPredecessors(catalog.segments);
     if (earlier === undefined) return;
     for (const error of earlier.#damage.values()) this.note(error);

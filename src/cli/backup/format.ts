@@ -1,5 +1,11 @@
 /** Formats backups, periods and progress for the backup commands. */
-import { type DamagedFileError, filesOf, type Manifest, type Period } from '../../backup/index.ts';
+import {
+  type DamagedFileError,
+  filesOf,
+  type Manifest,
+  type Period,
+  type Verification,
+} from '../../backup/index.ts';
 import { formatBytes } from '../../common/format.ts';
 import {
   formatTable,
@@ -78,7 +84,8 @@ export function formatBackups(backups: readonly (BackupSummary & { restorable?: 
 }
 
 /** Formats the periods that can be restored, and the gaps between them. */
-export function formatPeriods(periods: readonly Period[]): string {
+export function formatPeriods({ periods, latest }: Pick<Verification, 'periods' | 'latest'>): string {
+  if (latest === undefined) return 'No moment can be restored, because there is no intact backup.';
   if (periods.length === 0)
     return 'Only the moments of backups can be restored. Others need the archive of `ringkeep backup run`.';
   const span = (from: number, until: number): string =>

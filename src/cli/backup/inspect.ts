@@ -1,12 +1,14 @@
 /** Implements `ringkeep backup list`, `verify` and `prune`, which work on a target and need no cluster. */
 import type { Command } from 'commander';
 import {
+  filesOf,
   Inspection,
   type KeepRule,
   prune,
   type Repository,
   readCatalog,
   UnreadableFileError,
+  type Verification,
   verify,
 } from '../../backup/index.ts';
 import { formatBytes } from '../../common/format.ts';
@@ -58,7 +60,7 @@ async function list(repository: Repository, flags: TargetFlags): Promise<void> {
     ),
     ...problems.map(({ file, problem }) => `The file ${file} ${problem}.`),
     '',
-    formatPeriods(periods),
+    formatPeriods(inspection),
     ...(periods.length > 0 ? [`The archive has ${formatBytes(archiveBytes)}.`] : []),
   ];
   const result = {
@@ -70,6 +72,19 @@ async function list(repository: Repository, flags: TargetFlags): Promise<void> {
     problems,
   };
   await printResult(flags, result, lines.join('\n'));
+}
+
+/** Advises a new backup, unless the damage concerns only older moments, which no new backup brings back. */
+function damageAdvice({ backups, latest, newestTime, problems }: Verification): string {
+  const newest = backups.at(-1)?.backup;
+  const needed = new Set(newest && filesOf(newest).map(({ name }) => name));
+  const isOnlyOlder =
+    latest?.backup === newest &&
+    latest?.until === newestTime &&
+    problems.every(({ file }) => /^(archive|backups|data)\//.test(file) && !needed.has(file));
+  return isOnlyOlder
+    ? 'The newest backup and the latest state are intact.'
+    : 'Take a new backup with `ringkeep backup create --full`.';
 }
 
 async function verifyAll(repository: Repository, flags: TargetFlags): Promise<number> {
@@ -90,11 +105,11 @@ async function verifyAll(repository: Repository, flags: TargetFlags): Promise<nu
   const verdict =
     problems.length === 0
       ? `Read ${plural(files, 'file')} with ${formatBytes(bytes)}. All are intact.`
-      : `${plural(problems.length, 'file is', 'files are')} ${isUnreadable ? 'unreadable, ' : ''}damaged or missing. Take a new backup with \`ringkeep backup create --full\`.`;
+      : `${plural(problems.length, 'file is', 'files are')} ${isUnreadable ? 'unreadable, ' : ''}damaged or missing. ${damageAdvice(verification)}`;
   const lines = [
     formatBackups(backups),
     '',
-    formatPeriods(periods),
+    formatPeriods(verification),
     ...problems.map(({ file, problem }) => `The file ${file} ${problem}.`),
     verdict,
   ];

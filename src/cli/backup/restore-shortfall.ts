@@ -3,6 +3,7 @@ import {
   type DamagedFileError,
   DESCRIPTOR_FILE,
   Inspection,
+  type Manifest,
   type Moment,
   optionFor,
   type RestoredState,
@@ -63,6 +64,12 @@ async function readLackingTime(
   }
 }
 
+/** Returns whether a backup was taken beside an archive of which neither that part nor a later one is left. */
+function hasLostArchive({ catalog }: Inspection, { anchor, time }: Manifest): boolean {
+  if (!anchor || time < catalog.archiveFrom) return false;
+  return catalog.segments.every(({ name }) => name < anchor);
+}
+
 async function timeWarnings(
   client: RingkeepClient,
   inspection: Inspection,
@@ -86,6 +93,10 @@ async function timeWarnings(
       newestTime,
       'where the target ends, because no backup leads to the later part of the archive.',
     );
+  if (hasLostArchive(inspection, point.backup))
+    return [
+      'Warning: the archive that continued this backup is missing, so all later changes are left out. Check that the folder "archive" was copied and is mounted.',
+    ];
   return time < point.time - TOLERANCE_MS ? warn(point.time, lacksPart) : [];
 }
 

@@ -137,7 +137,12 @@ class Run {
     if (outcome === 'refused') return;
     this.#expectReal(outcome.values, outcome.time, after);
     expect(outcome.time, after).toBe(latest!.until);
-    expect(outcome.isWarned, after).toBe(outcome.time < newestTime - 1_000);
+    const { anchor } = latest!.backup;
+    const { segments } = (await inspect(this.#repository)).catalog;
+    const hasLostArchive =
+      verification.problems.some(({ file }) => file === anchor) &&
+      segments.every(({ name }) => name < anchor!);
+    expect(outcome.isWarned, after).toBe(hasLostArchive || outcome.time < newestTime - 1_000);
   }
 
   /** Prunes, and expects that each kept moment that could be restored before still can. */
