@@ -1,6 +1,6 @@
 /**
  * Implements `ringkeep bench`, which measures the throughput and latency of a cluster. It reports progress on
- * stderr and prints the result on stdout, as a table or a JSON document. docs/BENCHMARKS.md describes the
+ * stderr and prints the result on stdout, as a table or a JSON document. docs/verify/benchmarks.md describes the
  * method. The CLI loads this module only when the command is invoked.
  */
 import { mkdirSync, statSync, writeFileSync } from 'node:fs';

@@ -5,7 +5,7 @@
 # other by the names of this file's network, n1:7401, which mean nothing outside. Mode direct needs addresses that clients can reach:
 # publish a port per node and tell it with --advertise-client.
 #
-# `--profile monitoring`, before `up`, also starts Prometheus and Grafana (docs/MONITORING.md).
+# `--profile monitoring`, before `up`, also starts Prometheus and Grafana (docs/operate/monitoring.md).
 # `--profile gateway` also serves the HTTP API and the console at http://127.0.0.1:7480; RINGKEEP_HTTP_PORT=7580 takes another port.
 #
 # --insecure: connections are not encrypted and nobody is authenticated. Here they stay on the private network of this

@@ -6,7 +6,7 @@
  *     node examples/leader-election.mjs [ringkeep://HOST:PORT]
  *
  * The cluster is that of the argument, else of RINGKEEP_URL, else the one on this machine. It takes some ten seconds. What the leader writes, it
- * writes with `ifFence`: one that was paused, and does not know yet that another one leads, changes nothing any more (docs/LOCKS.md).
+ * writes with `ifFence`: one that was paused, and does not know yet that another one leads, changes nothing any more (docs/develop/locks.md).
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -182,17 +182,17 @@ function checkLimits(file, text) {
   });
 }
 
-/** The retried column of docs/ERRORS.md is what the retry policy says. The codes themselves are held by a unit test. */
+/** The retried column of docs/develop/failures.md is what the retry policy says. The codes themselves are held by a unit test. */
 function checkRetried() {
   const policy = read('src/client/engine/retry-policy.ts');
   const retried = new Set(
     [...policy.matchAll(/\['([A-Z_]+)', '(?:redirect|backoff)'\]/g)].map((match) => match[1]),
   );
-  for (const [index, line] of read('docs/ERRORS.md').split('\n').entries()) {
+  for (const [index, line] of read('docs/develop/failures.md').split('\n').entries()) {
     const row = /^\| `([A-Z_]+)` \|.*\| (yes)? *\|$/.exec(line);
     if (row !== null && retried.has(row[1]) !== (row[2] === 'yes')) {
       say(
-        'docs/ERRORS.md',
+        'docs/develop/failures.md',
         index + 1,
         `${row[1]} is ${retried.has(row[1]) ? '' : 'not '}retried by the client`,
       );

@@ -1,5 +1,5 @@
 /**
- * Generates the tables of rights in docs/SECURITY.md from the rules that servers enforce. With --check it
+ * Generates the tables of rights in docs/operate/security.md from the rules that servers enforce. With --check it
  * writes nothing and fails if the tables are out of date. A test runs that check.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { POLICY_REQUEST_NAMES } from '../src/common/access/index.ts';
 import { REQUEST_RIGHTS } from '../src/wire/auth/request-rights.ts';
 import { CALLS, SELF_SERVICE_COMMANDS } from '../src/wire/auth/rules.ts';
 
-const PAGE = join(import.meta.dirname, '../docs/SECURITY.md');
+const PAGE = join(import.meta.dirname, '../docs/operate/security.md');
 const BETWEEN = /(?<=<!-- made by `npm run docs:rights` -->\n)[\s\S]*(?=<!-- end -->)/;
 const NEEDS = {
   none: 'nothing, not even a login',
@@ -46,6 +46,6 @@ const page = readFileSync(PAGE, 'utf8');
 const made = page.replace(BETWEEN, `\n${tables.join('\n')}\n`);
 if (!process.argv.includes('--check')) writeFileSync(PAGE, made);
 else if (made !== page || !BETWEEN.test(page)) {
-  console.error('docs/SECURITY.md is out of date: run `npm run docs:rights`');
+  console.error('docs/operate/security.md is out of date: run `npm run docs:rights`');
   process.exitCode = 1;
 }

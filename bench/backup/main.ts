@@ -1,6 +1,6 @@
 /**
  * `npm run bench:backup`: measures the speed, size and memory of backups and restores, and the latency that
- * continuous archiving adds, against their targets. docs/BENCHMARKS.md describes the method.
+ * continuous archiving adds, against their targets. docs/verify/benchmarks.md describes the method.
  */
 import { Command } from 'commander';
 import { integerParser, print } from '#src/cli/shared/index.ts';

@@ -1,7 +1,7 @@
 /**
  * `npm run bench:compare`: compares Ringkeep with etcd and Redis on this machine, in interleaved rounds. It
  * reports progress on stderr, prints medians and ratios on stdout, and writes all results as one JSON
- * document, with an HTML page and an SVG chart beside it. docs/BENCHMARKS.md describes the method. The exit status is 0 if everything was measured,
+ * document, with an HTML page and an SVG chart beside it. docs/verify/benchmarks.md describes the method. The exit status is 0 if everything was measured,
  * regardless of the ratios, and 1 if something failed to run.
  */
 import { writeFileSync } from 'node:fs';

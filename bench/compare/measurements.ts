@@ -1,7 +1,7 @@
 /**
  * Defines the measurements of each compared system (Ringkeep, etcd and Redis) and the ratios between their
  * results. All systems use the same value size, number of records and operations in flight.
- * docs/BENCHMARKS.md lists where the setups still differ, and which system each difference favours.
+ * docs/verify/benchmarks.md lists where the setups still differ, and which system each difference favours.
  * INVARIANT: a ratio is computed from results of the same round; the overall value is the median of the
  * per-round ratios.
  */

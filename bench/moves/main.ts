@@ -1,6 +1,6 @@
 /**
  * `npm run bench:moves`: measures what clients see while a cluster grows from three nodes to five and shrinks
- * again. docs/BENCHMARKS.md describes the method.
+ * again. docs/verify/benchmarks.md describes the method.
  */
 import { Command } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';

@@ -1,7 +1,7 @@
 /**
  * `npm run bench:neighbours`: measures the latency of a user with a light load on a secure cluster, while a
  * noisy neighbour uses the same cluster. The neighbour is another user who sends as many requests as
- * possible, or a client that guesses passwords. docs/BENCHMARKS.md describes the method.
+ * possible, or a client that guesses passwords. docs/verify/benchmarks.md describes the method.
  * INVARIANT: a run counts only if no operation of a user has failed and no wrong password was accepted.
  */
 import { randomUUID } from 'node:crypto';

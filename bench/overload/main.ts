@@ -1,6 +1,6 @@
 /**
  * `npm run bench:overload`: measures the throughput of eight ordinary clients while another client floods the
- * router or never reads its replies. docs/BENCHMARKS.md describes the method.
+ * router or never reads its replies. docs/verify/benchmarks.md describes the method.
  * INVARIANT: a run counts only if no operation of an ordinary client has failed.
  */
 import { Command } from 'commander';

@@ -1,6 +1,6 @@
 /**
  * `npm run bench:queues`: measures the throughput and latency of queues beside BullMQ on Redis, and whether a
- * queue's depth affects the cost of taking a message. docs/BENCHMARKS.md describes the method.
+ * queue's depth affects the cost of taking a message. docs/verify/benchmarks.md describes the method.
  * INVARIANT: the study fails if a message is lost, stays in its queue after it was handled, or overtakes its group.
  */
 import { mkdirSync } from 'node:fs';

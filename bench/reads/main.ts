@@ -1,7 +1,7 @@
 /**
  * `npm run bench:reads`: measures the throughput and latency of the four read levels on a healthy cluster, a
  * saturated one, one with a slow follower and one with a paused leader. It reports progress on stderr, prints
- * tables on stdout, and writes a JSON document and an HTML page. docs/BENCHMARKS.md describes the method. The
+ * tables on stdout, and writes a JSON document and an HTML page. docs/verify/benchmarks.md describes the method. The
  * exit status is 0 if everything was measured, regardless of the results, and 1 if something failed to run.
  */
 import { Command, Option } from 'commander';

@@ -1,6 +1,6 @@
 /**
  * `npm run bench:salts`: measures what reads of hot keys gain from key copies, and what a write of such a key
- * costs. docs/BENCHMARKS.md describes the method.
+ * costs. docs/verify/benchmarks.md describes the method.
  */
 import { Command, Option } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';

@@ -2,7 +2,7 @@
  * `npm run bench:secure`: measures the cost of TLS, a token and access rights. An open cluster (without TLS
  * and authentication) and a secure cluster run side by side. Each load runs on one of them and directly
  * afterwards on the other, so that other activity on the machine affects the two runs alike. The cluster that
- * is not being measured is idle. docs/BENCHMARKS.md describes the method.
+ * is not being measured is idle. docs/verify/benchmarks.md describes the method.
  * INVARIANT: a run counts only if no operation has failed.
  */
 import { mkdirSync } from 'node:fs';

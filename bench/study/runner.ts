@@ -1,7 +1,7 @@
 /**
  * Runs a benchmark study as a program. It provides the common flags, a temporary directory for cluster data,
  * signal handling and the output. Progress goes to stderr and tables to stdout, and the results are written
- * as a JSON document with an optional HTML page. docs/BENCHMARKS.md describes the methods. The exit status is
+ * as a JSON document with an optional HTML page. docs/verify/benchmarks.md describes the methods. The exit status is
  * 0 if everything was measured, regardless of the results, and 1 if something failed to run.
  * INVARIANT: the temporary directory is removed when the program exits normally or on a handled signal.
  */

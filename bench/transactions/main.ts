@@ -1,7 +1,7 @@
 /**
  * `npm run bench:transactions`: measures transactions and snapshots against their targets, and runs the same
  * transfers on etcd. Both clusters run throughout, and the loads take turns in short windows, so that other
- * activity on the machine affects them alike. docs/BENCHMARKS.md describes the method.
+ * activity on the machine affects them alike. docs/verify/benchmarks.md describes the method.
  * INVARIANT: the study fails if transfers have changed the total of a system's balances.
  */
 import { mkdirSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
  * `npm run bench:waits`: measures how long a user waits for CLI commands on a local cluster. It logs each
- * duration on stderr, prints a table on stdout, and writes one JSON document. docs/BENCHMARKS.md describes
+ * duration on stderr, prints a table on stdout, and writes one JSON document. docs/verify/benchmarks.md describes
  * the method. The exit status is 0 if everything was measured, regardless of the results, and 1 if something
  * failed to run.
  */

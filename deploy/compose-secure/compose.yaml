@@ -9,7 +9,7 @@
 # volume for each container. A container mounts only its own volume, so it sees neither a CA's key nor another container's key.
 #
 # Ports are published on loopback only, and those of etcd not at all. RINGKEEP_R1_PORT, RINGKEEP_N1_PORT, RINGKEEP_HTTP_PORT and so on
-# select other ports. docs/DEPLOYING.md has the details.
+# select other ports. docs/operate/containers.md has the details.
 
 name: ringkeep-secure
 

@@ -7,7 +7,7 @@
 # host (--advertise-client), so modes routed and direct work there. RINGKEEP_R1_PORT and its like take other ports. A client in a
 # container on this network uses ringkeep://r1:7400,r2:7400 in mode routed.
 #
-# `--profile monitoring`, before `up`, also starts Prometheus and Grafana (docs/MONITORING.md).
+# `--profile monitoring`, before `up`, also starts Prometheus and Grafana (docs/operate/monitoring.md).
 #
 # --insecure: connections are not encrypted and nobody is authenticated, in etcd neither. Ports are published to this machine alone,
 # and those of etcd not at all.

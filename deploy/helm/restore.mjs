@@ -81,7 +81,9 @@ async function runRestore(options, onPlan) {
   }
   const [status] = await exited;
   if (status !== 0 && status !== EXIT_LOSSES)
-    throw new Error('The restore has not finished. See "If the restore fails" in docs/TOTAL-LOSS.md.');
+    throw new Error(
+      'The restore has not finished. See "If the restore fails" in docs/operate/total-loss.md.',
+    );
 }
 
 async function restoreOnce(options) {

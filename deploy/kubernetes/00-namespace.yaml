@@ -1,4 +1,4 @@
-# Ringkeep in three zones: docs/KUBERNETES.md, "Plain manifests". The name of this file makes `kubectl apply` take it first.
+# Ringkeep in three zones: docs/operate/kubernetes.md, "Plain manifests". The name of this file makes `kubectl apply` take it first.
 apiVersion: v1
 kind: Namespace
 metadata:

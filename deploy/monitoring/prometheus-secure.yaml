@@ -1,4 +1,4 @@
-# Scrapes a secure cluster. Paths are relative to this file. See docs/MONITORING.md#a-secure-cluster.
+# Scrapes a secure cluster. Paths are relative to this file. See docs/operate/monitoring.md#a-secure-cluster.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,4 +1,4 @@
-# Scrapes a cluster without TLS. Paths are relative to this file. See docs/MONITORING.md.
+# Scrapes a cluster without TLS. Paths are relative to this file. See docs/operate/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

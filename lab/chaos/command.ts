@@ -23,7 +23,7 @@ function parseSeed(text: string): number {
 const HELP = `
 The exit status is 0 if no guarantee was broken, 1 if one was, 2 after an error, and 3 if no guarantee was
 exercised. Without --url, the command starts a temporary cluster and stops it at the end.
-docs/CHAOS.md describes each fault and how to read the report.
+docs/verify/chaos.md describes each fault and how to read the report.
 
 With --url, no process is started. While the cluster is flooded, it is slower for its other users and rejects
 some of their requests: do not use a cluster whose users must not be disturbed. Only client faults are

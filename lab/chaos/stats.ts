@@ -180,7 +180,7 @@ export function slicesOf(history: readonly HistoryEvent[], runWindow: Window, sl
 /**
  * Returns the history to check, with every TTL reduced to 1 ms if the clocks may differ. Values expire by the
  * leaders' wall clocks. After a clock fault, or across several machines, a value may therefore expire as soon
- * as it is written, and the checker must allow that (docs/HISTORIES.md).
+ * as it is written, and the checker must allow that (docs/verify/histories.md).
  */
 export function relaxTtlsIfClocksDiffer(
   history: readonly HistoryEvent[],

@@ -116,7 +116,7 @@ export interface ChaosSummary {
 const SLICE_MS = 500;
 const FAILING_KEYS_MAX = 10;
 const OPERATIONS_MAX = 60;
-/** The limit on a process's resident memory, in bytes, from docs/GUARANTEES.md (G9). */
+/** The limit on a process's resident memory, in bytes, from docs/concepts/guarantees.md (G9). */
 const RESIDENT_BYTES_MAX = 1024 * 1024 * 1024;
 
 /** Returns the count, the median, the 99th percentile and the maximum of `values`. */

@@ -2,7 +2,7 @@
  * A reference linearizability checker for one key. It tries every order that respects real time, with every
  * subset of the writes that may never have happened. It handles only a few operations, and serves as the
  * oracle in tests of the real search. It deliberately shares no code with the search, the model or the
- * interpretation of events; compare it with docs/HISTORIES.md.
+ * interpretation of events; compare it with docs/verify/histories.md.
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';

@@ -1,7 +1,7 @@
 /**
  * Interprets history events for the checker: when an event can have taken effect, whether it must have, and
- * which parts of its result a linearization must explain. docs/HISTORIES.md has the same rules as a table.
- * INVARIANT: the checker requires exactly what the project guarantees (docs/GUARANTEES.md, G2 to G5), no more
+ * which parts of its result a linearization must explain. docs/verify/histories.md has the same rules as a table.
+ * INVARIANT: the checker requires exactly what the project guarantees (docs/concepts/guarantees.md, G2 to G5), no more
  * and no less. For example, a write reported as `not_applied` has no effect, so a read that returns its value
  * is illegal.
  */

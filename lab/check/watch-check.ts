@@ -2,7 +2,7 @@
  * Checks the changes that watches received for one key against the key's operations. A watch must receive
  * every committed write once and in order, and no uncommitted write. No search is needed, because each change
  * carries the version of its write.
- * INVARIANT: a watch is checked only for what the project guarantees (docs/SCANS-AND-WATCHES.md). It need not
+ * INVARIANT: a watch is checked only for what the project guarantees (docs/develop/scans-and-watches.md). It need not
  * have received writes before its first recorded change of the key, or after its last.
  */
 import type { HistoryEvent } from '#src/common/history.ts';

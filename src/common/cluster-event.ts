@@ -4,7 +4,7 @@
  */
 import type { ProblemSeverity } from './health/index.ts';
 
-/** The stable name of a kind of event. docs/HTTP-ADMIN.md describes each. Later versions may add kinds. */
+/** The stable name of a kind of event. docs/reference/http-admin.md describes each. Later versions may add kinds. */
 export type ClusterEventKind =
   | 'node_joined'
   | 'node_down'

@@ -1,5 +1,5 @@
 /**
- * Defines errors and assertions. There are three kinds of failure (docs/ERRORS.md): bugs (`assert`; the
+ * Defines errors and assertions. There are three kinds of failure (docs/develop/failures.md): bugs (`assert`; the
  * process exits), fail-stop errors (`FailStop`; the process exits and recovers from its WAL), and operating
  * errors (`RingkeepError`, returned to the caller with a code and an outcome). Code must never match on
  * message text: `code` and `outcome` are the contract.
@@ -10,7 +10,7 @@ export type Outcome = 'applied' | 'not_applied' | 'unknown';
 
 /**
  * Every error code that a caller can receive, with its meaning. A test checks that the table in
- * docs/ERRORS.md matches this object.
+ * docs/develop/failures.md matches this object.
  */
 export const ERROR_CODES = {
   INVALID_ARGUMENT: 'The request is malformed or an argument is out of range.',
@@ -127,7 +127,7 @@ export interface ErrorDetails {
 
 /**
  * The class of all operating errors, with which calls reject. Rely on `code` and `outcome`, never on the
- * message text. docs/ERRORS.md explains how to handle each code.
+ * message text. docs/develop/failures.md explains how to handle each code.
  */
 export class RingkeepError extends Error implements ErrorDetails {
   /** The error code, which identifies what went wrong. */

@@ -291,7 +291,7 @@ export const APPEND_ENTRIES_MAX = 2048;
 
 /**
  * Default and maximum number of partitions of a new cluster; the minimum is 1. The default is based on
- * measurements (docs/BENCHMARKS.md). Choose at least four partitions for every node that the cluster is ever
+ * measurements (docs/verify/benchmarks.md). Choose at least four partitions for every node that the cluster is ever
  * expected to have.
  */
 export const PARTITIONS_DEFAULT = 12;
@@ -411,7 +411,7 @@ export const REQUEST_TIMEOUT_MS_MAX = 300_000;
 /**
  * How long a partition's deduplication table remembers a client after that client's last write, measured by
  * the timestamps of the log entries. A write that is retried within this time takes effect only once
- * (docs/GUARANTEES.md, G4).
+ * (docs/concepts/guarantees.md, G4).
  */
 export const SESSION_WINDOW_MS = 10 * 60_000;
 /**
@@ -602,7 +602,7 @@ export const CONTROLLER_LEASE_SECONDS = 2;
 /**
  * In a failover, once a quorum of voters has answered the Seal message that ends the old epoch, the
  * controller waits this long for the remaining replicas before it chooses the new leader. This is the grace
- * period in docs/GUARANTEES.md, G3.
+ * period in docs/concepts/guarantees.md, G3.
  */
 export const SEAL_GRACE_MS = 150;
 

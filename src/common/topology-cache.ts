@@ -1,7 +1,7 @@
 /**
  * Caches the newest topology that a node or router has received: partition records by partition, and node
  * records by id. The cache is served and pushed to clients, so that reads and writes keep working without a
- * controller (docs/GUARANTEES.md, G10).
+ * controller (docs/concepts/guarantees.md, G10).
  * INVARIANT: a partition record is replaced only by a newer one: one with a higher epoch, or with the same
  * epoch and a higher revision.
  */

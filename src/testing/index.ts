@@ -1,6 +1,6 @@
 /**
  * Runs a real cluster inside a test, with fault injection and a controllable clock. Start one with
- * {@link startCluster}. Recipes are in docs/TESTING.md.
+ * {@link startCluster}. Recipes are in docs/develop/testing.md.
  *
  * @module ringkeep/testing
  */

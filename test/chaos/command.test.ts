@@ -142,10 +142,10 @@ it.each([
   expect(stderr).toContain(text);
 });
 
-it('lists every fault and scenario, as docs/CHAOS.md does', async () => {
+it('lists every fault and scenario, as docs/verify/chaos.md does', async () => {
   const { status, stdout } = await runCommand(['chaos', '--list']);
   expect(status).toBe(0);
-  const docs = await readFile(new URL('../../docs/CHAOS.md', import.meta.url), 'utf8');
+  const docs = await readFile(new URL('../../docs/verify/chaos.md', import.meta.url), 'utf8');
   const kinds = stdout
     .split('\n\n')[0]!
     .split('\n')

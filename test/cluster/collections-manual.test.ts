@@ -1,11 +1,11 @@
-/** Runs the examples of docs/COLLECTIONS.md as one program, and compares what they print with their comments. */
+/** Runs the examples of docs/develop/collections.md as one program, and compares what they print with their comments. */
 import { readFileSync } from 'node:fs';
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 
-const PAGE = readFileSync(new URL('../../docs/COLLECTIONS.md', import.meta.url), 'utf8');
+const PAGE = readFileSync(new URL('../../docs/develop/collections.md', import.meta.url), 'utf8');
 
 it('the examples print what the manual says', async () => {
   const db = (await openCluster({ nodes: 1 })).connect();

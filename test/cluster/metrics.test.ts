@@ -10,9 +10,9 @@ const readPage = (path: string): string => readFileSync(new URL(path, ROOT), 'ut
 /** The suffixes of a histogram's series. The manual lists a histogram by its name without them. */
 const HISTOGRAM_SUFFIX = /(?<=_seconds)_(?:bucket|count|sum)\b/g;
 
-/** Returns the full names of the metrics in the tables of docs/MONITORING.md. */
+/** Returns the full names of the metrics in the tables of docs/operate/monitoring.md. */
 function documentedMetrics(): string[] {
-  const tables = readPage('docs/MONITORING.md').matchAll(/^\| `(ringkeep_\w*)…` .*\n((?:\|.*\n)+)/gm);
+  const tables = readPage('docs/operate/monitoring.md').matchAll(/^\| `(ringkeep_\w*)…` .*\n((?:\|.*\n)+)/gm);
   return [...tables].flatMap(([, prefix, rows]) =>
     rows!
       .split('\n')
@@ -29,8 +29,8 @@ it('metrics that the manual, the rules and the dashboard name exist', async () =
     for (const [, name] of text.matchAll(/^# TYPE (\w+) /gm)) known.add(name);
   }
   const queries = [...RULES, ...DASHBOARD_QUERIES].map(({ expr }) => expr).join('\n');
-  const pages = readdirSync(new URL('docs', ROOT))
-    .filter((name) => name.endsWith('.md'))
+  const pages = readdirSync(new URL('docs', ROOT), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.md') && !/^(internals|reference\/sdk)\//.test(name))
     .map((name) => readPage(`docs/${name}`))
     .join('\n');
   const documented = documentedMetrics();
@@ -45,7 +45,7 @@ it('metrics that the manual, the rules and the dashboard name exist', async () =
 });
 
 it('metrics have the labels that are documented', async () => {
-  const page = readPage('docs/MONITORING.md');
+  const page = readPage('docs/operate/monitoring.md');
   await using cluster = await startCluster({ nodes: 1, metrics: true });
   await cluster.connect().put('a', 1);
   const served = new Set<string>();

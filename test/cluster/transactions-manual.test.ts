@@ -1,11 +1,11 @@
-/** Runs the examples of docs/TRANSACTIONS.md in order, and compares what they print with their comments. */
+/** Runs the examples of docs/develop/transactions.md in order, and compares what they print with their comments. */
 import { readFileSync } from 'node:fs';
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 
-const PAGE = readFileSync(new URL('../../docs/TRANSACTIONS.md', import.meta.url), 'utf8');
+const PAGE = readFileSync(new URL('../../docs/develop/transactions.md', import.meta.url), 'utf8');
 
 it('the examples print what the manual says', async () => {
   const db = (await openCluster()).connect();

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/RECOVERY.md against real processes whose disks are lost. */
+/** Runs the commands of docs/operate/disasters.md against real processes whose disks are lost. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { cleanUp, startUp } from '../support/up-cluster.ts';
 
 const PARTITIONS = 6;
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`);
-const PAGE = readFileSync(new URL('../../docs/RECOVERY.md', import.meta.url), 'utf8');
+const PAGE = readFileSync(new URL('../../docs/operate/disasters.md', import.meta.url), 'utf8');
 const DOCUMENTED = [...PAGE.matchAll(/```sh\n *ringkeep (.*)\n/g)].map(([, command]) => command!);
 const COMMANDS = [
   'recover n2 n3 --dry-run',

@@ -99,11 +99,11 @@ it('serves what is whole, names the rest, never calls it absent, and gives it up
   expect(await run('damage')).toMatchObject({ status: 0 });
 });
 
-it('runs the examples of docs/DAMAGE.md', { timeout: 400_000 }, async () => {
+it('runs the examples of docs/operate/damage.md', { timeout: 400_000 }, async () => {
   const { db, node, flip, router } = await setUp(SHORT_LOG);
   const reader = new ManualReader();
   reader.env.RINGKEEP_URL = `ringkeep://${router}`;
-  await followPage('docs/DAMAGE.md', [
+  await followPage('docs/operate/damage.md', [
     {
       begins: 'ringkeep damage\n',
       run: async (code) => expect(await reader.shell(code)).toBe('No node reports damage.\n'),

@@ -1,4 +1,4 @@
-/** Runs the examples of docs/DEPLOYING.md with Docker and Docker Compose, on free ports. */
+/** Runs the examples of docs/operate/containers.md with Docker and Docker Compose, on free ports. */
 import { join } from 'node:path';
 import { getContainerRuntimeClient } from 'testcontainers';
 import { expect, it, onTestFinished } from 'vitest';
@@ -11,7 +11,7 @@ import { requirePackages } from '../support/programs.ts';
 import { ROOT } from '../support/user-project.ts';
 import './use-engine.ts';
 
-it('runs the examples of docs/DEPLOYING.md', { timeout: 1_200_000 }, async () => {
+it('runs the examples of docs/operate/containers.md', { timeout: 1_200_000 }, async () => {
   requirePackages('docker-compose');
   const { dockerode } = (await getContainerRuntimeClient()).container;
   await provideBase(dockerode);
@@ -46,7 +46,7 @@ it('runs the examples of docs/DEPLOYING.md', { timeout: 1_200_000 }, async () =>
     down = commandsOf(code)[0]!.replace(/ up .*/, ' down --volumes --timeout 0');
     return reader.shell(code);
   };
-  await followPage('docs/DEPLOYING.md', [
+  await followPage('docs/operate/containers.md', [
     { begins: 'docker build', run: (code) => reader.shell(code) },
     { begins: 'docker compose -f deploy/compose-secure/compose.yaml up', run: up },
     {

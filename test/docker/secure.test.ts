@@ -1,5 +1,5 @@
 /**
- * deploy/compose-secure/compose.yaml, started by Docker Compose itself, and used from the host as docs/DEPLOYING.md says.
+ * deploy/compose-secure/compose.yaml, started by Docker Compose itself, and used from the host as docs/operate/containers.md says.
  */
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';

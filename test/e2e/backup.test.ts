@@ -1,4 +1,4 @@
-/** `ringkeep backup` as a process: the commands of docs/BACKUP.md as they are written, terminals, signals and throttling. */
+/** `ringkeep backup` as a process: the commands of docs/operate/backup.md as they are written, terminals, signals and throttling. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ import { requirePackages } from '../support/programs.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { ROOT } from '../support/user-project.ts';
 
-const PAGE = readFileSync(join(ROOT, 'docs/BACKUP.md'), 'utf8');
+const PAGE = readFileSync(join(ROOT, 'docs/operate/backup.md'), 'utf8');
 const EXAMPLE_TIME = '2027-01-31T14:05:00Z';
 
 /** A user who types whole command lines, with `ringkeep` on the PATH. */

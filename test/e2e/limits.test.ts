@@ -1,7 +1,7 @@
 /**
  * Every limit that a client meets, at the limit and one beyond it: through the SDK, and past its checks through a plain gRPC
  * stream to the router and to the node. What is beyond is refused with its code, nothing of it is applied, and all
- * processes live on. The numbers themselves are in docs/LIMITS.md. One cluster for all, of one node.
+ * processes live on. The numbers themselves are in docs/reference/limits.md. One cluster for all, of one node.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';

@@ -229,7 +229,7 @@ it("becomes ready with certificates from the manual's commands", { timeout: 240_
   await plane.createNamespace('given');
   const kubelet = new Kubelet(plane, 'given');
   onTestFinished(() => kubelet.stop());
-  const manual = readFileSync(join(ROOT, 'docs/KUBERNETES.md'), 'utf8');
+  const manual = readFileSync(join(ROOT, 'docs/operate/kubernetes.md'), 'utf8');
   const script = /```sh\n(domain=.*?)```/s.exec(manual)![1]!.replaceAll('-n ringkeep', '-n given');
   const hosts = [...PODS, 'processes'].map((pod) => `s/^${pod}(\\..*)?$/${kubelet.addressOf(pod)}/`);
   // This function passes each value of --host as the address that stands for it.

@@ -1,4 +1,4 @@
-/** Runs the examples of docs/KUBERNETES.md against a real API server, with containers run as processes. */
+/** Runs the examples of docs/operate/kubernetes.md against a real API server, with containers run as processes. */
 import { expect, it, onTestFinished } from 'vitest';
 import { followPage } from '../support/manual-examples.ts';
 import { startMinio } from '../support/minio.ts';
@@ -9,7 +9,7 @@ const SECOND_NODES = ['node-a-1', 'node-b-1', 'node-c-1'];
 const UPGRADE = 'helm upgrade db deploy/helm/ringkeep -n ringkeep -f values.yaml';
 const POLLING = { timeout: 120_000, interval: 2_000 };
 
-it('runs the examples of docs/KUBERNETES.md', { timeout: 1_200_000 }, async () => {
+it('runs the examples of docs/operate/kubernetes.md', { timeout: 1_200_000 }, async () => {
   let { plane, kubelet, reader } = await startKubernetes();
   let values = '';
   const setValues = (text: string): void => {
@@ -19,7 +19,7 @@ it('runs the examples of docs/KUBERNETES.md', { timeout: 1_200_000 }, async () =
   const nodes = async (): Promise<string[]> =>
     JSON.parse(await kubelet.exec('router-a-0', 'status --json')).nodes.map(({ id }: { id: string }) => id);
 
-  await followPage('docs/KUBERNETES.md', [
+  await followPage('docs/operate/kubernetes.md', [
     { begins: 'image:', run: async (code) => setValues(code) },
     {
       begins: 'helm install',

@@ -1,4 +1,4 @@
-/** The chart's restore: the drill of docs/TOTAL-LOSS.md, and a restore from a volume that meets setbacks. */
+/** The chart's restore: the drill of docs/operate/total-loss.md, and a restore from a volume that meets setbacks. */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { IJob } from 'kubernetes-models/batch/v1/Job';
@@ -22,7 +22,7 @@ const DEPLOY_BLOCKS = [
   'for file',
 ];
 
-it('restores a release as docs/TOTAL-LOSS.md says', { timeout: 1_200_000 }, async () => {
+it('restores a release as docs/operate/total-loss.md says', { timeout: 1_200_000 }, async () => {
   const minio = await startMinio();
   onTestFinished(() => minio.close());
   await minio.createBucket('acme-backups');
@@ -43,7 +43,7 @@ it('restores a release as docs/TOTAL-LOSS.md says', { timeout: 1_200_000 }, asyn
   const token = await kubelet.exec('router-a-0', 'token create shop');
   await kubelet.exec('backup', 'backup create');
 
-  await followPage('docs/TOTAL-LOSS.md', [
+  await followPage('docs/operate/total-loss.md', [
     ...DEPLOY_BLOCKS.map((begins) => ({ begins, runBy: 'test/netns/total-loss.test.ts' })),
     {
       begins: 'helm get values',

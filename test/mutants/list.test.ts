@@ -11,7 +11,7 @@ import { MUTANTS } from './list.ts';
 import { findTestFile } from './trials.ts';
 
 const SOURCES = readSources('code', 'src');
-const GUARANTEES = readFileSync(join(ROOT, 'docs/GUARANTEES.md'), 'utf8');
+const GUARANTEES = readFileSync(join(ROOT, 'docs/concepts/guarantees.md'), 'utf8');
 const GUARANTEE = /(?<=^#+ )G\d+/gm;
 const BUGS = [...new Set([...MUTANTS, ...Object.values(CHAOS_MUTANTS).map(({ bug }) => bug)])];
 

@@ -98,8 +98,8 @@ beforeAll(() => {
 });
 
 describe('the examples of', { timeout: 400_000 }, () => {
-  it('docs/MANUAL-SETUP.md', async () => {
-    await followPage('docs/MANUAL-SETUP.md', [
+  it('docs/operate/manual-setup.md', async () => {
+    await followPage('docs/operate/manual-setup.md', [
       {
         begins: '# on 10.0.0.9',
         async run(code) {
@@ -132,10 +132,10 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/OPERATING.md', async () => {
+  it('docs/operate/scaling.md', async () => {
     const operator = new Operator();
     await operator.launchCluster();
-    await followPage('docs/OPERATING.md', [
+    await followPage('docs/operate/scaling.md', [
       {
         begins: 'ringkeep node --id n4',
         async run(code) {
@@ -173,7 +173,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/AVAILABILITY.md', async () => {
+  it('docs/concepts/how-it-works.md', async () => {
     const operator = new Operator();
     await operator.launchEtcd();
     await operator.launchCluster();
@@ -188,12 +188,12 @@ describe('the examples of', { timeout: 400_000 }, () => {
       expect(stores).toEqual(['embedded', expect.stringContaining(ETCD), 'embedded']);
       expect(await operator.ok('get colour')).toContain('blue');
     };
-    await followPage('docs/AVAILABILITY.md', [{ begins: 'ringkeep topology move', run }]);
+    await followPage('docs/concepts/how-it-works.md', [{ begins: 'ringkeep topology move', run }]);
   });
 
-  it('docs/ZONES.md', async () => {
+  it('docs/concepts/zones.md', async () => {
     const operator = new Operator();
-    await followPage('docs/ZONES.md', [
+    await followPage('docs/concepts/zones.md', [
       {
         begins: 'ringkeep router',
         async run(code) {
@@ -229,7 +229,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/UPGRADES.md, from version 0.1.0', async () => {
+  it('docs/operate/upgrades.md, from version 0.1.0', async () => {
     const operator = new Operator();
     // This network reaches no registry, so the release uses the checkout's dependencies.
     await operator.shell(`tar -xf '${BEFORE_GATE.packed}' && ln -s '${ROOT}/node_modules' package/`);
@@ -246,7 +246,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     for (const id of commands.keys()) launch(old, id);
     operator.env.RINGKEEP_URL = 'ringkeep://10.0.0.9:7400';
     await soon(() => operator.ok('put colour blue'));
-    await followPage('docs/UPGRADES.md', [
+    await followPage('docs/operate/upgrades.md', [
       {
         begins: 'set -e',
         async run(code) {
@@ -275,11 +275,11 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/DOCTOR.md and docs/HEALTH.md', async () => {
+  it('docs/operate/doctor.md and docs/operate/health.md', async () => {
     const operator = new Operator();
     await operator.launchCluster();
     let findings = '';
-    await followPage('docs/DOCTOR.md', [
+    await followPage('docs/operate/doctor.md', [
       {
         begins: 'ringkeep doctor\n',
         async run(code) {
@@ -301,7 +301,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
       'ringkeep router --id router2 --listen 127.0.0.1:7410 --topology ringkeep://127.0.0.1:7400',
     );
     await soon(async () => expect(await operator.ok('status')).toContain('router2'));
-    await followPage('docs/HEALTH.md', [
+    await followPage('docs/operate/health.md', [
       {
         begins: 'degraded',
         async run(code) {
@@ -331,11 +331,11 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/GATEWAY.md, docs/HTTP-ADMIN.md, docs/HOT-KEYS.md and docs/TOP.md', async () => {
+  it('docs/operate/gateway.md, docs/reference/http-admin.md, docs/operate/hot-keys.md and docs/operate/top.md', async () => {
     const operator = new Operator();
     await operator.launchCluster();
     const salted = async (): Promise<unknown[]> => (await operator.json('hot')).salts;
-    await followPage('docs/GATEWAY.md', [
+    await followPage('docs/operate/gateway.md', [
       {
         begins: 'ringkeep gateway --url',
         async run(code) {
@@ -366,7 +366,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
 
     operator.env.RINGKEEP_HTTP = 'http://127.0.0.1:7480';
     const curl = (code: string) => operator.shell(code, { 'curl ': 'curl --fail-with-body ' });
-    await followPage('docs/HTTP-ADMIN.md', [
+    await followPage('docs/reference/http-admin.md', [
       {
         begins: 'curl $RINGKEEP_HTTP/v1/status',
         run: async (code) => expect(await curl(code)).toMatch(/"health":.*"events":/s),
@@ -381,7 +381,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
       },
     ]);
 
-    await followPage('docs/HOT-KEYS.md', [
+    await followPage('docs/operate/hot-keys.md', [
       {
         begins: 'ringkeep hot',
         async run(code) {
@@ -404,7 +404,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
       },
     ]);
 
-    await followPage('docs/TOP.md', [
+    await followPage('docs/operate/top.md', [
       { begins: 'healthy  ', cannotRun: OUTPUT },
       {
         begins: 'ringkeep top --count 1',
@@ -421,7 +421,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/MONITORING.md and docs/LATENCY.md', async () => {
+  it('docs/operate/monitoring.md and docs/operate/latency.md', async () => {
     let operator = new Operator();
     let targets = '';
     const query = async (text: string): Promise<number> => {
@@ -439,7 +439,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
       await soon(async () => expect(await query('sum(up{cluster="prod"})')).toBe(4));
     };
     const followLatency = () =>
-      followPage('docs/LATENCY.md', [
+      followPage('docs/operate/latency.md', [
         {
           begins: '$ ringkeep slow',
           async run(code) {
@@ -457,7 +457,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
             }),
         },
       ]);
-    await followPage('docs/MONITORING.md', [
+    await followPage('docs/operate/monitoring.md', [
       {
         begins: 'docker compose',
         cannotRun: 'It needs the images of Prometheus and Grafana, and the tests need no registry.',
@@ -501,7 +501,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/BACKUP-S3.md', async () => {
+  it('docs/operate/backup-s3.md', async () => {
     const [operator, minio] = [new Operator(), await startMinio()];
     onTestFinished(() => minio.close());
     await operator.launchCluster();
@@ -517,7 +517,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
         'Stored the full backup',
       );
     };
-    await followPage('docs/BACKUP-S3.md', [
+    await followPage('docs/operate/backup-s3.md', [
       { begins: 'export AWS_REGION', run },
       { begins: '{\n  "Version"', runBy: 'test/s3/target.test.ts' },
     ]);

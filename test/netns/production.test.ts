@@ -1,5 +1,5 @@
 /**
- * Follows docs/PRODUCTION.md, with the commands as they are written there: sets a cluster up on three hosts, and runs
+ * Follows docs/operate/production.md, with the commands as they are written there: sets a cluster up on three hosts, and runs
  * each runbook under load. The tests build on each other.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -14,7 +14,7 @@ import { applyDiff } from '../support/manual-examples.ts';
 import { requireFault, requirePackages } from '../support/programs.ts';
 import { Hosts } from './hosts.ts';
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../docs/PRODUCTION.md'), 'utf8');
+const PAGE = readFileSync(join(import.meta.dirname, '../../docs/operate/production.md'), 'utf8');
 const [DB1, DB2, DB3, DB4, DB5] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4', '10.0.0.5'] as const;
 const BY_HAND = '10.0.0.6';
 const WRITE_PAUSE_MS = 50;
@@ -143,7 +143,7 @@ afterAll(async () => {
   await hosts?.close();
 });
 
-describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
+describe('docs/operate/production.md', { timeout: 400_000 }, () => {
   it('sets a cluster up with five commands', async () => {
     showLogsOnFailure();
     const commands = blocksOf('Set up the cluster').flatMap(({ lines }) => lines);
@@ -263,9 +263,9 @@ describe('docs/PRODUCTION.md', { timeout: 400_000 }, () => {
   });
 });
 
-it('runs the unit for a node with the commands of docs/MANUAL-SETUP.md', async () => {
+it('runs the unit for a node with the commands of docs/operate/manual-setup.md', async () => {
   showLogsOnFailure();
-  const page = readFileSync(join(import.meta.dirname, '../../docs/MANUAL-SETUP.md'), 'utf8');
+  const page = readFileSync(join(import.meta.dirname, '../../docs/operate/manual-setup.md'), 'utf8');
   const flags = `--id n1 --listen ${BY_HAND}:7401 --http-listen ${BY_HAND}:9401 --router ${BY_HAND}:7400 --insecure`;
   const editor = `edit() { echo 'RINGKEEP_NODE_ARGS=${flags}' >"$1"; }; EDITOR=edit`;
   await hosts.on(BY_HAND, `set -e; ${editor}\n${/```sh\n(useradd.*?)```/s.exec(page)![1]}`);

@@ -1,4 +1,4 @@
-/** Follows the drill of docs/TOTAL-LOSS.md for `deploy`: loses three hosts and the operator's machine, and restores onto new ones. */
+/** Follows the drill of docs/operate/total-loss.md for `deploy`: loses three hosts and the operator's machine, and restores onto new ones. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFailed, onTestFinished, vi } from 'vitest';
@@ -15,7 +15,7 @@ const HELM_BLOCKS = ['helm get', 'kubectl create', '-  to: s3', 'restore:', 'hel
 const soon = <T>(check: () => Promise<T>): Promise<T> =>
   vi.waitFor(check, { timeout: 180_000, interval: 2_000 });
 
-/** Sets a cluster up as docs/PRODUCTION.md does, and waits until its target has an application's data and token. */
+/** Sets a cluster up as docs/operate/production.md does, and waits until its target has an application's data and token. */
 async function runOldCluster(hosts: Hosts): Promise<void> {
   await hosts.sh(`ringkeep deploy init db1=${OLD[0]}@a db2=${OLD[1]}@b db3=${OLD[2]}@c --backup-to /mnt/backups
     ringkeep deploy render; sh hosts/push.sh; ringkeep context use prod`);
@@ -35,7 +35,7 @@ async function runOldCluster(hosts: Hosts): Promise<void> {
   });
 }
 
-it('restores a cluster of `deploy` as docs/TOTAL-LOSS.md says', { timeout: 1_200_000 }, async () => {
+it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeout: 1_200_000 }, async () => {
   requireFault(Namespaces.unsupportedReason());
   requirePackages('etcd-server', 'etcd-client', 'passwd', 'util-linux');
   const hosts = new Hosts();
@@ -61,7 +61,7 @@ it('restores a cluster of `deploy` as docs/TOTAL-LOSS.md says', { timeout: 1_200
   const cluster = `--url ringkeeps://${NEW[1]}:7400 --tls-ca shop-ca.crt`;
   const asOldService = `ringkeep whoami ${cluster} --tls-cert user-backup.crt --tls-key user-backup.key`;
 
-  await followPage('docs/TOTAL-LOSS.md', [
+  await followPage('docs/operate/total-loss.md', [
     { begins: ' hosts:', run: edit },
     { begins: ' backup:', run: edit },
     {

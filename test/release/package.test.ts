@@ -34,15 +34,24 @@ describe('the packed package', () => {
       ...['LICENSE', 'README.md', 'CHANGELOG.md', 'bin/ringkeep.js', 'bin/package.json'],
       ...['dist/cli/main.js', 'dist/client/index.js', 'proto/ringkeep.proto'],
       ...['dist/keyv/index.js', 'dist/package/LICENSES.txt'],
-      ...['dist/bench/main.js', 'dist/bench/load/client-process.js', 'docs/BENCHMARKS.md'],
+      ...['dist/bench/main.js', 'dist/bench/load/client-process.js', 'docs/verify/benchmarks.md'],
       ...['dist/lab/chaos/command.js', 'dist/lab/chaos/faults/abusive-client.js', 'dist/lab/check/worker.js'],
-      ...['docs/GUARANTEES.md', 'docs/ERRORS.md', 'deploy/Dockerfile', 'deploy/healthcheck.mjs'],
+      ...[
+        'docs/concepts/guarantees.md',
+        'docs/develop/failures.md',
+        'deploy/Dockerfile',
+        'deploy/healthcheck.mjs',
+      ],
       ...['deploy/compose.yaml', 'deploy/compose/compose.yaml', 'deploy/kubernetes/zone-a.yaml'],
       ...['deploy/monitoring/rules/alerts.yaml', 'deploy/monitoring/grafana/dashboards/ringkeep.json'],
-      ...['deploy/kubernetes/probe.mjs', 'deploy/systemd/ringkeep-router.service', 'docs/DEPLOYING.md'],
+      ...[
+        'deploy/kubernetes/probe.mjs',
+        'deploy/systemd/ringkeep-router.service',
+        'docs/operate/containers.md',
+      ],
       ...['dist/package/cjs/types/client/index.d.ts', 'dist/package/cjs/types/keyv/index.d.ts'],
       ...['deploy/compose-secure/compose.yaml', 'deploy/compose-secure/issue-certificates.mjs'],
-      ...['docs/reference/index.html', 'dist/console/index.html'],
+      ...['docs/reference/sdk/index.html', 'dist/console/index.html'],
     ];
     expect(paths).toEqual(expect.arrayContaining(needed));
     const folders = ['bin', 'deploy', 'dist', 'docs', 'proto'];

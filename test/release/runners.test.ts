@@ -1,4 +1,4 @@
-/** The recipes of docs/TESTING.md as they stand there, on the packed package, under each runner that users have. */
+/** The recipes of docs/develop/testing.md as they stand there, on the packed package, under each runner that users have. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
 import { runProgram } from '../support/command.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 
-const PAGE = readFileSync(join(ROOT, 'docs/TESTING.md'), 'utf8');
+const PAGE = readFileSync(join(ROOT, 'docs/develop/testing.md'), 'utf8');
 const RECIPES = [...PAGE.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code).join('\n');
 const MORE = `
 import { connect, RingkeepError } from 'ringkeep';

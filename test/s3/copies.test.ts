@@ -1,4 +1,4 @@
-/** Runs the commands of docs/BACKUP-COPIES.md, between directories and a real MinIO, while the service writes. */
+/** Runs the commands of docs/operate/backup-copies.md, between directories and a real MinIO, while the service writes. */
 import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -28,7 +28,7 @@ async function startReader(): Promise<ManualReader> {
   return reader;
 }
 
-it('runs the examples of docs/BACKUP-COPIES.md', { timeout: 600_000 }, async () => {
+it('runs the examples of docs/operate/backup-copies.md', { timeout: 600_000 }, async () => {
   const reader = await startReader();
   const cluster = await openCluster({ nodes: 1, partitions: 2 });
   const db = cluster.connect();
@@ -41,7 +41,7 @@ it('runs the examples of docs/BACKUP-COPIES.md', { timeout: 600_000 }, async () 
   const inS3 = 's3://acme-copies/ringkeep';
   let [names, copying, first] = ['', '', ''];
 
-  await followPage('docs/BACKUP-COPIES.md', [
+  await followPage('docs/operate/backup-copies.md', [
     { begins: 'from=', run: async (code) => (names = code) },
     {
       begins: 'set -e\numask',

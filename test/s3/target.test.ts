@@ -330,7 +330,7 @@ describe('credentials', () => {
   });
 
   it("with a session token and the manual's policy allow everything below the prefix, and nothing else", async () => {
-    const manual = await readFile(join(ROOT, 'docs/BACKUP-S3.md'), 'utf8');
+    const manual = await readFile(join(ROOT, 'docs/operate/backup-s3.md'), 'utf8');
     const Policy = /```json\n([^`]+)/.exec(manual)![1]!.replaceAll('my-bucket', bucket);
     const assume = getDefaultRoleAssumer({ region: 'us-east-1', endpoint: minio.endpoint } as object);
     const session = await assume(

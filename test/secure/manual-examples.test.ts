@@ -1,4 +1,4 @@
-/** Runs every example of docs/SECURITY.md, docs/TLS.md and docs/USERS.md, and checks its effect. */
+/** Runs every example of docs/operate/security.md, docs/operate/tls.md and docs/operate/users.md, and checks its effect. */
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -12,16 +12,18 @@ import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 
 it('fails for a block that it does not know, and runs nothing that names another machine or a system path', async () => {
-  await expect(followPage('docs/SECURITY.md', [])).rejects.toThrow('the examples of docs/SECURITY.md');
+  await expect(followPage('docs/operate/security.md', [])).rejects.toThrow(
+    'the examples of docs/operate/security.md',
+  );
   const reader = new ManualReader({ '10.0.0.1': '127.0.0.1' });
   expect(await reader.shell('echo 10.0.0.1')).toBe('127.0.0.1\n');
   expect(() => reader.shell('echo 10.0.0.12')).toThrow('10.0.0.12 needs a replacement');
   expect(() => reader.shell('echo /var/lib/ringkeep')).toThrow('/var/lib/ringkeep needs a replacement');
 });
 
-it('runs the examples of docs/SECURITY.md', async () => {
+it('runs the examples of docs/operate/security.md', async () => {
   const reader = new ManualReader();
-  await followPage('docs/SECURITY.md', [
+  await followPage('docs/operate/security.md', [
     {
       begins: 'ringkeep up --secure',
       async run(code) {
@@ -59,7 +61,7 @@ it('runs the examples of docs/SECURITY.md', async () => {
   ]);
 });
 
-it('runs the examples of docs/TLS.md', async () => {
+it('runs the examples of docs/operate/tls.md', async () => {
   const router = await freeAddress();
   const reader = new ManualReader({
     '10.0.0.9:7400': router,
@@ -74,7 +76,7 @@ it('runs the examples of docs/TLS.md', async () => {
     return { '/etc/ringkeep': path(folder), '/var/lib/ringkeep': path(`${folder}/data`) };
   };
   const asAda = 'whoami --context ada';
-  await followPage('docs/TLS.md', [
+  await followPage('docs/operate/tls.md', [
     {
       begins: 'ringkeep certs init --dir certs',
       async run(code) {
@@ -158,7 +160,7 @@ it('runs the examples of docs/TLS.md', async () => {
   ]);
 });
 
-it('runs the examples of docs/USERS.md', async () => {
+it('runs the examples of docs/operate/users.md', async () => {
   const cluster = await SecureCluster.start();
   const reader = new ManualReader({ '10.0.0.9:7400': cluster.address('r1') });
   symlinkSync(cluster.certs, join(reader.home, 'certs'));
@@ -174,7 +176,7 @@ it('runs the examples of docs/USERS.md', async () => {
       for (const call of calls) await call();
     };
   let token = '';
-  await followPage('docs/USERS.md', [
+  await followPage('docs/operate/users.md', [
     {
       begins: 'ringkeep context set prod',
       async run(code) {

@@ -1,5 +1,5 @@
 /**
- * Runs the shell examples of docs/IDENTITY-PROVIDERS.md, and logs in with tokens that have the claims which
+ * Runs the shell examples of docs/operate/identity-providers.md, and logs in with tokens that have the claims which
  * each provider documents.
  * INVARIANT: no real provider is contacted. Every --jwks-url is rewritten to a stand-in on loopback.
  */
@@ -147,7 +147,7 @@ kubectl() { [ "$*" = 'get --raw /openid/v1/jwks' ] && echo "$KEY_SET"; }
 
 /** The `sh` blocks of the manual, by the heading of their section. */
 const BLOCKS = new Map(
-  readFileSync(join(ROOT, 'docs/IDENTITY-PROVIDERS.md'), 'utf8')
+  readFileSync(join(ROOT, 'docs/operate/identity-providers.md'), 'utf8')
     .split(/^## /m)
     .map((section): [string, string[]] => [
       section.split('\n', 1)[0]!,

@@ -1,5 +1,5 @@
 /**
- * The deadlines that docs/CHAOS.md states, on virtual time and with the timeouts of production. They bound the waits that the protocol
+ * The deadlines that docs/verify/chaos.md states, on virtual time and with the timeouts of production. They bound the waits that the protocol
  * causes: processors and links are infinitely fast here. `ringkeep chaos` and bench/ measure real machines.
  */
 import { describe, expect, it } from 'vitest';

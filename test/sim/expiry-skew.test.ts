@@ -1,5 +1,5 @@
 /**
- * What docs/CLIENT.md says of times to live and clocks: a value goes by the log time of the leader, so another leader shifts its end by
+ * What docs/develop/keys.md says of times to live and clocks: a value goes by the log time of the leader, so another leader shifts its end by
  * the difference of the two clocks, and by no more.
  */
 import { expect, it } from 'vitest';

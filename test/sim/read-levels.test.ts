@@ -1,4 +1,4 @@
-/** What docs/CONSISTENCY.md says of each level of reads beside its guarantee: who answers while the network is split or voters are away. */
+/** What docs/concepts/consistency.md says of each level of reads beside its guarantee: who answers while the network is split or voters are away. */
 import { describe, expect, it } from 'vitest';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/wire/protocol/reads.ts';
 import {

@@ -10,7 +10,7 @@ import type {
 import { definePoll } from './loading.ts';
 import { route } from './route.ts';
 
-/** A shorter interval would make a page cost the cluster more than docs/GATEWAY.md states. */
+/** A shorter interval would make a page cost the cluster more than docs/operate/gateway.md states. */
 const POLL_MS = 5_000;
 
 export const statusPoll = definePoll(POLL_MS, (signal) => requestJson<StatusResponse>('/status', { signal }));

@@ -1,4 +1,4 @@
-# See docs/KUBERNETES.md. Install one release per namespace, and nothing else there.
+# See docs/operate/kubernetes.md. Install one release per namespace, and nothing else there.
 
 # Required: the image built from deploy/Dockerfile, of the same version as this chart.
 image: ""
@@ -74,7 +74,7 @@ backup:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 1Gi }
 
-# Restores the backups of a lost cluster into a new installation, once. See docs/TOTAL-LOSS.md.
+# Restores the backups of a lost cluster into a new installation, once. See docs/operate/total-loss.md.
 restore:
   # The old target, which is only read: either s3://BUCKET/PREFIX, or the name of a PersistentVolumeClaim. Backups need another one.
   from: ""

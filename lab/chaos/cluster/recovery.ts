@@ -2,7 +2,7 @@
  * Restores a cluster that the chaos run started itself after faults, as a supervisor would. It restarts
  * processes that have exited, and runs scrubs to find damage that has not been detected yet.
  * INVARIANT: a fault that destroys data begins only when every replica is healthy and no damage remains from
- * an earlier fault. Two damaged replicas of a partition are more than assumption A2 in docs/GUARANTEES.md
+ * an earlier fault. Two damaged replicas of a partition are more than assumption A2 in docs/concepts/guarantees.md
  * allows.
  */
 import { setTimeout as delay } from 'node:timers/promises';
@@ -19,7 +19,7 @@ const POLL_MS = 100;
 
 /**
  * Starts a node, retries a failed start up to STARTS_MAX times, and rejects if the last start fails too. The
- * data directory is left alone, because the node must repair any damage there by itself (docs/DAMAGE.md).
+ * data directory is left alone, because the node must repair any damage there by itself (docs/operate/damage.md).
  */
 export async function restartUntilRunning(node: ClusterProcess): Promise<void> {
   for (let tries = 0; tries < STARTS_MAX && !node.running; tries += 1) await node.start().catch(() => {});

@@ -2,7 +2,7 @@
  * Wall clock faults, injected with libfaketime. A node is restarted gracefully with a clock that is
  * controlled by a file. The clock then jumps, runs ahead or behind, or runs at a different rate. Monotonic
  * clocks stay correct, as they do when a real wall clock is set.
- * Safety depends on no clock (assumption A4 in docs/GUARANTEES.md), but values with a TTL and entries of the
+ * Safety depends on no clock (assumption A4 in docs/concepts/guarantees.md), but values with a TTL and entries of the
  * dedup table expire by the leaders' wall clocks.
  */
 import { existsSync, readdirSync } from 'node:fs';

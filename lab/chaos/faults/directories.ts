@@ -150,7 +150,7 @@ const flipWal = directoryFault(
     // could cost a quorum.
     await rm(file.path.replace(/\.wal$/, '.sum'), { force: true });
     // Flip a bit early in the WAL segment. Damage in the last fsynced group of records is indistinguishable
-    // from a torn write (docs/GUARANTEES.md, G1), and the end of the file is preallocated space.
+    // from a torn write (docs/concepts/guarantees.md, G1), and the end of the file is preallocated space.
     return flipBit(file.path, random.integer(Math.max(1, Math.floor(file.bytes / 8))));
   },
   { events: ['replica_damaged', 'wal_problem'], optional: true },

@@ -1,6 +1,6 @@
 /**
  * The rolling upgrade fault. All processes are restarted one by one with an earlier version of the wire
- * protocol, and then again with the current one, as in docs/UPGRADES.md. This takes the cluster through most
+ * protocol, and then again with the current one, as in docs/operate/upgrades.md. This takes the cluster through most
  * possible mixes of versions.
  * INVARIANT: after the fault, every process speaks the current version, or is stopped and will speak it on
  * its next start.

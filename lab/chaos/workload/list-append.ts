@@ -1,7 +1,7 @@
 /**
  * The list-append workload. Every value is a list, and every write appends a new element, so that the history
  * checker can tell whether transactions, plain calls and snapshots are together strictly serializable
- * (docs/HISTORIES.md#transactions).
+ * (docs/verify/histories.md#transactions).
  * INVARIANT: every append that may have been sent is in the history, and no element is used twice.
  */
 import type { Transaction } from '#src/client/index.ts';

@@ -1,5 +1,5 @@
 /**
- * Checks that a history of transactions on lists is strictly serializable (docs/HISTORIES.md#transactions). The
+ * Checks that a history of transactions on lists is strictly serializable (docs/verify/histories.md#transactions). The
  * method is that of Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations"
  * (2020): a list shows the order of its appends, so the dependencies between transactions can be read off the
  * history, and no order has to be searched.

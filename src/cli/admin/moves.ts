@@ -65,7 +65,7 @@ export async function requestMoves(flags: ClusterOptions, call: MovesCall): Prom
     );
   } catch (cause) {
     if (!(cause instanceof RingkeepError) || cause.code !== 'VERSION_MISMATCH') throw cause;
-    const text = 'this router version cannot move replicas: upgrade it first (docs/UPGRADES.md)';
+    const text = 'this router version cannot move replicas: upgrade it first (docs/operate/upgrades.md)';
     throw new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { cause });
   }
 }
@@ -177,7 +177,8 @@ async function configure(flags: RebalanceFlags): Promise<MovesReply> {
   const reply = await requestMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
   // An older router silently ignores `leaderZone`, so check that the reply includes it.
   if (!leaderZone || reply.settings?.leaderZone) return reply;
-  const text = 'this router version does not support a leader zone: upgrade it first (docs/UPGRADES.md)';
+  const text =
+    'this router version does not support a leader zone: upgrade it first (docs/operate/upgrades.md)';
   throw new RingkeepError('VERSION_MISMATCH', `${text}; any other settings in this command were applied`);
 }
 

@@ -122,7 +122,7 @@ async function init(flags: CertsFlags): Promise<void> {
  * identifies its users by a certificate's name, and ignores the role.
  */
 function etcdWarning(directory: string, role: CertificateRole, name: string): string | null {
-  const advice = 'Give etcd a CA of its own; see "etcd" in docs/TLS.md.';
+  const advice = 'Give etcd a CA of its own; see "etcd" in docs/operate/tls.md.';
   const exists = (other: CertificateRole) => existsSync(certificateFiles(directory, other, name).cert);
   if (role === 'etcd') {
     const hasNodes = listCertificates(directory).some((one) => one.role === 'node');

@@ -28,7 +28,7 @@ function readKey(file: string): Key {
   const identity = parseIdentity(certificate.toLegacyObject());
   if (identity === null || identity.role === 'etcd')
     throw invalidArgument(
-      `${file} is not the certificate of a user, node, router or gateway: for a CA or etcd, see "Replacing the CA" in docs/TLS.md`,
+      `${file} is not the certificate of a user, node, router or gateway: for a CA or etcd, see "Replacing the CA" in docs/operate/tls.md`,
     );
   return { fingerprint: keyFingerprint(certificate), holder: `${identity.role} ${identity.name}` };
 }
@@ -74,7 +74,7 @@ async function revoke(argument: string, flags: RevokeFlags): Promise<void> {
     printNote(
       `No certificate in ${escapeText(dir)} has this fingerprint now. Check that you copied it correctly.`,
     );
-  printNote('Passwords and tokens stay valid. If the key was stolen, see "Revoking" in docs/TLS.md.');
+  printNote('Passwords and tokens stay valid. If the key was stolen, see "Revoking" in docs/operate/tls.md.');
 }
 
 function unrevoke(argument: string, flags: RequestFlags): Promise<void> {

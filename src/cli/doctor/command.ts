@@ -1,5 +1,5 @@
 /**
- * The command `doctor`, which checks whether a cluster or this machine is fit for production (docs/DOCTOR.md).
+ * The command `doctor`, which checks whether a cluster or this machine is fit for production (docs/operate/doctor.md).
  * This file owns the flags and the output. The probes collect facts, and the pure `*-checks.ts` files judge them.
  */
 import { type Command, InvalidArgumentError } from 'commander';

@@ -1,7 +1,7 @@
 /**
  * Detects process directories that were deleted from the data directory of `up`, assesses the consequences,
  * and formats the messages for the user. Individual files missing from a node's store or WAL are not handled
- * here: the node itself detects them as damage (docs/DAMAGE.md).
+ * here: the node itself detects them as damage (docs/operate/damage.md).
  * INVARIANT: This file never writes or deletes anything. It only advises the user on what can be deleted.
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';

@@ -181,7 +181,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with the cluster's health (`healthy`, `degraded` or `unavailable`) and its problems, as
-   * `ringkeep status` shows them (docs/HEALTH.md). The endpoints are queried in order until one has the
+   * `ringkeep status` shows them (docs/operate/health.md). The endpoints are queried in order until one has the
    * controller's view. Failing that, the best informed reply counts.
    * If no endpoint replies, the cluster is `unavailable`, with the problem `cluster_unreachable`.
    *
@@ -253,7 +253,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with recent events, the oldest first: nodes and routers that failed, stopped, came back, joined or
-   * left, changes of leaders, and replica moves (docs/HTTP-ADMIN.md). Each router keeps the latest 1,000 in
+   * left, changes of leaders, and replica moves (docs/reference/http-admin.md). Each router keeps the latest 1,000 in
    * memory, from its own start on. One endpoint must be a router.
    *
    * Rejects with the same errors as `sample`.
@@ -323,7 +323,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with the latest slow requests, each with the stage that took its time and what coincided with it
-   * (docs/LATENCY.md). The endpoints are queried in order until a router replies, which reports for all
+   * (docs/operate/latency.md). The endpoints are queried in order until a router replies, which reports for all
    * routers and nodes. If all endpoints are nodes, the result covers only those nodes.
    *
    * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, WRONG_CLUSTER, or
@@ -362,7 +362,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with the state and the cumulative counters of every router and node. Pass two samples to
-   * `ratesBetween` for throughput and latency percentiles (docs/TOP.md). One endpoint must be a router, which
+   * `ratesBetween` for throughput and latency percentiles (docs/operate/top.md). One endpoint must be a router, which
    * asks the other processes and lists those that do not answer within a second. A sample is cheap enough to
    * take every second. By default, its size does not depend on the number of partitions.
    *
@@ -380,7 +380,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with the commits and conflicts of transactions, the keys with the most recent conflicts, and the
-   * transactions that hold locks while they wait for a partition (docs/TRANSACTIONS.md). One endpoint must be a
+   * transactions that hold locks while they wait for a partition (docs/develop/transactions.md). One endpoint must be a
    * router, which asks all nodes and lists those that do not answer within a second.
    *
    * Rejects with the same errors as `sample`.
@@ -396,7 +396,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with the partitions that have lost their quorum if `lostNodes` are gone for good, the replicas that
-   * survive, and the reasons why `recover` would be refused (docs/RECOVERY.md). Changes nothing.
+   * survive, and the reasons why `recover` would be refused (docs/operate/disasters.md). Changes nothing.
    *
    * Rejects with the same errors as `sample`, or with NOT_READY while there is no controller.
    *
@@ -410,7 +410,7 @@ export class ClientAdmin {
 
   /**
    * Restarts each partition that has lost its quorum for good from its most advanced surviving replica. **Writes that
-   * only the lost replicas had are lost**, so read docs/RECOVERY.md first. Versions and fencing tokens jump past all
+   * only the lost replicas had are lost**, so read docs/operate/disasters.md first. Versions and fencing tokens jump past all
    * lost ones. Resolves with the recovered partitions once they serve; their other replicas are rebuilt afterwards.
    * It is safe to repeat, and does nothing if every partition has a quorum.
    *
@@ -438,7 +438,7 @@ export class ClientAdmin {
   /**
    * Spreads the reads of a hot key over in-memory copies on other nodes, until `unsalt` is called.
    * Linearizable gets remain linearizable, because a write waits until every copy has been invalidated
-   * (docs/HOT-KEYS.md). Resolves once the placement of the copies is decided; they start serving reads
+   * (docs/operate/hot-keys.md). Resolves once the placement of the copies is decided; they start serving reads
    * shortly afterwards. The call can be repeated, also with a different number of copies. It is sent to the
    * key's home partition and retried like a write.
    *

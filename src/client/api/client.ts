@@ -152,7 +152,7 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Returns a collection: documents with secondary indexes (docs/COLLECTIONS.md). The `name` must be 1 to 52 bytes
+   * Returns a collection: documents with secondary indexes (docs/develop/collections.md). The `name` must be 1 to 52 bytes
    * of UTF-8. The call is cheap and sends nothing.
    *
    * @throws RingkeepError INVALID_ARGUMENT for a bad name, option or index definition
@@ -178,7 +178,7 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Returns a queue (docs/QUEUES.md). Its `name` must be 1 to 56 bytes of UTF-8. The call is cheap, and queues do
+   * Returns a queue (docs/develop/queues.md). Its `name` must be 1 to 56 bytes of UTF-8. The call is cheap, and queues do
    * not need to be created in advance.
    *
    * @throws RingkeepError INVALID_ARGUMENT for a bad name or option

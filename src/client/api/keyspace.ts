@@ -99,7 +99,7 @@ export interface KeyspaceOptions {
   /** The acknowledgement level of writes that do not specify one. Defaults to the client's level. */
   readonly ack?: Ack;
   /**
-   * Caches the results of gets in the memory of this process (docs/SCANS-AND-WATCHES.md). By default, nothing
+   * Caches the results of gets in the memory of this process (docs/develop/scans-and-watches.md). By default, nothing
    * is cached.
    */
   readonly cache?: CacheOptions;
@@ -391,7 +391,7 @@ export class Keyspace<T = unknown> {
 
   /**
    * Adds `delta` to a counter like `increment`, but does not return the new value. This allows any
-   * sub-counter of a salted counter (docs/HOT-KEYS.md) to accept the write. The receipt's `partition`
+   * sub-counter of a salted counter (docs/operate/hot-keys.md) to accept the write. The receipt's `partition`
    * identifies the partition that accepted it. Its `version` is 0 if a sub-counter did, because a sub-counter
    * writes no version of the key.
    *
@@ -434,7 +434,7 @@ export class Keyspace<T = unknown> {
   /**
    * Runs `body` as a transaction over any keys, in any partitions and keyspaces, and resolves with its result.
    * All its writes take effect together or not at all, and only if nothing that it has read has changed.
-   * Transactions are strictly serializable (docs/TRANSACTIONS.md).
+   * Transactions are strictly serializable (docs/develop/transactions.md).
    *
    * After a conflict, `body` is called again, so it must be free of side effects. At most one of these calls
    * takes effect. If `body` throws, nothing is written, and the call rejects with that error.
@@ -559,7 +559,7 @@ export class Keyspace<T = unknown> {
 
   /**
    * Joins the consumer group `options.group`, which calls `handler` for each committed `change` of the keys that
-   * begin with `prefix` (docs/CONSUMER-GROUPS.md). The group's processes share the changes, and each key's changes
+   * begin with `prefix` (docs/develop/consumer-groups.md). The group's processes share the changes, and each key's changes
    * arrive in order. The group remembers its progress, so it misses nothing while no process runs.
    *
    * A handler that returns acknowledges its change. One that throws is called again, until the change becomes a dead
@@ -599,7 +599,7 @@ export class Keyspace<T = unknown> {
    *
    * A lock alone does not prevent writes: a process may be paused and then continue after its lock has passed
    * to another holder. Therefore write with `ifFence: lock.fence`, so that the store refuses writes from a
-   * former holder (docs/LOCKS.md). A lock can guard the keys that have the hash tag of its name: the lock
+   * former holder (docs/develop/locks.md). A lock can guard the keys that have the hash tag of its name: the lock
    * `report` guards the key `report` and all keys that contain `{report}`.
    *
    * Rejects with RingkeepError: DEADLINE_EXCEEDED (`not_applied`) if the lock was held for all of

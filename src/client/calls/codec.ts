@@ -13,7 +13,7 @@
  *                    bigint outside the safe integer range
  *
  * INVARIANT: a value accepted by the msgpack codec reads back equal, or as the equivalent type listed in
- * docs/CLIENT.md (a Uint8Array as a Buffer, a small bigint as a number). A value that would silently change
+ * docs/develop/keys.md (a Uint8Array as a Buffer, a small bigint as a number). A value that would silently change
  * is rejected before it is packed.
  * INVARIANT: encoded bytes share no memory with the caller's value or with an encoder's buffer.
  */

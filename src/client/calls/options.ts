@@ -32,7 +32,7 @@ export interface CallOptions {
 
 /** Options of a read. */
 export interface ReadOptions extends CallOptions {
-  /** The consistency level of the read (docs/CONSISTENCY.md). Defaults to `linearizable`. */
+  /** The consistency level of the read (docs/concepts/consistency.md). Defaults to `linearizable`. */
   readonly read?: ReadLevel;
   /** The maximum staleness of the returned value, in ms. Allowed only with `read: 'stale'`. */
   readonly maxStalenessMs?: number;
@@ -62,7 +62,7 @@ export interface IdempotentOptions extends WriteOptions {
 export interface FencedOptions extends IdempotentOptions {
   /**
    * Write only if the lock acquisition that issued this fence is still valid. The cluster checks this when it
-   * executes the write, regardless of what the holder believes (docs/LOCKS.md). The lock must be in the same
+   * executes the write, regardless of what the holder believes (docs/develop/locks.md). The lock must be in the same
    * keyspace, and its name must have the same hash tag as the key. Cannot be used with `ack: 'leader'`.
    */
   readonly ifFence?: Fence;

@@ -52,7 +52,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec']);
 const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
 
 /**
- * Documents with secondary indexes (docs/COLLECTIONS.md). Each write updates the document and its index entries in
+ * Documents with secondary indexes (docs/develop/collections.md). Each write updates the document and its index entries in
  * one transaction, so they cannot drift apart.
  *
  * @example

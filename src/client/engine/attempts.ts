@@ -1,6 +1,6 @@
 /**
  * Decides what happens after a failed attempt of an operation. It combines the retry policy with two
- * guarantees of docs/GUARANTEES.md: a write takes effect at most once (G4), and an error reports truthfully
+ * guarantees of docs/concepts/guarantees.md: a write takes effect at most once (G4), and an error reports truthfully
  * whether the write took effect (G5). It updates the operation's fields, such as `maybeApplied`, but it sends
  * nothing and reads no clock.
  * INVARIANT: an operation ends as not_applied only if every attempt was answered with not_applied or was

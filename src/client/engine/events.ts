@@ -1,6 +1,6 @@
 /**
  * Reports a client's connection, circuit and topology events through a typed event emitter and a logger. The
- * first two are also published on diagnostics channels shared by all clients (docs/DIAGNOSTICS-CHANNELS.md).
+ * first two are also published on diagnostics channels shared by all clients (docs/reference/diagnostics-channels.md).
  * An `error` event without a listener never throws, because a problem with one connection should not
  * terminate the process.
  */
@@ -10,7 +10,7 @@ import { EventEmitter } from 'node:events';
 import type { RingkeepError } from '../../common/errors.ts';
 import type { CircuitChange } from './circuits.ts';
 
-/** A change of state in the circuit breaker (docs/CIRCUIT-BREAKER.md). */
+/** A change of state in the circuit breaker (docs/develop/circuit-breaker.md). */
 export interface CircuitEvent extends CircuitChange {
   /** The error of the partition's latest failed probe. Null if the circuit has closed. */
   readonly error: RingkeepError | null;

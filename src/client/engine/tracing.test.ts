@@ -355,8 +355,11 @@ describe('a subscriber', () => {
   });
 });
 
-describe('docs/DIAGNOSTICS-CHANNELS.md', () => {
-  const text = readFileSync(new URL('../../../docs/DIAGNOSTICS-CHANNELS.md', import.meta.url), 'utf8');
+describe('docs/reference/diagnostics-channels.md', () => {
+  const text = readFileSync(
+    new URL('../../../docs/reference/diagnostics-channels.md', import.meta.url),
+    'utf8',
+  );
 
   it('names every field', async () => {
     const seen = collect();

@@ -1,6 +1,6 @@
 /**
  * Publishes operation events on node:diagnostics_channel, so that third-party tools can trace operations. The
- * channel names and message objects are public API; docs/DIAGNOSTICS-CHANNELS.md describes them and the W3C
+ * channel names and message objects are public API; docs/reference/diagnostics-channels.md describes them and the W3C
  * `traceparent` that requests can carry. It also calls the OpenTelemetry instrumentation (src/telemetry/sdk).
  * No trace objects are created for an operation that has no span while there are no subscribers.
  * INVARIANT: tracing does not change which requests are sent, apart from their trace context.

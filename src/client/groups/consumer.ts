@@ -27,7 +27,7 @@ interface Reading {
 }
 
 /**
- * A running member of a consumer group (docs/CONSUMER-GROUPS.md). It survives failovers and outages, and keeps the
+ * A running member of a consumer group (docs/develop/consumer-groups.md). It survives failovers and outages, and keeps the
  * process alive until it is closed.
  *
  * @example

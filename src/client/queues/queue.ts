@@ -53,7 +53,7 @@ export interface WorkerOptions<T = unknown> extends FailureOptions<Message<T>> {
 const WORKER_NAMES: ReadonlySet<string> = new Set([...RETRY_NAMES, 'concurrency', 'claimMs']);
 
 /**
- * A durable queue of messages (docs/QUEUES.md). It need not be created in advance.
+ * A durable queue of messages (docs/develop/queues.md). It need not be created in advance.
  *
  * @example
  * const invoices = db.queue<{ order: number }>('invoices');

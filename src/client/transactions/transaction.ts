@@ -215,7 +215,7 @@ export class Transaction<T = unknown> {
   }
 
   /**
-   * Returns a queue whose messages are sent in the commit of this transaction (docs/QUEUES.md).
+   * Returns a queue whose messages are sent in the commit of this transaction (docs/develop/queues.md).
    *
    * @example
    * await db.transaction((tx) => tx.queue('invoices').send({ order: 7 }));

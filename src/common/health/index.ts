@@ -1,6 +1,6 @@
 /**
  * Judges the health of a cluster, without I/O. `ringkeep status`, `db.admin.health()` and the controller's
- * metrics all call `judgeHealth`, so they apply the same rules (docs/HEALTH.md).
+ * metrics all call `judgeHealth`, so they apply the same rules (docs/operate/health.md).
  */
 export { archiveDelayMs, BACKUP_TASKS, type BackupTask, clockDifferenceText } from './backup-checks.ts';
 export type {

@@ -382,7 +382,7 @@ describe('backups', () => {
 });
 
 it('the manual lists every kind of problem', () => {
-  const page = readFileSync(new URL('../../../docs/HEALTH.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../docs/operate/health.md', import.meta.url), 'utf8');
   const listed = [...page.matchAll(/^\| `(\w+)` \| (?:critical|warning|notice) \|/gm)].map(
     ([, kind]) => kind,
   );

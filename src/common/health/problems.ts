@@ -18,7 +18,7 @@ export type HealthState = 'healthy' | 'degraded' | 'unavailable';
  */
 export type ProblemSeverity = 'critical' | 'warning' | 'notice';
 
-/** The stable name of a kind of problem. docs/HEALTH.md describes each. Later versions may add kinds. */
+/** The stable name of a kind of problem. docs/operate/health.md describes each. Later versions may add kinds. */
 export type ProblemKind =
   | 'cluster_unreachable'
   | 'cluster_not_formed'

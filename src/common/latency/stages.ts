@@ -1,6 +1,6 @@
 /** Names the stages in which a request spends its time, and the causes that can make it slow. */
 
-/** The stages of a request. docs/LATENCY.md describes them. */
+/** The stages of a request. docs/operate/latency.md describes them. */
 export const STAGES: readonly Stage[] = [
   'route',
   'network',
@@ -27,7 +27,7 @@ export type StageTimes = Record<Stage, number>;
  */
 export const CALL_PARTS = ['retries', 'link', ...STAGES, 'untimed'] as const;
 
-/** The causes of slow requests. docs/LATENCY.md describes them. */
+/** The causes of slow requests. docs/operate/latency.md describes them. */
 export const CAUSES: readonly Cause[] = [
   'paused',
   'event_loop',

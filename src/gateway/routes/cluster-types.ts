@@ -7,7 +7,7 @@
 export type Health = 'healthy' | 'degraded' | 'unavailable';
 export type Severity = 'critical' | 'warning' | 'notice';
 
-/** One thing that is wrong with the cluster. docs/HEALTH.md lists the kinds. */
+/** One thing that is wrong with the cluster. docs/operate/health.md lists the kinds. */
 export interface HealthProblem {
   readonly kind: string;
   readonly severity: Severity;
@@ -141,7 +141,7 @@ export interface PartitionsResponse {
   readonly partitions: readonly Partition[];
 }
 
-/** Something that happened to the cluster. docs/HTTP-ADMIN.md lists the kinds. */
+/** Something that happened to the cluster. docs/reference/http-admin.md lists the kinds. */
 export interface ClusterEvent {
   /** Increases with each event. */
   readonly id: number;
@@ -229,7 +229,7 @@ export interface LiveFrame {
   readonly partitionRates: { readonly reads: readonly number[]; readonly writes: readonly number[] } | null;
 }
 
-/** A slow request. docs/LATENCY.md explains stages and causes. */
+/** A slow request. docs/operate/latency.md explains stages and causes. */
 export interface SlowRequest {
   readonly time: number;
   readonly process: string;

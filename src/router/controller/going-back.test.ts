@@ -1,5 +1,5 @@
 /**
- * The way back to the version before moves (docs/UPGRADES.md): its router has to start on a store that this one has written, and
+ * The way back to the version before moves (docs/operate/upgrades.md): its router has to start on a store that this one has written, and
  * this one has to go on with what that one leaves. The rules here are frozen copies of that version's; they are not to follow ours.
  */
 import { describe, expect, it } from 'vitest';

@@ -1,5 +1,5 @@
 /**
- * Starts the tracing of a node, router or gateway process, if the OTEL_* variables ask for it (docs/TRACING.md).
+ * Starts the tracing of a node, router or gateway process, if the OTEL_* variables ask for it (docs/operate/tracing.md).
  * INVARIANT: with tracing off, no OpenTelemetry library is loaded from here.
  * INVARIANT: no tracing problem stops the process or keeps it from starting. Problems are logged as warnings,
  * except during the last export, because a clean shutdown logs no alarm.

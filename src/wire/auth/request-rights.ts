@@ -187,7 +187,7 @@ export function refusalHint(rights: Rights, request: Request): string {
   if (hint !== null && !request.salt) return hint;
   const keys = [key, ...((request.batch ?? request.transact)?.items ?? []).map((item) => item.key)];
   return keys.some((each) => /^@(lock|fence):/.test(toLatin1(each.subarray(0, 7))))
-    ? '; a lock needs grants for its keys, which start with @lock: and @fence: (see docs/USERS.md)'
+    ? '; a lock needs grants for its keys, which start with @lock: and @fence: (see docs/operate/users.md)'
     : '';
 }
 

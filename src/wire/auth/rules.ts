@@ -1,6 +1,6 @@
 /**
  * Lists every call that a secure cluster serves, and who may make it. `npm run docs:rights` generates the
- * table in docs/SECURITY.md from this file.
+ * table in docs/operate/security.md from this file.
  * INVARIANT: a call that is not listed here is refused.
  */
 import type { PolicyRequestName } from '../../common/access/index.ts';

@@ -165,7 +165,7 @@ export interface BatchItem {
 }
 /** A batch item that writes nothing. The batch is applied only if the item's condition holds. */
 export type CheckOperation = Record<string, never>;
-/** Commits a transaction (docs/TRANSACTIONS.md): applies all items, in any partitions and keyspaces, or none. No key may appear in two items. `Request.key` and `Request.keyspace` must be those of the first item, whose partition is the transaction's home. If a condition fails, the receipt has `condition_failed` set. If a read is no longer valid or a key is locked, the receipt has `conflict` set. Since protocol 7. */
+/** Commits a transaction (docs/develop/transactions.md): applies all items, in any partitions and keyspaces, or none. No key may appear in two items. `Request.key` and `Request.keyspace` must be those of the first item, whose partition is the transaction's home. If a condition fails, the receipt has `condition_failed` set. If a read is no longer valid or a key is locked, the receipt has `conflict` set. Since protocol 7. */
 export interface TransactOperation {
   items: TransactionItem[];
   reads: TransactionRead[]; // The tracked reads on which the items depend.
@@ -240,7 +240,7 @@ export interface SnapshotCounter {
   key: Uint8Array;
   salts: Salts | null;
 }
-/** Starts or ends the salting of a hot key (docs/HOT-KEYS.md). Salting spreads a key's reads over copies, or a counter's increments over sub-counters, in other partitions on other nodes. The operation is not deduplicated: repeating it returns the existing copies or sub-counters. Since protocol 3. */
+/** Starts or ends the salting of a hot key (docs/operate/hot-keys.md). Salting spreads a key's reads over copies, or a counter's increments over sub-counters, in other partitions on other nodes. The operation is not deduplicated: repeating it returns the existing copies or sub-counters. Since protocol 3. */
 export interface SaltOperation {
   copies: number; // Number of copies or sub-counters, at most the number of other nodes. 0 ends the salting.
   counter?: boolean; // True to create sub-counters, false to create key copies.

@@ -1,4 +1,4 @@
-/** Describes a request and its reply in a span, in the same way for routers and nodes (docs/TRACING.md). */
+/** Describes a request and its reply in a span, in the same way for routers and nodes (docs/operate/tracing.md). */
 import { KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { parseTraceLinks, type SpanIds } from '../../common/trace-parent.ts';
 import type { SpanIdentity } from '../../common/tracer.ts';

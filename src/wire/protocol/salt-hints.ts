@@ -1,7 +1,7 @@
 /**
  * Caches which partitions hold copies of hot keys, and chooses where to send a read. Each cache entry, a
  * hint, comes from a reply of the key's home partition, the one that the key hashes to. Routers and clients
- * that connect directly to nodes use the cache (docs/HOT-KEYS.md). A hint may be stale at any time: a leader
+ * that connect directly to nodes use the cache (docs/operate/hot-keys.md). A hint may be stale at any time: a leader
  * without a copy refuses the read, which is then sent to the home partition.
  * INVARIANT: the cache holds at most SALT_HINTS_MAX keys, and a hint expires unless the home partition
  * confirms it within SALT_HINT_MS.

@@ -11,7 +11,7 @@ export type TransactionTotals = Pick<
   'commits' | 'conflicts' | 'commitsPerSecond' | 'conflictsPerSecond' | 'keys'
 >;
 
-/** Why a transaction conflicted. docs/TRANSACTIONS.md describes the reasons. */
+/** Why a transaction conflicted. docs/develop/transactions.md describes the reasons. */
 export type ConflictReason = 'written' | 'locked' | 'reserved' | 'expired' | 'untracked';
 
 /**

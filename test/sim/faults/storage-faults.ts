@@ -69,7 +69,7 @@ function corruptBlock(
 
 /**
  * Copies a stopped node's directory, and puts it back in the place of what the node has become. A later run of the node has
- * been admitted meanwhile: a copy of the last one is not found out by its runs (docs/GUARANTEES.md, A3).
+ * been admitted meanwhile: a copy of the last one is not found out by its runs (docs/concepts/guarantees.md, A3).
  */
 export function oldCopy(injection: Injection): boolean {
   const { cluster } = injection;

@@ -112,7 +112,7 @@ export class SimDirectory {
   /**
    * Flips a bit in the older half of the WAL's first segment, which is durable up to `durableLsn`; false if there is nothing
    * to flip. The last group is spared, which can be larger than all before it: until something durable follows it, nothing
-   * tells its damage from a torn tail (docs/GUARANTEES.md, G1), and a power cut can still take what has followed.
+   * tells its damage from a torn tail (docs/concepts/guarantees.md, G1), and a power cut can still take what has followed.
    */
   flipWalBit(durableLsn: number): boolean {
     const { world, invariants } = this.deps;

@@ -1,4 +1,4 @@
-# Alerts on causes. They expect the job `ringkeep`, and a label `cluster` on its targets. See docs/MONITORING.md#alerts.
+# Alerts on causes. They expect the job `ringkeep`, and a label `cluster` on its targets. See docs/operate/monitoring.md#alerts.
 groups:
   - name: ringkeep-cluster
     rules:

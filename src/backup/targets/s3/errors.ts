@@ -41,7 +41,7 @@ const BY_S3_CODE: readonly (readonly [RegExp, Problem['code'], string])[] = [
   [
     /^(AccessDenied|AllAccessDisabled|Forbidden)/,
     'PERMISSION_DENIED',
-    'access is denied; docs/BACKUP-S3.md lists the permissions that are needed',
+    'access is denied; docs/operate/backup-s3.md lists the permissions that are needed',
   ],
   [
     /StorageFull$|QuotaExceeded$/,

@@ -317,7 +317,7 @@ function shouldRevertVoters(context: Context, state: PartitionState, now: number
 /**
  * Returns whether to keep waiting for Seal replies from live replicas after a quorum has replied. A late
  * reply may come from a replica with a more recent log. The wait lasts at most `sealGraceMs` (see guarantee
- * G3 in docs/GUARANTEES.md).
+ * G3 in docs/concepts/guarantees.md).
  */
 function awaitsRemainingReplies(
   context: Context,
