@@ -6,17 +6,19 @@ import { dirname, join } from 'node:path';
 const DIRECTIONS = {
   src: {
     common: [],
-    wire: ['common'],
-    node: ['wire', 'common'],
-    router: ['wire', 'common'],
-    client: ['wire', 'common'],
+    access: ['common'],
+    disk: ['common'],
+    wire: ['access', 'disk', 'common'],
+    node: ['wire', 'access', 'disk', 'common'],
+    router: ['wire', 'access', 'disk', 'common'],
+    client: ['wire', 'access', 'common'],
     keyv: ['client', 'common'],
     level: ['client', 'common'],
-    testing: ['client', 'router', 'node', 'wire', 'common'],
+    testing: ['client', 'router', 'node', 'wire', 'access', 'disk', 'common'],
     telemetry: ['client', 'common'],
-    gateway: ['client', 'wire', 'common'],
-    backup: ['client', 'wire', 'common'],
-    cli: ['backup', 'gateway', 'telemetry', 'client', 'router', 'node', 'wire', 'common'],
+    gateway: ['client', 'wire', 'access', 'common'],
+    backup: ['client', 'wire', 'access', 'disk', 'common'],
+    cli: ['backup', 'gateway', 'telemetry', 'client', 'router', 'node', 'wire', 'access', 'disk', 'common'],
   },
 
   'src/backup': {
@@ -138,8 +140,10 @@ export const PURE = [
   '^src/cli/doctor/(findings|[a-z]+-checks)\\.ts$',
   '^src/client/engine/(retry-policy|circuits|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
-  '^src/common/(buckets|bytes|cluster-event|crc32c|damage|disk/disk|errors|fifo|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
-  '^src/common/(access|health|latency|samples)/',
+  '^src/common/(buckets|bytes|cluster-event|crc32c|damage|errors|fifo|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
+  '^src/common/(health|latency|samples)/',
+  '^src/access/policy/',
+  '^src/disk/disk\\.ts$',
   '^src/node/shell/(disk-trend|follower-lag)\\.ts$',
   '^src/wire/auth/(rates|request-rights|rules)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
@@ -158,9 +162,9 @@ const PURE_LIBRARIES = library('msgpackr|@node-rs|hdr-histogram-js');
 /** A library, and the only files of the product that may import it. */
 const OWNERS = [
   [library('@grpc|grpc-health-check|protobufjs'), '^src/wire/'],
-  [library('level|classic-level'), '^src/common/disk/'],
+  [library('level|classic-level'), '^src/disk/'],
   [library('abstract-level'), '^src/level/'],
-  [library('snappy'), '^src/common/tables/block'],
+  [library('snappy'), '^src/disk/tables/block'],
   [library('jose'), '^src/wire/auth/(providers|provider-keys)'],
   [library('@peculiar'), '^src/cli/certs/'],
   [library('@opentelemetry'), '^src/telemetry/'],
@@ -170,7 +174,7 @@ const OWNERS = [
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(backup/(targets/|restore/change-sorter)|common/disk/(directories|host-report|node-disk|rotating-file)|common/credentials/(source|secret)|common/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(backup/(targets/|restore/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

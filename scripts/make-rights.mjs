@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { POLICY_REQUEST_NAMES } from '../src/common/access/index.ts';
+import { POLICY_REQUEST_NAMES } from '../src/access/policy/index.ts';
 import { REQUEST_RIGHTS } from '../src/wire/auth/request-rights.ts';
 import { CALLS, SELF_SERVICE_COMMANDS } from '../src/wire/auth/rules.ts';
 

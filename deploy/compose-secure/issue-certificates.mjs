@@ -9,7 +9,7 @@ import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'nod
 import { basename, join } from 'node:path';
 import { ETCD_MEMBER_NAME, initCa, issue, LOOPBACK_HOSTS, renew } from '#src/cli/certs/index.ts';
 import { PRIVATE_MODE, replaceFile } from '#src/cli/shared/index.ts';
-import { certificateFiles } from '#src/common/disk/certificate-files.ts';
+import { certificateFiles } from '#src/disk/certificate-files.ts';
 
 /** The user and group of the processes in the image. */
 const IMAGE_USER = 10001;

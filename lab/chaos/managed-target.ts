@@ -2,7 +2,7 @@
  * The `Target` (cluster under test) for a cluster that the chaos run manages itself. The run starts the
  * cluster, is the only one to stop and restart its processes, and removes it at the end.
  */
-import type { Grant } from '#src/common/access/index.ts';
+import type { Grant } from '#src/access/policy/index.ts';
 import {
   CertificateRenewer,
   type ClusterSize,

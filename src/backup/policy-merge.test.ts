@@ -6,7 +6,7 @@ import {
   type Policy,
   type Provider,
   type Token,
-} from '../common/access/index.ts';
+} from '../access/policy/index.ts';
 import { type MergeOptions, mergePolicy } from './policy-merge.ts';
 
 const READ: Grant = { rights: ['read'], keyspace: 'shop', prefix: '' };

@@ -21,7 +21,7 @@ import {
   rolesNamed,
   type User,
   withRevocations,
-} from '../common/access/index.ts';
+} from '../access/policy/index.ts';
 
 /** The result of a merge. `changes` counts the items that are added or overwritten. */
 export interface MergedPolicy {

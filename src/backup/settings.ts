@@ -4,7 +4,6 @@
  * INVARIANT: a plan changes nothing until it is applied, and then only what its lines say.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { RingkeepClient } from '../client/index.ts';
 import {
   applyChange,
   findPolicyDefect,
@@ -12,7 +11,8 @@ import {
   type PolicyRequest,
   type PolicyRequestName,
   type PolicyResponse,
-} from '../common/access/index.ts';
+} from '../access/policy/index.ts';
+import type { RingkeepClient } from '../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import { isCount, isFields, isListOf } from '../common/json-shape.ts';
 import * as limits from '../common/limits.ts';

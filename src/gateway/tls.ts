@@ -10,9 +10,9 @@ import {
   pemSource,
   type TlsMaterial,
   type TlsSources,
-} from '../common/credentials/index.ts';
-import { certificateFiles } from '../common/disk/certificate-files.ts';
+} from '../access/credentials/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
+import { certificateFiles } from '../disk/certificate-files.ts';
 import { parseIdentity, protocolOptions } from '../wire/dial/index.ts';
 import type { GatewayOptions, GatewayTlsOptions } from './options.ts';
 

@@ -7,17 +7,17 @@
  */
 
 import { resolve } from 'node:path';
-import { DiskError } from '../common/disk/disk.ts';
-import { withPath } from '../common/disk/error-path.ts';
-import { hostReporter } from '../common/disk/host-report.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogFields } from '../common/log.ts';
 import { onSlowTick } from '../common/slow-tick.ts';
 import { StallMonitor } from '../common/stall-monitor.ts';
-import type { StoreDamage } from '../common/tables/index.ts';
 import { makeTopologyChange, type StoredAccess, type Topology } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
+import { DiskError } from '../disk/disk.ts';
+import { withPath } from '../disk/error-path.ts';
+import { hostReporter } from '../disk/host-report.ts';
+import type { StoreDamage } from '../disk/tables/index.ts';
 import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/index.ts';
 import {
   advertisedLoopback,

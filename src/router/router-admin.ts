@@ -2,11 +2,12 @@
  * Implements the admin RPCs of a router. Requests that only the controller can answer are forwarded to it,
  * with at most one hop, so an operator can use any router.
  */
-import type { HostReport } from '../common/disk/host-report.ts';
+
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import type { TokenFacts } from '../common/health/index.ts';
 import { SAMPLE_PROCESS_TIMEOUT_MS } from '../common/limits.ts';
 import type { NodeRecord, RouterRecord, Topology } from '../common/topology.ts';
+import type { HostReport } from '../disk/host-report.ts';
 import type {
   AdminHandler,
   Connector,

@@ -12,9 +12,8 @@
 
 import { randomInt } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { parsePolicy } from '../common/access/index.ts';
+import { parsePolicy } from '../access/policy/index.ts';
 import { systemClock } from '../common/clock.ts';
-import { hostReporter } from '../common/disk/host-report.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import { expiringTokens } from '../common/health/index.ts';
 import * as limits from '../common/limits.ts';
@@ -34,6 +33,7 @@ import {
   type Topology,
 } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
+import { hostReporter } from '../disk/host-report.ts';
 import { type ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/index.ts';
 import { grpcConnector, isExposed, isWildcard, mayListenAnywhere, parseAddress } from '../wire/dial/index.ts';
 import {

@@ -1,6 +1,6 @@
 /** Implements a node's `Disk` in memory. This disk never fails or loses power, so syncs are no-ops. */
 import { posix } from 'node:path';
-import { type Disk, DiskError, type DiskFile } from '../common/disk/disk.ts';
+import { type Disk, DiskError, type DiskFile } from '../disk/disk.ts';
 
 /** A growable file in memory. The bytes of its buffer beyond the file size are always zero. */
 class MemoryFile {

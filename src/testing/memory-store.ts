@@ -4,7 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import { toLatin1 } from '../common/bytes.ts';
-import type { Callback } from '../common/disk/disk.ts';
+import type { Callback } from '../disk/disk.ts';
 import {
   assertOutside,
   BatchTimes,

@@ -7,7 +7,7 @@ import {
   UNGATED_PROTOCOL,
   VALUE_LOG_PROTOCOL,
 } from '../../src/common/limits.ts';
-import { StoreFiles } from '../../src/common/tables/index.ts';
+import { StoreFiles } from '../../src/disk/tables/index.ts';
 import { ValueLog } from '../../src/node/store/values/value-log.ts';
 import {
   formatOf,

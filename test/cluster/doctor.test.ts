@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/process.ts';
-import { TEST_FILE_PREFIX } from '../../src/common/disk/disk.ts';
+import { TEST_FILE_PREFIX } from '../../src/disk/disk.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { PROGRAM, runProgram } from '../support/command.ts';
 import { doctor } from '../support/doctor.ts';

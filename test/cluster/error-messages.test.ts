@@ -2,7 +2,7 @@
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
 

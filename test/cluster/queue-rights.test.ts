@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
-import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
 import { runInProcess } from '../support/in-process-command.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';

@@ -1,7 +1,7 @@
 /** Users who share a secure cluster: what a key prefix allows, and what one user cannot do to another. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Grant } from '../../src/access/policy/index.ts';
 import type { AccessOptions, RingkeepError } from '../../src/client/index.ts';
-import type { Grant } from '../../src/common/access/index.ts';
 import { READ_VIEWS_MAX } from '../../src/common/limits.ts';
 import { makeHello, type Reply, type Request, type Services } from '../../src/wire/protocol/index.ts';
 import { soon } from '../support/in-process-cluster.ts';

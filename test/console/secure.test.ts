@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import { KEY_SET, signToken } from '../support/identity-provider.ts';
 import { cleanUp, startUp, type UpCluster } from '../support/up-cluster.ts';
 import {

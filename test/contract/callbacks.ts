@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Callback } from '../../src/common/disk/disk.ts';
+import type { Callback } from '../../src/disk/disk.ts';
 import { World } from '../sim/world.ts';
 
 /** Resolves or rejects with what `start` hands to its callback. */

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { type Disk, DiskError, type DiskFile } from '../../src/common/disk/disk.ts';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { type Disk, DiskError, type DiskFile } from '../../src/disk/disk.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { MemoryDisk } from '../../src/testing/memory-disk.ts';
 import { SimDisk } from '../support/doubles/sim-disk.ts';
 

@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { BlockLoader } from '../../src/node/store/block-cache.ts';
 import type { Store, StoreRow, StoreView } from '../../src/node/store/contract.ts';
 import { type LevelStore, openLevelStore } from '../../src/node/store/level-store.ts';

@@ -3,7 +3,7 @@
  * ever, syncs now and then, and tells its parent the number of the last batch that the finished sync covers.
  */
 import { join } from 'node:path';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { openLevelStore } from '../../src/node/store/level-store.ts';
 
 /** Batches that wait unfinished, so that kills fall into merged writes and memtable switches too. */

@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { DiskError } from '../../src/common/disk/disk.ts';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { DiskError } from '../../src/disk/disk.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import type { Page, PageRange, Store, StoreRow, StoreView } from '../../src/node/store/contract.ts';
 import { openLevelStore } from '../../src/node/store/level-store.ts';
 import { MemoryStore } from '../../src/testing/memory-store.ts';

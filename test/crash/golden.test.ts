@@ -11,9 +11,9 @@ import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { NO_BYTES } from '../../src/common/bytes.ts';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import {
   appliedMarkTrailer,
   decodeEntry,

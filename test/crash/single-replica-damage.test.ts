@@ -3,7 +3,7 @@ import { existsSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { recover } from '../../src/node/wal/recovery.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
 import { runCommand } from '../support/command.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { preparedRowKey, rowKey, userKey } from '../../src/node/core/state/index.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { PeerRequests } from '../../src/node/core/transactions/peer-requests.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { issue } from '../../src/cli/certs/index.ts';
 import { credentialsOf } from '../../src/client/api/index.ts';
-import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import type { GatewayOptions } from '../../src/gateway/index.ts';
 import { createConnector } from '../../src/wire/dial/index.ts';
 

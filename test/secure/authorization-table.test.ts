@@ -4,7 +4,7 @@ import { Client, credentials, Metadata, type MethodDefinition, status as Status 
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
 import { expect, it, onTestFinished } from 'vitest';
-import { POLICY_REQUEST_NAMES, type PolicyRequestName, type Right } from '../../src/common/access/index.ts';
+import { POLICY_REQUEST_NAMES, type PolicyRequestName, type Right } from '../../src/access/policy/index.ts';
 import { CALLS, type CallRule, SELF_SERVICE_COMMANDS } from '../../src/wire/auth/rules.ts';
 import { CLIENT } from '../support/in-process-cluster.ts';
 import { packageDefinition } from '../support/package-definition.ts';

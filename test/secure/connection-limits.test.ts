@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
+import { parsePolicy } from '../../src/access/policy/index.ts';
 import { issue } from '../../src/cli/certs/index.ts';
-import { parsePolicy } from '../../src/common/access/index.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { ClusterGuard } from '../../src/wire/auth/index.ts';
 import type { AdminHandler, Connector } from '../../src/wire/protocol/index.ts';

@@ -8,7 +8,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import { runCommand } from '../support/command.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { KEY_SET, servePages, signToken } from '../support/identity-provider.ts';

@@ -1,8 +1,8 @@
 /** The rights and rate limits of transactions and snapshots. */
 import { describe, expect, it } from 'vitest';
+import type { Grant } from '../../src/access/policy/index.ts';
 import { createSpec } from '../../src/client/calls/index.ts';
 import type { RingkeepClient, TransactOperation } from '../../src/client/index.ts';
-import type { Grant } from '../../src/common/access/index.ts';
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import { runCommand } from '../support/command.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';

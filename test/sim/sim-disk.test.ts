@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { DiskError, DiskFile } from '../../src/common/disk/disk.ts';
 import { createRandom } from '../../src/common/random.ts';
+import type { DiskError, DiskFile } from '../../src/disk/disk.ts';
 import { SimDisk } from '../support/doubles/sim-disk.ts';
 
 /** Virtual time in the simplest form: a queue that is run by hand. */

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { basename } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { StoreDamage } from '../../src/common/tables/index.ts';
+import { StoreDamage } from '../../src/disk/tables/index.ts';
 import { ValueFile } from '../../src/node/store/values/value-file.ts';
 import {
   ALL,

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
-import { StoreFiles } from '../../src/common/tables/index.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
+import { StoreFiles } from '../../src/disk/tables/index.ts';
 import {
   HEAD_BYTES,
   type LevelStore,

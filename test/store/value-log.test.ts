@@ -2,10 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { DiskError } from '../../src/common/disk/disk.ts';
 import { LARGE_READ_BYTES_MAX } from '../../src/common/limits.ts';
 import { createRandom } from '../../src/common/random.ts';
-import { OpenFile, StoreFiles } from '../../src/common/tables/index.ts';
+import { DiskError } from '../../src/disk/disk.ts';
+import { OpenFile, StoreFiles } from '../../src/disk/tables/index.ts';
 import type { Page, StoreView } from '../../src/node/store/index.ts';
 import { putRecord } from '../../src/node/store/values/format.ts';
 import { Collector, ValueLog } from '../../src/node/store/values/index.ts';

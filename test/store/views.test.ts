@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { NodeDisk } from '../../src/common/disk/node-disk.ts';
-import { OpenFile } from '../../src/common/tables/index.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
+import { OpenFile } from '../../src/disk/tables/index.ts';
 import {
   type LevelStore,
   type LevelStoreOptions,

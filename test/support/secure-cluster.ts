@@ -6,6 +6,13 @@ import { get as getSecurely, type RequestOptions } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
+import { keyFingerprint } from '../../src/access/credentials/index.ts';
+import type {
+  Grant,
+  PolicyRequest,
+  PolicyRequestName,
+  PolicyResponse,
+} from '../../src/access/policy/index.ts';
 import { initCa, issue } from '../../src/cli/certs/index.ts';
 import { credentialsOf } from '../../src/client/api/index.ts';
 import {
@@ -15,14 +22,7 @@ import {
   type RingkeepClient,
   type TlsOptions,
 } from '../../src/client/index.ts';
-import type {
-  Grant,
-  PolicyRequest,
-  PolicyRequestName,
-  PolicyResponse,
-} from '../../src/common/access/index.ts';
-import { keyFingerprint } from '../../src/common/credentials/index.ts';
-import { type CertificateRole, certificateFiles } from '../../src/common/disk/certificate-files.ts';
+import { type CertificateRole, certificateFiles } from '../../src/disk/certificate-files.ts';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { createConnector } from '../../src/wire/dial/index.ts';
 import type { Connector } from '../../src/wire/protocol/index.ts';

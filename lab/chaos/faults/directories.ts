@@ -5,7 +5,7 @@
 import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
-import { CHECKED_NAME, decodeChecked, StoreFiles, tableName } from '#src/common/tables/index.ts';
+import { CHECKED_NAME, decodeChecked, StoreFiles, tableName } from '#src/disk/tables/index.ts';
 import { type ClusterProcess, eventually, restartUntilRunning, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import {
   type ActiveFault,

@@ -12,7 +12,7 @@ import {
   TAG_BYTES,
   TRAILER_BYTES,
   VarintReader,
-} from '#src/common/tables/index.ts';
+} from '#src/disk/tables/index.ts';
 
 /**
  * The parts of a LevelDB table file that can be damaged. `tags` are the key suffixes with LevelDB's sequence

@@ -7,8 +7,8 @@
 import { randomUUID } from 'node:crypto';
 import * as fs from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { makeDirectories } from '../../common/disk/directories.ts';
 import { TARGET_TEMPORARY_AGE_MS } from '../../common/limits.ts';
+import { makeDirectories } from '../../disk/directories.ts';
 import { assertFolder, assertName, isValidName, sortByName } from './names.ts';
 import type { TargetOptions } from './options.ts';
 import { explainDenial, giveTo, makeFolderFor, type Owner, ownerToKeep } from './ownership.ts';

@@ -6,10 +6,10 @@
  */
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { ADMIN } from '../../common/access/index.ts';
-import { isPemText, isTransientPath } from '../../common/credentials/index.ts';
-import { certificateFiles } from '../../common/disk/certificate-files.ts';
+import { isPemText, isTransientPath } from '../../access/credentials/index.ts';
+import { ADMIN } from '../../access/policy/index.ts';
 import { maskUrl } from '../../common/secrets.ts';
+import { certificateFiles } from '../../disk/certificate-files.ts';
 import { parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import {
   type AccessFlags,

@@ -3,7 +3,7 @@
  * INVARIANT: a private or shared key is never sent to the cluster, and no error message quotes the file.
  */
 import { createPublicKey } from 'node:crypto';
-import { PUBLIC_KEY_MEMBERS, type PublicKey } from '../../common/access/index.ts';
+import { PUBLIC_KEY_MEMBERS, type PublicKey } from '../../access/policy/index.ts';
 import { PROVIDER_KEYS_LENGTH_MAX, PROVIDER_KEYS_MAX } from '../../common/limits.ts';
 import { invalidArgument, readTextFile } from '../shared/index.ts';
 

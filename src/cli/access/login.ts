@@ -6,7 +6,7 @@
  * INVARIANT: Passwords are never stored, and a token is stored only after the cluster has accepted it.
  */
 import { type Command, Option } from 'commander';
-import { parseSecret } from '../../common/credentials/index.ts';
+import { parseSecret } from '../../access/credentials/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
 import {

@@ -8,7 +8,7 @@ import {
   grantsToAllow,
   grantsToRevoke,
   Rights,
-} from '../../common/access/index.ts';
+} from '../../access/policy/index.ts';
 import type { Managed } from '../../common/managed-keyspaces.ts';
 import { escapeText, invalidArgument, printNote, printResult } from '../shared/index.ts';
 import { type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './requests.ts';

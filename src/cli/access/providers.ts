@@ -3,7 +3,7 @@
  * users.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { EMAIL_CLAIM, PROVIDER_ALGORITHMS, type Provider } from '../../common/access/index.ts';
+import { EMAIL_CLAIM, PROVIDER_ALGORITHMS, type Provider } from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   collect,

@@ -1,6 +1,6 @@
 /** Implements `ringkeep rate`, which limits the requests and bytes per second of users and keyspaces. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { EVERY_USER, type Rate } from '../../common/access/index.ts';
+import { EVERY_USER, type Rate } from '../../access/policy/index.ts';
 import { formatBytes } from '../../common/format.ts';
 import { formatHelp, integerParser, invalidArgument, withFlagForEmpty } from '../shared/index.ts';
 import {

@@ -11,7 +11,7 @@ import {
   type PolicyRequestName,
   type PolicyResponse,
   parsePolicyRequest,
-} from '../../common/access/index.ts';
+} from '../../access/policy/index.ts';
 import { type Connector, makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterEndpoint,

@@ -12,7 +12,7 @@ import {
   OPERATION_RIGHTS,
   type OperationName,
   RIGHTS,
-} from '../../common/access/index.ts';
+} from '../../access/policy/index.ts';
 import { MANAGED_KINDS, type ManagedKind } from '../../common/managed-keyspaces.ts';
 import {
   EXIT,

@@ -1,6 +1,7 @@
 /** Defines the options that the backup commands share, and opens the target that they name. */
 import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { parseSecret, secretFile } from '../../access/credentials/index.ts';
 import {
   KEEP_UNITS_MS,
   type KeepRule,
@@ -11,7 +12,6 @@ import {
   type Target,
 } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
-import { parseSecret, secretFile } from '../../common/credentials/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_KEY_CHARACTERS_MIN } from '../../common/limits.ts';
 import { invalidArgument, parseBytes, parseDurationMs, printNote } from '../shared/index.ts';

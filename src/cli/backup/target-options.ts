@@ -3,8 +3,8 @@
  * INVARIANT: no flag takes a secret as its value, because other users can read a process's arguments.
  */
 import { type Command, Option } from 'commander';
+import { joinCertificates, parseCertificates, pemSource } from '../../access/credentials/index.ts';
 import type { S3Options } from '../../backup/index.ts';
-import { joinCertificates, parseCertificates, pemSource } from '../../common/credentials/index.ts';
 import { S3_TIMEOUT_MS } from '../../common/limits.ts';
 import { durationParser, omitUndefined } from '../shared/index.ts';
 

@@ -6,9 +6,9 @@
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
-import { ADMIN } from '../../common/access/index.ts';
-import { type CertificateRole, certificateFiles } from '../../common/disk/certificate-files.ts';
+import { ADMIN } from '../../access/policy/index.ts';
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
+import { type CertificateRole, certificateFiles } from '../../disk/certificate-files.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
 import {
   collect,

@@ -5,9 +5,9 @@
 import type { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { keyFingerprint, parseCertificates, pemSource } from '../../common/credentials/index.ts';
-import type { CertificateRole } from '../../common/disk/certificate-files.ts';
+import { keyFingerprint, parseCertificates, pemSource } from '../../access/credentials/index.ts';
 import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
+import type { CertificateRole } from '../../disk/certificate-files.ts';
 import { parseIdentity } from '../../wire/dial/index.ts';
 
 /** A certificate in the output of `certs list --json`. */

@@ -1,8 +1,8 @@
 /** Implements `ringkeep certs revoke`, `unrevoke` and `revocations`, which change and list a cluster's revoked keys. */
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { FINGERPRINT, type Revocation } from '../../common/access/index.ts';
-import { isSignedBy, keyFingerprint, parseCertificates } from '../../common/credentials/index.ts';
+import { isSignedBy, keyFingerprint, parseCertificates } from '../../access/credentials/index.ts';
+import { FINGERPRINT, type Revocation } from '../../access/policy/index.ts';
 import { parseIdentity } from '../../wire/dial/index.ts';
 import {
   changePolicy,

@@ -6,9 +6,9 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { ADMIN } from '../../common/access/index.ts';
-import { certificateFiles } from '../../common/disk/certificate-files.ts';
+import { ADMIN } from '../../access/policy/index.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
+import { certificateFiles } from '../../disk/certificate-files.ts';
 import {
   escapeText,
   formatHelp,

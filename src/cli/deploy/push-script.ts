@@ -2,7 +2,7 @@
  * Writes `push.sh`, which installs the hosts over SSH from the operator's machine.
  * INVARIANT: Without `--skip-checks`, it stops a working node or router only after `ringkeep upgrade check` has allowed it.
  */
-import { ADMIN } from '../../common/access/index.ts';
+import { ADMIN } from '../../access/policy/index.ts';
 import { DEPLOY_STOP_WAIT_SECONDS } from '../../common/limits.ts';
 import type { Description } from './description.ts';
 import { clusterUrl, idOf } from './names.ts';

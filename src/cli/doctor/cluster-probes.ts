@@ -2,10 +2,11 @@
  * Collects the observations about a cluster for `ringkeep doctor`: the survey of `ringkeep status`, and timed
  * requests to the advertised addresses of every running process. It changes nothing in the cluster.
  */
-import type { HostReport } from '../../common/disk/host-report.ts';
+
 import { RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
+import type { HostReport } from '../../disk/host-report.ts';
 import type { RouterStats } from '../../router/index.ts';
 import { connectFailure, parseAddress } from '../../wire/dial/index.ts';
 import {

@@ -8,15 +8,15 @@ import { statSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { TEST_FILE_PREFIX } from '../../common/disk/disk.ts';
-import { fileSystemOf } from '../../common/disk/host-report.ts';
-import { NodeDisk } from '../../common/disk/node-disk.ts';
 import {
   DISK_RESERVE_BYTES,
   FSYNC_TEST_MS,
   FSYNC_TEST_WRITES,
   WRITE_STALL_WARNING_MS,
 } from '../../common/limits.ts';
+import { TEST_FILE_PREFIX } from '../../disk/disk.ts';
+import { fileSystemOf } from '../../disk/host-report.ts';
+import { NodeDisk } from '../../disk/node-disk.ts';
 import { asError, cleanUpBeforeExit } from '../shared/index.ts';
 import type { DirectoryFacts, FsyncFacts } from './host-checks.ts';
 

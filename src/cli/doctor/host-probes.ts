@@ -1,9 +1,9 @@
 /** Collects the facts about this machine for `ringkeep doctor --host`. It needs no cluster and no credentials. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { openFilesLimit } from '../../common/disk/host-report.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { HOST_PROBE_TIMEOUT_MS } from '../../common/limits.ts';
+import { openFilesLimit } from '../../disk/host-report.ts';
 import {
   type Address,
   formatAddress,

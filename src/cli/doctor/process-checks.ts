@@ -1,8 +1,9 @@
 /** Judges what each running node and router answered at its advertised addresses. */
-import type { HostReport } from '../../common/disk/host-report.ts';
+
 import { plural } from '../../common/format.ts';
 import { percentileMs } from '../../common/latency/index.ts';
 import { FSYNC_WARNING_MS, FSYNC_WRITES_MIN } from '../../common/limits.ts';
+import type { HostReport } from '../../disk/host-report.ts';
 import { type ClockReading, judgeClocks } from './clock-checks.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';
 import { judgeFileSystem, judgeOpenFiles, SLOW_DISK_ACTION } from './host-checks.ts';

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { NodeDisk } from '../../common/disk/node-disk.ts';
+import { NodeDisk } from '../../disk/node-disk.ts';
 import { type DumpLine, dumpWal } from '../../node/wal/index.ts';
 import {
   EXIT,

@@ -7,7 +7,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { parseSecret, secretFile } from '../../common/credentials/index.ts';
+import { parseSecret, secretFile } from '../../access/credentials/index.ts';
 import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { decodeText } from '../../common/text-encoding.ts';

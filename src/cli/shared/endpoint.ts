@@ -7,8 +7,9 @@
  * addresses stored with them.
  * INVARIANT: The URL of a resolved endpoint contains no credentials.
  */
+
+import { checkValidity, loadTls, pemSource } from '../../access/credentials/index.ts';
 import { type AccessOptions, credentialsOf, followingSources } from '../../client/api/index.ts';
-import { checkValidity, loadTls, pemSource } from '../../common/credentials/index.ts';
 import { createConnector, formatAddress, parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
 import { type Context, readConfig, readSecret, requireContext, type StoredCredentials } from './config.ts';

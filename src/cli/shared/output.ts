@@ -5,7 +5,7 @@
  * INVARIANT: If the reader of the output closes the pipe (as in `| head`), a short-lived command exits
  * quietly, but a node, a router or `up` keeps running.
  */
-import { DiskError } from '../../common/disk/disk.ts';
+
 import {
   AssertionError,
   type ErrorCode,
@@ -15,6 +15,7 @@ import {
   RingkeepError,
 } from '../../common/errors.ts';
 import { maskSecrets } from '../../common/secrets.ts';
+import { DiskError } from '../../disk/disk.ts';
 
 /**
  * The exit statuses of commands. An operational error is an expected failure, such as an unreachable cluster,

@@ -6,9 +6,9 @@
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
+import type { RotatingFile } from '../../disk/rotating-file.ts';
 import { isErrorCode } from '../../wire/protocol/index.ts';
 import { suspend } from './suspend.ts';
 

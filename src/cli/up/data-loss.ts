@@ -6,9 +6,9 @@
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { LOCK_NAME, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
+import { LOCK_NAME, NodeDisk } from '../../disk/node-disk.ts';
 import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
 import { CERTS_NAME, commandFor } from './data-directory.ts';
 import { isRouter } from './routers.ts';

@@ -7,8 +7,8 @@
  * first line.
  */
 import { join } from 'node:path';
-import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
+import { RotatingFile } from '../../disk/rotating-file.ts';
 import {
   currentContext,
   plural,

@@ -7,9 +7,9 @@
  */
 import { chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { ADMIN } from '../../common/access/index.ts';
-import { certificateFiles } from '../../common/disk/certificate-files.ts';
+import { ADMIN } from '../../access/policy/index.ts';
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
+import { certificateFiles } from '../../disk/certificate-files.ts';
 import { initCa, issue, LOOPBACK_HOSTS, listCertificates, renew } from '../certs/index.ts';
 import {
   asError,

@@ -4,8 +4,8 @@
  * exiting early. The process keeps its listen address as long as that address is free.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { RotatingFile } from '../../common/disk/rotating-file.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { RotatingFile } from '../../disk/rotating-file.ts';
 import { type Child, type ChildExit, type ReadyLine, startChild } from './child.ts';
 
 /** The settings for starting a supervised process. */

@@ -13,7 +13,7 @@ import {
   parseSecret,
   pemSource,
   type TlsSources,
-} from '../../common/credentials/index.ts';
+} from '../../access/credentials/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { type Credentials, parseUrlAccess, protocolOptions } from '../../wire/dial/index.ts';
 import { checkOptionNames, invalid } from '../calls/index.ts';

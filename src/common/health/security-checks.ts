@@ -1,5 +1,5 @@
 /** Finds the certificates and access tokens that expire soon. */
-import { type Token, UP_LOGIN_NOTE } from '../access/index.ts';
+import { type Token, UP_LOGIN_NOTE } from '../../access/policy/index.ts';
 import { CERTIFICATE_URGENT_MS, CERTIFICATE_WARNING_MS, TOKEN_WARNING_MS } from '../limits.ts';
 import type { ClusterFacts, TokenFacts } from './facts.ts';
 import type { HealthProblem } from './problems.ts';

@@ -4,8 +4,8 @@
  * used for credentials, because they fall back on the environment.
  */
 import type { SecureContext } from 'node:tls';
+import type { Identity, PolicyRequest, PolicyResponse } from '../../access/policy/index.ts';
 import { createClient, Keyspace, type RingkeepClient } from '../../client/api/index.ts';
-import type { Identity, PolicyRequest, PolicyResponse } from '../../common/access/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import { createConnector, grpcConnector } from '../../wire/dial/index.ts';

@@ -1,5 +1,5 @@
 /** Tells callers what the gateway is and who they are, and exchanges passwords for tokens. */
-import { RIGHTS } from '../../common/access/index.ts';
+import { RIGHTS } from '../../access/policy/index.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { PASSWORD_LENGTH, USER_NAME_LENGTH_MAX } from '../../common/limits.ts';
 import { VERSION } from '../../common/version.ts';

@@ -1,7 +1,7 @@
 /** A disk read that fails without damage, as when the process has no file descriptors left, is repeated later. */
 import { describe, expect, it } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../test/support/fixtures/core-bench.ts';
-import { DiskError } from '../../common/disk/disk.ts';
+import { DiskError } from '../../disk/disk.ts';
 
 const EMFILE = new DiskError('EOTHER', 'EMFILE: too many open files');
 const INCREMENT = {

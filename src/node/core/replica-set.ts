@@ -7,9 +7,9 @@
  * only once per id (replica-id.ts).
  */
 import { NO_BYTES } from '../../common/bytes.ts';
-import { DiskError } from '../../common/disk/disk.ts';
 import { mayCreateReplica, parseReplicaId } from '../../common/replica-id.ts';
 import { isListed, type PartitionRecord } from '../../common/topology.ts';
+import { DiskError } from '../../disk/disk.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { RecoveredReplica, ReplicaMeta } from '../wal/index.ts';
 import type { Host, RestoreInput } from './host/index.ts';

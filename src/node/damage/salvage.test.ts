@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { call, temporaryDirectory } from '../../../test/contract/callbacks.ts';
 import { key, put } from '../../../test/support/fixtures/machine-bench.ts';
-import { NodeDisk } from '../../common/disk/node-disk.ts';
+import { NodeDisk } from '../../disk/node-disk.ts';
 import {
   archivedSessionKey,
   type Command,

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { call, temporaryDirectory } from '../../../test/contract/callbacks.ts';
 import { key, put } from '../../../test/support/fixtures/machine-bench.ts';
 import { keyAfter, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import { NodeDisk } from '../../common/disk/node-disk.ts';
+import { NodeDisk } from '../../disk/node-disk.ts';
 import {
   ALL_KEYS,
   type Command,

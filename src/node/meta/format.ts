@@ -15,10 +15,10 @@
  */
 import { crc32c } from '../../common/crc32c.ts';
 import { LOG_END_LOST } from '../../common/damage.ts';
-import { type Disk, DiskError, TEST_FILE_PREFIX } from '../../common/disk/disk.ts';
-import { LOCK_NAME } from '../../common/disk/node-disk.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { RENEWAL_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/limits.ts';
+import { type Disk, DiskError, TEST_FILE_PREFIX } from '../../disk/disk.ts';
+import { LOCK_NAME } from '../../disk/node-disk.ts';
 
 /**
  * The data formats, by the protocol version of the newest log entries and state that a directory may contain:

@@ -9,8 +9,8 @@
 import { Packr } from 'msgpackr';
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
-import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import type { Topology } from '../../common/topology.ts';
+import { type Disk, DiskError } from '../../disk/disk.ts';
 import { tryReadFile } from '../wal/index.ts';
 
 /** The name of the topology file in the data directory. */

@@ -9,18 +9,18 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { NO_BYTES } from '../../common/bytes.ts';
 import type { Finding } from '../../common/damage.ts';
-import type { Disk } from '../../common/disk/disk.ts';
+import { DISK_RESERVE_BYTES, PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
+import type { Log } from '../../common/log.ts';
+import type { Topology } from '../../common/topology.ts';
+import type { Disk } from '../../disk/disk.ts';
 import {
   copiesOnWrite,
   type DirectoryLock,
   lockDirectory,
   makeDataDirectory,
   NodeDisk,
-} from '../../common/disk/node-disk.ts';
-import { DISK_RESERVE_BYTES, PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
-import type { Log } from '../../common/log.ts';
-import { catchDamage, removeStore, StoreDamage } from '../../common/tables/index.ts';
-import type { Topology } from '../../common/topology.ts';
+} from '../../disk/node-disk.ts';
+import { catchDamage, removeStore, StoreDamage } from '../../disk/tables/index.ts';
 import { type NodeCoreOptions, readCheckpointIndex } from '../core/index.ts';
 import {
   type DamageDecision,

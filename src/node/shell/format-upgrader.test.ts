@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { DiskError } from '../../common/disk/disk.ts';
 import {
   EXPIRY_PROTOCOL,
   PROTOCOL_MAX,
@@ -7,6 +6,7 @@ import {
   UNGATED_PROTOCOL,
 } from '../../common/limits.ts';
 import { createLog } from '../../common/log.ts';
+import { DiskError } from '../../disk/disk.ts';
 import { encodeEntry, NO_CONDITION } from '../core/state/index.ts';
 import type { WalAppend } from '../wal/index.ts';
 import { FormatUpgrader } from './format-upgrader.ts';

@@ -7,9 +7,10 @@
  * full, it is raised as soon as there is space.
  * INVARIANT: the format is lowered only after the removal of every newer entry and state is durable.
  */
-import { DiskError } from '../../common/disk/disk.ts';
+
 import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { DiskError } from '../../disk/disk.ts';
 import { isTransactionEntry, protocolOfEntry } from '../core/index.ts';
 import { type Format, formatOfProtocol, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
 import type { LevelStoreStats } from '../store/index.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { StoreDamage } from '../../common/tables/files.ts';
+import { StoreDamage } from '../../disk/tables/files.ts';
 import { type NodeOpener, startWithReopening } from './reopening.ts';
 
 const OPTIONS = { id: 'n1', dataDirectory: '', listen: '127.0.0.1:0', routers: [] };

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { DRAIN_MS } from '../../common/limits.ts';
-import { StoreDamage } from '../../common/tables/index.ts';
+import { StoreDamage } from '../../disk/tables/index.ts';
 import type { NodeOptions } from './options.ts';
 
 /** A running node. */

@@ -3,7 +3,7 @@
  * each replica's approximate size, the bytes received so far if it is being copied, and its requests per
  * second if it is a leader. The replicas are sampled periodically, one after another.
  */
-import { DiskError } from '../../common/disk/disk.ts';
+import { DiskError } from '../../disk/disk.ts';
 import type { ReplicaFigures } from '../../wire/protocol/index.ts';
 import { type LeaderRole, type Replica, storeRange } from '../core/index.ts';
 import type { LevelStore } from '../store/index.ts';

@@ -2,7 +2,7 @@
  * Defines the hooks with which tests replace a node's clock, randomness, network and disk. They are not used
  * in production.
  */
-import type { Disk } from '../../common/disk/disk.ts';
+import type { Disk } from '../../disk/disk.ts';
 import type { Services } from '../../wire/protocol/index.ts';
 import type { NodeStore } from '../store/index.ts';
 import type { CoreRunner } from './core-runner.ts';

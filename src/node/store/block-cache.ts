@@ -10,7 +10,7 @@ import {
   type OpenFile,
   StoreDamage,
   verifyBlockChecksum,
-} from '../../common/tables/index.ts';
+} from '../../disk/tables/index.ts';
 
 /**
  * Blocks up to this size are read synchronously. A read from the page cache takes a tenth of the time needed

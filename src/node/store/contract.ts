@@ -12,8 +12,8 @@
  * INVARIANT: for every key, a page shows what `get` would have returned when the page's view was opened.
  */
 import { compareAt } from '../../common/bytes.ts';
-import { type Callback, DiskError } from '../../common/disk/disk.ts';
 import { assert } from '../../common/errors.ts';
+import { type Callback, DiskError } from '../../disk/disk.ts';
 
 /** The length of a value's head, the first bytes of the value, which a renewal may change (`StoreWrite.isRenewal`). */
 export const HEAD_BYTES = 32;

@@ -27,7 +27,7 @@ import {
   type TableLayout,
   type TableList,
   tableName,
-} from '../../common/tables/index.ts';
+} from '../../disk/tables/index.ts';
 import type { FileRepair, RowRange } from './contract.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
 import { parseValueFileName } from './values/index.ts';

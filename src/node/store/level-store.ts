@@ -16,12 +16,12 @@
  */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Callback, DiskError } from '../../common/disk/disk.ts';
-import { type LevelStats, toDiskError } from '../../common/disk/leveldb.ts';
 import { assert } from '../../common/errors.ts';
 import { Fifo } from '../../common/fifo.ts';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
-import { manifestName, StoreDamage, StoreFiles } from '../../common/tables/index.ts';
+import { type Callback, DiskError } from '../../disk/disk.ts';
+import { type LevelStats, toDiskError } from '../../disk/leveldb.ts';
+import { manifestName, StoreDamage, StoreFiles } from '../../disk/tables/index.ts';
 import {
   assertOutside,
   type Batches,

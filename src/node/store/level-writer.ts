@@ -7,6 +7,9 @@
  * above a newer one (version-order.ts). Its gets and iterators take snapshots too, so `WriteOnlyLevel` leaves
  * them out.
  */
+
+import { assert } from '../../common/errors.ts';
+import { Fifo } from '../../common/fifo.ts';
 import {
   isCorruption,
   type LevelDatabase,
@@ -15,10 +18,8 @@ import {
   parseStats,
   readStats,
   toDiskError,
-} from '../../common/disk/leveldb.ts';
-import { assert } from '../../common/errors.ts';
-import { Fifo } from '../../common/fifo.ts';
-import { StoreDamage } from '../../common/tables/index.ts';
+} from '../../disk/leveldb.ts';
+import { StoreDamage } from '../../disk/tables/index.ts';
 import type { Batches } from './contract.ts';
 import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
 import type { StoreReader } from './reader.ts';

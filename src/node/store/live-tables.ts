@@ -8,7 +8,7 @@
  * it.
  */
 import { crc32c } from '../../common/crc32c.ts';
-import { DiskError } from '../../common/disk/disk.ts';
+import { DiskError } from '../../disk/disk.ts';
 import {
   applyManifestRecords,
   CHECKED_NAME,
@@ -25,7 +25,7 @@ import {
   type TableEntry,
   type TableList,
   tableName,
-} from '../../common/tables/index.ts';
+} from '../../disk/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
 import { Table, type TableCaches } from './table.ts';

@@ -1,7 +1,8 @@
 /** Defines the options for opening a LevelDB store, with their defaults and the reasons for them. */
-import type { Disk } from '../../common/disk/disk.ts';
+
 import { VALUE_LOG_BYTES_MIN, VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
-import type { StoreDamage } from '../../common/tables/index.ts';
+import type { Disk } from '../../disk/disk.ts';
+import type { StoreDamage } from '../../disk/tables/index.ts';
 import type { StoreRow } from './contract.ts';
 
 /** The default store options, sized for a node with two cores and a few GiB of data. */

@@ -9,7 +9,7 @@
  */
 
 import { keyAfter } from '../../common/bytes.ts';
-import { DiskError } from '../../common/disk/disk.ts';
+import { DiskError } from '../../disk/disk.ts';
 
 /** The rate limits of a range deletion. See `LEVEL_STORE_DEFAULTS`. */
 export interface RemovalOptions {

@@ -8,8 +8,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { hashOfKey } from '../../common/bytes.ts';
-import { DiskError } from '../../common/disk/disk.ts';
-import { StoreDamage, type StoreFiles } from '../../common/tables/index.ts';
+import { DiskError } from '../../disk/disk.ts';
+import { StoreDamage, type StoreFiles } from '../../disk/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { Page, PageRange, RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';

@@ -7,7 +7,7 @@
  */
 
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
-import { lowerBound } from '../../common/tables/index.ts';
+import { lowerBound } from '../../disk/tables/index.ts';
 import type { RowRange, StoreWrite } from './contract.ts';
 import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
 import type { LookupResult } from './table.ts';

@@ -21,7 +21,7 @@ import {
   type TableEntry,
   TRAILER_BYTES,
   verifyBlockChecksum,
-} from '../../common/tables/index.ts';
+} from '../../disk/tables/index.ts';
 import type { RowRange } from './contract.ts';
 
 /** The size of a disk page: the unit in which a disk loses data or returns stale data. */

@@ -11,7 +11,7 @@ import {
   type TableEntry,
   type TableList,
   tableName,
-} from '../../common/tables/index.ts';
+} from '../../disk/tables/index.ts';
 import type { RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
 import { RefCount } from './ref-count.ts';

@@ -13,7 +13,7 @@ import {
   type OpenFile,
   type TableEntry,
   type TableLayout,
-} from '../../common/tables/index.ts';
+} from '../../disk/tables/index.ts';
 import type { BlockCache, BlockLoader, CachedBlock } from './block-cache.ts';
 import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
 

@@ -23,7 +23,7 @@ import {
   type TableLayout,
   tableName,
   taggedKey,
-} from '../../common/tables/index.ts';
+} from '../../disk/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { InspectionResult } from './inspection.ts';
 import type { LevelStoreOptions } from './options.ts';

@@ -4,8 +4,9 @@
  * partition's last index, META replaces a replica's durable state, and DROP deletes that state. Payloads are
  * opaque, except that META carries `baseIndex`.
  */
-import type { DiskError } from '../../common/disk/disk.ts';
+
 import type { Replica } from '../../common/topology.ts';
+import type { DiskError } from '../../disk/disk.ts';
 
 /**
  * A range of user keys lost to damage, `from <= key < to`. Both bounds are hex-encoded

@@ -3,7 +3,7 @@
  * that is not a valid record, with its position and the reason. It is read-only and continues past damage.
  * The consequences of damage for a partition are decided in `replay.ts`, not here.
  */
-import type { Disk } from '../../common/disk/disk.ts';
+import type { Disk } from '../../disk/disk.ts';
 import type { ReplicaMeta } from './contract.ts';
 import { decodeMark, decodeMeta, isWellFormed, type MarkLine, rewrittenPayload } from './payloads.ts';
 import {

@@ -8,7 +8,7 @@
  * INVARIANT: every returned entry has passed both checksums (header and payload) and is the entry that was
  * requested.
  */
-import { DiskError } from '../../common/disk/disk.ts';
+import { DiskError } from '../../disk/disk.ts';
 import type { WalEntry } from './contract.ts';
 import { rewrittenPayload } from './payloads.ts';
 import {

@@ -13,8 +13,8 @@
  */
 import { dirname } from 'node:path';
 import { bytesEqual } from '../../common/bytes.ts';
-import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { type Disk, DiskError } from '../../disk/disk.ts';
 import type { ReplicaMeta } from './contract.ts';
 import {
   decodeManifest,

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { call, temporaryDirectory } from '../../../test/contract/callbacks.ts';
-import { NodeDisk } from '../../common/disk/node-disk.ts';
+import { NodeDisk } from '../../disk/node-disk.ts';
 import { segmentName } from './segment.ts';
 import { SegmentFiles } from './segment-files.ts';
 

@@ -8,8 +8,9 @@
  * INVARIANT: after the last complete group of records, a file contains only the remains of a torn write and
  * preallocated zeroes.
  */
-import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
+
 import { assert } from '../../common/errors.ts';
+import { type Disk, DiskError, type DiskFile } from '../../disk/disk.ts';
 import { encodeManifest, type ListedSegment, MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed } from './record.ts';
 import type { SegmentState } from './recovery.ts';

@@ -9,7 +9,7 @@
  * The writer ensures this by calling `hasSpaceFor`.
  */
 import { randomBytes } from 'node:crypto';
-import { type Disk, DiskError, type DiskFile } from '../../common/disk/disk.ts';
+import { type Disk, DiskError, type DiskFile } from '../../disk/disk.ts';
 import { RESERVE_NAME } from './recovery.ts';
 import { expectDiskError } from './segment-files.ts';
 

@@ -2,7 +2,7 @@
  * Frees the disk space that a node needs to start, by shortening the WAL's reserve file. The rest of that file stays
  * for failovers and later starts, and the WAL completes it when the disk has space again.
  */
-import type { Disk } from '../../common/disk/disk.ts';
+import type { Disk } from '../../disk/disk.ts';
 import { RESERVE_NAME, segmentFileBytes } from './recovery.ts';
 import { segmentNumber } from './segment.ts';
 

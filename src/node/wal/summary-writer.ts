@@ -6,7 +6,7 @@
  * reported, so the next start reads the segment itself.
  */
 import { bytesEqual } from '../../common/bytes.ts';
-import type { Disk, DiskError } from '../../common/disk/disk.ts';
+import type { Disk, DiskError } from '../../disk/disk.ts';
 import { segmentSeed } from './record.ts';
 import type { RecoveredWal } from './recovery.ts';
 import { segmentName } from './segment.ts';

@@ -9,13 +9,13 @@
  * - inspection by operators: `dump`
  */
 import { randomBytes } from 'node:crypto';
-import { type Disk, DiskError } from '../../common/disk/disk.ts';
 import {
   WAL_PREALLOCATE_BYTES,
   WAL_REWRITE_BYTES,
   WAL_REWRITE_PARTITION_BYTES,
   WAL_SEGMENT_BYTES,
 } from '../../common/limits.ts';
+import { type Disk, DiskError } from '../../disk/disk.ts';
 import type { RecoveredReplica, Wal, WalEntry, WalListener } from './contract.ts';
 import { decodeEntryAt } from './reader.ts';
 import { segmentSeed } from './record.ts';

@@ -7,8 +7,9 @@
  * INVARIANT: nothing is retried after a failed fsync. A group whose write failed on a full disk is written
  * again at the same offset, byte for byte, possibly followed by more records.
  */
-import { type Disk, DiskError } from '../../common/disk/disk.ts';
+
 import { assert } from '../../common/errors.ts';
+import { type Disk, DiskError } from '../../disk/disk.ts';
 import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener, WantedEntries } from './contract.ts';
 import { Group } from './group.ts';
 import { encodeMark, encodeMeta, encodeRewrite } from './payloads.ts';

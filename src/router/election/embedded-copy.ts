@@ -4,9 +4,9 @@
  */
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { makeDataDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
+import { makeDataDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import {
   closeStore,
   type EmbeddedTopologyStore,

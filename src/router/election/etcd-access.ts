@@ -2,7 +2,7 @@
  * Defines a router's options for authenticating to etcd, and loads the files that they refer to.
  * INVARIANT: a file that becomes unusable after startup only causes a log entry.
  */
-import { followTls, parseSecret, pemSource, Reloadable, secretFile } from '../../common/credentials/index.ts';
+import { followTls, parseSecret, pemSource, Reloadable, secretFile } from '../../access/credentials/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { EtcdCredentials, EtcdTls } from '../../wire/etcd/index.ts';

@@ -4,8 +4,9 @@
  * INVARIANT: the file takes precedence over the option until the option's value changes, so a router
  * restarted with its old arguments uses the topology's current location.
  */
-import { makeDataDirectory, NodeDisk } from '../../common/disk/node-disk.ts';
+
 import { RingkeepError } from '../../common/errors.ts';
+import { makeDataDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import { type EtcdUrl, formatEtcdUrl, isEtcdUrl, parseEtcdUrl } from '../../wire/etcd/index.ts';
 

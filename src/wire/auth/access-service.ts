@@ -20,7 +20,7 @@ import {
   rolesNamed,
   serializePolicy,
   summarizePolicy,
-} from '../../common/access/index.ts';
+} from '../../access/policy/index.ts';
 import { getOrCreate, TokenBucket } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { StoredAccess } from '../../common/topology.ts';

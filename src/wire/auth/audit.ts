@@ -5,10 +5,11 @@
  * window are only counted, so that a flood of requests cannot quickly rotate the records of changes out of
  * the log.
  */
-import { RotatingFile } from '../../common/disk/rotating-file.ts';
+
 import type { Log } from '../../common/log.ts';
 import { maskSecrets } from '../../common/secrets.ts';
 import { parseTraceParent } from '../../common/trace-parent.ts';
+import { RotatingFile } from '../../disk/rotating-file.ts';
 
 /** The origin of an audited event: the user, the remote host and the call. */
 export interface Actor {

@@ -5,7 +5,7 @@
  * was typed into the wrong field.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { findRevocation, type Identity, type Policy, type User } from '../../common/access/index.ts';
+import { findRevocation, type Identity, type Policy, type User } from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { AUTHORIZATION_BYTES_MAX } from '../../common/limits.ts';
 import type { Caller } from '../protocol/index.ts';

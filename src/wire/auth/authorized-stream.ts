@@ -6,7 +6,7 @@
  * outlives the right that it needs.
  */
 import { createHash } from 'node:crypto';
-import type { Rights } from '../../common/access/index.ts';
+import type { Rights } from '../../access/policy/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CLIENT_ID_BYTES, KEYSPACE_BYTES_MAX, MARKED_PROBE_PROTOCOL } from '../../common/limits.ts';
 import {

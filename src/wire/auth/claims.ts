@@ -4,7 +4,7 @@
  * INVARIANT: an email address that the provider has not verified names no user, is no group and meets no
  * requirement, unless the provider has the setting `allowUnverifiedEmail`.
  */
-import { EMAIL_CLAIM, type Provider } from '../../common/access/index.ts';
+import { EMAIL_CLAIM, type Provider } from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 
 /** The payload of a token. */

@@ -9,8 +9,8 @@
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import { ADMIN, type Policy, parsePolicy, Rights, rolesNamed } from '../../common/access/index.ts';
-import type { TlsMaterial } from '../../common/credentials/index.ts';
+import type { TlsMaterial } from '../../access/credentials/index.ts';
+import { ADMIN, type Policy, parsePolicy, Rights, rolesNamed } from '../../access/policy/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { SLOW_TICK_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';

@@ -15,11 +15,11 @@ import {
   pemSource,
   Reloadable,
   type TlsMaterial,
-} from '../../common/credentials/index.ts';
-import { type CertificateFiles, certificateFiles } from '../../common/disk/certificate-files.ts';
+} from '../../access/credentials/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { type CertificateFiles, certificateFiles } from '../../disk/certificate-files.ts';
 import { type CertificateIdentity, parseIdentity, protocolOptions } from '../dial/index.ts';
 
 /** The TLS and audit log options of a node or router. */

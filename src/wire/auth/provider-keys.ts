@@ -3,7 +3,7 @@
  * policy or those that the provider publishes. Caches the published keys.
  */
 import type { FetchImplementation, JWTVerifyGetKey } from 'jose';
-import type { Provider } from '../../common/access/index.ts';
+import type { Provider } from '../../access/policy/index.ts';
 import { getOrCreate } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
 

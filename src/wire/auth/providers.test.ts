@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KEY_SET, SIGNING_KEY, servePages, signToken } from '../../../test/support/identity-provider.ts';
-import { INITIAL_POLICY, type Policy, type Provider, type PublicKey } from '../../common/access/index.ts';
+import { INITIAL_POLICY, type Policy, type Provider, type PublicKey } from '../../access/policy/index.ts';
 import { Authenticator } from './authenticator.ts';
 
 const PROVIDER: Provider = {

@@ -4,7 +4,7 @@
  * INVARIANT: a token's issuer selects one of the configured providers. The token controls nothing else:
  * neither the allowed algorithms nor the source of the keys.
  */
-import { type Provider, unknownSettings } from '../../common/access/index.ts';
+import { type Provider, unknownSettings } from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Claims, identify } from './claims.ts';
 import { ProviderKeys } from './provider-keys.ts';

@@ -6,7 +6,7 @@
  * and one more request. The bytes of replies are charged only once their size is known, so concurrent reads
  * may exceed a byte limit.
  */
-import { EVERY_USER, type Rate } from '../../common/access/index.ts';
+import { EVERY_USER, type Rate } from '../../access/policy/index.ts';
 import { getOrCreate, TokenBucket } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
 

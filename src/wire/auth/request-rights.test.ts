@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { explain, type Right, Rights } from '../../common/access/index.ts';
+import { explain, type Right, Rights } from '../../access/policy/index.ts';
 import type { Request } from '../protocol/index.ts';
 import { missingRight } from './request-rights.ts';
 

@@ -3,7 +3,7 @@
  * INVARIANT: every operation field that is set in a request is checked, not only the one that `operation`
  * names. An unknown operation is refused.
  */
-import { managedRights, type Right, type Rights } from '../../common/access/index.ts';
+import { managedRights, type Right, type Rights } from '../../access/policy/index.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Rights } from '../../common/access/index.ts';
+import { Rights } from '../../access/policy/index.ts';
 import { ReservationBudget } from './reservation-budget.ts';
 
 const RIGHTS = new Rights([{ name: 'r', grants: [{ rights: ['write'], keyspace: null, prefix: 'own' }] }]);

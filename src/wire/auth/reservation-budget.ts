@@ -4,7 +4,7 @@
  * reservation is only advice, so one that exceeds the limit is not refused: it loses those keys.
  * Times are monotonic milliseconds.
  */
-import type { Rights } from '../../common/access/index.ts';
+import type { Rights } from '../../access/policy/index.ts';
 import { getOrCreate, TokenBucket } from '../../common/buckets.ts';
 import {
   PARTITIONS_MAX,

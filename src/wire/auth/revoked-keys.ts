@@ -5,8 +5,8 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
-import type { Policy } from '../../common/access/index.ts';
-import { keyFingerprint } from '../../common/credentials/index.ts';
+import { keyFingerprint } from '../../access/credentials/index.ts';
+import type { Policy } from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type CertificateIdentity, parseIdentity } from '../dial/index.ts';
 import type { ConnectionInfo } from '../server/index.ts';

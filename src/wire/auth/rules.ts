@@ -3,7 +3,7 @@
  * table in docs/operate/security.md from this file.
  * INVARIANT: a call that is not listed here is refused.
  */
-import type { PolicyRequestName } from '../../common/access/index.ts';
+import type { PolicyRequestName } from '../../access/policy/index.ts';
 
 /** Who may make a call. */
 export interface CallRule {

@@ -3,7 +3,7 @@
  * 256 random bits, so a fast hash protects it as well as a slow one.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
-import type { Token } from '../../common/access/index.ts';
+import type { Token } from '../../access/policy/index.ts';
 
 function hashOf(secret: string): Buffer {
   return createHash('sha256').update(secret).digest();

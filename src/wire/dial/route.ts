@@ -2,7 +2,7 @@
  * Describes how to connect to one process: its address and, with TLS, the credentials to present and the
  * identity to expect.
  */
-import type { CertificateRole } from '../../common/disk/certificate-files.ts';
+import type { CertificateRole } from '../../disk/certificate-files.ts';
 import type { Hello } from '../protocol/index.ts';
 import type { Credentials } from './credentials.ts';
 import type { ExpectedPeer } from './tls.ts';

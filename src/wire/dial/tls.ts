@@ -13,8 +13,8 @@ import {
   type SecureVersion,
   type TLSSocket,
 } from 'node:tls';
-import type { CertificateRole } from '../../common/disk/certificate-files.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import type { CertificateRole } from '../../disk/certificate-files.ts';
 import { parseAddress } from './address.ts';
 import type { Credentials } from './credentials.ts';
 

@@ -791,7 +791,7 @@ export interface BackupsReply {
 }
 export interface AccessRequest {
   hello: Hello | null;
-  order: string; // The command as JSON, in the format of src/common/access/requests.ts.
+  order: string; // The command as JSON, in the format of src/access/policy/requests.ts.
 }
 export interface AccessReply {
   answer: string; // The response as JSON.

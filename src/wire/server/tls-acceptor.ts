@@ -6,7 +6,7 @@
 import { constants, X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import { keyFingerprint } from '../../common/credentials/index.ts';
+import { keyFingerprint } from '../../access/credentials/index.ts';
 import { describeCertificateError, parseIdentity } from '../dial/index.ts';
 import type { ConnectionInfo, Guard } from './guard.ts';
 

@@ -4,7 +4,7 @@
  * What the node does about it is in node-store.ts.
  * INVARIANT: a read that needs a bad block fails; what a start cuts out is told as lost until that is noted.
  */
-import { DiskError } from '../../../src/common/disk/disk.ts';
+import { DiskError } from '../../../src/disk/disk.ts';
 import type { KeyRange } from '../../../src/node/core/reads/key-range.ts';
 import type { Page, PageRange, StoreRow } from '../../../src/node/store/contract.ts';
 

@@ -3,7 +3,7 @@
  * (bad-blocks.ts) as production does. A read that meets one ends the process, or its error goes to the core.
  * INVARIANT: a replica that had rows where a start has cut something out comes back damaged, at every start until that is durable.
  */
-import type { DiskError } from '../../../src/common/disk/disk.ts';
+import type { DiskError } from '../../../src/disk/disk.ts';
 import type { NodeCore } from '../../../src/node/core/node-core.ts';
 import { storeRange } from '../../../src/node/core/state/layout.ts';
 import type { StoreEffect } from '../../../src/node/core/state/store-queue.ts';

@@ -5,11 +5,11 @@
  * INVARIANT: the core is entered by one event at a time; a paused or crashed node runs nothing.
  */
 
-import { DiskError } from '../../../src/common/disk/disk.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { HEARTBEAT_MS, PROTOCOL_MAX, TICK_MS } from '../../../src/common/limits.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import type { Topology } from '../../../src/common/topology.ts';
+import { DiskError } from '../../../src/disk/disk.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';
 import type { NodeCoreOptions } from '../../../src/node/core/host/options.ts';
 import { NodeCore } from '../../../src/node/core/node-core.ts';

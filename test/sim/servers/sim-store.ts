@@ -7,8 +7,8 @@
  * INVARIANT: rows of a view never change: whoever writes copies the rows first when a view shares them.
  */
 
-import { type Callback, DiskError, type DiskErrorCode } from '../../../src/common/disk/disk.ts';
 import { assert } from '../../../src/common/errors.ts';
+import { type Callback, DiskError, type DiskErrorCode } from '../../../src/disk/disk.ts';
 import type { Store, StoreRow, StoreView, StoreWrite, ViewScope } from '../../../src/node/store/contract.ts';
 import { rangeContains, revokedError } from '../../../src/node/store/contract.ts';
 import { BadBlocks, spanOf } from '../faults/bad-blocks.ts';

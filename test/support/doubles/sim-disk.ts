@@ -6,7 +6,7 @@
  * fsync, crash inside a blocking call); knows no format.
  * INVARIANT: same random sequence and same calls, same behaviour.
  */
-import { type Callback, type Disk, DiskError, type DiskFile } from '../../../src/common/disk/disk.ts';
+import { type Callback, type Disk, DiskError, type DiskFile } from '../../../src/disk/disk.ts';
 import { SimFile } from './sim-file.ts';
 
 /** Latencies as [least, most] in virtual ms. */

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { type PolicyRequest, UP_LOGIN_NOTE } from '../../../common/access/index.ts';
+import { type PolicyRequest, UP_LOGIN_NOTE } from '../../../access/policy/index.ts';
 import { PLAYGROUND_LOGIN_MS } from '../../../common/limits.ts';
 import { AdminLogin, type SendPolicyRequest } from './admin-login.ts';
 

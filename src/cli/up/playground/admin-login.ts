@@ -7,7 +7,7 @@ import {
   type PolicyRequest,
   type PolicyResponse,
   UP_LOGIN_NOTE,
-} from '../../../common/access/index.ts';
+} from '../../../access/policy/index.ts';
 import { PLAYGROUND_LOGIN_MS } from '../../../common/limits.ts';
 import type { PlaygroundLogin } from '../../../gateway/index.ts';
 import { type Connector, makeHello } from '../../../wire/protocol/index.ts';

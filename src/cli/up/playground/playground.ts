@@ -1,8 +1,8 @@
 /** Carries out the playground's actions. The caller has checked the token. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { ADMIN } from '../../../access/policy/index.ts';
 import { createClient } from '../../../client/api/index.ts';
-import { ADMIN } from '../../../common/access/index.ts';
-import { certificateFiles } from '../../../common/disk/certificate-files.ts';
+import { certificateFiles } from '../../../disk/certificate-files.ts';
 import type {
   LoadSettings,
   PlaygroundAction,

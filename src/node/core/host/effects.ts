@@ -6,8 +6,9 @@
  * after the shell has set the time with `advanceClock`.
  * INVARIANT: `store` is one ordered queue; an `openView` sees exactly the writes before it.
  */
-import type { DiskError } from '../../../common/disk/disk.ts';
+
 import type { Topology } from '../../../common/topology.ts';
+import type { DiskError } from '../../../disk/disk.ts';
 import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend, WalEntry, WantedEntries } from '../../wal/index.ts';
 import type { StoreEffect } from '../state/index.ts';

@@ -7,9 +7,9 @@
  * INVARIANT: only the last page of a range is empty. The watches of SDK 0.2.0 end their snapshot at an empty page.
  */
 import { bytesEqual, compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../../common/limits.ts';
+import type { DiskError } from '../../../disk/disk.ts';
 import {
   packRows,
   type Request,

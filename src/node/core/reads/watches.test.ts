@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
-import { DiskError } from '../../../common/disk/disk.ts';
 import { WATCH_PROGRESS_MS, WATCHES_WAITING_MAX } from '../../../common/limits.ts';
+import { DiskError } from '../../../disk/disk.ts';
 import type { Reply, WatchOperation } from '../../../wire/protocol/messages.ts';
 
 const ALL: WatchOperation = {

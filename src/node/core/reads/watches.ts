@@ -14,8 +14,8 @@
  * (watch-limiter.ts). Excess watches are answered early, and excess reads are queued.
  */
 
-import { DiskError } from '../../../common/disk/disk.ts';
 import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
+import { DiskError } from '../../../disk/disk.ts';
 import type { Change, Changes, LeaderClock, LogStamp, Request } from '../../../wire/protocol/index.ts';
 import type { Page, StoreRow } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';

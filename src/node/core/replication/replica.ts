@@ -7,7 +7,6 @@
  * damaged replica answers nothing.
  */
 
-import type { DiskError } from '../../../common/disk/disk.ts';
 import {
   assert,
   type ErrorCode,
@@ -17,6 +16,7 @@ import {
 } from '../../../common/errors.ts';
 import type { WithoutReservedFields } from '../../../common/log-fields.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
+import type { DiskError } from '../../../disk/disk.ts';
 import type { Page, PageRange } from '../../store/index.ts';
 import type { ReplicaMeta } from '../../wal/index.ts';
 import type { CoreEvent, Host, PeerBody, RequestHandle } from '../host/index.ts';

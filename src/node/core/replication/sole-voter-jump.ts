@@ -12,8 +12,8 @@
  * The safety argument is in docs/internals/recovery.md.
  */
 import { NO_BYTES } from '../../../common/bytes.ts';
-import type { DiskError } from '../../../common/disk/disk.ts';
 import { type PartitionRecord, recoveryEpochOf } from '../../../common/topology.ts';
+import type { DiskError } from '../../../disk/disk.ts';
 import { type Entry, encodeEntry, encodeValue, LOST_DECISIONS_KEY, TABLE_VALUES } from '../state/index.ts';
 import type { Replica } from './replica.ts';
 

@@ -8,8 +8,8 @@
  */
 import { asBuffer } from '../../../common/bytes.ts';
 import type { KeyPosition, LostRange } from '../../../common/damage.ts';
-import { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
+import { DiskError } from '../../../disk/disk.ts';
 import type { RowRange } from '../../store/index.ts';
 import type { LostKeys, ReplicaMeta } from '../../wal/index.ts';
 import { commandDependencies } from './apply.ts';

@@ -13,7 +13,6 @@
  * INVARIANT: the bytes of stored values that entries read or copy count towards the node's `ValueBudget`.
  */
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
-import { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import {
   CLIENT_ID_BYTES,
@@ -22,6 +21,7 @@ import {
   UNGATED_PROTOCOL,
   VALUE_LOG_BYTES_MIN,
 } from '../../../common/limits.ts';
+import { DiskError } from '../../../disk/disk.ts';
 import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 import { encodeTrailer } from './applied-trailer.ts';
 import { applyRequest, type Dependency, hasImplicitOutcome, isBlind } from './apply.ts';

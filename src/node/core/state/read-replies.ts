@@ -1,9 +1,9 @@
 /** Builds the replies that clients receive for successful and failed reads. */
 
 import { NO_BYTES } from '../../../common/bytes.ts';
-import type { DiskError } from '../../../common/disk/disk.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { CODEC_COUNTER } from '../../../common/text.ts';
+import type { DiskError } from '../../../disk/disk.ts';
 import type { Value } from '../../../wire/protocol/index.ts';
 import { readCounter } from './apply.ts';
 import type { StoredValue } from './layout.ts';

@@ -4,7 +4,7 @@
  */
 
 import { NO_BYTES } from '../../../common/bytes.ts';
-import { DiskError } from '../../../common/disk/disk.ts';
+import { DiskError } from '../../../disk/disk.ts';
 import type { Store } from '../../store/index.ts';
 import type { RecoveredReplica, ReplicaMeta } from '../../wal/index.ts';
 import { decodeTrailer } from './applied-trailer.ts';

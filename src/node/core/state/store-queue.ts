@@ -7,9 +7,9 @@
  * first.
  */
 
-import type { DiskError } from '../../../common/disk/disk.ts';
 import { assert } from '../../../common/errors.ts';
 import { Fifo } from '../../../common/fifo.ts';
+import type { DiskError } from '../../../disk/disk.ts';
 import type { Page, PageRange, StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 
 /** One operation in the ordered store queue. */

@@ -4,7 +4,7 @@
  */
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import type { DiskError } from '../../../common/disk/disk.ts';
+import type { DiskError } from '../../../disk/disk.ts';
 import type { Change, SnapshotOperation } from '../../../wire/protocol/index.ts';
 import type { Page } from '../../store/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';

@@ -5,7 +5,7 @@
  * the record holds the rest of the new value byte for byte.
  */
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import { DiskError } from '../../../common/disk/disk.ts';
+import { DiskError } from '../../../disk/disk.ts';
 import { HEAD_BYTES, type StoreRow } from '../contract.ts';
 import { decodePointer, FILE_ROWS, pointerWithHead } from './format.ts';
 import type { ValueHost } from './host.ts';

@@ -5,7 +5,7 @@
  * INVARIANT: afterwards, every pointer leads to an intact record within the listed length of an intact file.
  */
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import { catchDamage, lowerBound, StoreDamage } from '../../../common/tables/index.ts';
+import { catchDamage, lowerBound, StoreDamage } from '../../../disk/tables/index.ts';
 import type { FileRepair, RowRange, StoreRow, StoreWrite } from '../contract.ts';
 import {
   decodeFileRow,

@@ -5,7 +5,7 @@
  */
 import { compareAt } from '../../../common/bytes.ts';
 import { crc32cBetween } from '../../../common/crc32c.ts';
-import { type OpenFile, StoreDamage } from '../../../common/tables/index.ts';
+import { type OpenFile, StoreDamage } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import { RefCount } from '../ref-count.ts';
 import { applyHead, type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';

@@ -5,7 +5,7 @@
  */
 import { toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
-import { StoreDamage, type StoreFiles } from '../../../common/tables/index.ts';
+import { StoreDamage, type StoreFiles } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import type { Batches, RowRange, StoreRow, StoreWrite } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { MANAGED_KINDS } from '../managed-keyspaces.ts';
+import { MANAGED_KINDS } from '../../common/managed-keyspaces.ts';
 import { grantsToAllow, grantsToRevoke, managedRights } from './managed-rights.ts';
 import type { Grant } from './policy.ts';
 

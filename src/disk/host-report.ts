@@ -3,7 +3,7 @@
  * Nodes and routers put it into their status for `ringkeep doctor`. Only Linux provides these facts.
  */
 import { readFileSync, statfsSync } from 'node:fs';
-import type { HistogramSnapshot } from '../latency/index.ts';
+import type { HistogramSnapshot } from '../common/latency/index.ts';
 
 /** The field `host` in the status JSON of a node or router. Since protocol 7. */
 export interface HostReport {

@@ -5,7 +5,7 @@
  * classic-level 3 ships; the C++ file names below refer to its `deps/leveldb`.
  */
 import { Level } from 'level';
-import { assert } from '../errors.ts';
+import { assert } from '../common/errors.ts';
 import { DiskError, type DiskErrorCode } from './disk.ts';
 
 /** The size settings of one LevelDB. All are in bytes, except `openFilesMax`. */

@@ -4,8 +4,8 @@
  * INVARIANT: a label never contains the credential itself.
  */
 import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs';
-import { RingkeepError } from '../errors.ts';
-import { CREDENTIAL_BYTES_MAX } from '../limits.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { CREDENTIAL_BYTES_MAX } from '../../common/limits.ts';
 
 /** The origin of a certificate, key, password or token. */
 export interface CredentialSource {

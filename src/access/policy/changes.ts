@@ -5,8 +5,13 @@
  * INVARIANT: at least one user who does not belong to an identity provider can administer the cluster.
  * INVARIANT: only `unrevokeCertificate` removes a revocation. Replacing the whole policy keeps all of them.
  */
-import { RingkeepError } from '../errors.ts';
-import { KEYSPACE_BYTES_MAX, LOGINS_MAX, POLICY_BYTES_MAX, REVOCATION_RESERVE_BYTES } from '../limits.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  KEYSPACE_BYTES_MAX,
+  LOGINS_MAX,
+  POLICY_BYTES_MAX,
+  REVOCATION_RESERVE_BYTES,
+} from '../../common/limits.ts';
 import {
   ADMIN,
   ADMIN_ROLE,

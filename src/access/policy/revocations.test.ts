@@ -1,6 +1,6 @@
 /** How changes of the access policy treat revoked keys. */
 import { expect, it } from 'vitest';
-import { POLICY_BYTES_MAX } from '../limits.ts';
+import { POLICY_BYTES_MAX } from '../../common/limits.ts';
 import {
   applyChange,
   findPolicyDefect,

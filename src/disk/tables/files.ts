@@ -6,9 +6,9 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { makeDirectories } from '../disk/directories.ts';
-import { DiskError } from '../disk/disk.ts';
-import { diskError, withDiskErrors } from '../disk/node-disk.ts';
+import { makeDirectories } from '../directories.ts';
+import { DiskError } from '../disk.ts';
+import { diskError, withDiskErrors } from '../node-disk.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 

@@ -1,5 +1,5 @@
 /** Adds the path of a file or directory to errors that were raised by code that does not know it. */
-import { messageWithoutCode, RingkeepError } from '../errors.ts';
+import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 
 /**
  * Returns a RingkeepError with the same code and outcome, whose message ends with the path in parentheses.

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, rmSync, statfsSync, statSync, symlinkSync, wri
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { RingkeepError } from '../errors.ts';
+import { RingkeepError } from '../common/errors.ts';
 import { makeDirectories } from './directories.ts';
 import { blockBytes, LOCK_NAME, lockDirectory, makeDataDirectory, NodeDisk } from './node-disk.ts';
 

@@ -3,7 +3,7 @@
  * INVARIANT: only what a grant explicitly names is allowed. A key range is allowed only if a single grant
  * covers all of it.
  */
-import { NO_BYTES } from '../bytes.ts';
+import { NO_BYTES } from '../../common/bytes.ts';
 import { RIGHTS, type Right, type Role } from './policy.ts';
 
 /**

@@ -3,8 +3,8 @@
  * The result lists each block's checksum. Later reads compare against that list, so that an intact block from
  * another table is not mistaken for one of this table.
  */
-import { crc32c } from '../crc32c.ts';
-import { diskError } from '../disk/node-disk.ts';
+import { crc32c } from '../../common/crc32c.ts';
+import { diskError } from '../node-disk.ts';
 import {
   type BlockHandle,
   BlockReader,

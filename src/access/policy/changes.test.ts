@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { LOGINS_MAX } from '../limits.ts';
+import { LOGINS_MAX } from '../../common/limits.ts';
 import {
   applyChange,
   INITIAL_POLICY,

@@ -7,7 +7,7 @@
  *   CHECKED    u32 CRC32C of the rest | msgpack `CheckedList`
  */
 import { Packr } from 'msgpackr';
-import { crc32c } from '../crc32c.ts';
+import { crc32c } from '../../common/crc32c.ts';
 import { encodeVarints, maskCrc, VarintReader } from './block.ts';
 import { StoreDamage, type StoreFiles } from './files.ts';
 

@@ -3,7 +3,7 @@
  * INVARIANT: the value was built from one reading of the sources that passed all checks. Missing, partly
  * written or invalid files never replace it.
  */
-import { RingkeepError } from '../errors.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import type { CredentialSource } from './source.ts';
 
 type SourceSet<Sources> = { readonly [Name in keyof Sources]: CredentialSource | undefined };

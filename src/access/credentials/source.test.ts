@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { CREDENTIAL_BYTES_MAX } from '../limits.ts';
+import { CREDENTIAL_BYTES_MAX } from '../../common/limits.ts';
 import { secretFile } from './secret.ts';
 import { pemSource } from './source.ts';
 

@@ -10,7 +10,7 @@ import { spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Level } from 'level';
-import { assert, RingkeepError } from '../errors.ts';
+import { assert, RingkeepError } from '../common/errors.ts';
 import { makeDirectories } from './directories.ts';
 import { type Callback, type Disk, DiskError, type DiskErrorCode, type DiskFile } from './disk.ts';
 import { toDiskError } from './leveldb.ts';

@@ -15,8 +15,8 @@
  */
 
 import { uncompressSync } from 'snappy';
-import { compareAt } from '../bytes.ts';
-import { crc32c, crc32cBetween } from '../crc32c.ts';
+import { compareAt } from '../../common/bytes.ts';
+import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
 
 export const TRAILER_BYTES = 5;
 export const FOOTER_BYTES = 48;

@@ -10,7 +10,7 @@ import {
   type ManagedKind,
   managedKeyspace,
   SENDER_PREFIX,
-} from '../managed-keyspaces.ts';
+} from '../../common/managed-keyspaces.ts';
 import { type Grant, RIGHTS, type Right } from './policy.ts';
 
 /** One right to the keys with a prefix. */

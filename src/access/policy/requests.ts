@@ -3,9 +3,9 @@
  * checks whether a request is consistent with the current policy.
  * INVARIANT: a validation error names the field but never its value, which may be a password.
  */
-import { RingkeepError } from '../errors.ts';
-import { isFields, isListOf } from '../json-shape.ts';
-import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, PASSWORD_LENGTH, POLICY_BYTES_MAX } from '../limits.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { isFields, isListOf } from '../../common/json-shape.ts';
+import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, PASSWORD_LENGTH, POLICY_BYTES_MAX } from '../../common/limits.ts';
 import {
   ADMIN,
   FINGERPRINT,

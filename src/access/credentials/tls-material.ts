@@ -4,7 +4,7 @@
  */
 import { type KeyObject, sign, verify, type X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import type { RingkeepError } from '../errors.ts';
+import type { RingkeepError } from '../../common/errors.ts';
 import { type Certificate, parseCertificates, parsePrivateKey } from './pem.ts';
 import { Reloadable } from './reloadable.ts';
 import { type CredentialSource, unusable } from './source.ts';
