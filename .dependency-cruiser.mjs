@@ -137,7 +137,7 @@ export const PURE = [
   '^src/node/damage/rollback\\.ts$',
   '^src/router/(router-role|proxy/routing|election/(candidacy|election|election-ports)|shell/node-liveness|store/topology-store)\\.ts$',
   '^src/cli/upgrade/(blockers|plan)\\.ts$',
-  '^src/cli/doctor/(findings|[a-z]+-checks)\\.ts$',
+  '^src/tools/doctor/(findings|[a-z]+-checks)\\.ts$',
   '^src/client/engine/(retry-policy|circuits|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
   '^src/common/(buckets|bytes|cluster-event|crc32c|damage|errors|fifo|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',

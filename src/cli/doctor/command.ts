@@ -3,6 +3,16 @@
  * This file owns the flags and the output. The probes collect facts, and the pure `*-checks.ts` files judge them.
  */
 import { type Command, InvalidArgumentError } from 'commander';
+import { judgeCluster, judgeFailure } from '../../tools/doctor/cluster-checks.ts';
+import { failureOf, probeCluster } from '../../tools/doctor/cluster-probes.ts';
+import {
+  type DoctorReport,
+  type Finding,
+  type FindingStatus,
+  reportOf,
+} from '../../tools/doctor/findings.ts';
+import { judgeHost } from '../../tools/doctor/host-checks.ts';
+import { probeHost } from '../../tools/doctor/host-probes.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
 import {
   type ClusterOptions,
@@ -16,11 +26,6 @@ import {
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
-import { judgeCluster, judgeFailure } from './cluster-checks.ts';
-import { failureOf, probeCluster } from './cluster-probes.ts';
-import { type DoctorReport, type Finding, type FindingStatus, reportOf } from './findings.ts';
-import { judgeHost } from './host-checks.ts';
-import { probeHost } from './host-probes.ts';
 
 const HELP = `
 Each finding is ok, a warning, an error or not checked, and says what to do.

@@ -3,6 +3,8 @@
  * accepts but a production cluster should not: no backups, no zones, a single controller, plain text.
  * INVARIANT: a check for which the health verdict has a problem is never also reported as `ok`.
  */
+
+import type { NodeSummary, PartitionSummary, StatusSummary } from '../../cli/admin/status-summary.ts';
 import { formatBytes, plural } from '../../common/format.ts';
 import {
   type BackupService,
@@ -14,7 +16,6 @@ import {
 } from '../../common/health/index.ts';
 import { BACKUP_AGE_WARNING_MS } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
-import type { NodeSummary, PartitionSummary, StatusSummary } from '../admin/status-summary.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';
 import { type Failure, judgeProcesses, type ProcessFacts, tlsAction } from './process-checks.ts';
 

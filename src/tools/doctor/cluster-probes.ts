@@ -3,6 +3,9 @@
  * requests to the advertised addresses of every running process. It changes nothing in the cluster.
  */
 
+import { isRouterStatus } from '../../cli/admin/format-routers.ts';
+import { surveyStatus } from '../../cli/admin/query-processes.ts';
+import { type ClusterOptions, resolveCluster, statsFromStatus } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
@@ -15,9 +18,6 @@ import {
   type PollingCaller,
   type StatusReply,
 } from '../../wire/protocol/index.ts';
-import { isRouterStatus } from '../admin/format-routers.ts';
-import { surveyStatus } from '../admin/query-processes.ts';
-import { type ClusterOptions, resolveCluster, statsFromStatus } from '../shared/index.ts';
 import type { ClusterObservations } from './cluster-checks.ts';
 import type { Failure, ProcessFacts } from './process-checks.ts';
 

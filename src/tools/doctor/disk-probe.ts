@@ -8,6 +8,7 @@ import { statSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { asError, cleanUpBeforeExit } from '../../cli/shared/index.ts';
 import {
   DISK_RESERVE_BYTES,
   FSYNC_TEST_MS,
@@ -17,7 +18,6 @@ import {
 import { TEST_FILE_PREFIX } from '../../disk/disk.ts';
 import { fileSystemOf } from '../../disk/host-report.ts';
 import { NodeDisk } from '../../disk/node-disk.ts';
-import { asError, cleanUpBeforeExit } from '../shared/index.ts';
 import type { DirectoryFacts, FsyncFacts } from './host-checks.ts';
 
 const BLOCK_BYTES = 4_096;

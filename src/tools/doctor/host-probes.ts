@@ -1,6 +1,8 @@
 /** Collects the facts about this machine for `ringkeep doctor --host`. It needs no cluster and no credentials. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { isRouterStatus } from '../../cli/admin/format-routers.ts';
+import { statusAt } from '../../cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { HOST_PROBE_TIMEOUT_MS } from '../../common/limits.ts';
 import { openFilesLimit } from '../../disk/host-report.ts';
@@ -12,8 +14,6 @@ import {
   presentedIdentity,
 } from '../../wire/dial/index.ts';
 import { tryListen } from '../../wire/server/index.ts';
-import { isRouterStatus } from '../admin/format-routers.ts';
-import { statusAt } from '../shared/index.ts';
 import { probeDirectory } from './disk-probe.ts';
 import type { DirectoryFacts, HostFacts, PortFacts } from './host-checks.ts';
 
