@@ -31,14 +31,6 @@ export function connect(target: string | ConnectOptions, options?: Partial<Conne
   return connectClient(target, options);
 }
 
-export type { ClusterEvent, ClusterEventKind } from '../common/cluster-event.ts';
-export {
-  ERROR_CODES,
-  type ErrorCode,
-  type ErrorDetails,
-  type Outcome,
-  RingkeepError,
-} from '../common/errors.ts';
 export type {
   BackupService,
   BackupStatus,
@@ -48,9 +40,30 @@ export type {
   HealthState,
   ProblemKind,
   ProblemSeverity,
-} from '../common/health/index.ts';
-export type { HistoryCondition, HistoryEvent, HistoryOperation, HistoryOutput } from '../common/history.ts';
-export type { Cause, SlowRequest, Stage, StageTimes } from '../common/latency/index.ts';
+} from '../admin/health/index.ts';
+export type {
+  ClusterStatus,
+  ConflictKeyFigures,
+  ConflictReason,
+  HotFigures,
+  HotKeyFigures,
+  HotNodeFigures,
+  HotPartitionFigures,
+  HotRates,
+  KeyCopyFigures,
+  MoveProgress,
+  PartitionStatus,
+  ReplicaMove,
+  SaltedKeyFigures,
+  StatusNode,
+  StatusRouter,
+  TransactionFigures,
+  TransactionKey,
+  TransactionObstacle,
+  TransactionParticipant,
+  WaitingTransaction,
+  WaitReason,
+} from '../admin/reports/index.ts';
 export {
   type CallCounters,
   type CallRates,
@@ -67,31 +80,18 @@ export {
   type ProcessSample,
   type RouterSample,
   ratesBetween,
-} from '../common/samples/index.ts';
-export type {
-  ClusterStatus,
-  ConflictKeyFigures,
-  ConflictReason,
-  HotFigures,
-  HotKeyFigures,
-  HotNodeFigures,
-  HotPartitionFigures,
-  HotRates,
-  KeyCopyFigures,
-  MoveProgress,
-  PartitionStatus,
-  ReplicaMove,
-  SaltedKeyFigures,
-  SlowRequests,
-  StatusNode,
-  StatusRouter,
-  TransactionFigures,
-  TransactionKey,
-  TransactionObstacle,
-  TransactionParticipant,
-  WaitingTransaction,
-  WaitReason,
-} from '../wire/protocol/index.ts';
+} from '../admin/samples/index.ts';
+export type { ClusterEvent, ClusterEventKind } from '../common/cluster-event.ts';
+export {
+  ERROR_CODES,
+  type ErrorCode,
+  type ErrorDetails,
+  type Outcome,
+  RingkeepError,
+} from '../common/errors.ts';
+export type { HistoryCondition, HistoryEvent, HistoryOperation, HistoryOutput } from '../common/history.ts';
+export type { Cause, SlowRequest, Stage, StageTimes } from '../common/latency/index.ts';
+export type { SlowRequests } from '../wire/protocol/index.ts';
 export {
   type AccessOptions,
   type ClientAdmin,

@@ -2,7 +2,12 @@
  * Defines the events that routers record about their cluster. Scripts depend on the kinds, so they may be added
  * to but never renamed or removed.
  */
-import type { ProblemSeverity } from './health/index.ts';
+
+/**
+ * The effect of a problem on the cluster's state. `critical` makes it `unavailable`, `warning` makes it
+ * `degraded`, and `notice` leaves it `healthy`.
+ */
+export type ProblemSeverity = 'critical' | 'warning' | 'notice';
 
 /** The stable name of a kind of event. docs/reference/http-admin.md describes each. Later versions may add kinds. */
 export type ClusterEventKind =

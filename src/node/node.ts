@@ -7,6 +7,7 @@
  */
 
 import { resolve } from 'node:path';
+import { formatHotJson, toHotFigures } from '../admin/reports/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogFields } from '../common/log.ts';
@@ -29,14 +30,12 @@ import {
 import {
   type Connector,
   type ControllerMessage,
-  formatHotJson,
   type Heartbeat,
   type Hello,
   makeHello,
   type NodeStatus,
   type ServerIdentity,
   type Services,
-  toHotFigures,
   type Welcome,
 } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';

@@ -3,8 +3,9 @@
  * with at most one hop, so an operator can use any router.
  */
 
+import type { TokenFacts } from '../admin/health/index.ts';
+import type { RouterHealthStats } from '../admin/reports/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
-import type { TokenFacts } from '../common/health/index.ts';
 import { SAMPLE_PROCESS_TIMEOUT_MS } from '../common/limits.ts';
 import type { NodeRecord, RouterRecord, Topology } from '../common/topology.ts';
 import type { HostReport } from '../disk/host-report.ts';
@@ -15,7 +16,6 @@ import type {
   HotCall,
   HotReply,
   Peer,
-  RouterHealthStats,
   SampleCall,
   SampleReply,
   Security,

@@ -13,9 +13,9 @@ import {
   judgeHealth,
   PROBLEM_KINDS,
   partitionsWith,
-} from '../common/health/index.ts';
+} from '../admin/health/index.ts';
+import { healthFactsOf } from '../admin/reports/index.ts';
 import { byLabel, expose, type MetricSeries, type Registry } from '../common/metrics.ts';
-import { healthFactsOf } from '../wire/protocol/index.ts';
 import { type AdminSources, localStatus } from './router-admin.ts';
 
 /** Registers the metrics about backups. A series is absent while its value is unknown. */

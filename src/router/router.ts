@@ -13,15 +13,16 @@
 import { randomInt } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { parsePolicy } from '../access/policy/index.ts';
+import { expiringTokens } from '../admin/health/index.ts';
+import { ProcessMeter } from '../admin/process-meter.ts';
+import { formatHotJson, toHotFigures } from '../admin/reports/index.ts';
+import { callCounters } from '../admin/samples/index.ts';
 import { systemClock } from '../common/clock.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
-import { expiringTokens } from '../common/health/index.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
 import { exposeLatency } from '../common/metrics.ts';
-import { ProcessMeter } from '../common/process-meter.ts';
 import { createRandom } from '../common/random.ts';
-import { callCounters } from '../common/samples/index.ts';
 import { onSlowTick } from '../common/slow-tick.ts';
 import { StallMonitor } from '../common/stall-monitor.ts';
 import {
@@ -38,7 +39,6 @@ import { type ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/
 import { grpcConnector, isExposed, isWildcard, mayListenAnywhere, parseAddress } from '../wire/dial/index.ts';
 import {
   type Connector,
-  formatHotJson,
   type Hello,
   type HotCall,
   type HotReply,
@@ -48,7 +48,6 @@ import {
   type SampleReply,
   type SlowReply,
   slowLimit,
-  toHotFigures,
   toSlowReply,
 } from '../wire/protocol/index.ts';
 import {

@@ -2,9 +2,10 @@
  * Tells the cluster's time, by which the service keeps all its schedules. It notices if this machine's clock differs
  * from it, and if it leaps.
  */
+
+import { clockDifferenceText } from '../../admin/health/index.ts';
 import { mapBounded } from '../../client/features/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { clockDifferenceText } from '../../common/health/index.ts';
 import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { type ClusterReader, clusterTimeOf, LOG_REQUESTS_AT_A_TIME } from '../capture/index.ts';

@@ -1,5 +1,5 @@
 /** Tells the cluster what the service's target can restore, and how its tasks fare. */
-import { BACKUP_TASKS } from '../../common/health/index.ts';
+import { BACKUP_TASKS } from '../../admin/health/index.ts';
 import { BACKUP_ARCHIVE_INTERVAL_MS } from '../../common/limits.ts';
 import type { BackupFindings, BackupServiceState } from '../../wire/protocol/index.ts';
 import type { BackupTask } from './backup-task.ts';

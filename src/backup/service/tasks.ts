@@ -2,8 +2,9 @@
  * Repeats the tasks of the backup service, and keeps track of those that fail.
  * INVARIANT: a task that has failed recovers only by doing its work.
  */
+
+import type { BackupTask } from '../../admin/health/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { BackupTask } from '../../common/health/index.ts';
 import { BACKUP_FAILURES_MIN, BACKUP_OUTAGE_MS_MIN } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { pause } from '../pacing/index.ts';

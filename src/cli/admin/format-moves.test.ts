@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { estimateSeconds, summarizeMoves } from '../../admin/reports/moves-summary.ts';
 import { MOVE_SETTINGS } from '../../common/topology.ts';
 import type { Move, MovesReply } from '../../wire/protocol/messages.ts';
-import { estimateSeconds, summarizeMoves } from '../../wire/protocol/moves-summary.ts';
 import {
   movesLines,
   openMoveText,

@@ -1,8 +1,10 @@
 /**
  * Formats the controller's reports about replica moves. This file makes no requests.
  */
+
+import type { MovesSummary } from '../../admin/reports/index.ts';
 import { formatBytes } from '../../common/format.ts';
-import type { Move, MovesSummary } from '../../wire/protocol/index.ts';
+import type { Move } from '../../wire/protocol/index.ts';
 import { formatBar, plural } from '../shared/index.ts';
 
 function moveText({ partition, from, to, bytes }: Move): string {

@@ -1,6 +1,7 @@
 /** Formats the summary of a cluster as the text and tables that `status` prints. */
+
+import { partitionsWith } from '../../admin/health/index.ts';
 import { formatBytes, plural } from '../../common/format.ts';
-import { partitionsWith } from '../../common/health/index.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import { formatTable } from '../shared/index.ts';
 import { backupsText } from './format-backups.ts';

@@ -2,8 +2,7 @@
  * Formats conflicts and waiting transactions for `ringkeep transactions` and `ringkeep status`. Scripts depend on
  * the JSON output, so fields may be added but never renamed or removed.
  */
-import { durationText, partitionsText } from '../../common/health/index.ts';
-import { keyJson, textOf } from '../../common/text.ts';
+import { durationText, partitionsText } from '../../admin/health/index.ts';
 import type {
   TransactionFigures,
   TransactionKey,
@@ -11,7 +10,8 @@ import type {
   TransactionParticipant,
   WaitingTransaction,
   WaitReason,
-} from '../../wire/protocol/index.ts';
+} from '../../admin/reports/index.ts';
+import { keyJson, textOf } from '../../common/text.ts';
 import { escapeJsonControls, escapeText, formatTable, plural } from '../shared/index.ts';
 
 const WAIT_REASONS: Readonly<Record<WaitReason, string>> = {

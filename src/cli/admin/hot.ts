@@ -3,9 +3,9 @@
  * Scripts depend on the JSON output, so fields may be added but never renamed or removed.
  */
 import type { Command } from 'commander';
+import { formatHotJson, type HotFigures } from '../../admin/reports/index.ts';
 import { HOT_REPORTED_DEFAULT, HOT_REPORTED_MAX } from '../../common/limits.ts';
 import { keyJson } from '../../common/text.ts';
-import { formatHotJson, type HotFigures } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
   escapeJsonControls,

@@ -4,7 +4,7 @@
  * continue after the command exits.
  */
 import type { Command } from 'commander';
-import { type MovesSummary, summarizeMoves } from '../../wire/protocol/index.ts';
+import { type MovesSummary, summarizeMoves } from '../../admin/reports/index.ts';
 import {
   type ClusterOptions,
   EXIT,

@@ -4,16 +4,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
+import { type MovesSummary, summarizeMoves } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
-import {
-  type MoveChange,
-  type MovesCall,
-  type MovesReply,
-  type MovesSummary,
-  makeHello,
-  summarizeMoves,
-} from '../../wire/protocol/index.ts';
+import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
   callCluster,

@@ -3,25 +3,28 @@
  * replica moves, the salted keys and the transactions. A process that does not answer leaves a gap in the result
  * instead of causing an error.
  */
+
+import {
+  healthSourcesOf,
+  type MovesSummary,
+  statusRank,
+  summarizeMoves,
+  type TransactionFigures,
+  toHotFigures,
+  toTransactionFigures,
+} from '../../admin/reports/index.ts';
+import { awaitEtcdCheck } from '../../admin/survey/index.ts';
 import type { SaltedKeyFigures } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { NODE_STATUS_TIMEOUT_MS, ROUTER_STATUS_TIMEOUT_MS } from '../../common/limits.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import type { RouterStats } from '../../router/index.ts';
-import { awaitEtcdCheck } from '../../wire/dial/index.ts';
 import {
   type Connector,
-  healthSourcesOf,
-  type MovesSummary,
   makeHello,
   type StatusReply,
-  statusRank,
-  summarizeMoves,
-  type TransactionFigures,
   type TransactionsCall,
-  toHotFigures,
-  toTransactionFigures,
 } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,

@@ -3,11 +3,12 @@
  * It presents the latest reports, and leaves the verdict on them to `judgeHealth`. Scripts depend on the
  * JSON output (see test/e2e/cli.test.ts), so fields may be added but never renamed or removed.
  */
-import { type BackupStatus, type HealthReport, judgeHealth } from '../../common/health/index.ts';
+import { type BackupStatus, type HealthReport, judgeHealth } from '../../admin/health/index.ts';
+import { countReplicas, healthFactsOf } from '../../admin/reports/index.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import type { RouterStats } from '../../router/index.ts';
-import { countReplicas, healthFactsOf, type StatusReply } from '../../wire/protocol/index.ts';
+import type { StatusReply } from '../../wire/protocol/index.ts';
 import { statsFromStatus } from '../shared/index.ts';
 import { type AcksSummary, summarizeAcks } from './ack.ts';
 import {

@@ -4,8 +4,8 @@
  * query-processes.ts collects the replies, status-summary.ts builds the JSON and format-status.ts the text.
  */
 import { type Command, Option } from 'commander';
+import { type HealthState, judgeUnanswered } from '../../admin/health/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type HealthState, judgeUnanswered } from '../../common/health/index.ts';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
 import { connectionFailureReason } from '../../wire/protocol/index.ts';

@@ -3,9 +3,10 @@
  * `settle`, with which an operator ends a transaction whose home is lost for good.
  */
 import { Argument, type Command, Option } from 'commander';
-import { partitionsText } from '../../common/health/index.ts';
+import { partitionsText } from '../../admin/health/index.ts';
+import { findSettleRefusal } from '../../admin/reports/index.ts';
 import { CONFLICT_KEYS_MAX, HOT_REPORTED_DEFAULT } from '../../common/limits.ts';
-import { checkTransactionId, findSettleRefusal, makeHello } from '../../wire/protocol/index.ts';
+import { checkTransactionId, makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
   callCluster,

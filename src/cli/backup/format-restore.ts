@@ -1,4 +1,6 @@
 /** Describes what `ringkeep backup restore` will do, and what a salvage has lost. */
+
+import { durationText } from '../../admin/health/index.ts';
 import {
   type Destination,
   type ExistingKeys,
@@ -9,7 +11,6 @@ import {
   splitName,
 } from '../../backup/index.ts';
 import { formatBytes } from '../../common/format.ts';
-import { durationText } from '../../common/health/index.ts';
 import { keyText } from '../../common/text.ts';
 import { escapeText, plural } from '../shared/index.ts';
 import { formatKeys, formatMoment, summarizePeriods } from './format.ts';

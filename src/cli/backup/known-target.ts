@@ -4,10 +4,10 @@
  */
 import { stat } from 'node:fs/promises';
 import { isAbsolute } from 'node:path';
+import type { BackupStatus } from '../../admin/health/index.ts';
 import { targetGoneError } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { BackupStatus } from '../../common/health/index.ts';
 
 function readKnownTargets({ admin }: RingkeepClient): Promise<readonly BackupStatus[]> {
   return admin.callRouter('backups', async (transport, endpoint, hello, timeoutMs) => {

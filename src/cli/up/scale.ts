@@ -6,9 +6,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
+import type { MovesSummary } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
-import type { MovesSummary } from '../../wire/protocol/index.ts';
 import { drainNode, formatDrainResult } from '../admin/members.ts';
 import { moveAll, requestMoves } from '../admin/moves.ts';
 import {

@@ -5,12 +5,13 @@
  * highest commit index in the first.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { explainNoController } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { ROUTER_STATUS_TIMEOUT_MS } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { RouterStats } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
-import { explainNoController, type StatusReply } from '../../wire/protocol/index.ts';
+import type { StatusReply } from '../../wire/protocol/index.ts';
 import { isRouterStatus, lacksController, routersIn } from '../admin/format-routers.ts';
 import { requestMoves } from '../admin/moves.ts';
 import { queryNodes, queryRouters } from '../admin/query-processes.ts';

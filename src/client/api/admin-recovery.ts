@@ -3,8 +3,8 @@
  * a partition's record, so these calls only repeat their order until it is stored, and then wait for its effect.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { partitionsText } from '../../admin/health/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionsText } from '../../common/health/index.ts';
 import { INDEX_JUMP_FROM_MAX, RECOVERY_TIMEOUT_MS } from '../../common/limits.ts';
 import type { Connector, RecoverCall, RecoverReply } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';

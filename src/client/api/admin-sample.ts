@@ -1,17 +1,16 @@
 /** Implements `db.admin.sample`, `events` and `transactions`, the calls that only a router can answer. */
-import type { ClusterEvent } from '../../common/cluster-event.ts';
-import { RingkeepError } from '../../common/errors.ts';
-import { CONFLICT_KEYS_MAX, EVENTS_KEPT, HOT_REPORTED_MAX } from '../../common/limits.ts';
-import type { ClusterSample } from '../../common/samples/index.ts';
+
 import {
-  type Connector,
-  type Hello,
   type HotKeyFigures,
-  makeHello,
   type TransactionFigures,
   toHotFigures,
   toTransactionFigures,
-} from '../../wire/protocol/index.ts';
+} from '../../admin/reports/index.ts';
+import type { ClusterSample } from '../../admin/samples/index.ts';
+import type { ClusterEvent } from '../../common/cluster-event.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { CONFLICT_KEYS_MAX, EVENTS_KEPT, HOT_REPORTED_MAX } from '../../common/limits.ts';
+import { type Connector, type Hello, makeHello } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 import { closedError } from '../features/index.ts';

@@ -1,15 +1,15 @@
 /** Asks a client's endpoints for the status of the cluster, for `db.admin.health`, `status` and `partitions`. */
+
+import { type ClusterFacts, type HealthReport, judgeUnanswered } from '../../admin/health/index.ts';
+import { healthFactsOf, statusRank } from '../../admin/reports/index.ts';
+import { awaitEtcdCheck, surveyFacts } from '../../admin/survey/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type ClusterFacts, type HealthReport, judgeUnanswered } from '../../common/health/index.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
-import { awaitEtcdCheck, surveyFacts } from '../../wire/dial/index.ts';
 import {
   type Connector,
   connectionFailureReason,
-  healthFactsOf,
   makeHello,
   type StatusReply,
-  statusRank,
 } from '../../wire/protocol/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
 

@@ -3,9 +3,23 @@
  * transactions, salts or unsalts hot keys and counters, and recovers partitions that have lost their quorum.
  */
 
+import { type HealthReport, judgeHealth } from '../../admin/health/index.ts';
+import {
+  type ClusterStatus,
+  type HotFigures,
+  hotLimit,
+  mergeHot,
+  type NodeHotResult,
+  type PartitionStatus,
+  type TransactionFigures,
+  toClusterStatus,
+  toHotFigures,
+  toPartitionStatuses,
+  unansweredStatus,
+} from '../../admin/reports/index.ts';
+import { nullIfUnanswered } from '../../admin/survey/index.ts';
 import type { ClusterEvent } from '../../common/cluster-event.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type HealthReport, judgeHealth } from '../../common/health/index.ts';
 import {
   CONNECT_TIMEOUT_MS,
   HOT_REPORTED_MAX,
@@ -13,30 +27,18 @@ import {
   SALT_COPIES_MAX,
   SLOW_REQUESTS_KEPT,
 } from '../../common/limits.ts';
-import { nullIfUnanswered } from '../../wire/dial/index.ts';
 import {
-  type ClusterStatus,
   type Hello,
-  type HotFigures,
   type HotReply,
-  hotLimit,
   makeHello,
-  mergeHot,
   mergeSlowReplies,
   missingSlowReply,
-  type NodeHotResult,
-  type PartitionStatus,
   type PollingCaller,
   type Reply,
   type SaltOperation,
   type SlowReply,
   type SlowRequests,
-  type TransactionFigures,
-  toClusterStatus,
-  toHotFigures,
-  toPartitionStatuses,
   toSlowRequests,
-  unansweredStatus,
 } from '../../wire/protocol/index.ts';
 import {
   type AnsweredOperation,

@@ -5,9 +5,8 @@
  * process can delay it for a whole timeout.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterEvent } from '../../common/cluster-event.ts';
-import { RingkeepError } from '../../common/errors.ts';
-import type { HealthReport } from '../../common/health/index.ts';
+import type { HealthReport } from '../../admin/health/index.ts';
+import type { HotKeyFigures } from '../../admin/reports/index.ts';
 import {
   type CallRates,
   type ClusterRates,
@@ -15,8 +14,9 @@ import {
   type ProcessRates,
   type ProcessSample,
   ratesBetween,
-} from '../../common/samples/index.ts';
-import type { HotKeyFigures } from '../../wire/protocol/index.ts';
+} from '../../admin/samples/index.ts';
+import type { ClusterEvent } from '../../common/cluster-event.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import type { ClientAdmin } from './admin.ts';
 import type { SampleOptions } from './admin-sample.ts';
 

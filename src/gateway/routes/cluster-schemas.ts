@@ -1,6 +1,7 @@
 /** Describes the responses about a cluster's health, members, partitions and events. cluster-types.ts has their types. */
+
+import { HEALTH_STATES } from '../../admin/health/index.ts';
 import { EVENT_SEVERITIES } from '../../common/cluster-event.ts';
-import { HEALTH_STATES } from '../../common/health/index.ts';
 import { schema } from '../http/index.ts';
 
 const { choice, flag, integer, list, number, object, orNull, text } = schema;

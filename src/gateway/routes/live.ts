@@ -3,9 +3,9 @@
  * INVARIANT: every frame is sampled with the caller's credentials, so a revoked right ends the stream.
  */
 import type { ServerResponse } from 'node:http';
+import { type HealthReport, judgeUnanswered } from '../../admin/health/index.ts';
 import { type Frame, Monitor, processesWithRates } from '../../client/api/index.ts';
 import { messageWithoutCode } from '../../common/errors.ts';
-import { type HealthReport, judgeUnanswered } from '../../common/health/index.ts';
 import { GATEWAY_ADMIN_TIMEOUT_MS } from '../../common/limits.ts';
 import { connectionFailureReason } from '../../wire/protocol/index.ts';
 import { type Call, defineOperation, drain, eventStreamOf, schema, streamEvents } from '../http/index.ts';

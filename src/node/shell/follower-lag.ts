@@ -3,7 +3,7 @@
  * follower lacks committed entries, each sample notes the commit index and the time. The age of the oldest such
  * mark that the follower has not reached is its lag, with a precision of one sampling interval.
  */
-import type { PartitionLag } from '../../common/samples/index.ts';
+import type { PartitionLag } from '../../admin/samples/index.ts';
 import type { FollowerLag } from '../../wire/protocol/index.ts';
 
 /** The part of the leader's `Progress` for one follower that lag is measured from. */

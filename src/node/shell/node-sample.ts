@@ -2,9 +2,10 @@
  * Builds a node's part of a cluster sample. The calls that came straight from clients are counted apart,
  * because the routers count those that they forward.
  */
+
+import { ProcessMeter } from '../../admin/process-meter.ts';
+import { callCounters, isCountedError, type LocalSample } from '../../admin/samples/index.ts';
 import { LatencyRecorder } from '../../common/latency/index.ts';
-import { ProcessMeter } from '../../common/process-meter.ts';
-import { callCounters, isCountedError, type LocalSample } from '../../common/samples/index.ts';
 import type { NodeStatus, Reply } from '../../wire/protocol/index.ts';
 import type { RequestHandle } from '../core/index.ts';
 

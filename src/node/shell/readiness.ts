@@ -2,7 +2,7 @@
  * Computes a node's answer to `GET /readyz`: whether, as far as this node is concerned, another node may be stopped. It
  * uses only what the node already knows, so a probe causes no request to another process.
  */
-import { partitionsText } from '../../common/health/index.ts';
+import { partitionsText } from '../../admin/health/index.ts';
 import { READY_LAG_MS } from '../../common/limits.ts';
 import type { NodeCore } from '../core/index.ts';
 

@@ -3,10 +3,11 @@
  * clients, and administration.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { hotLimit } from '../../admin/reports/index.ts';
+import type { LocalSample, PartitionLag } from '../../admin/samples/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { SETTLE_MS_MAX, TICK_MS } from '../../common/limits.ts';
-import type { LocalSample, PartitionLag } from '../../common/samples/index.ts';
 import type { Topology } from '../../common/topology.ts';
 import {
   type AdminHandler,
@@ -14,7 +15,6 @@ import {
   type Hello,
   type HotCall,
   type HotReply,
-  hotLimit,
   type NodeStatus,
   type SaltedKey,
   type ScrubCall,

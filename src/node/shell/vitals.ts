@@ -3,10 +3,12 @@
  * writes, waiting transactions, its clock and damage. The node passes each sample to the controller with one heartbeat, so
  * that the controller can judge the cluster's health without asking the nodes.
  */
+
+import { damageVitals } from '../../admin/reports/index.ts';
+import type { PartitionLag } from '../../admin/samples/index.ts';
 import type { DamageReport } from '../../common/damage.ts';
 import { expose, type MetricSeries, type Registry } from '../../common/metrics.ts';
-import type { PartitionLag } from '../../common/samples/index.ts';
-import { damageVitals, type FollowerLag, type NodeVitals } from '../../wire/protocol/index.ts';
+import type { FollowerLag, NodeVitals } from '../../wire/protocol/index.ts';
 import type { NodeCore } from '../core/index.ts';
 import { type DiskForecast, DiskTrend } from './disk-trend.ts';
 import { FollowerLagMeter } from './follower-lag.ts';

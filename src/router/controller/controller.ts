@@ -7,8 +7,9 @@
  * INVARIANT: only records that the store has confirmed are sent to nodes and routers. At most one store
  * request per record is outstanding. The leader of an epoch never changes.
  */
+
+import type { BackupStatus } from '../../admin/health/index.ts';
 import { assert } from '../../common/errors.ts';
-import type { BackupStatus } from '../../common/health/index.ts';
 import type { Random } from '../../common/random.ts';
 import {
   type AckDefaults,

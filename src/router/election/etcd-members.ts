@@ -4,9 +4,10 @@
  * INVARIANT: members are checked only when somebody asks for the result, so an idle cluster pays nothing, and
  * the caller never waits for a check.
  */
+
+import type { RouterHealthStats } from '../../admin/reports/index.ts';
 import { ETCD_PROBE_TIMEOUT_MS } from '../../common/limits.ts';
 import type { EtcdClient } from '../../wire/etcd/index.ts';
-import type { RouterHealthStats } from '../../wire/protocol/index.ts';
 
 /** The state of etcd's members, as a router reports it in its status. */
 export type EtcdMemberStats = Pick<RouterHealthStats, 'etcdMembers' | 'isEtcdCheckPending'>;

@@ -6,10 +6,11 @@
  * gets every later event exactly once, unless it has been dropped.
  * INVARIANT: at most EVENTS_KEPT events are kept.
  */
+
+import { byId } from '../../admin/samples/index.ts';
 import { type ClusterEvent, EVENT_SEVERITIES } from '../../common/cluster-event.ts';
 import { plural } from '../../common/format.ts';
 import { EVENTS_KEPT, EVENTS_REPORTED_DEFAULT } from '../../common/limits.ts';
-import { byId } from '../../common/samples/index.ts';
 import type { Topology } from '../../common/topology.ts';
 import { type Incident, TopologyDiff } from './topology-diff.ts';
 

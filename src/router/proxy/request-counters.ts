@@ -4,8 +4,9 @@
  * INVARIANT: the number of metric series is the number of operations times the number of known error
  * codes, regardless of what nodes and clients send.
  */
+
+import { isCountedError } from '../../admin/samples/index.ts';
 import { ERROR_CODES, type ErrorCode } from '../../common/errors.ts';
-import { isCountedError } from '../../common/samples/index.ts';
 import { isErrorCode, type Request } from '../../wire/protocol/index.ts';
 
 /**

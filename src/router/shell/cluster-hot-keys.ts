@@ -2,9 +2,11 @@
  * Collects the hot keys from all nodes. A node that does not answer in time is omitted and listed in the
  * result.
  */
+
+import { hotLimit, mergeHot, type NodeHotResult } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { HOT_REPORTED_MAX } from '../../common/limits.ts';
-import { type HotReply, hotLimit, mergeHot, type NodeHotResult } from '../../wire/protocol/index.ts';
+import type { HotReply } from '../../wire/protocol/index.ts';
 
 /**
  * Each node is asked for this many times the requested number of keys, but at most for HOT_REPORTED_MAX. The

@@ -2,11 +2,13 @@
  * Collects a sample of the cluster from all routers and nodes, with one request to each, because clients may
  * be able to reach only routers. A process that does not answer in time is listed without counters.
  */
+
+import { hotLimit, mergeHot } from '../../admin/reports/index.ts';
+import { assembleSample, type LocalSample, type ProcessResult } from '../../admin/samples/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { SAMPLE_DEAD_NODE_TIMEOUT_MS, SAMPLE_PROCESS_TIMEOUT_MS } from '../../common/limits.ts';
-import { assembleSample, type LocalSample, type ProcessResult } from '../../common/samples/index.ts';
 import type { NodeRecord, Topology } from '../../common/topology.ts';
-import { hotLimit, mergeHot, type SampleCall, type SampleReply } from '../../wire/protocol/index.ts';
+import type { SampleCall, SampleReply } from '../../wire/protocol/index.ts';
 import { hotKeysPerNode } from './cluster-hot-keys.ts';
 
 type Process = Pick<NodeRecord, 'id' | 'address'>;

@@ -4,6 +4,8 @@
  * INVARIANT: a transaction is settled only if a survey that was taken for that order finds that its home cannot
  * decide it, and only the locks that this survey has found are ended.
  */
+
+import { findSettleRefusal, hotLimit } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   SAMPLE_DEAD_NODE_TIMEOUT_MS,
@@ -14,8 +16,6 @@ import type { NodeRecord, Topology } from '../../common/topology.ts';
 import {
   checkTransactionId,
   connectionFailureReason,
-  findSettleRefusal,
-  hotLimit,
   type LocalLock,
   type MissingProcess,
   type SettleCall,

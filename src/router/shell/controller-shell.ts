@@ -11,8 +11,8 @@
  * at a time: the embedded store is locked, and etcd checks the controller's term.
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { BackupStatus } from '../../admin/health/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { BackupStatus } from '../../common/health/index.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/slow-tick.ts';
 import {

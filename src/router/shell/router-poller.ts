@@ -5,11 +5,12 @@
  * controller learns of the epoch.
  */
 
+import type { RouterHealthStats } from '../../admin/reports/index.ts';
 import { messageWithoutCode } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import { keepConnected, type Reconnecting } from '../../wire/dial/index.ts';
-import type { Connector, Hello, RouterHealthStats, Subscription } from '../../wire/protocol/index.ts';
+import type { Connector, Hello, Subscription } from '../../wire/protocol/index.ts';
 
 /** The dependencies that `RouterPoller` gets from its router. */
 export interface RouterPollerOptions {

@@ -4,20 +4,19 @@
  * INVARIANT: if a partition has a serving leader, only that leader's locks count, because a follower may be behind.
  * A decision counts from any replica, because it is never revoked.
  */
+
+import type { ConflictReason, TransactionTotals, WaitReason } from '../../admin/reports/index.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { LOCKED_KEYS_LISTED_MAX, TRANSACTIONS_LISTED_MAX } from '../../common/limits.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
 import type {
   AwaitedPartition,
   ConflictedKey,
-  ConflictReason,
   LocalDecision,
   LocalLock,
   ParticipantState,
   TransactionsReply,
-  TransactionTotals,
   TransactionWait,
-  WaitReason,
 } from '../../wire/protocol/index.ts';
 
 function ascending(partitions: Iterable<number>): number[] {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { BackupStatus, HealthProblem } from '../../common/health/index.ts';
+import type { BackupStatus, HealthProblem } from '../../admin/health/index.ts';
 import { LatencyHistogram } from '../../common/latency/index.ts';
 import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
 import { judgeClocks } from './clock-checks.ts';

@@ -4,8 +4,6 @@
  * INVARIANT: a check for which the health verdict has a problem is never also reported as `ok`.
  */
 
-import type { NodeSummary, PartitionSummary, StatusSummary } from '../../cli/admin/status-summary.ts';
-import { formatBytes, plural } from '../../common/format.ts';
 import {
   type BackupService,
   type BackupStatus,
@@ -13,7 +11,9 @@ import {
   type HealthProblem,
   judgeUnanswered,
   type ProblemKind,
-} from '../../common/health/index.ts';
+} from '../../admin/health/index.ts';
+import type { NodeSummary, PartitionSummary, StatusSummary } from '../../cli/admin/status-summary.ts';
+import { formatBytes, plural } from '../../common/format.ts';
 import { BACKUP_AGE_WARNING_MS } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';

@@ -2,8 +2,9 @@
  * Judges a machine: its data directories, ports, limits, clock and Node.js. host-probes.ts collects the facts.
  * The cluster's checks apply the same rules to what nodes and routers report about their machines.
  */
+
+import { durationText } from '../../admin/health/index.ts';
 import { formatBytes, plural } from '../../common/format.ts';
-import { durationText } from '../../common/health/index.ts';
 import {
   DISK_FREE_WARNING_BYTES,
   DISK_RESERVE_BYTES,

@@ -21,7 +21,6 @@ export {
   writeFrame,
 } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
-export { awaitEtcdCheck, nullIfUnanswered, surveyFacts } from './health-survey.ts';
 export { Outage } from './outage.ts';
 export { Outbox, type OutboxOptions } from './outbox.ts';
 export { connectFailure, presentedIdentity } from './port-probes.ts';

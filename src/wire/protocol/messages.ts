@@ -916,7 +916,7 @@ export interface SampleRequest {
   eventsAfter?: number; // Includes the latest events, at most 100, that have a higher id.
 }
 export interface SampleReply {
-  json: string; // A ClusterSample of src/common/samples/sample.ts; for a router, a LocalSample.
+  json: string; // A ClusterSample of src/admin/samples/sample.ts; for a router, a LocalSample.
   hot: HotReply | null; // Absent if no hot keys were requested.
   events: EventEntry[]; // The oldest first.
 }
@@ -965,7 +965,7 @@ export interface ConflictedKey {
   partition: number;
   conflictsPerSecond: number;
 }
-/** A transaction that holds locks and does not finish. See WaitingTransaction in src/wire/protocol/transaction-figures.ts for the fields. */
+/** A transaction that holds locks and does not finish. See WaitingTransaction in src/admin/reports/transaction-figures.ts for the fields. */
 export interface TransactionWait {
   id: string;
   home: number;

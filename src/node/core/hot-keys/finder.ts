@@ -8,9 +8,9 @@
  * buffered and counted in batches, which makes better use of the CPU cache.
  */
 
+import type { PartitionCounts } from '../../../admin/samples/index.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
 import { HOT_KEYS_MAX } from '../../../common/limits.ts';
-import type { PartitionCounts } from '../../../common/samples/index.ts';
 import { isDeduplicatedOperation, type Request } from '../../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
 import { TopKeys } from './top-keys.ts';

@@ -5,10 +5,10 @@
  * INVARIANT: memory is bounded by `CONFLICT_KEYS_MAX` keys.
  */
 
+import { noConflicts, type TransactionTotals } from '../../../admin/reports/index.ts';
 import { fromLatin1, toLatin1 } from '../../../common/bytes.ts';
 import { partitionOf } from '../../../common/hash.ts';
 import { CONFLICT_KEYS_MAX } from '../../../common/limits.ts';
-import { noConflicts, type TransactionTotals } from '../../../wire/protocol/index.ts';
 import { HALF_LIFE_MS, TopKeys } from '../hot-keys/index.ts';
 import { type Conflict, splitUserKey } from '../state/index.ts';
 

@@ -7,8 +7,9 @@
  * INVARIANT: a partition is recovered only when every replica in its record is either lost or has reported.
  * The safety argument is in docs/internals/recovery.md.
  */
+
+import { partitionsText } from '../../../admin/health/index.ts';
 import { RingkeepError } from '../../../common/errors.ts';
-import { partitionsText } from '../../../common/health/index.ts';
 import { LOST_INCARNATIONS_MAX, RECOVERY_PROTOCOL } from '../../../common/limits.ts';
 import { parseReplicaId } from '../../../common/replica-id.ts';
 import { type PartitionRecord, quorumSize, type Replica, recoveryEpochOf } from '../../../common/topology.ts';

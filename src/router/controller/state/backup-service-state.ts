@@ -2,7 +2,7 @@
  * Merges what a backup service reports about its tasks into the record of its target, and describes the result.
  * INVARIANT: a failure ends only when a service reports that the task works, so a restart of the service hides none.
  */
-import { BACKUP_TASKS, type BackupService } from '../../../common/health/index.ts';
+import { BACKUP_TASKS, type BackupService } from '../../../admin/health/index.ts';
 import { BACKUP_LATE_MARGIN_MS } from '../../../common/limits.ts';
 import type { BackupFindings, BackupServiceState } from '../../../wire/protocol/index.ts';
 import type { BackupRecord, BackupServiceRecord } from './store-entries.ts';

@@ -6,8 +6,9 @@
  * target. So several services may report on it in any order.
  * INVARIANT: a target with a service leaves the list only when an operator forgets it.
  */
+
+import type { BackupService, BackupStatus } from '../../../admin/health/index.ts';
 import { RingkeepError } from '../../../common/errors.ts';
-import type { BackupService, BackupStatus } from '../../../common/health/index.ts';
 import {
   ARCHIVE_LAG_WARNING_MS,
   ARCHIVE_MOVE_WAIT_MS_MAX,

@@ -1,8 +1,8 @@
 /**
  * Defines the observations from which health is judged. They describe what processes have reported, and
- * contain no verdicts. src/wire/protocol/health-facts.ts extracts them from status replies.
+ * contain no verdicts. src/admin/reports/health-facts.ts extracts them from status replies.
  */
-import type { PartitionRecord } from '../topology.ts';
+import type { PartitionRecord } from '../../common/topology.ts';
 
 /** What a node measures about itself. See `NodeVitals` in proto/ringkeep.proto for the fields. */
 export interface NodeVitalFacts {

@@ -2,13 +2,16 @@
  * Builds the results of the SDK's `status()` and `partitions()` from a status reply and the health facts. The
  * states that they show come from these facts, so they always agree with the verdict of `judgeHealth`.
  */
+
+import type { PartitionRecord } from '../../common/topology.ts';
+import type { MovesReply, StatusReply } from '../../wire/protocol/index.ts';
 import {
   type BackupStatus,
   type ClusterFacts,
   checkPartitions,
   type HealthReport,
   judgeHealth,
-} from '../../common/health/index.ts';
+} from '../health/index.ts';
 import {
   byId,
   type DiskSample,
@@ -16,10 +19,8 @@ import {
   type NodeSample,
   type PartitionLag,
   worstLags,
-} from '../../common/samples/index.ts';
-import type { PartitionRecord } from '../../common/topology.ts';
+} from '../samples/index.ts';
 import { listedRoutersOf } from './health-facts.ts';
-import type { MovesReply, StatusReply } from './messages.ts';
 import { summarizeMoves } from './moves-summary.ts';
 
 /** A node in the result of `admin.status`. */

@@ -1,5 +1,5 @@
 /** Formats the lists and durations in the messages of health problems. */
-import { plural } from '../format.ts';
+import { plural } from '../../common/format.ts';
 
 const LISTED_MAX = 8;
 const UNITS = [

@@ -7,8 +7,8 @@ import {
   FOLLOWER_SILENCE_WARNING_MS,
   TRANSACTION_WAIT_WARNING_MS,
   WRITE_STALL_WARNING_MS,
-} from '../limits.ts';
-import { type PartitionRecord, quorumSize, type Replica } from '../topology.ts';
+} from '../../common/limits.ts';
+import { type PartitionRecord, quorumSize, type Replica } from '../../common/topology.ts';
 import type { ClusterFacts, NodeFacts } from './facts.ts';
 import { isDiskStalled } from './node-checks.ts';
 import type { HealthProblem } from './problems.ts';

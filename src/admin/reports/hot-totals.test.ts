@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
 import { collectHotKeys } from '../../router/shell/cluster-hot-keys.ts';
+import type { HotReply } from '../../wire/protocol/index.ts';
 import { formatHotJson, toHotFigures } from './hot-figures.ts';
 import { mergeHot } from './hot-totals.ts';
-import type { HotReply } from './messages.ts';
 
 /** What a node tells: keys of partition 1 with reads and writes. */
 function hotReply(keys: Readonly<Record<string, readonly [number, number]>>): HotReply {

@@ -5,8 +5,8 @@
  * INVARIANT: the size of a sample does not depend on the number of partitions, unless figures by partition
  * were requested.
  */
-import type { LatencySnapshot } from '../latency/index.ts';
-import type { NodeRecord, Topology } from '../topology.ts';
+import type { LatencySnapshot } from '../../common/latency/index.ts';
+import type { NodeRecord, Topology } from '../../common/topology.ts';
 
 /** Counts the answered calls of one operation, such as `get` or `put`. */
 export interface CallCounters {

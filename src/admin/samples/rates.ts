@@ -5,7 +5,7 @@
  * INVARIANT: no rate is negative or spans a restart. Percentiles come from the sum of the processes' buckets,
  * and are never averages of percentiles.
  */
-import { percentileMs } from '../latency/index.ts';
+import { percentileMs } from '../../common/latency/index.ts';
 import type { CallCounters, ClusterSample, ProcessCounters, ProcessSample } from './sample.ts';
 
 /** The rate and the latency of calls. Latencies are null if no call succeeded. */

@@ -3,7 +3,7 @@
  * summary as JSON, so fields may be added but never renamed or removed.
  */
 import { MOVE_SETTINGS, type MoveSettings } from '../../common/topology.ts';
-import type { Move, MovesReply, OverfullNode, StuckVoter } from './messages.ts';
+import type { Move, MovesReply, OverfullNode, StuckVoter } from '../../wire/protocol/index.ts';
 
 /**
  * The estimated fixed duration of one replica move in seconds, apart from copying data. It covers the round

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { type Token, UP_LOGIN_NOTE } from '../../access/policy/index.ts';
-import type { PartitionRecord } from '../topology.ts';
+import type { PartitionRecord } from '../../common/topology.ts';
 import type { BackupService, ClusterFacts, NodeFacts, NodeVitalFacts } from './facts.ts';
 import { expiringTokens, judgeHealth, judgeUnanswered, PROBLEM_KINDS } from './index.ts';
 

@@ -2,6 +2,7 @@
  * Defines the result of a health check: the states, and the kinds of problems. Scripts and alerts depend on
  * these names, so they may be added to but never renamed or removed.
  */
+import type { ProblemSeverity } from '../../common/cluster-event.ts';
 
 /** The states of a cluster, from best to worst. */
 export const HEALTH_STATES = ['healthy', 'degraded', 'unavailable'] as const;
@@ -12,11 +13,7 @@ export const HEALTH_STATES = ['healthy', 'degraded', 'unavailable'] as const;
  */
 export type HealthState = 'healthy' | 'degraded' | 'unavailable';
 
-/**
- * The effect of a problem on the cluster's state. `critical` makes it `unavailable`, `warning` makes it
- * `degraded`, and `notice` leaves it `healthy`.
- */
-export type ProblemSeverity = 'critical' | 'warning' | 'notice';
+export type { ProblemSeverity };
 
 /** The stable name of a kind of problem. docs/operate/health.md describes each. Later versions may add kinds. */
 export type ProblemKind =

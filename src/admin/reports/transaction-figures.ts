@@ -3,7 +3,7 @@
  * `admin.transactions()`. Also holds the rule for when an operator may settle a transaction, which the router
  * enforces and the command line applies before it asks for confirmation.
  */
-import type { TransactionsReply } from './messages.ts';
+import type { TransactionsReply } from '../../wire/protocol/index.ts';
 
 /** The part of a reply that counts commits and conflicts. */
 export type TransactionTotals = Pick<

@@ -1,13 +1,14 @@
 /** Asks a cluster's processes for the status replies from which its health is judged. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
-import type { ClusterFacts } from '../../common/health/index.ts';
 import {
   ETCD_PROBE_TIMEOUT_MS,
   NODE_STATUS_TIMEOUT_MS,
   ROUTER_STATUS_TIMEOUT_MS,
 } from '../../common/limits.ts';
-import { healthFactsOf, healthSourcesOf, routerFactsOf, type StatusReply } from '../protocol/index.ts';
+import type { StatusReply } from '../../wire/protocol/index.ts';
+import type { ClusterFacts } from '../health/index.ts';
+import { healthFactsOf, healthSourcesOf, routerFactsOf } from '../reports/index.ts';
 
 /** Requests the status of the process at `address`. Rejects with RingkeepError. */
 export type StatusRequester = (address: string, timeoutMs: number) => Promise<StatusReply>;

@@ -3,7 +3,7 @@
  * SDK's `hot()`, and the JSON of the `hot` command and of `/hot`.
  */
 import { textOf, toJson } from '../../common/text.ts';
-import type { HotReply } from './messages.ts';
+import type { HotReply } from '../../wire/protocol/index.ts';
 
 /** The request rates of a key, partition, node or cluster. */
 export interface HotRates {

@@ -1,12 +1,12 @@
 /** Finds the problems of individual nodes: liveness, reachability, replication lag, disks, clocks and damage. */
-import { formatBytes } from '../format.ts';
+import { formatBytes } from '../../common/format.ts';
 import {
   DAMAGE_NOTICE_MS,
   DISK_FULL_WARNING_MS,
   FOLLOWER_SILENCE_WARNING_MS,
   REPLICATION_LAG_WARNING_MS,
   WRITE_STALL_WARNING_MS,
-} from '../limits.ts';
+} from '../../common/limits.ts';
 import type { ClusterFacts, NodeFacts } from './facts.ts';
 import type { HealthProblem } from './problems.ts';
 import { durationText, listText, partitionsText } from './wording.ts';

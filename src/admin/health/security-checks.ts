@@ -1,6 +1,6 @@
 /** Finds the certificates and access tokens that expire soon. */
 import { type Token, UP_LOGIN_NOTE } from '../../access/policy/index.ts';
-import { CERTIFICATE_URGENT_MS, CERTIFICATE_WARNING_MS, TOKEN_WARNING_MS } from '../limits.ts';
+import { CERTIFICATE_URGENT_MS, CERTIFICATE_WARNING_MS, TOKEN_WARNING_MS } from '../../common/limits.ts';
 import type { ClusterFacts, TokenFacts } from './facts.ts';
 import type { HealthProblem } from './problems.ts';
 import { durationText } from './wording.ts';

@@ -6,9 +6,9 @@
  * INVARIANT: every field of a reply's JSON may be absent, because the process may run an older version.
  */
 import type { DamageReport } from '../../common/damage.ts';
-import type { ClusterFacts, NodeFacts, RouterFacts } from '../../common/health/index.ts';
 import type { NodeRecord, RouterRecord } from '../../common/topology.ts';
-import type { NodeVitals, Security, StatusReply } from './messages.ts';
+import type { NodeVitals, Security, StatusReply } from '../../wire/protocol/index.ts';
+import type { ClusterFacts, NodeFacts, RouterFacts } from '../health/index.ts';
 
 /** The fields that a router adds to its status JSON for health checks. */
 export interface RouterHealthStats

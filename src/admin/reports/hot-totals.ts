@@ -3,8 +3,8 @@
  * nodes, because every replica of its partition can serve reads.
  */
 import { HOT_REPORTED_DEFAULT, HOT_REPORTED_MAX } from '../../common/limits.ts';
+import type { HotKey, HotNode, HotPartition, HotReply, SaltedKey } from '../../wire/protocol/index.ts';
 import type { HotRates } from './hot-figures.ts';
-import type { HotKey, HotNode, HotPartition, HotReply, SaltedKey } from './messages.ts';
 
 /** One node's hot-key report, or the reason why it is missing. */
 export interface NodeHotResult {

@@ -1,0 +1,2 @@
+/** Asks a cluster's processes for their state. */
+export { awaitEtcdCheck, nullIfUnanswered, surveyFacts } from './health-survey.ts';
