@@ -23,7 +23,7 @@ export default {
     'docs/concepts/consistency.md',
     'docs/reference/limits.md',
     'docs/operate/hot-keys.md',
-    'docs/develop/circuit-breaker.md',
+    'docs/reference/circuit-breaker.md',
     'docs/operate/tracing.md',
     'docs/reference/diagnostics-channels.md',
   ],

@@ -1,5 +1,5 @@
 /**
- * Runs the curl and Python examples of docs/develop/other-languages.md and docs/develop/http-queues.md as they are written, in order. A comment
+ * Runs the curl and Python examples of docs/reference/http-keys.md and docs/reference/http-queues.md as they are written, in order. A comment
  * at the end of a line shows that line's output, in which `…` stands for anything.
  */
 import { execFile } from 'node:child_process';
@@ -49,7 +49,7 @@ it('runs every example of the HTTP manual, with the output that it shows', async
     TOKEN: token,
     PASSWORD,
   };
-  const programs = programsOf('docs/develop/other-languages.md');
+  const programs = programsOf('docs/reference/http-keys.md');
   expect(new Set(programs.map(([program]) => program))).toEqual(new Set(['sh', 'python3']));
   for (const [program, ...args] of programs) {
     const { stdout } = await promisify(execFile)(program!, args, { env, cwd: cluster.certs });
@@ -63,7 +63,7 @@ it('runs every example of the page on queues, with the latest receipt and id', a
   requirePackages('curl');
   const { url } = await openGateway((await openCluster({ nodes: 1, partitions: 3 })).url);
   const env = { PATH: process.env.PATH, RINGKEEP_HTTP: url, RECEIPT: '', ID: '' };
-  const programs = programsOf('docs/develop/http-queues.md');
+  const programs = programsOf('docs/reference/http-queues.md');
   expect(programs).not.toEqual([]);
   for (const [program, ...args] of programs) {
     const { stdout } = await promisify(execFile)(program!, args, { env });

@@ -173,7 +173,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/concepts/how-it-works.md', async () => {
+  it('docs/operate/etcd.md', async () => {
     const operator = new Operator();
     await operator.launchEtcd();
     await operator.launchCluster();
@@ -188,7 +188,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
       expect(stores).toEqual(['embedded', expect.stringContaining(ETCD), 'embedded']);
       expect(await operator.ok('get colour')).toContain('blue');
     };
-    await followPage('docs/concepts/how-it-works.md', [{ begins: 'ringkeep topology move', run }]);
+    await followPage('docs/operate/etcd.md', [{ begins: 'ringkeep topology move', run }]);
   });
 
   it('docs/concepts/zones.md', async () => {

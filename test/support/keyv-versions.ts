@@ -1,4 +1,4 @@
-/** Keyv 5 and 6 side by side, in a project that has them as `keyv` and `keyv-6`: types, and what docs/develop/adapters.md says of them. */
+/** Keyv 5 and 6 side by side, in a project that has them as `keyv` and `keyv-6`: types, and what docs/reference/keyv.md says of them. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT, runIn } from './user-project.ts';

@@ -73,7 +73,7 @@ export interface ConnectOptions extends AccessOptions {
   readonly retry?: Partial<RetryOptions>;
   /**
    * Makes the calls for an unavailable partition fail at once with CIRCUIT_OPEN, instead of waiting for their
-   * timeout (docs/develop/circuit-breaker.md). `true` uses the default thresholds. Defaults to false.
+   * timeout (docs/reference/circuit-breaker.md). `true` uses the default thresholds. Defaults to false.
    */
   readonly circuitBreaker?: boolean | CircuitBreakerOptions;
   /**

@@ -11,7 +11,7 @@
  * INVARIANT: only a successful probe closes a circuit, and a partition has at most one probe in flight.
  */
 
-/** The thresholds of the circuit breaker (docs/develop/circuit-breaker.md). */
+/** The thresholds of the circuit breaker (docs/reference/circuit-breaker.md). */
 export interface CircuitBreakerOptions {
   /** How long a partition may leave all calls unanswered before it is probed, in ms. Defaults to 500. */
   readonly probeAfterMs?: number;

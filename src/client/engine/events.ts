@@ -10,7 +10,7 @@ import { EventEmitter } from 'node:events';
 import type { RingkeepError } from '../../common/errors.ts';
 import type { CircuitChange } from './circuits.ts';
 
-/** A change of state in the circuit breaker (docs/develop/circuit-breaker.md). */
+/** A change of state in the circuit breaker (docs/reference/circuit-breaker.md). */
 export interface CircuitEvent extends CircuitChange {
   /** The error of the partition's latest failed probe. Null if the circuit has closed. */
   readonly error: RingkeepError | null;
