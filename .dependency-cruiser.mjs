@@ -187,7 +187,7 @@ const OWNERS = [
   [library('abstract-level'), '^src/level/'],
   [library('snappy'), '^src/disk/tables/block'],
   [library('jose'), '^src/wire/auth/(providers|provider-keys)'],
-  [library('@peculiar'), '^src/cli/certs/'],
+  [library('@peculiar'), '^src/tools/certs/'],
   [library('@opentelemetry'), '^src/telemetry/'],
   [library('fastify|@fastify|ajv'), '^src/gateway/'],
   [library('@aws-sdk|@smithy'), '^src/backup/targets/'],

@@ -5,8 +5,8 @@
  * verified.
  */
 import { join } from 'node:path';
-import { isRouter } from '#src/cli/up/routers.ts';
 import { RingkeepError } from '#src/common/errors.ts';
+import { isRouter } from '#src/tools/up/routers.ts';
 import { type BackgroundTask, createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { measuredLatencyOf } from '../load/histogram.ts';

@@ -95,7 +95,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
   ]),
   ...group('Security and access:', [
-    unbundled('certs', async () => (await import('./certs/index.ts')).addCertsCommand),
+    unbundled('certs', async () => (await import('./certs/command.ts')).addCertsCommand),
     quick('login logout whoami', async () => (await import('./access/login.ts')).addLoginCommands),
     quick('context', async () => (await import('./access/contexts.ts')).addContextCommand),
     quick('user', async () => (await import('./access/users.ts')).addUserCommand),

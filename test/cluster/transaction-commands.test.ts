@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { PROGRAM } from '../../src/cli/up/child.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LocalNode } from '../../src/testing/node.ts';
+import { PROGRAM } from '../../src/tools/up/child.ts';
 import { eventually, type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { keepReserved, keyPerPartition } from '../support/transaction-requests.ts';
 

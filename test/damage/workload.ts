@@ -1,11 +1,11 @@
 /** What is written before the damage, and every kind of operation held against it afterwards. A wrong answer throws. */
 import { deepStrictEqual as assertEqual } from 'node:assert';
-import { exportChunks } from '../../src/cli/import-export/export-pages.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LostRange } from '../../src/common/damage.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { VALUE_LOG_BYTES_MIN } from '../../src/common/limits.ts';
 import type { Random } from '../../src/common/random.ts';
+import { exportChunks } from '../../src/tools/import-export/export-pages.ts';
 import { PARTITIONS, RECOVERY_TIMEOUT_MS } from './in-process-cluster.ts';
 
 export type Model = Map<string, unknown>;

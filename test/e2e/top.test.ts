@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { shellQuote } from '../../src/cli/shared/format-text.ts';
+import { shellQuote } from '../../src/tools/shared/format-text.ts';
 import { eventually, openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
 import { requirePackages } from '../support/programs.ts';

@@ -1,7 +1,7 @@
 /** A secure cluster with its topology in etcd: the routers' own certificates open that too, and users outlast the controller. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { issue } from '../../src/cli/certs/index.ts';
 import { certificateFiles } from '../../src/disk/certificate-files.ts';
+import { issue } from '../../src/tools/certs/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/in-process-cluster.ts';
 import { LOOPBACK, outcomeOf, SecureCluster } from '../support/secure-cluster.ts';

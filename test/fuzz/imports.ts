@@ -1,10 +1,10 @@
 /** Files as `import` reads them, and values as `put -` does. */
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
-import { formatRowValue } from '../../src/cli/import-export/export-row.ts';
-import { openReader, type ReaderOptions } from '../../src/cli/import-export/formats.ts';
 import { encodeInput } from '../../src/cli/keys/input-value.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
+import { formatRowValue } from '../../src/tools/import-export/export-row.ts';
+import { openReader, type ReaderOptions } from '../../src/tools/import-export/formats.ts';
 import { chunksOf, oneOf, type Target } from './target.ts';
 
 const RECORD = '{"id":1,"n":[1.10,-1234567890123456789,1e2],"t":"\\"é\\\\"}';

@@ -2,10 +2,10 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { issue } from '../../src/cli/certs/index.ts';
 import { Queue, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { BodyBudget } from '../../src/gateway/http/index.ts';
+import { issue } from '../../src/tools/certs/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import {
   AS_JSON,

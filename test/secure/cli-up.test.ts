@@ -3,8 +3,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { issue } from '../../src/cli/certs/index.ts';
 import { connect } from '../../src/client/index.ts';
+import { issue } from '../../src/tools/certs/index.ts';
 import { runProgram } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/in-process-cluster.ts';

@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { planSettings, readSettings } from '../../src/backup/settings.ts';
-import { issue } from '../../src/cli/certs/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/limits.ts';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { readTopology } from '../../src/node/meta/index.ts';
+import { issue } from '../../src/tools/certs/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { openGateway } from '../support/gateway.ts';
 import { soon } from '../support/in-process-cluster.ts';

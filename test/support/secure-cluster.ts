@@ -13,7 +13,6 @@ import type {
   PolicyRequestName,
   PolicyResponse,
 } from '../../src/access/policy/index.ts';
-import { initCa, issue } from '../../src/cli/certs/index.ts';
 import { credentialsOf } from '../../src/client/api/index.ts';
 import {
   type AccessOptions,
@@ -24,6 +23,7 @@ import {
 } from '../../src/client/index.ts';
 import { type CertificateRole, certificateFiles } from '../../src/disk/certificate-files.ts';
 import type { RouterOptions } from '../../src/router/index.ts';
+import { initCa, issue } from '../../src/tools/certs/index.ts';
 import { createConnector } from '../../src/wire/dial/index.ts';
 import type { Connector } from '../../src/wire/protocol/index.ts';
 import { CLIENT, InProcessCluster, soon } from './in-process-cluster.ts';

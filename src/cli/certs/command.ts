@@ -9,6 +9,14 @@ import type { Command } from 'commander';
 import { ADMIN } from '../../access/policy/index.ts';
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
 import { type CertificateRole, certificateFiles } from '../../disk/certificate-files.ts';
+import { initCa, issue, renew } from '../../tools/certs/ca.ts';
+import {
+  CERTS_DEFAULT,
+  type CertificateSummary,
+  fingerprintIn,
+  LOOPBACK_HOSTS,
+  listCertificates,
+} from '../../tools/certs/listing.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
 import {
   collect,
@@ -25,14 +33,6 @@ import {
   shellQuote,
   withJson,
 } from '../shared/index.ts';
-import { initCa, issue, renew } from './ca.ts';
-import {
-  CERTS_DEFAULT,
-  type CertificateSummary,
-  fingerprintIn,
-  LOOPBACK_HOSTS,
-  listCertificates,
-} from './listing.ts';
 import { addRevocationCommands } from './revocations.ts';
 
 interface CertsFlags {

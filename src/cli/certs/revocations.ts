@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { isSignedBy, keyFingerprint, parseCertificates } from '../../access/credentials/index.ts';
 import { FINGERPRINT, type Revocation } from '../../access/policy/index.ts';
+import { CERTS_DEFAULT, listCertificates, readCertificates } from '../../tools/certs/listing.ts';
 import { parseIdentity } from '../../wire/dial/index.ts';
 import {
   changePolicy,
@@ -12,7 +13,6 @@ import {
   sendPolicyRequest,
 } from '../access/requests.ts';
 import { escapeText, formatTime, invalidArgument, printNote, resolveCluster } from '../shared/index.ts';
-import { CERTS_DEFAULT, listCertificates, readCertificates } from './listing.ts';
 
 interface RevokeFlags extends RequestFlags {
   readonly dir: string;

@@ -9,6 +9,11 @@ import type { Command } from 'commander';
 import { ADMIN } from '../../access/policy/index.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { certificateFiles } from '../../disk/certificate-files.ts';
+import { type Description, hostsWith } from '../../tools/deploy/description.ts';
+import { firstDescription, type InitSettings } from '../../tools/deploy/init.ts';
+import { clusterUrl, idOf, usesS3 } from '../../tools/deploy/names.ts';
+import { type HostChange, type Rendered, type RenderOptions, render } from '../../tools/deploy/render.ts';
+import { OLD_TARGET_SCRIPT } from '../../tools/deploy/restore-files.ts';
 import {
   escapeText,
   formatHelp,
@@ -22,11 +27,6 @@ import {
   withJson,
   writeConfig,
 } from '../shared/index.ts';
-import { type Description, hostsWith } from './description.ts';
-import { firstDescription, type InitSettings } from './init.ts';
-import { clusterUrl, idOf, usesS3 } from './names.ts';
-import { type HostChange, type Rendered, type RenderOptions, render } from './render.ts';
-import { OLD_TARGET_SCRIPT } from './restore-files.ts';
 
 interface Flags {
   readonly file: string;

@@ -5,16 +5,16 @@
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
-import { EXIT, escapeJsonControls, print, printJson, printNote } from '../shared/index.ts';
-import { formatRowValue, type Row } from './export-row.ts';
-import type { Input } from './input.ts';
-import { SecondHeaderError } from './table.ts';
+import { formatRowValue, type Row } from '../../tools/import-export/export-row.ts';
+import type { Input } from '../../tools/import-export/input.ts';
+import { SecondHeaderError } from '../../tools/import-export/table.ts';
 import {
   KeyspaceMismatchError,
   missingKeyspaceError,
   retarget,
   type TargetFlags,
-} from './target-keyspace.ts';
+} from '../../tools/import-export/target-keyspace.ts';
+import { EXIT, escapeJsonControls, print, printJson, printNote } from '../shared/index.ts';
 
 const RECORDS = 10;
 const CODECS = Object.entries({ ...CODEC_TAGS, counter: CODEC_COUNTER });

@@ -6,9 +6,14 @@ import { statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { gzipSync } from 'node:zlib';
 import type { Command } from 'commander';
+import { ExportFile, type ExportIdentity } from '../../tools/import-export/export-file.ts';
+import {
+  EXPORT_START,
+  type ExportChunk,
+  type ExportOptions,
+  type ExportPosition,
+} from '../../tools/import-export/export-pages.ts';
 import { followLinks, isDescriptorPath, requireFile, requireWritable, write } from '../shared/index.ts';
-import { ExportFile, type ExportIdentity } from './export-file.ts';
-import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition } from './export-pages.ts';
 
 /** The options of `ringkeep export` that affect how the output is written. */
 export interface SinkFlags extends ExportOptions {

@@ -8,6 +8,12 @@ import { countPartition, listKeyspaces } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
+  EXPORT_START,
+  type ExportChunk,
+  type ExportPosition,
+} from '../../tools/import-export/export-pages.ts';
+import { ExportReader } from '../../tools/import-export/export-reader.ts';
+import {
   EXIT,
   escapeText,
   formatHelp,
@@ -20,8 +26,6 @@ import {
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
-import { EXPORT_START, type ExportChunk, type ExportPosition } from './export-pages.ts';
-import { ExportReader } from './export-reader.ts';
 import { type ExportOutcome, openSink, type Sink, type SinkFlags } from './export-sink.ts';
 
 interface ExportFlags extends KeyspaceFlags, SinkFlags {}

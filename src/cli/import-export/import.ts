@@ -7,6 +7,15 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BulkLoader } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { isJson } from '../../common/json-source.ts';
+import { Checkpoint, NO_PROGRESS } from '../../tools/import-export/checkpoint.ts';
+import { isEncoding } from '../../tools/import-export/decoding.ts';
+import { EXPORT_MARKER } from '../../tools/import-export/export-row.ts';
+import { FORMATS, type ReaderOptions } from '../../tools/import-export/formats.ts';
+import type { ImporterOptions } from '../../tools/import-export/importer.ts';
+import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
+import { withMergeWarnings } from '../../tools/import-export/merge-warnings.ts';
+import { createWarnOnce, ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
+import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
 import {
   ackOption,
   inKeyspace,
@@ -19,16 +28,7 @@ import {
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
-import { Checkpoint, NO_PROGRESS } from './checkpoint.ts';
-import { isEncoding } from './decoding.ts';
 import { dryRun } from './dry-run.ts';
-import { EXPORT_MARKER } from './export-row.ts';
-import { FORMATS, type ReaderOptions } from './formats.ts';
-import type { ImporterOptions } from './importer.ts';
-import { firstLines, type Input, isInputFile, openInput, skipTo } from './input.ts';
-import { withMergeWarnings } from './merge-warnings.ts';
-import { createWarnOnce, ImportRun, type ImportStart, type RunFlags } from './run.ts';
-import { fieldNamesOf, formatNames } from './table.ts';
 
 interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
   readonly ack?: Ack;

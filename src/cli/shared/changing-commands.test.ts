@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { configFile } from '../../tools/shared/config.ts';
+import { localClusters, registerOpenCluster } from '../../tools/shared/local-clusters.ts';
 import { buildProgram } from '../main.ts';
 import { CHANGES_CLUSTER, commandPath } from './changing-commands.ts';
-import { configFile } from './config.ts';
-import { localClusters, registerOpenCluster } from './local-clusters.ts';
 import { confirm, printNote } from './output.ts';
 
 const PROD = { url: 'ringkeeps://prod:1,prod:2', token: 'secret' };

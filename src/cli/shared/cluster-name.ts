@@ -5,10 +5,10 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { escapeText } from '../../common/text.ts';
+import { readConfig } from '../../tools/shared/config.ts';
+import { localClusterUrls } from '../../tools/shared/local-clusters.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
-import { readConfig } from './config.ts';
 import { addressesOf, type ClusterTarget, isAddressSubset, secureUrl } from './endpoint.ts';
-import { localClusterUrls } from './local-clusters.ts';
 import { printSubject } from './output.ts';
 
 /**

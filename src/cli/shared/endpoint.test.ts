@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { configFile, readSecret } from './config.ts';
+import { configFile, readSecret } from '../../tools/shared/config.ts';
+import { saveLocalCluster } from '../../tools/shared/local-clusters.ts';
 import { resolveCluster } from './endpoint.ts';
-import { saveLocalCluster } from './local-clusters.ts';
 import { type AccessFlags, URL_DEFAULT } from './options.ts';
 
 const CONFIG = {

@@ -10,11 +10,17 @@
 
 import { checkValidity, loadTls, pemSource } from '../../access/credentials/index.ts';
 import { type AccessOptions, credentialsOf, followingSources } from '../../client/api/index.ts';
+import {
+  type Context,
+  readConfig,
+  readSecret,
+  requireContext,
+  type StoredCredentials,
+} from '../../tools/shared/config.ts';
+import { invalidArgument } from '../../tools/shared/format-text.ts';
+import { type LocalCluster, localClusters } from '../../tools/shared/local-clusters.ts';
 import { createConnector, formatAddress, parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
-import { type Context, readConfig, readSecret, requireContext, type StoredCredentials } from './config.ts';
-import { invalidArgument } from './format-text.ts';
-import { type LocalCluster, localClusters } from './local-clusters.ts';
 import { type AccessFlags, omitUndefined } from './options.ts';
 
 /** The URL, credentials and connector that a command needs to connect to a cluster. */

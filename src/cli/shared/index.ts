@@ -4,13 +4,8 @@
  */
 
 export { escapeText } from '../../common/text.ts';
-export { announceChanges } from './changing-commands.ts';
-export { announceCluster } from './cluster-name.ts';
-export * from './config.ts';
-export * from './connection.ts';
-export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
-export * from './endpoint.ts';
-export { nullIfMissing, requireFile, requireWritable } from './files.ts';
+export * from '../../tools/shared/config.ts';
+export { nullIfMissing, requireFile, requireWritable } from '../../tools/shared/files.ts';
 export {
   asError,
   escapeJsonControls,
@@ -19,9 +14,15 @@ export {
   invalidArgument,
   plural,
   shellQuote,
-} from './format-text.ts';
-export * from './local-clusters.ts';
-export { describeManaged, MIXED_KEYS_EFFECTS } from './managed-text.ts';
+} from '../../tools/shared/format-text.ts';
+export * from '../../tools/shared/local-clusters.ts';
+export { describeManaged, MIXED_KEYS_EFFECTS } from '../../tools/shared/managed-text.ts';
+export * from '../../tools/shared/replace-file.ts';
+export { announceChanges } from './changing-commands.ts';
+export { announceCluster } from './cluster-name.ts';
+export * from './connection.ts';
+export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
+export * from './endpoint.ts';
 export * from './options.ts';
 export {
   cleanUpBeforeExit,
@@ -51,4 +52,3 @@ export {
   progressText,
   showProgress,
 } from './progress.ts';
-export * from './replace-file.ts';

@@ -8,8 +8,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { RingkeepError } from '../../common/errors.ts';
+import { PROGRAM } from '../../tools/up/child.ts';
 import { EXIT, print } from '../shared/index.ts';
-import { PROGRAM } from './child.ts';
 
 /** The signals that stop `up`. */
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

@@ -11,6 +11,13 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { GATEWAY_PORT, PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import { tracingSettingProblems } from '../../telemetry/server/index.ts';
+import { Cluster, type ReadyCluster } from '../../tools/up/cluster.ts';
+import { DATA_DEFAULT, GATEWAY_NAME, shortPath } from '../../tools/up/data-directory.ts';
+import { LocalGateway, type ReadyGateway } from '../../tools/up/gateway.ts';
+import { type Layout, NODES_MAX, openLayout, type RequestedShape } from '../../tools/up/layout.ts';
+import { ROUTERS_MAX } from '../../tools/up/routers.ts';
+import { makePrivate, publishCredentials, scheduleRenewal } from '../../tools/up/secure.ts';
+import { Watchdog } from '../../tools/up/watchdog.ts';
 import {
   asError,
   EXIT,
@@ -26,14 +33,7 @@ import {
   withJson,
 } from '../shared/index.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
-import { Cluster, type ReadyCluster } from './cluster.ts';
-import { DATA_DEFAULT, GATEWAY_NAME, shortPath } from './data-directory.ts';
-import { LocalGateway, type ReadyGateway } from './gateway.ts';
-import { type Layout, NODES_MAX, openLayout, type RequestedShape } from './layout.ts';
 import { UpReporter } from './reporter.ts';
-import { ROUTERS_MAX } from './routers.ts';
-import { makePrivate, publishCredentials, scheduleRenewal } from './secure.ts';
-import { Watchdog } from './watchdog.ts';
 
 interface UpFlags extends RequestedShape {
   readonly ack?: Ack;

@@ -8,9 +8,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
+import { commandFor, findCluster, shortPath, withDataOption } from '../../tools/up/data-directory.ts';
+import { isInUse, readPid, readRunning, requestStop } from '../../tools/up/layout.ts';
 import { announceCluster, integerParser, printResult, withJson } from '../shared/index.ts';
-import { commandFor, findCluster, shortPath, withDataOption } from './data-directory.ts';
-import { isInUse, readPid, readRunning, requestStop } from './layout.ts';
 
 interface DownFlags {
   readonly data: string;

@@ -7,10 +7,10 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
+import { findCluster, LOG_FILE, LOGS_NAME, withDataOption } from '../../tools/up/data-directory.ts';
+import { entryJson, entryText, type LogEntry, parseEntries } from '../../tools/up/log-lines.ts';
+import { LogTail } from '../../tools/up/log-tail.ts';
 import { invalidArgument, print, printNote, withJson } from '../shared/index.ts';
-import { findCluster, LOG_FILE, LOGS_NAME, withDataOption } from './data-directory.ts';
-import { entryJson, entryText, type LogEntry, parseEntries } from './log-lines.ts';
-import { LogTail } from './log-tail.ts';
 
 interface LogsFlags {
   readonly data: string;

@@ -9,6 +9,19 @@
 import { join } from 'node:path';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
 import { RotatingFile } from '../../disk/rotating-file.ts';
+import type { ChildExit, ReadyLine } from '../../tools/up/child.ts';
+import type { ReadyCluster } from '../../tools/up/cluster.ts';
+import {
+  CERTS_NAME,
+  commandFor,
+  ENV_NAME,
+  LINK_NAME,
+  LOGS_NAME,
+  shortPath,
+} from '../../tools/up/data-directory.ts';
+import type { ReadyGateway } from '../../tools/up/gateway.ts';
+import type { Layout } from '../../tools/up/layout.ts';
+import type { ProcessReporter } from '../../tools/up/supervised-process.ts';
 import {
   currentContext,
   plural,
@@ -19,12 +32,6 @@ import {
   URL_DEFAULT,
 } from '../shared/index.ts';
 import { sendBanner } from './background.ts';
-import type { ChildExit, ReadyLine } from './child.ts';
-import type { ReadyCluster } from './cluster.ts';
-import { CERTS_NAME, commandFor, ENV_NAME, LINK_NAME, LOGS_NAME, shortPath } from './data-directory.ts';
-import type { ReadyGateway } from './gateway.ts';
-import type { Layout } from './layout.ts';
-import type { ProcessReporter } from './supervised-process.ts';
 
 /** Returns true if a command without `--url` would connect to the cluster at `url`. */
 function isFoundByDefault(url: string): boolean {

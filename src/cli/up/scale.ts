@@ -8,6 +8,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { MovesSummary } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { commandFor, findCluster, withDataOption } from '../../tools/up/data-directory.ts';
+import { isInUse, NODES_MAX, nodeNames, readRunning, requestScale } from '../../tools/up/layout.ts';
+import { routerEndpoint } from '../../tools/up/secure.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
 import { drainNode, formatDrainResult } from '../admin/members.ts';
 import { moveAll, requestMoves } from '../admin/moves.ts';
@@ -24,9 +27,6 @@ import {
   printResult,
   withJson,
 } from '../shared/index.ts';
-import { commandFor, findCluster, withDataOption } from './data-directory.ts';
-import { isInUse, NODES_MAX, nodeNames, readRunning, requestScale } from './layout.ts';
-import { routerEndpoint } from './secure.ts';
 
 const POLL_MS = 100;
 const START_MS = 60_000;

@@ -1,0 +1,203 @@
+/**
+ * Formats and parses the rows of `export --with-keys`. An export of one keyspace has format 2, shown here.
+ * Format 1 has only the fields `key`, `value` and `version`.
+ *
+ *   {"key":K,"value":V,"version":7,
+ *    "$ringkeep":{"format":2,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
+ *
+ * An export of all keyspaces has format 3, whose rows begin with the further field `keyspace`. It has its own
+ * format number so that earlier builds refuse it instead of merging the keyspaces.
+ *
+ * Each row is a single line. `codec` is the codec tag from client/calls/codec.ts. `bytes` holds the stored
+ * value if the JSON in `value` does not reproduce it exactly, and always for msgpack, which can encode a
+ * value in several ways. Only the last row has `rows`, the total row count; a separate trailer line would
+ * break scripts that read rows.
+ * INVARIANT: Every stored row can be exported, even one that its codec cannot decode, and is imported back as
+ * the same bytes.
+ */
+
+import { invalidArgument } from '../../cli/shared/index.ts';
+import { CODEC_TAGS, checkKeyspaceName, decodeValue, encodeValue } from '../../client/calls/index.ts';
+import type { ScanRow } from '../../client/index.ts';
+import { asBuffer } from '../../common/bytes.ts';
+import { crc32c } from '../../common/crc32c.ts';
+import { type Fields, isCount } from '../../common/json-shape.ts';
+import { fieldSource, isJson, parseExact } from '../../common/json-source.ts';
+import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
+
+/** The name of the field that distinguishes a row of an export from a user's own record. */
+export const EXPORT_MARKER = '$ringkeep';
+const ONE_KEYSPACE_FORMAT = 2;
+const ALL_KEYSPACES_FORMAT = 3;
+
+/** A key with its stored value, codec and expiry time. */
+export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresAt'> {
+  /** The key's keyspace, which is empty for the default one. Absent if the input does not name it. */
+  readonly keyspace?: string;
+  /** The export's total row count. Set only on its last row. */
+  readonly rows?: number;
+}
+
+function hasLineEnd(text: string): boolean {
+  return text.includes('\n') || text.includes('\r');
+}
+
+/**
+ * Returns a row's value as one line of JSON. A value that is stored with the `json` codec keeps its text,
+ * except for line breaks.
+ */
+export function valueLine(row: Row): string {
+  if (row.codec === CODEC_TAGS.json) {
+    const text = textOf(row.value);
+    // Valid JSON has line breaks only between tokens, so they can safely be replaced with spaces.
+    if (text !== null) return hasLineEnd(text) ? text.replaceAll(/[\r\n]+/g, ' ') : text;
+  }
+  return toJson(decodeValue(row.codec, row.value));
+}
+
+/**
+ * Returns the JSON text for the `value` field of an exported row, and whether the stored bytes can be
+ * reconstructed exactly from that text.
+ */
+export function formatRowValue(row: Row): { readonly source: string; readonly isExact: boolean } {
+  const text = row.codec === CODEC_TAGS.json ? textOf(row.value) : null;
+  // Fast path for the common case: the value is already valid single-line JSON.
+  if (text !== null && !hasLineEnd(text) && text.trim() === text && isJson(text))
+    return { source: text, isExact: true };
+  try {
+    const source = valueLine(row);
+    if (row.codec !== CODEC_TAGS.json) return { source, isExact: row.codec !== CODEC_TAGS.msgpack };
+    if (isJson(source)) return { source, isExact: false };
+  } catch {
+    // Fall back to raw bytes: clients in other languages can store any bytes under any codec tag.
+  }
+  return { source: toJson(row.value), isExact: false };
+}
+
+/**
+ * Caches the text with which the previous row's checksum input began (codec, expiry, key length and value
+ * text), and the CRC of that text. The text is the same for most rows, and encoding it again would take a
+ * tenth of the time spent on a row.
+ */
+let lastCrcPrefix = { codec: -1, expiresAt: 0, keyBytes: 0, source: '', crc: 0 };
+
+/**
+ * Computes the checksum of an exported row. If the row has a `bytes` field, an import ignores the row's
+ * `value` field. The caller then passes the text of `value` as `source`, so that an edit of that text is
+ * detected instead of ignored. For other rows, `source` is empty. The checksum covers `keyspace` unless it is
+ * undefined, as it is in format 2.
+ */
+function crcOf({ key, value, codec, expiresAt }: Row, source: string, keyspace: string | undefined): number {
+  const last = lastCrcPrefix;
+  const keyBytes = key.length;
+  if (
+    codec !== last.codec ||
+    expiresAt !== last.expiresAt ||
+    keyBytes !== last.keyBytes ||
+    source !== last.source
+  ) {
+    const crc = crc32c(Buffer.from(`${codec} ${expiresAt} ${keyBytes} ${source.trim()}`));
+    lastCrcPrefix = { codec, expiresAt, keyBytes, source, crc };
+  }
+  const crc = crc32c(value, crc32c(key, lastCrcPrefix.crc));
+  return keyspace === undefined ? crc : crc32c(Buffer.from(keyspace), crc);
+}
+
+/** Formats a row as one export line, without a newline. With `withKeyspace`, the line has format 3. */
+export function rowLine(row: Row & { readonly version: number }, withKeyspace = false): string {
+  const keyspace = withKeyspace ? (row.keyspace ?? '') : undefined;
+  const { source, isExact } = formatRowValue(row);
+  const expiry = row.expiresAt ? `,"expiresAt":${row.expiresAt}` : '';
+  const bytes = isExact ? '' : `,"bytes":"${asBuffer(row.value).toString('base64')}"`;
+  const rows = row.rows === undefined ? '' : `,"rows":${row.rows}`;
+  const format = withKeyspace ? ALL_KEYSPACES_FORMAT : ONE_KEYSPACE_FORMAT;
+  const crc = crcOf(row, isExact ? '' : source, keyspace);
+  const mark = `{"format":${format},"codec":${row.codec}${expiry}${bytes},"crc":${crc}${rows}}`;
+  const head = withKeyspace ? `{"keyspace":${JSON.stringify(keyspace)},` : '{';
+  return `${head}"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${EXPORT_MARKER}":${mark}}`;
+}
+
+function refuse(reason: string): never {
+  throw invalidArgument(reason);
+}
+
+/** Decodes an object of the form `{"$base64":"..."}` to bytes. Returns null for any other value. */
+function bytesOf(value: unknown): Uint8Array | null {
+  const text = (value as Fields | null | undefined)?.$base64;
+  if (typeof text !== 'string' || Object.keys(value as Fields).length > 1) return null;
+  const bytes = Buffer.from(text, 'base64');
+  return bytes.toString('base64') === text ? bytes : null;
+}
+
+function keyOf({ key, value }: Fields): Uint8Array {
+  if (value === undefined) refuse('the row has no field "value"');
+  if (typeof key === 'string') return encodeValue('string', key);
+  return bytesOf(key) ?? refuse('field "key" of the row is neither text nor bytes');
+}
+
+function keyspaceOf({ keyspace }: Fields): string {
+  if (typeof keyspace !== 'string') refuse('field "keyspace" of the row is missing, or is not text');
+  if (keyspace !== '') checkKeyspaceName(keyspace);
+  return keyspace;
+}
+
+function encodeRowValue(codec: number, value: unknown, source: string): Uint8Array {
+  if (codec === CODEC_TAGS.json || codec === CODEC_COUNTER) return Buffer.from(source);
+  if (codec === CODEC_TAGS.string) return encodeValue('string', value);
+  if (codec === CODEC_TAGS.msgpack)
+    return encodeValue(
+      'msgpack',
+      parseExact(source, (part) => bytesOf(part) ?? part),
+    );
+  return bytesOf(value) ?? refuse('the bytes of the row are not {"$base64":"..."}');
+}
+
+/**
+ * Parses an exported row that has the `$ringkeep` marker. `fields` is the parsed JSON of `line`.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function parseMarkedRow(fields: Fields, line: string): Row {
+  const {
+    format,
+    codec,
+    expiresAt = 0,
+    bytes,
+    crc,
+    rows,
+    ...others
+  } = (fields[EXPORT_MARKER] ?? {}) as Fields;
+  if (isCount(format) && format > ALL_KEYSPACES_FORMAT)
+    refuse(`the row has format ${format}, which needs a later Ringkeep`);
+  const isKnown = format === ONE_KEYSPACE_FORMAT || format === ALL_KEYSPACES_FORMAT;
+  if (!isKnown || !isCount(codec) || !isCount(expiresAt) || Object.keys(others).length > 0)
+    refuse(`field "${EXPORT_MARKER}" does not have the format that export writes`);
+  const key = keyOf(fields);
+  const source = fieldSource(line, 'value');
+  const value =
+    bytes === undefined
+      ? encodeRowValue(codec, fields.value, source)
+      : (bytesOf({ $base64: bytes }) ?? refuse('"bytes" is not base64'));
+  const keyspace = format === ALL_KEYSPACES_FORMAT ? keyspaceOf(fields) : undefined;
+  const row = { key, value, codec, expiresAt, ...(keyspace !== undefined && { keyspace }) };
+  if (crc !== undefined && crc !== crcOf(row, bytes === undefined ? '' : source, keyspace))
+    refuse(
+      'the row fails its checksum; if you have edited it, remove "crc", and for a new value "bytes" too',
+    );
+  return isCount(rows) ? { ...row, rows } : row;
+}
+
+/**
+ * Parses an exported row of the old format 1, which records no codec. A value of the form `{"$base64":"..."}`
+ * is stored as bytes, a value with such an object nested inside it as msgpack, and any other value with
+ * `defaultCodec`.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function parseLegacyRow(fields: Fields, line: string, defaultCodec: number): Row {
+  if (Object.keys(fields).some((name) => !['key', 'value', 'version'].includes(name)))
+    refuse('the line has other fields than key, value and version, so it is not an exported row');
+  const key = keyOf(fields);
+  const source = fieldSource(line, 'value');
+  const structure = source.includes('{"$base64":"') ? CODEC_TAGS.msgpack : defaultCodec;
+  const codec = bytesOf(fields.value) === null ? structure : CODEC_TAGS.bytes;
+  return { key, value: encodeRowValue(codec, fields.value, source), codec, expiresAt: 0 };
+}

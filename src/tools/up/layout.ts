@@ -1,0 +1,539 @@
+/**
+ * Owns the data directory of `ringkeep up`, which has this layout:
+ *
+ *     DIR/up.json     the node count, replication factor and partition count, and the addresses used last
+ *     DIR/scale.json  the node count that `ringkeep scale` requests from the running `up`
+ *     DIR/stop        created by `ringkeep down` to ask the running `up` to stop
+ *     DIR/up.pid      the pid of the running `up`; left behind if that process is killed
+ *     DIR/console-link     the console's link with the token of the running `up`; see gateway.ts
+ *     DIR/lock/       the lock held by the running `up`
+ *     DIR/router/ DIR/router2/ ... DIR/n1/ DIR/n2/ ...     one data directory per process
+ *     DIR/certs/ DIR/ringkeep.env     the credentials of a secure cluster; see secure.ts
+ *     DIR/logs/       NAME.log and NAME.log.1 of every process, and of `up` itself
+ *
+ * INVARIANT: A directory that contains unrelated files is rejected and never written to.
+ * INVARIANT: Once a cluster's nodes have started, the partition count and replication factor in up.json never
+ * change. The node count decreases only at the request of `ringkeep scale`, which has verified that the
+ * removed nodes hold no replicas.
+ * INVARIANT: A cluster that has once been secure is never started without security.
+ */
+
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { invalidArgument, nullIfMissing, replaceFile } from '../../cli/shared/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
+import { makeDirectories } from '../../disk/directories.ts';
+import { type DirectoryLock, LOCK_NAME, lockDirectory, NodeDisk } from '../../disk/node-disk.ts';
+import { makeRoomToStart } from '../../node/wal/index.ts';
+import {
+  CERTS_NAME,
+  commandFor,
+  ENV_NAME,
+  findCluster,
+  LINK_NAME,
+  LOG_FILE,
+  LOGS_NAME,
+  UP_FILE_NAME,
+} from './data-directory.ts';
+import { assessLoss, findWiped, formatMissingUpFile, formatWiped, isMissing } from './data-loss.ts';
+import { type RouterShape, Routers, routerNames } from './routers.ts';
+import { ANY_ADDRESS } from './supervised-process.ts';
+
+/**
+ * The format versions of up.json. Only secure clusters use version 2, so that older builds, which would start
+ * them without security, reject the file.
+ */
+const FORMAT = 2;
+const FORMAT_INSECURE = 1;
+const STOP_NAME = 'stop';
+const PID_NAME = 'up.pid';
+const SCALE_NAME = 'scale.json';
+
+/**
+ * The cluster's size, router settings and security, as requested on the command line of `up`. A field is
+ * undefined if its option was not given.
+ */
+export type RequestedShape = Partial<Shape> &
+  RouterShape & { readonly secure?: boolean; readonly forRecovery?: boolean };
+
+/** The size of a cluster: its node count, replication factor and partition count. */
+export interface Shape {
+  readonly nodes: number;
+  readonly replicationFactor: number;
+  readonly partitions: number;
+}
+
+/**
+ * The addresses on which the processes listened when they last ran, by process name (`router`, `n1`, ...).
+ */
+export type Addresses = Readonly<Record<string, string>>;
+
+interface UpFile extends Shape, RouterShape {
+  readonly format: number;
+  readonly secure?: boolean;
+  /**
+   * True once the cluster's nodes have been started. From then on, `up` cannot change the partition count or
+   * replication factor, or lower the node count.
+   */
+  readonly formed: boolean;
+  readonly addresses: Addresses;
+}
+
+const NODES_DEFAULT = 3;
+/** The maximum number of nodes that one `up` runs. */
+export const NODES_MAX = 64;
+
+/** Returns the names of the first `nodes` nodes: n1, n2, ... */
+export function nodeNames(nodes: number): string[] {
+  return Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
+}
+
+function newShape(requested: RequestedShape): Shape {
+  const { nodes = NODES_DEFAULT, partitions = PARTITIONS_DEFAULT } = requested;
+  const { replicationFactor = Math.min(REPLICATION_FACTOR_DEFAULT, nodes) } = requested;
+  if (replicationFactor > nodes) {
+    throw invalidArgument(`replication factor ${replicationFactor} needs as many nodes; there are ${nodes}`);
+  }
+  return { nodes, replicationFactor, partitions };
+}
+
+/**
+ * The settings that `up` cannot change in an existing cluster, each with its display name and advice for the
+ * user.
+ */
+const IMMUTABLE_FIELDS = [
+  [
+    'replicationFactor',
+    'replication factor',
+    'start it, and then `ringkeep rebalance --replication-factor N`',
+  ],
+  ['partitions', 'partitions', 'leave --partitions out, or start a new cluster with --data'],
+] as const;
+
+/**
+ * Returns the size of an existing cluster after applying the options given to `up`. Only the node count may
+ * change, and only upwards; any other change throws.
+ */
+function mergeShape(saved: UpFile, requested: RequestedShape): Shape {
+  for (const [field, name, advice] of IMMUTABLE_FIELDS) {
+    const value = requested[field] ?? saved[field];
+    const has = `the cluster in this directory has ${name} ${saved[field]}`;
+    if (value !== saved[field])
+      throw invalidArgument(`${has}; it cannot be changed to ${value} here: ${advice}`);
+  }
+  const { nodes = saved.nodes } = requested;
+  if (nodes < saved.nodes) {
+    const text = `the cluster in this directory has ${saved.nodes} nodes, and starting only ${nodes} would leave data unavailable`;
+    throw invalidArgument(`${text}: start it, and then \`ringkeep scale --nodes ${nodes}\``);
+  }
+  return { nodes, replicationFactor: saved.replicationFactor, partitions: saved.partitions };
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 1;
+}
+
+function parse(text: string, path: string): UpFile {
+  const advice = 'delete this file, and `ringkeep up` shows what it must contain';
+  let saved: Partial<UpFile> | null;
+  try {
+    saved = JSON.parse(text);
+  } catch (cause) {
+    throw new RingkeepError('DAMAGED', `${path} cannot be parsed; ${advice}`, 'not_applied', { cause });
+  }
+  const { format, formed = true, nodes, replicationFactor, partitions, addresses = {} } = saved ?? {};
+  if (isCount(format) && format > FORMAT) {
+    throw new RingkeepError('FORMAT_TOO_NEW', `${path} has format ${format}, this build supports ${FORMAT}`);
+  }
+  if (!isCount(format) || !isCount(nodes) || !isCount(replicationFactor) || !isCount(partitions)) {
+    throw new RingkeepError('DAMAGED', `${path} lacks a field; ${advice}`);
+  }
+  const { routers = 1, topology = 'embedded' } = saved ?? {};
+  if (!isCount(routers) || typeof topology !== 'string')
+    throw new RingkeepError('DAMAGED', `${path} has an invalid field; ${advice}`);
+  const secure = Boolean(saved?.secure);
+  return { format, secure, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
+}
+
+/** Returns true if the directory entry is one that `up` creates and that holds no cluster data. */
+function isDisposable(directory: string, name: string): boolean {
+  if (name === CERTS_NAME) return existsSync(join(directory, name, 'ca.crt'));
+  // A crash in `replaceFile` leaves a temporary file, whose name includes a process id and a time.
+  if (name.startsWith(`${UP_FILE_NAME}.`) && name.endsWith('.tmp')) return true;
+  if (name !== LOGS_NAME) return [LOCK_NAME, PID_NAME, ENV_NAME, LINK_NAME, 'lost+found'].includes(name);
+  const logs = join(directory, name);
+  return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
+}
+
+/**
+ * Returns true if the directory entry `name` looks like the data directory of a node or router. Error
+ * messages advise deleting the parent directory only if it holds nothing but such entries and the files of
+ * `up`.
+ */
+function isProcessDirectory(directory: string, name: string): boolean {
+  const path = join(directory, name);
+  if (!/^(router\d*|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
+  return readdirSync(path).every((file) =>
+    /^(FORMAT|TOPOLOGY(-AT)?|topology|store|wal|lock|audit)($|\.(copy|tmp|damaged|before|jsonl))/.test(file),
+  );
+}
+
+function readSaved(directory: string): UpFile | null {
+  const path = join(directory, UP_FILE_NAME);
+  if (existsSync(path)) return parse(readFileSync(path, 'utf8'), path);
+  const names = readdirSync(directory).filter((name) => !isDisposable(directory, name));
+  if (names.length === 0) return null;
+  const foreign = names.find((name) => !isProcessDirectory(directory, name));
+  if (foreign === undefined) throw invalidArgument(formatMissingUpFile(directory, UP_FILE_NAME, names));
+  throw invalidArgument(
+    `${directory} is not empty and has no ${UP_FILE_NAME} (it has ${foreign}); name a new or empty directory with --data`,
+  );
+}
+
+function lockFileOf(directory: string): string {
+  return join(directory, LOCK_NAME, 'LOCK');
+}
+
+/** Runs an action that the cluster does not depend on, and ignores failures such as a full disk. */
+function ignoreErrors(action: () => void): void {
+  try {
+    action();
+  } catch {}
+}
+
+/** The opened and locked data directory of one `up`. */
+export class Layout {
+  readonly directory: string;
+  readonly ephemeral: boolean;
+  readonly secure: boolean;
+  /**
+   * True if a cluster that has so far run without TLS is being started with `--secure`. up.json records the
+   * cluster as secure only after such a start has succeeded.
+   */
+  isSwitchingToTls: boolean;
+  shape: Shape;
+  readonly routers: Routers;
+  /** True if the directory already held a cluster when it was opened. */
+  readonly existed: boolean;
+  readonly addresses: Addresses;
+  /** Warnings about data that was found deleted or moved when the directory was opened. */
+  readonly warnings: string[] = [];
+  readonly #lock: DirectoryLock;
+  readonly #lockInode: number;
+  #saved: UpFile | null;
+
+  constructor(
+    directory: string,
+    ephemeral: boolean,
+    requested: RequestedShape,
+    saved: UpFile | null,
+    lock: DirectoryLock,
+  ) {
+    this.directory = directory;
+    this.ephemeral = ephemeral;
+    this.secure = requested.secure === true || saved?.secure === true;
+    this.isSwitchingToTls = this.secure && saved?.formed === true && !saved.secure;
+    const formed = saved?.formed === true ? saved : null;
+    this.shape = formed === null ? newShape(requested) : mergeShape(formed, requested);
+    this.routers = new Routers(directory, formed, requested);
+    this.existed = formed !== null;
+    this.addresses = saved?.addresses ?? {};
+    this.#lock = lock;
+    this.#lockInode = statSync(lockFileOf(directory)).ino;
+    this.#saved = saved;
+  }
+
+  /** Returns true if the directory at this path is still the one that this process locked. */
+  isLockHeld(): boolean {
+    const path = lockFileOf(this.directory);
+    try {
+      return statSync(path).ino === this.#lockInode;
+    } catch {
+      return !isMissing(path);
+    }
+  }
+
+  /** Returns true if `ringkeep down` has requested a stop. */
+  isStopRequested(): boolean {
+    return existsSync(join(this.directory, STOP_NAME));
+  }
+
+  /**
+   * Returns the names of the processes that should have data: the nodes that are known to have run, and the
+   * router with the embedded topology store. Empty until a node has run.
+   */
+  processesWithData(): string[] {
+    const nodes = this.nodeNames().filter(
+      (name) => (this.#saved?.addresses[name] ?? ANY_ADDRESS) !== ANY_ADDRESS,
+    );
+    if (nodes.length === 0) return [];
+    const owner = this.routers.topologyOwner();
+    return 'router' in owner ? [owner.router, ...nodes] : nodes;
+  }
+
+  /** Returns true if no node has any data. */
+  hasNoNodeData(): boolean {
+    return findWiped(this.directory, this.nodeNames()).length === this.shape.nodes;
+  }
+
+  /**
+   * Checks the data directory for up.json and the log folder, and returns the names of those that are
+   * missing.
+   */
+  missingFiles(): string[] {
+    return [UP_FILE_NAME, LOGS_NAME].filter((name) => isMissing(join(this.directory, name)));
+  }
+
+  /** Recreates up.json and the log folder. Returns false if either is still missing. */
+  restoreFiles(): boolean {
+    this.restoreLogs();
+    ignoreErrors(() => this.save(this.#saved?.addresses ?? {}, this.#saved?.formed ?? false));
+    return this.missingFiles().length === 0;
+  }
+
+  /** Recreates the log folder, but never the data directory itself. */
+  restoreLogs(): void {
+    ignoreErrors(() => mkdirSync(join(this.directory, LOGS_NAME)));
+  }
+
+  /**
+   * Reads and deletes the request file of `ringkeep scale`, and returns the requested node count. Returns
+   * null if there is no request or the count is unchanged.
+   * @throws RingkeepError INVALID_ARGUMENT if the file is malformed
+   */
+  takeScaleRequest(): number | null {
+    const path = join(this.directory, SCALE_NAME);
+    const text = nullIfMissing(() => readFileSync(path, 'utf8'));
+    if (text === null) return null;
+    rmSync(path);
+    let nodes: unknown;
+    ignoreErrors(() => ({ nodes } = JSON.parse(text)));
+    if (!isCount(nodes) || nodes > NODES_MAX)
+      throw invalidArgument(
+        `${path} has no node count from 1 to ${NODES_MAX}, and was removed; use \`ringkeep scale --nodes N\``,
+      );
+    return nodes === this.shape.nodes ? null : nodes;
+  }
+
+  /** Returns the data directory of the named process. */
+  dataOf(name: string): string {
+    return join(this.directory, name);
+  }
+
+  /** Returns the path of the named process's log file. */
+  logOf(name: string): string {
+    return join(this.directory, LOGS_NAME, `${name}.log`);
+  }
+
+  /** Returns the names of the cluster's nodes: n1, n2, ... */
+  nodeNames(): string[] {
+    return nodeNames(this.shape.nodes);
+  }
+
+  /**
+   * Atomically writes the cluster's size, router settings and addresses to up.json. `formed` records that the
+   * nodes have been started, which fixes the partition count and replication factor.
+   */
+  save(addresses: Addresses, formed: boolean): void {
+    const kind =
+      this.secure && !this.isSwitchingToTls ? { format: FORMAT, secure: true } : { format: FORMAT_INSECURE };
+    const saved: UpFile = { ...kind, formed, ...this.shape, ...this.routers.shape, addresses };
+    replaceFile(join(this.directory, UP_FILE_NAME), JSON.stringify(saved, null, 2));
+    this.#saved = saved;
+  }
+
+  /**
+   * Unlocks the directory, and removes it if it is ephemeral. All of the cluster's processes must have
+   * exited.
+   */
+  async close(): Promise<void> {
+    if (this.isLockHeld())
+      for (const name of [PID_NAME, STOP_NAME, LINK_NAME])
+        ignoreErrors(() => rmSync(join(this.directory, name)));
+    await this.#lock.release();
+    if (this.ephemeral) rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
+  }
+}
+
+/** Returns the cluster URL for the given router addresses. */
+export function urlOf(addresses: readonly string[], secure = false): string {
+  return `ringkeep${secure ? 's' : ''}://${addresses.join(',')}`;
+}
+
+function savedUrl(saved: UpFile | null): string | null {
+  const addresses = routerNames(saved?.routers ?? 1).flatMap((name) => saved?.addresses[name] ?? []);
+  return addresses.length === 0 ? null : urlOf(addresses, saved?.secure);
+}
+
+/**
+ * Reads the node count and URL of the `up` that runs in a directory, for use by another process. Throws
+ * RingkeepError if there is no cluster or it has not started yet.
+ */
+export function readRunning(directory: string): { readonly nodes: number; readonly url: string } {
+  const saved = readSaved(findCluster(directory));
+  const url = savedUrl(saved);
+  if (saved === null || url === null)
+    throw invalidArgument(
+      `the cluster in ${directory} has not started yet; wait until \`ringkeep up\` says that it is ready`,
+    );
+  return { nodes: saved.nodes, url };
+}
+
+/** Asks the `up` that runs in a directory to change its node count to `nodes`. */
+export function requestScale(directory: string, nodes: number): void {
+  replaceFile(join(directory, SCALE_NAME), JSON.stringify({ nodes }));
+}
+
+/**
+ * Asks the `up` that runs in a directory to stop. The request file is empty, so that it can be created on a
+ * full disk.
+ */
+export function requestStop(directory: string): void {
+  writeFileSync(join(directory, STOP_NAME), '');
+}
+
+/**
+ * Returns the pid that the last `up` recorded in a directory, or null. The pid may since have been reused by
+ * another process.
+ */
+export function readPid(directory: string): number | null {
+  try {
+    const pid = Number(readFileSync(join(directory, PID_NAME), 'utf8'));
+    return isCount(pid) ? pid : null;
+  } catch {
+    return null;
+  }
+}
+
+function isInUseError(error: unknown): boolean {
+  return error instanceof RingkeepError && error.code === 'DIRECTORY_IN_USE';
+}
+
+/**
+ * Returns true if an `up` runs in a directory, by trying to take the directory's lock. The process that holds
+ * the lock must not call this, because the attempt would release its lock.
+ */
+export async function isInUse(directory: string): Promise<boolean> {
+  if (isMissing(lockFileOf(directory))) return false;
+  try {
+    await (await lockDirectory(directory)).release();
+    return false;
+  } catch (error) {
+    if (isInUseError(error)) return true;
+    throw error;
+  }
+}
+
+async function acquireDirectory(directory: string): Promise<DirectoryLock> {
+  try {
+    return await lockDirectory(directory);
+  } catch (cause) {
+    if (!isInUseError(cause)) throw cause;
+    const url = savedUrl(readSaved(directory));
+    const text = `the cluster in ${directory} is already running${url === null ? '' : ` at ${url}`}`;
+    const advice = `\`${commandFor('down', directory)}\` stops it; a second one needs its own --data and --port`;
+    throw new RingkeepError('DIRECTORY_IN_USE', `${text}; ${advice}`, 'not_applied', { cause });
+  }
+}
+
+/**
+ * Returns warnings about data that was deleted since `up` last ran in this directory. Throws RingkeepError
+ * DAMAGED if the cluster cannot repair the loss by itself, unless it is started for `ringkeep recover`.
+ */
+function checkDeletedData(layout: Layout, isForRecovery: boolean): string[] {
+  const { directory } = layout;
+  const names = layout.processesWithData();
+  const wiped = findWiped(directory, names);
+  const onlyLogs = isMissing(join(directory, UP_FILE_NAME)) && existsSync(layout.logOf('up'));
+  if (onlyLogs || (names.length > 0 && wiped.length === names.length))
+    return [`all data of the earlier cluster in ${directory} was deleted or moved: this is a new, empty one`];
+  const loss = assessLoss(directory, names, wiped);
+  if (loss !== null && isForRecovery) return [];
+  if (loss !== null) throw loss.error;
+  return wiped.map((name) => formatWiped(directory, name));
+}
+
+const ERRNO_REASONS: Readonly<Record<string, string>> = {
+  EEXIST: 'there is a file in its place',
+  ENOTDIR: 'there is a file in the place of one of its parents',
+  ENOENT: 'a directory cannot be created there (ENOENT)',
+  EROFS: 'the file system is read-only (EROFS)',
+  EACCES: 'permission denied (EACCES)',
+};
+
+function makeDirectory(data: string | null): string {
+  if (data === null) return mkdtempSync(join(tmpdir(), 'ringkeep-'));
+  try {
+    makeDirectories(data);
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException;
+    const reason = ERRNO_REASONS[code ?? ''] ?? code ?? (cause as Error).message;
+    throw invalidArgument(`${data} cannot be the data directory: ${reason}`, cause);
+  }
+  return data;
+}
+
+/** The disk space that the files of `up` and its routers need at a start. Most of it is for opening the topology store. */
+const START_BYTES = 5 * 1024 * 1024;
+
+/** On a full disk, takes the space that all processes need to start at once from the reserve files of the nodes. */
+export function makeRoom(directory: string, nodes: number): void {
+  let wantedBytes = START_BYTES;
+  for (const name of nodeNames(nodes))
+    ignoreErrors(() => {
+      wantedBytes = makeRoomToStart(new NodeDisk(join(directory, name)), 'wal', wantedBytes);
+    });
+}
+
+/**
+ * Opens or creates the data directory. If `data` is null, creates a temporary directory that `close` removes.
+ * Rejects with RingkeepError INVALID_ARGUMENT, DIRECTORY_IN_USE, FORMAT_TOO_NEW or DAMAGED, or with
+ * DiskError.
+ */
+export async function openLayout(data: string | null, requested: RequestedShape): Promise<Layout> {
+  if (data === null) newShape(requested);
+  const directory = makeDirectory(data === null ? null : resolve(data));
+  // Validate the directory before locking it, so that no lock files are left in an unrelated directory.
+  makeRoom(directory, readSaved(directory)?.nodes ?? 0);
+  const lock = await acquireDirectory(directory);
+  try {
+    const saved = readSaved(directory);
+    const layout = new Layout(directory, data === null, requested, saved, lock);
+    // Remove the pid and link of an earlier `up`, and any request files that `ringkeep scale` or `ringkeep down`
+    // left for it. Those commands are no longer waiting.
+    for (const name of [SCALE_NAME, STOP_NAME, PID_NAME, LINK_NAME])
+      rmSync(join(directory, name), { force: true });
+    layout.warnings.push(
+      ...layout.routers.warnings,
+      ...checkDeletedData(layout, requested.forRecovery === true),
+    );
+    if (
+      saved?.secure &&
+      saved.formed &&
+      isMissing(join(directory, CERTS_NAME, 'ca.crt')) &&
+      isMissing(join(directory, CERTS_NAME, 'ca.key'))
+    )
+      layout.warnings.push('the CA was deleted or moved: a new CA was created, and clients need its ca.crt');
+    layout.routers.removeStaleLocations();
+    ignoreErrors(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
+    makeDirectories(join(directory, LOGS_NAME));
+    // Write up.json now, so that a later `up` recognizes the directory as its own even if this start is
+    // interrupted.
+    if (saved === null) layout.save({}, false);
+    return layout;
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
