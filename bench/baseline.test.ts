@@ -74,7 +74,9 @@ describe('readBaseline', () => {
     const text = `${HOSTILE}\u001b[2J\u009b\u202e`;
     const baseline = read(
       changed({
-        ...{ version: text, startedAt: text, commit: { hash: text, changed: false } },
+        version: text,
+        startedAt: text,
+        commit: { hash: text, changed: false },
         machine: { ...DOCUMENT.machine, node: text },
         options: { ...DOCUMENT.options, ack: text, mode: [text], kill: { who: text }, [text]: 1 },
       }),

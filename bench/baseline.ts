@@ -109,8 +109,11 @@ const readMeasured: Reader<ComparableBenchmark> = record({
   commit: orNull(record({ hash: readText, changed: readFlag })),
   machine: record({ cpu: readText, cores: readAmount, node: readText }),
   cluster: record({
-    ...{ nodes: readAmount, partitions: readAmount, replicationFactor: readAmount },
-    ...{ spawned: readFlag, fileSystem: orNull(readText) },
+    nodes: readAmount,
+    partitions: readAmount,
+    replicationFactor: readAmount,
+    spawned: readFlag,
+    fileSystem: orNull(readText),
   }),
   options: readFields,
   steps: list(readStep, 1),

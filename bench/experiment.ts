@@ -143,7 +143,14 @@ class Benchmark {
       recordGaps: kill !== null || this.#background !== null,
       // Each run gets a different but reproducible sequence of arrival times.
       seed: seed + this.#runs * 1_000_000,
-      ...{ warmUpMs, durationMs, operations, rate, arrival, inFlightMax, drainMs, spin },
+      warmUpMs,
+      durationMs,
+      operations,
+      rate,
+      arrival,
+      inFlightMax,
+      drainMs,
+      spin,
     };
   }
 
@@ -222,7 +229,11 @@ async function readClusterInfo(cluster: ClusterUnderTest): Promise<ClusterInfo> 
   const { clusterId, nodes, partitions, replicationFactor } = await cluster.status();
   const { spawned, dataDirectory } = cluster;
   return {
-    ...{ clusterId, nodes: nodes.length, partitions: partitions.length, replicationFactor, spawned },
+    clusterId,
+    nodes: nodes.length,
+    partitions: partitions.length,
+    replicationFactor,
+    spawned,
     fileSystem: dataDirectory === null ? null : fileSystemOf(dataDirectory),
     sampled: cluster.servers().map(({ name }) => name),
   };

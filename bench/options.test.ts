@@ -25,8 +25,17 @@ function file(name: string, text: string): string {
 describe('readSettings', () => {
   it('is workload A in a closed loop for ten seconds when nothing is said', () => {
     expect(read().settings).toMatchObject({
-      ...{ workloadName: 'a', rate: null, durationMs: 10_000, operations: null, inFlightMax: 64 },
-      ...{ ack: 'quorum', read: 'linearizable', mode: 'routed', load: true, sweep: null, kill: null },
+      workloadName: 'a',
+      rate: null,
+      durationMs: 10_000,
+      operations: null,
+      inFlightMax: 64,
+      ack: 'quorum',
+      read: 'linearizable',
+      mode: 'routed',
+      load: true,
+      sweep: null,
+      kill: null,
       workload: { recordCount: 10_000, requestDistribution: 'zipfian' },
     });
   });
@@ -65,7 +74,8 @@ describe('readSettings', () => {
     });
     expect(read('--target', '500', '-p', 'threadcount=10').settings.inFlightMax).toBe(10);
     expect(read('--operationcount', '100', '--maxexecutiontime', '5').settings).toMatchObject({
-      ...{ operations: 100, durationMs: 5_000 },
+      operations: 100,
+      durationMs: 5_000,
     });
   });
 
@@ -81,7 +91,9 @@ describe('readSettings', () => {
     });
     const { kill, url, spawn } = read('--spawn', '5', '--partitions', '8', '--kill', 'leader@2.5s').settings;
     expect({ kill, url, spawn }).toEqual({
-      ...{ kill: { who: 'leader', second: 2.5 }, url: null, spawn: { nodes: 5, partitions: 8 } },
+      kill: { who: 'leader', second: 2.5 },
+      url: null,
+      spawn: { nodes: 5, partitions: 8 },
     });
     expect(read('--prometheus', 'r=http://h:1/metrics').settings.servers).toEqual([
       { name: 'r', pid: null, metricsUrl: 'http://h:1/metrics' },
@@ -94,7 +106,8 @@ describe('readSettings', () => {
       ['-p', 'workload=transfer'],
     ]) {
       expect(read(...args).settings).toMatchObject({
-        ...{ workloadName: 'transfer', tail: false },
+        workloadName: 'transfer',
+        tail: false,
         workload: {
           table: 'benchaccounts',
           requestDistribution: 'uniform',

@@ -1,7 +1,7 @@
 /**
  * Checks the source rules that Biome does not cover: every file has a head comment, pure files use no clock,
- * randomness or asynchrony, and test files with fake timers have the right suffix. Purity is checked here
- * because biome.json cannot import the list of pure files from .dependency-cruiser.mjs.
+ * randomness or asynchrony, no object literal is spread, and test files with fake timers have the right suffix.
+ * Purity is checked here because biome.json cannot import the list of pure files from .dependency-cruiser.mjs.
  * Prints every violation, and exits with status 1 if there is one.
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -73,8 +73,29 @@ function checkFakeTimers(file) {
   visit(source);
 }
 
-for (const file of filesIn('src', 'lab', 'bench', 'test'))
+function isObjectLiteral(node) {
+  const isWrapper =
+    ts.isParenthesizedExpression(node) || ts.isAsExpression(node) || ts.isSatisfiesExpression(node);
+  return isWrapper ? isObjectLiteral(node.expression) : ts.isObjectLiteralExpression(node);
+}
+
+/** Spreading a literal only keeps the formatter from wrapping. It is slow, and hides misspelt properties from the compiler. */
+function checkSpreadLiterals(file) {
+  const text = readFileSync(file, 'utf8');
+  if (!/\.\.\.[\s(]*\{/.test(text)) return;
+  const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
+  const visit = (node) => {
+    if ((ts.isSpreadAssignment(node) || ts.isJsxSpreadAttribute(node)) && isObjectLiteral(node.expression))
+      say(file, lineOf(source, node), 'a spread object literal: write its properties directly');
+    ts.forEachChild(node, visit);
+  };
+  visit(source);
+}
+
+for (const file of filesIn('src', 'lab', 'bench', 'console', 'test', 'scripts')) {
   if (file.endsWith('.test.ts')) checkFakeTimers(file);
+  if (/\.(tsx?|mjs)$/.test(file)) checkSpreadLiterals(file);
+}
 
 for (const file of files) {
   const text = readFileSync(file, 'utf8');

@@ -5,13 +5,11 @@ import { MEASUREMENTS, type RoundResult, SYSTEMS } from './measurements.ts';
 import { renderComparison } from './page.ts';
 
 const ENVIRONMENT: CompareEnvironment = {
-  ...{
-    version: '0.1.0',
-    commit: null,
-    fileSystem: 'ext4',
-    elapsedSeconds: 60,
-    startedAt: '1970-01-01T00:00:00.000Z',
-  },
+  version: '0.1.0',
+  commit: null,
+  fileSystem: 'ext4',
+  elapsedSeconds: 60,
+  startedAt: '1970-01-01T00:00:00.000Z',
   machine: { cpu: 'a cpu', cores: 2, memoryBytes: 1, kernel: 'Linux', node: 'v20' },
   loadAverage: 0.1,
   systems: SYSTEMS.map((name) => ({ name, versions: { [name]: '1' }, setting: 'so' })),
@@ -49,7 +47,10 @@ describe('createDocument', () => {
     expect(document.ratios.put_1_p50_vs_etcd).toBeCloseTo(1 / 3);
     expect(document.ratios.routed_vs_direct).toBe(1);
     expect(document.spread.get_linearizable_256_vs_etcd).toMatchObject({
-      ...{ figure: 'throughput', required: { atLeast: 3 }, goal: { atLeast: 8 }, met: true },
+      figure: 'throughput',
+      required: { atLeast: 3 },
+      goal: { atLeast: 8 },
+      met: true,
     });
     expect(document.measurements).toHaveLength(3 * (9 + 4 + 17));
     expect(document.measurements[0]).toMatchObject({ round: 1, system: 'etcd', throughput: 2_000 });

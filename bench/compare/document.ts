@@ -117,9 +117,12 @@ function mediansOf(measured: readonly RoundResult[]): MedianSummary[] {
         spreadIfAny(results.map(({ figures }) => figures[key]));
       const errors = results.map((item) => item.figures.errors);
       return {
-        ...{ system, name },
+        system,
+        name,
         throughput: spreadOf(results.map(({ figures }) => figures.throughput)),
-        ...{ mean: latency('mean'), p50: latency('p50'), p99: latency('p99') },
+        mean: latency('mean'),
+        p50: latency('p50'),
+        p99: latency('p99'),
         errors: errors.every((item) => item !== null) ? errors.reduce((sum, item) => sum + item, 0) : null,
       };
     }),
@@ -151,11 +154,9 @@ function idleOf(idle: Comparison['idle'], rounds: number): IdleSummary | null {
   return {
     ...spread,
     byRound: Array.from({ length: rounds }, (_, at) => inRound(at)),
-    ...{
-      met: spread.median <= IDLE.required,
-      required: { atMost: IDLE.required },
-      goal: { atMost: IDLE.goal },
-    },
+    met: spread.median <= IDLE.required,
+    required: { atMost: IDLE.required },
+    goal: { atMost: IDLE.goal },
   };
 }
 

@@ -52,8 +52,13 @@ describe('figuresOfLog', () => {
     const log = [line(0, 90), line(99, 50), line(100, 10), line(600, 20), line(1_090, 30)];
     const figures = summarizeLog(parseLog(log.join('\n')), run);
     expect(figures).toEqual({
-      ...{ count: 2, errors: 0, seconds: 1, throughput: 2 },
-      ...{ mean: 20, p50: 20, p99: 30 },
+      count: 2,
+      errors: 0,
+      seconds: 1,
+      throughput: 2,
+      mean: 20,
+      p50: 20,
+      p99: 30,
     });
   });
 

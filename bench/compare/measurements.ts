@@ -67,7 +67,10 @@ export interface RoundResult {
 }
 
 const closedLoop = (name: string, operation: Measurement['operation'], inFlight: number): Measurement => ({
-  ...{ name, operation, inFlight, rate: null },
+  name,
+  operation,
+  inFlight,
+  rate: null,
 });
 /**
  * The maximum number of operations in flight in a fixed-rate (open-loop) measurement. The limit only bounds

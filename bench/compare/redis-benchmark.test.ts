@@ -8,11 +8,17 @@ const CSV = `${HEAD}\n"SET","12500.00","6.910","0.112","4.887","9.1","33.151","6
 describe('parseBenchmarkCsv', () => {
   it('finds the figures of a test by the names in the first line', () => {
     expect(parseBenchmarkCsv(CSV, 'SET', 25_000)).toEqual({
-      ...{ count: 25_000, errors: null, seconds: 2, throughput: 12_500 },
-      ...{ mean: 6.91, p50: 4.887, p99: 33.151 },
+      count: 25_000,
+      errors: null,
+      seconds: 2,
+      throughput: 12_500,
+      mean: 6.91,
+      p50: 4.887,
+      p99: 33.151,
     });
     expect(parseBenchmarkCsv(CSV.replaceAll('\n', '\r\n'), 'GET', 1)).toMatchObject({
-      ...{ throughput: 25_000.5, p99: 9.25 },
+      throughput: 25_000.5,
+      p99: 9.25,
     });
   });
 

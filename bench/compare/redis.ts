@@ -45,7 +45,8 @@ class Redis implements RunningSystem {
         records: options.records,
         warmUpMs: options.warmUpSeconds * 1_000,
         durationMs: options.seconds * 1_000,
-        ...{ seed, stopped },
+        seed,
+        stopped,
       });
     }
     const test = measurement.operation === 'put' ? 'SET' : 'GET';

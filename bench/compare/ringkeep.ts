@@ -68,17 +68,36 @@ export function settingsOf(
     recordcount: `${recordsOf(measurement, options)}`,
     ...(valueBytes === LARGE_VALUE_BYTES && { table: LARGE_TABLE }),
     ...mixOf(operation),
-    ...{ fieldcount: '1', fieldlength: `${valueBytes}`, dataintegrity: 'true' },
+    fieldcount: '1',
+    fieldlength: `${valueBytes}`,
+    dataintegrity: 'true',
   });
   return {
-    ...{ url, load: false, variant: isDependent ? { clients, dependent: operation } : { clients } },
-    ...{ spawn: {}, servers: [], workload, workloadName: null, sweep: null, kill: null },
+    url,
+    load: false,
+    variant: isDependent ? { clients, dependent: operation } : { clients },
+    spawn: {},
+    servers: [],
+    workload,
+    workloadName: null,
+    sweep: null,
+    kill: null,
     mode: measurement.name.startsWith('routed') ? 'routed' : 'direct',
-    ...{ ack: 'quorum', read: 'linearizable', processes: CLIENT_PROCESSES, runs: 1, seed },
-    ...{ warmUpMs: options.warmUpSeconds * 1_000, durationMs: options.seconds * 1_000, operations: null },
+    ack: 'quorum',
+    read: 'linearizable',
+    processes: CLIENT_PROCESSES,
+    runs: 1,
+    seed,
+    warmUpMs: options.warmUpSeconds * 1_000,
+    durationMs: options.seconds * 1_000,
+    operations: null,
     // Operations start at evenly spaced times, as those of etcd's load generator h2load do.
-    ...{ rate: measurement.rate, arrival: 'fixed', inFlightMax: measurement.inFlight },
-    ...{ requestTimeoutMs: REQUEST_TIMEOUT_MS, drainMs: REQUEST_TIMEOUT_MS, spin: false },
+    rate: measurement.rate,
+    arrival: 'fixed',
+    inFlightMax: measurement.inFlight,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    drainMs: REQUEST_TIMEOUT_MS,
+    spin: false,
   };
 }
 
@@ -127,7 +146,10 @@ class Ringkeep implements RunningSystem {
       count: counts.succeeded - counts.late,
       errors: counts.failed + counts.abandoned,
       seconds: elapsedMs / 1_000,
-      ...{ throughput, mean, p50, p99 },
+      throughput,
+      mean,
+      p50,
+      p99,
     };
   }
 

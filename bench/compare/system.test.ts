@@ -96,11 +96,21 @@ describe('settingsOf', () => {
 
   it('writes to a quorum and reads with values checked, uniformly over all records', () => {
     expect(of('get_256')).toMatchObject({
-      ...{ ack: 'quorum', read: 'linearizable', mode: 'direct', inFlightMax: 256, rate: null },
-      ...{ durationMs: 8_000, warmUpMs: 2_000, processes: 1 },
+      ack: 'quorum',
+      read: 'linearizable',
+      mode: 'direct',
+      inFlightMax: 256,
+      rate: null,
+      durationMs: 8_000,
+      warmUpMs: 2_000,
+      processes: 1,
       workload: {
-        ...{ dataIntegrity: true, requestDistribution: 'uniform', recordCount: 500 },
-        ...{ fieldCount: 1, fieldLength: 100, proportions: { READ: 1, UPDATE: 0 } },
+        dataIntegrity: true,
+        requestDistribution: 'uniform',
+        recordCount: 500,
+        fieldCount: 1,
+        fieldLength: 100,
+        proportions: { READ: 1, UPDATE: 0 },
       },
     });
     expect(of('put_1024')).toMatchObject({ inFlightMax: 1_024, workload: { proportions: { UPDATE: 1 } } });

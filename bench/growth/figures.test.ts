@@ -12,7 +12,11 @@ function run(throughput: number, servers: RunResult['servers']): RunResult {
 }
 
 const sample = (server: string, second: number, cpuPercent: number, rssAnonBytes: number | null) => ({
-  ...{ server, second, cpuPercent, rssBytes: 1e9, rssAnonBytes },
+  server,
+  second,
+  cpuPercent,
+  rssBytes: 1e9,
+  rssAnonBytes,
 });
 
 describe('the storage of the worst node', () => {
@@ -20,7 +24,10 @@ describe('the storage of the worst node', () => {
     const node = { writeAmplification: 4, spaceAmplification: null, slowBatches: 2, slowBatchMs: 900 };
     const other = { writeAmplification: null, spaceAmplification: 1.5, slowBatches: 5, slowBatchMs: 600 };
     expect(worstOf([node, other])).toEqual({
-      ...{ writeAmplification: 4, spaceAmplification: 1.5, slowBatches: 5, slowBatchMs: 900 },
+      writeAmplification: 4,
+      spaceAmplification: 1.5,
+      slowBatches: 5,
+      slowBatchMs: 900,
     });
     expect(worstOf([node])).toEqual(node);
     expect(worstOf([])).toBeNull();

@@ -84,7 +84,9 @@ export function computeRunStats({ throughput, all, counts, clients, servers }: R
     percent === null || throughput === 0 ? null : (percent * US_PER_PERCENT) / throughput;
   const memory = servers.filter(isNode).flatMap(({ rssAnonBytes }) => rssAnonBytes ?? []);
   return {
-    ...{ throughput, p50Ms, p99Ms },
+    throughput,
+    p50Ms,
+    p99Ms,
     errors: counts.failed + counts.abandoned,
     serverCpuUs: perOperation(serversCpuPercent(servers)),
     clientCpuUs: perOperation(clients.reduce((sum, { cpuPercent }) => sum + cpuPercent, 0)),

@@ -204,8 +204,12 @@ class ClientProcess {
     const { dependent } = variant;
     const optionsOf = (slot: number) => ({
       ...this.#connections[slot % this.#connections.length]!,
-      ...{ table: workload.table, valueBytes: valueBytesMax(workload), read, trackPartition },
-      ...{ sequence: this.#sequence, partitions: this.#partitions },
+      table: workload.table,
+      valueBytes: valueBytesMax(workload),
+      read,
+      trackPartition,
+      sequence: this.#sequence,
+      partitions: this.#partitions,
     });
     if (this.#accounts !== null) return createTransferTarget(this.#accounts, optionsOf(0));
     if (dependent !== undefined) {

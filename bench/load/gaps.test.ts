@@ -43,7 +43,10 @@ describe('outageOf', () => {
     const gaps = commonGaps([[...gapsOf(without(3_000, 3_400), 0), ...gapsOf(without(3_000, 4_000), 1)]]);
     const outage = computeOutage(gaps, [0, 1], 3_005, run);
     expect(outage).toEqual({
-      ...{ partitions: 2, firstSuccess: 3_400, allServed: 4_000, longestGapMs: 1_000 },
+      partitions: 2,
+      firstSuccess: 3_400,
+      allServed: 4_000,
+      longestGapMs: 1_000,
       longestGapPartition: 1,
     });
   });

@@ -75,7 +75,12 @@ export function latencyOf(histogram: Histogram): Latency {
   return {
     count: histogram.totalCount,
     mean: histogram.totalCount === 0 ? 0 : Math.round(histogram.mean) / MICROSECONDS,
-    ...{ p50: at(50), p90: at(90), p99: at(99), p999: at(99.9), p9999: at(99.99), max: at(100) },
+    p50: at(50),
+    p90: at(90),
+    p99: at(99),
+    p999: at(99.9),
+    p9999: at(99.99),
+    max: at(100),
   };
 }
 

@@ -28,7 +28,10 @@ async function simulate(
       rate === null
         ? null
         : createArrivals({ kind: 'fixed', rate, from: 0, part: 0, parts: 1 }, createRandom(1)),
-    ...{ inFlightMax: 10_000, measureFrom: 0, endAt: 3_000, drainUntil: 10_000 },
+    inFlightMax: 10_000,
+    measureFrom: 0,
+    endAt: 3_000,
+    drainUntil: 10_000,
     operationsMax: Number.POSITIVE_INFINITY,
     ...options,
   };
@@ -159,7 +162,10 @@ describe('a loop', () => {
     const recorder = new Recorder(0, () => {});
     const bug = new Error('a bug');
     const host = {
-      ...{ now: () => 0, plan: () => {}, describe: () => REFUSED, eachTick: () => () => {} },
+      now: () => 0,
+      plan: () => {},
+      describe: () => REFUSED,
+      eachTick: () => () => {},
       issue: () => {
         throw bug;
       },

@@ -85,8 +85,16 @@ await runSectionStudy<Flags>({
   async run(flags, context) {
     const { records, valueSize, partitions, puts, quietWindows, processes, quick } = flags;
     const options: MovesOptions = {
-      ...{ records, valueBytes: valueSize, partitions, putShare: puts, quietWindows, processes, quick },
-      ...{ rate: flags.rate ?? null, seconds: flags.window, warmUpSeconds: flags.warmup },
+      records,
+      valueBytes: valueSize,
+      partitions,
+      putShare: puts,
+      quietWindows,
+      processes,
+      quick,
+      rate: flags.rate ?? null,
+      seconds: flags.window,
+      warmUpSeconds: flags.warmup,
     };
     const study: StudyContext<MovesOptions> = { ...context, options };
     await runCases([sizeOf(options)], study, async (testbed) => {

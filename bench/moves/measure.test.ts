@@ -8,19 +8,22 @@ function window(ms: number, failed = 0): RunResult {
   const all = createHistogram();
   for (let at = 0; at < 100; at += 1) recordMs(all, ms);
   return {
-    ...{ rate: 20, elapsedMs: 5_000, throughput: 20, all, byKind: new Map(), failed: createHistogram() },
+    rate: 20,
+    elapsedMs: 5_000,
+    throughput: 20,
+    all,
+    byKind: new Map(),
+    failed: createHistogram(),
     counts: { started: 100, succeeded: 100 - failed, failed, abandoned: 0, backlog: 0, late: 0, absent: 0 },
     failures: failed === 0 ? [] : [{ kind: 'READ', code: 'TIMEOUT', outcome: 'unknown', count: failed }],
-    ...{
-      startDelay: null,
-      tail: [],
-      attempts: 0,
-      series: [],
-      clients: [],
-      servers: [],
-      events: [],
-      failover: null,
-    },
+    startDelay: null,
+    tail: [],
+    attempts: 0,
+    series: [],
+    clients: [],
+    servers: [],
+    events: [],
+    failover: null,
     gaps: new Map(),
   };
 }

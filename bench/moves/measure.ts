@@ -145,8 +145,12 @@ export class PhaseRunner {
   async #findKnee(nodes: number): Promise<Knee> {
     const { options } = this.#study;
     const plan: SweepPlan = {
-      ...{ rates: [], from: options.quick ? 200 : 1_000, factor: 1.4, refinements: 1 },
-      ...{ achievedMin: 0.95, p99MsMax: 100 },
+      rates: [],
+      from: options.quick ? 200 : 1_000,
+      factor: 1.4,
+      refinements: 1,
+      achievedMin: 0.95,
+      p99MsMax: 100,
     };
     const points: SweepPoint[] = [];
     for (let next = nextRate(points, plan); next !== null; next = nextRate(points, plan)) {

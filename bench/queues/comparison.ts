@@ -66,7 +66,9 @@ function createParts(flags: ComparisonFlags): Record<PartName, Part> {
     isCompared: true,
     targets: Object.entries({ target: 0.5, goal: 2 }).map(([name, ratio]) => ({
       label: `messages/s / BullMQ's at concurrency ${concurrency} (${name})`,
-      ...{ metric: 'throughput', bound: 'at least' as const, ratio },
+      metric: 'throughput',
+      bound: 'at least' as const,
+      ratio,
     })),
   });
   const percentiles = ['p50', 'p99'].map((name) => ({
@@ -109,7 +111,10 @@ export async function runComparisonPart(
     return completes ? own!.openCompleting(queue) : (own ?? baseline!).open(queue);
   };
   const results = await context.runSection({
-    ...{ name, cases, tables: [table], rounds: flags.rounds },
+    name,
+    cases,
+    tables: [table],
+    rounds: flags.rounds,
     description: `${description}; messages of ${PAYLOAD_BYTES} bytes, windows of ${flags.seconds} s`,
     // Run every case once before the first round, so that all processes have JIT-compiled their hot code.
     warmUp: flags.quick ? [] : cases,

@@ -144,7 +144,9 @@ export async function runDepthPart(
   const queueOf = (studyCase: (typeof cases)[number]): DepthQueue =>
     [shallow, deep, used][cases.indexOf(studyCase)]!;
   const results = await context.runSection({
-    ...{ name: 'depth', cases, rounds },
+    name: 'depth',
+    cases,
+    rounds,
     description: `new ${broker.name} clients with one handler; the last of ${STARTS} takes ${take} further messages`,
     tables: [
       {
@@ -161,7 +163,9 @@ export async function runDepthPart(
     measure: (studyCase) => queueOf(studyCase).measure(take),
   });
   await context.runSection({
-    ...{ name: 'stats', cases, continueOnFailure: true },
+    name: 'stats',
+    cases,
+    continueOnFailure: true,
     description: 'one call of stats(), which must count exactly the messages that were not handled',
     tables: [{ metrics: [{ key: 'statsMs', label: 'stats() ms' }] }],
     async measure(studyCase) {
@@ -178,7 +182,8 @@ export async function runDepthPart(
         bound: 'at most' as const,
         ratio: RATIO_MAX,
       },
-      ...{ mode: result.name, result },
+      mode: result.name,
+      result,
     })),
   );
 }

@@ -6,29 +6,56 @@ import { chartOf, renderReads } from './page.ts';
 import type { PendingReads, ReadStats, RoundResult } from './results.ts';
 
 const PACE: ReadStudyOptions = {
-  ...{ levels: ['linearizable', 'quorum'], rounds: 2, seconds: 3, warmUpSeconds: 1, rate: 1_000 },
-  ...{ records: 10_000, processes: 1, mode: 'direct', quick: false },
+  levels: ['linearizable', 'quorum'],
+  rounds: 2,
+  seconds: 3,
+  warmUpSeconds: 1,
+  rate: 1_000,
+  records: 10_000,
+  processes: 1,
+  mode: 'direct',
+  quick: false,
 };
 const ENVIRONMENT = {
-  ...{ version: '0.1.0', commit: null, startedAt: '2026-01-01T00:00:00.000Z', elapsedSeconds: 9 },
-  ...{ fileSystem: 'ext4', loadAverage: 7.25 },
+  version: '0.1.0',
+  commit: null,
+  startedAt: '2026-01-01T00:00:00.000Z',
+  elapsedSeconds: 9,
+  fileSystem: 'ext4',
+  loadAverage: 7.25,
   machine: { cpu: 'A <CPU>', cores: 2, memoryBytes: 4e9, kernel: 'Linux', node: 'v20' },
 };
 const STATS: ReadStats = {
-  ...{ throughput: 1_000, p50Ms: 1, p99Ms: 5, p999Ms: 9, maxMs: 12, gapMs: 0, errors: 0 },
+  throughput: 1_000,
+  p50Ms: 1,
+  p99Ms: 5,
+  p999Ms: 9,
+  maxMs: 12,
+  gapMs: 0,
+  errors: 0,
 };
 
 function measured(what: Partial<RoundResult>, figures: Partial<ReadStats> = {}): RoundResult {
   const latencies = createHistogram();
   for (const ms of [1, 2, 3]) recordMs(latencies, ms);
   return {
-    ...{ round: 1, level: 'quorum', condition: 'healthy', figures: { ...STATS, ...figures }, latencies },
-    ...{ leaderBackMs: null, stoppedShare: null, ...what },
+    round: 1,
+    level: 'quorum',
+    condition: 'healthy',
+    figures: { ...STATS, ...figures },
+    latencies,
+    leaderBackMs: null,
+    stoppedShare: null,
+    ...what,
   };
 }
 
 const PENDING: PendingReads = {
-  ...{ round: 1, latenciesMs: [4, 900, 1_000, 1_100], errors: 0, leaderBackMs: 950, others: STATS },
+  round: 1,
+  latenciesMs: [4, 900, 1_000, 1_100],
+  errors: 0,
+  leaderBackMs: 950,
+  others: STATS,
 };
 const RESULTS = {
   measured: [

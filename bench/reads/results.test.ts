@@ -13,7 +13,13 @@ import {
 } from './results.ts';
 
 const STATS: ReadStats = {
-  ...{ throughput: 1_000, p50Ms: 1, p99Ms: 5, p999Ms: 9, maxMs: 12, gapMs: 0, errors: 0 },
+  throughput: 1_000,
+  p50Ms: 1,
+  p99Ms: 5,
+  p999Ms: 9,
+  maxMs: 12,
+  gapMs: 0,
+  errors: 0,
 };
 
 function measured(
@@ -24,8 +30,14 @@ function measured(
   const latencies = createHistogram();
   recordMs(latencies, round);
   return {
-    ...{ round, level: 'quorum', condition: 'paused', figures: { ...STATS, ...figures }, latencies },
-    ...{ leaderBackMs: null, stoppedShare: null, ...changes },
+    round,
+    level: 'quorum',
+    condition: 'paused',
+    figures: { ...STATS, ...figures },
+    latencies,
+    leaderBackMs: null,
+    stoppedShare: null,
+    ...changes,
   };
 }
 
@@ -133,8 +145,15 @@ describe('judge', () => {
 describe('describeCondition', () => {
   it('says what is done to which cluster', () => {
     const options: ReadStudyOptions = {
-      ...{ levels: ['quorum'], rounds: 1, seconds: 3, warmUpSeconds: 1, rate: 500, records: 10 },
-      ...{ processes: 1, mode: 'direct', quick: false },
+      levels: ['quorum'],
+      rounds: 1,
+      seconds: 3,
+      warmUpSeconds: 1,
+      rate: 500,
+      records: 10,
+      processes: 1,
+      mode: 'direct',
+      quick: false,
     };
     expect(describeCondition('paused', options)).toBe('the leader paused for 3 s, 500 reads/s');
     expect(describeCondition('slow', options)).toContain('80 of every 100 ms');

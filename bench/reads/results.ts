@@ -138,7 +138,10 @@ function summarizeRounds(rounds: readonly ReadStats[]): PendingSummary['others']
   const of = (name: keyof ReadStats) => spreadIfAny(rounds.map((figures) => figures[name]));
   return {
     throughput: spreadOf(rounds.map(({ throughput }) => throughput)),
-    ...{ p50Ms: of('p50Ms'), p99Ms: of('p99Ms'), p999Ms: of('p999Ms'), maxMs: of('maxMs') },
+    p50Ms: of('p50Ms'),
+    p99Ms: of('p99Ms'),
+    p999Ms: of('p999Ms'),
+    maxMs: of('maxMs'),
     gapMs: spreadOf(rounds.map(({ gapMs }) => gapMs)),
     errors: rounds.reduce((sum, { errors }) => sum + errors, 0),
   };
@@ -155,7 +158,9 @@ export function cellsOf(measured: readonly RoundResult[], levels: readonly ReadL
       if (own.length === 0) return [];
       return [
         {
-          ...{ level, condition, ...summarizeRounds(own.map(({ figures }) => figures)) },
+          level,
+          condition,
+          ...summarizeRounds(own.map(({ figures }) => figures)),
           leaderBackMs: spreadIfAny(own.map(({ leaderBackMs }) => leaderBackMs)),
           stoppedShare: spreadIfAny(own.map(({ stoppedShare }) => stoppedShare)),
           curve: curveOf(mergeHistograms(own.map(({ latencies }) => latencies))),

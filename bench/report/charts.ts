@@ -147,7 +147,10 @@ export function runCharts(step: StepJson): Chart[] {
   const latency = [...perRun('p99', ({ p99 }) => p99), ...perRun('p50', ({ p50 }) => p50, true)];
   const ofServers = (title: string, label: string, of: (sample: ServerSample) => number | null): Chart => ({
     title: runs.length > 1 ? `${title}, over ${runs.length} runs` : title,
-    ...{ x: TIME, y: { label, kind: 'linear' }, lines: serverLines(runs, of), marks: marksOf(runs, 'kill') },
+    x: TIME,
+    y: { label, kind: 'linear' },
+    lines: serverLines(runs, of),
+    marks: marksOf(runs, 'kill'),
   });
   const servers = [
     ofServers('CPU of the servers', '% of one core', ({ cpuPercent }) => cpuPercent),

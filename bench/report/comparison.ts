@@ -99,7 +99,9 @@ function changeOf(name: Change['name'], before: Metric, now: Metric): Change {
   const ratio = before.value === null || now.value === null ? Number.NaN : now.value / before.value;
   const [a, b] = [before.spread, now.spread];
   return {
-    ...{ name, before: before.value, now: now.value },
+    name,
+    before: before.value,
+    now: now.value,
     ratio: Number.isFinite(ratio) ? ratio : null,
     withinSpread: a === undefined || b === undefined ? null : a.min <= b.max && b.min <= a.max,
   };
@@ -141,7 +143,11 @@ export function compare({ file, measured: before }: Baseline, now: ComparableBen
   const areSweeps = before.sweep !== null && now.sweep !== null;
   const rates = { before: steps.before.rate, now: steps.now.rate };
   return {
-    ...{ file, version: before.version, commit: before.commit, startedAt: before.startedAt, rates },
+    file,
+    version: before.version,
+    commit: before.commit,
+    startedAt: before.startedAt,
+    rates,
     changes: [...(areSweeps ? [changeOf('knee', knee(before), knee(now))] : []), ...stepChanges(steps)],
     warnings: differencesOf(before, now, rates),
   };

@@ -15,12 +15,26 @@ const IGNORED = new Set(['url', 'spawn', 'servers', 'runs', 'seed', 'rate']);
  * The display names of settings. A setting not listed uses its lowercase field name, which is its YCSB name.
  */
 const NAMES: Readonly<Record<string, string>> = {
-  ...{ workloadName: '--workload', mode: '--mode', ack: '--ack', read: '--read', arrival: '--arrival' },
-  ...{ processes: '--processes', spin: '--spin', kill: '--kill', sweep: '--sweep' },
-  ...{ durationMs: '--maxexecutiontime', operations: '--operationcount', inFlightMax: '--threadcount' },
-  ...{ warmUpMs: '--warmup', requestTimeoutMs: '--timeout', drainMs: '--drain' },
-  ...{ recordCount: '--recordcount', requestDistribution: '--requestdistribution' },
-  ...{ hotspotRequestFraction: 'hotspotopnfraction', load: 'loading of records', tail: 'timing of the tail' },
+  workloadName: '--workload',
+  mode: '--mode',
+  ack: '--ack',
+  read: '--read',
+  arrival: '--arrival',
+  processes: '--processes',
+  spin: '--spin',
+  kill: '--kill',
+  sweep: '--sweep',
+  durationMs: '--maxexecutiontime',
+  operations: '--operationcount',
+  inFlightMax: '--threadcount',
+  warmUpMs: '--warmup',
+  requestTimeoutMs: '--timeout',
+  drainMs: '--drain',
+  recordCount: '--recordcount',
+  requestDistribution: '--requestdistribution',
+  hotspotRequestFraction: 'hotspotopnfraction',
+  load: 'loading of records',
+  tail: 'timing of the tail',
 };
 
 function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
@@ -97,11 +111,16 @@ export function differencesOf(
   rates: { readonly before: number | null; readonly now: number | null },
 ): string[] {
   const cluster = fieldDifferences(before.cluster, now.cluster, {
-    ...{ nodes: 'the number of nodes', partitions: 'the number of partitions', spawned: '--spawn' },
-    ...{ replicationFactor: 'the replication factor', fileSystem: 'the file system' },
+    nodes: 'the number of nodes',
+    partitions: 'the number of partitions',
+    spawned: '--spawn',
+    replicationFactor: 'the replication factor',
+    fileSystem: 'the file system',
   });
   const machine = fieldDifferences(before.machine, now.machine, {
-    ...{ cpu: 'the CPU', cores: 'the number of cores', node: 'Node.js' },
+    cpu: 'the CPU',
+    cores: 'the number of cores',
+    node: 'Node.js',
   });
   return [
     ...loadDifferences(rates.before, rates.now),

@@ -93,7 +93,8 @@ describe('createDocument', () => {
     const steps = [3, 100].map((rate) => ({ rate, runs: [runResult(rate)] }));
     const { sweep } = document(steps, { sweep: SWEEP });
     expect(sweep).toMatchObject({
-      ...{ achievedMin: 0.95, p99MsMax: null },
+      achievedMin: 0.95,
+      p99MsMax: null,
       knee: { rate: 3, offered: 3, achieved: 3 },
     });
   });

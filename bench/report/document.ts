@@ -150,7 +150,11 @@ function toRunJson(run: RunResult): RunJson {
     startDelay: run.startDelay === null ? null : latencyOf(run.startDelay),
     tail: tailOf([run.tail]),
     ...toTransferJson([run]),
-    ...{ series, clients, servers, events, failover },
+    series,
+    clients,
+    servers,
+    events,
+    failover,
   };
 }
 
@@ -177,8 +181,11 @@ function toStepJson({ rate, runs }: Step): StepJson {
     },
     spread: {
       throughput: spreadBy((run) => run.throughput),
-      ...{ p50: percentile(50), p90: percentile(90), p99: percentile(99) },
-      ...{ p999: percentile(99.9), max: percentile(100) },
+      p50: percentile(50),
+      p90: percentile(90),
+      p99: percentile(99),
+      p999: percentile(99.9),
+      max: percentile(100),
     },
     runs: runs.map(toRunJson),
   };

@@ -4,8 +4,12 @@ import { findKnee, isWithinLimits, nextRate, type SweepPlan, type SweepPoint } f
 import { spreadOf } from './spread.ts';
 
 const PLAN: SweepPlan = {
-  ...{ rates: [], from: 1_000, factor: 2, refinements: 2 },
-  ...{ achievedMin: 0.95, p99MsMax: 50 },
+  rates: [],
+  from: 1_000,
+  factor: 2,
+  refinements: 2,
+  achievedMin: 0.95,
+  p99MsMax: 50,
 };
 
 /** A cluster that achieves up to `capacity` and whose p99 passes the limit at `slowFrom`. */

@@ -41,8 +41,13 @@ export function mergeRuns(runs: readonly RunResult[]): Merged {
 export function sumCounts(runs: readonly { readonly counts: Counts }[]): Counts {
   const sum = (name: keyof Counts) => runs.reduce((all, { counts }) => all + counts[name], 0);
   return {
-    ...{ started: sum('started'), succeeded: sum('succeeded'), failed: sum('failed') },
-    ...{ abandoned: sum('abandoned'), backlog: sum('backlog'), late: sum('late'), absent: sum('absent') },
+    started: sum('started'),
+    succeeded: sum('succeeded'),
+    failed: sum('failed'),
+    abandoned: sum('abandoned'),
+    backlog: sum('backlog'),
+    late: sum('late'),
+    absent: sum('absent'),
   };
 }
 

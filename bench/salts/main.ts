@@ -110,8 +110,16 @@ await runSectionStudy<Flags>({
   async run(flags, context) {
     const { records, valueSize, partitions, inFlight, windows, writes, processes, mode } = flags;
     const options: SaltsOptions = {
-      ...{ records, valueBytes: valueSize, partitions, inFlight, windows, writes, processes, mode },
-      ...{ seconds: flags.window, warmUpSeconds: flags.warmup },
+      records,
+      valueBytes: valueSize,
+      partitions,
+      inFlight,
+      windows,
+      writes,
+      processes,
+      mode,
+      seconds: flags.window,
+      warmUpSeconds: flags.warmup,
     };
     const base = { records, valueBytes: valueSize, partitions, inFlight, nodeArgs: NODE_ARGS };
     const sizes = CLUSTER_SIZES.map((nodes) => ({ ...base, nodes }));

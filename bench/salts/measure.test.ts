@@ -4,7 +4,9 @@ import type { RunResult } from '../report/run-result.ts';
 import { summarizeWindow, variationOf } from './measure.ts';
 
 const RUN = {
-  ...{ throughput: 500, all: createHistogram(), failures: [] },
+  throughput: 500,
+  all: createHistogram(),
+  failures: [],
   counts: { succeeded: 1_000, failed: 0, abandoned: 0 },
 } as unknown as RunResult;
 

@@ -74,7 +74,11 @@ export function summarizeWindow(name: string, run: RunResult, byNode: readonly N
   const busiestMs = Math.max(0, ...byNode.map(({ cpuMs }) => cpuMs));
   return {
     values: {
-      ...{ throughput: run.throughput, p50Ms, p99Ms, maxMs, errors },
+      throughput: run.throughput,
+      p50Ms,
+      p99Ms,
+      maxMs,
+      errors,
       getsVariation: variationOf(byNode.map(({ gets }) => gets)),
       cpuVariation: variationOf(byNode.map(({ cpuMs }) => cpuMs)),
       // An estimate of the throughput if the busiest node had a core to itself and were the only limit.
@@ -135,12 +139,10 @@ export class HotKeyLoads {
     await this.#salt(load, copies);
     const { workload } = readParameters({
       recordcount: `${this.#size.records}`,
-      ...{
-        readproportion: '1',
-        updateproportion: '0',
-        fieldcount: '1',
-        fieldlength: `${options.valueBytes}`,
-      },
+      readproportion: '1',
+      updateproportion: '0',
+      fieldcount: '1',
+      fieldlength: `${options.valueBytes}`,
       ...(load === 'single key'
         ? { requestdistribution: 'hotkey' }
         : { requestdistribution: 'zipfian', zipfianconstant: `${EXPONENT}` }),

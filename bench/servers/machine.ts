@@ -100,8 +100,11 @@ export function captureEnvironment(directory: string): () => Environment {
   const from = monotonicMs();
   const loadAverage = loadavg()[0] ?? 0;
   return () => ({
-    ...{ version: readVersion(), commit: readCommit(), startedAt },
+    version: readVersion(),
+    commit: readCommit(),
+    startedAt,
     elapsedSeconds: Math.round((monotonicMs() - from) / 1_000),
-    ...{ fileSystem: fileSystemOf(directory), loadAverage },
+    fileSystem: fileSystemOf(directory),
+    loadAverage,
   });
 }

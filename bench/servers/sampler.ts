@@ -41,8 +41,10 @@ async function scrapeWithCredentials(url: string, credentials: Credentials): Pro
   const { context, servername } = credentials;
   const authorization = await credentials.authorization?.();
   const options = {
-    ...{ secureContext: context(), ...(servername && { servername }) },
-    ...{ headers: authorization ? { authorization } : {}, signal: AbortSignal.timeout(FETCH_MS) },
+    secureContext: context(),
+    ...(servername && { servername }),
+    headers: authorization ? { authorization } : {},
+    signal: AbortSignal.timeout(FETCH_MS),
   };
   const request = get(url, options).on('error', () => {});
   const [response] = (await once(request, 'response')) as [IncomingMessage];

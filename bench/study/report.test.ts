@@ -13,8 +13,12 @@ import {
 
 const MACHINE = { cpu: 'A <CPU>', cores: 2, memoryBytes: 4e9, kernel: 'Linux', node: 'v20' };
 const ENVIRONMENT = {
-  ...{ version: '0.1.0', commit: null, startedAt: '2026-01-01T00:00:00.000Z', elapsedSeconds: 9 },
-  ...{ fileSystem: 'ext4', loadAverage: 0.1 },
+  version: '0.1.0',
+  commit: null,
+  startedAt: '2026-01-01T00:00:00.000Z',
+  elapsedSeconds: 9,
+  fileSystem: 'ext4',
+  loadAverage: 0.1,
 };
 const CASES = [
   { name: 'open', x: 1 },
@@ -31,8 +35,14 @@ function section(open: Measurement[], secure: Measurement[], changes: Partial<Se
   const number = (all: Measurement[]) => all.map((measurement, at) => ({ round: at + 1, ...measurement }));
   const samples = new Map(Object.entries({ open: number(open), secure: number(secure) }));
   return {
-    ...{ name: 'costs', description: 'short runs', tables: TABLES, failures: [], warnings: [] },
-    ...{ environment: ENVIRONMENT, flags: { quick: false }, cases: summarizeCases(CASES, TABLES, samples) },
+    name: 'costs',
+    description: 'short runs',
+    tables: TABLES,
+    failures: [],
+    warnings: [],
+    environment: ENVIRONMENT,
+    flags: { quick: false },
+    cases: summarizeCases(CASES, TABLES, samples),
     ...changes,
   };
 }

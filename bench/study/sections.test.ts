@@ -20,7 +20,9 @@ const CONTEXT: Context = {
 function plan(changes: Partial<SectionPlan<NamedCase>> = {}, failing = ''): SectionPlan<NamedCase> {
   let calls = 0;
   return {
-    ...{ name: 'section', description: '', cases: CASES },
+    name: 'section',
+    description: '',
+    cases: CASES,
     tables: [{ metrics: [{ key: 'call', label: 'call' }] }],
     async measure({ name }) {
       calls += 1;

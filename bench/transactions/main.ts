@@ -104,7 +104,9 @@ async function runPart(
     })),
   );
   const { cases } = await context.runSection({
-    ...{ name, tables, rounds },
+    name,
+    tables,
+    rounds,
     description: `${description}; windows of ${seconds} s`,
     cases: groups.flat(),
     // Run every case once before the first round, so that all processes have JIT-compiled their hot code.
@@ -137,8 +139,10 @@ async function run(flags: Flags, context: SectionContext, cleanups: Cleanups): P
   context.log(`loading ${keys.length} accounts`);
   for (const { bank } of onePerStore(systems)) await bank.load(keys);
   const parts = createParts(keys, SHAPE.partitions, createRandom(1), {
-    ...{ inFlight: flags.inFlight, stopped: context.stopped },
-    ...{ warmUpMs: flags.warmup * 1_000, durationMs: flags.seconds * 1_000 },
+    inFlight: flags.inFlight,
+    stopped: context.stopped,
+    warmUpMs: flags.warmup * 1_000,
+    durationMs: flags.seconds * 1_000,
   });
   const judged: Judged[] = [];
   for (const name of flags.only) {

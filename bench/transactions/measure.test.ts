@@ -46,7 +46,12 @@ it('takes as the delay of a snapshot its longest overlapping write, minus that o
       [trial],
     ),
   ).toEqual({
-    ...{ p50Ms: 2, maxMs: 2, longestMs: 4, controlMs: 2, snapshotMs: 3.5, snapshots: 1 },
+    p50Ms: 2,
+    maxMs: 2,
+    longestMs: 4,
+    controlMs: 2,
+    snapshotMs: 3.5,
+    snapshots: 1,
   });
 });
 

@@ -65,7 +65,8 @@ async function measureLoop(
   return {
     values: {
       throughput: (count * 1_000) / durationMs,
-      ...{ p50Ms, p99Ms },
+      p50Ms,
+      p99Ms,
       ...(attempts > 0 && { attempts: attempts / count }),
       errors: [...failures.values()].reduce((sum, failed) => sum + failed, 0),
     },
@@ -117,8 +118,11 @@ export function summarizeDelays(
   const controls = trials.map(({ control }) => longestIn(writes, control));
   const delays = spreadOf(longest.map((ms, at) => ms - controls[at]!));
   return {
-    ...{ p50Ms: delays.median, maxMs: delays.max, snapshots: trials.length },
-    ...{ longestMs: spreadOf(longest).median, controlMs: spreadOf(controls).median },
+    p50Ms: delays.median,
+    maxMs: delays.max,
+    snapshots: trials.length,
+    longestMs: spreadOf(longest).median,
+    controlMs: spreadOf(controls).median,
     snapshotMs: spreadOf(trials.map(({ snapshot }) => snapshot.to - snapshot.from)).median,
   };
 }

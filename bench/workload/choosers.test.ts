@@ -9,8 +9,12 @@ function options(
   more: Partial<ChooserOptions> = {},
 ): ChooserOptions {
   return {
-    ...{ distribution, expected: 1_000, hotspotDataFraction: 0.2, hotspotRequestFraction: 0.8 },
-    ...{ hotKeyFraction: 1, ...more },
+    distribution,
+    expected: 1_000,
+    hotspotDataFraction: 0.2,
+    hotspotRequestFraction: 0.8,
+    hotKeyFraction: 1,
+    ...more,
   };
 }
 

@@ -39,8 +39,12 @@ describe('readParameters', () => {
     const { workload, ...pace } = readParameters({});
     expect(workload).toMatchObject({
       proportions: { READ: 0.95, UPDATE: 0.05, INSERT: 0, SCAN: 0, 'READ-MODIFY-WRITE': 0 },
-      ...{ requestDistribution: 'uniform', fieldCount: 10, fieldLength: 100, maxScanLength: 1_000 },
-      ...{ insertOrder: 'hashed', table: 'usertable' },
+      requestDistribution: 'uniform',
+      fieldCount: 10,
+      fieldLength: 100,
+      maxScanLength: 1_000,
+      insertOrder: 'hashed',
+      table: 'usertable',
     });
     expect(pace).toEqual({ operationCount: null, maxExecutionTimeS: null, threadCount: null, target: null });
   });

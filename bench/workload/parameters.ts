@@ -33,15 +33,24 @@ export const PRESETS: Readonly<Record<string, Properties>> = {
   b: { readproportion: '0.95', updateproportion: '0.05', requestdistribution: 'zipfian' },
   c: { readproportion: '1', updateproportion: '0', requestdistribution: 'zipfian' },
   d: {
-    ...{ readproportion: '0.95', updateproportion: '0', insertproportion: '0.05' },
+    readproportion: '0.95',
+    updateproportion: '0',
+    insertproportion: '0.05',
     requestdistribution: 'latest',
   },
   e: {
-    ...{ readproportion: '0', updateproportion: '0', scanproportion: '0.95', insertproportion: '0.05' },
-    ...{ requestdistribution: 'zipfian', maxscanlength: '100', scanlengthdistribution: 'uniform' },
+    readproportion: '0',
+    updateproportion: '0',
+    scanproportion: '0.95',
+    insertproportion: '0.05',
+    requestdistribution: 'zipfian',
+    maxscanlength: '100',
+    scanlengthdistribution: 'uniform',
   },
   f: {
-    ...{ readproportion: '0.5', updateproportion: '0', readmodifywriteproportion: '0.5' },
+    readproportion: '0.5',
+    updateproportion: '0',
+    readmodifywriteproportion: '0.5',
     requestdistribution: 'zipfian',
   },
 };
@@ -50,9 +59,15 @@ export const PRESETS: Readonly<Record<string, Properties>> = {
 export const TRANSFER = 'transfer';
 /** The parameters that the transfer workload fixes, because other operations or values would destroy balances. */
 const TRANSFER_FIXED: Properties = {
-  ...{ readproportion: '0', updateproportion: '0', insertproportion: '0', scanproportion: '0' },
-  ...{ readmodifywriteproportion: '0', dataintegrity: 'false' },
-  ...{ fieldcount: '1', fieldlength: `${ACCOUNT_BYTES}`, fieldlengthdistribution: 'constant' },
+  readproportion: '0',
+  updateproportion: '0',
+  insertproportion: '0',
+  scanproportion: '0',
+  readmodifywriteproportion: '0',
+  dataintegrity: 'false',
+  fieldcount: '1',
+  fieldlength: `${ACCOUNT_BYTES}`,
+  fieldlengthdistribution: 'constant',
 };
 /** The default keyspace of the accounts. They have the same keys as the records of the other workloads. */
 const TRANSFER_TABLE = 'benchaccounts';

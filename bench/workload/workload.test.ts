@@ -56,7 +56,7 @@ describe('Records', () => {
 describe('Sequence', () => {
   it('mixes the kinds of operations by their proportions', () => {
     const kinds = new Map<Kind, number>();
-    const operations = sequence({ ...PRESETS.b, ...{ insertproportion: '0.5', readproportion: '0.45' } });
+    const operations = sequence({ ...PRESETS.b, insertproportion: '0.5', readproportion: '0.45' });
     const next = planned();
     for (let n = 0; n < 20_000; n += 1) {
       operations.next(next);

@@ -8,7 +8,12 @@ import { Monitor } from './monitor.ts';
 import { nowUs } from './workload/harness.ts';
 
 const EMPTY: Topology = {
-  ...{ clusterId: 'c1', revision: 1, partitions: 0, replicationFactor: 3, full: true, nodes: [] },
+  clusterId: 'c1',
+  revision: 1,
+  partitions: 0,
+  replicationFactor: 3,
+  full: true,
+  nodes: [],
   records: [],
 };
 

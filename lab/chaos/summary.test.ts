@@ -21,8 +21,11 @@ function runWith({ seconds = 4, kinds = ['kill-router'], residentMax = 0 }): Cha
     check: { result: 'ok', operations: 1, keys: [] },
     harness: { violations: [], exercised: new Map(), directClients: new Set(['d']) },
     monitor: {
-      ...{ residentMax, loggedLeaderAckLosses: 0 },
-      ...{ routerOutages: [window], leaderChanges: [], harnessStalls: [] },
+      residentMax,
+      loggedLeaderAckLosses: 0,
+      routerOutages: [window],
+      leaderChanges: [],
+      harnessStalls: [],
     },
     leaderAckWrites: { lost: [] },
     transactions: {
@@ -35,8 +38,13 @@ function runWith({ seconds = 4, kinds = ['kill-router'], residentMax = 0 }): Cha
       audits: 0,
       errors: {},
     },
-    ...{ minorityProbes: 0, floodRequests: 0, floodRefused: 0, uncompared: 0 },
-    ...{ skipped: {}, unconfirmedKinds: [], certificates: null },
+    minorityProbes: 0,
+    floodRequests: 0,
+    floodRefused: 0,
+    uncompared: 0,
+    skipped: {},
+    unconfirmedKinds: [],
+    certificates: null,
   } as unknown as ChaosRun;
 }
 
@@ -51,8 +59,12 @@ it.each([
 
 it('shows the cycle of transactions that are not strictly serializable in every report', async () => {
   const event = (call: number, end: number, ...steps: TransactionStep[]): TransactionEvent => ({
-    ...{ op: 'transaction', client: 'c', steps },
-    ...{ call, return: end, output: { result: 'ok' } },
+    op: 'transaction',
+    client: 'c',
+    steps,
+    call,
+    return: end,
+    output: { result: 'ok' },
   });
   const check = await checkHistory([
     event(0, 9, { op: 'append', key: 'x', element: 1 }, { op: 'append', key: '<y>', element: 2 }),

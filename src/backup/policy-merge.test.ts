@@ -12,13 +12,15 @@ import { type MergeOptions, mergePolicy } from './policy-merge.ts';
 const READ: Grant = { rights: ['read'], keyspace: 'shop', prefix: '' };
 const ALL: Grant = { rights: ['read', 'write', 'watch', 'administer'], keyspace: null, prefix: '' };
 const PROVIDER: Provider = {
-  ...{ name: 'sso', issuer: 'i', audience: 'a', jwksUrl: 'https://sso.example/keys', algorithms: ['ES256'] },
-  ...{
-    clockSkewSeconds: 0,
-    userClaim: 'sub',
-    groupsClaim: 'groups',
-    groups: [{ group: 'staff', role: 'app' }],
-  },
+  name: 'sso',
+  issuer: 'i',
+  audience: 'a',
+  jwksUrl: 'https://sso.example/keys',
+  algorithms: ['ES256'],
+  clockSkewSeconds: 0,
+  userClaim: 'sub',
+  groupsClaim: 'groups',
+  groups: [{ group: 'staff', role: 'app' }],
 };
 const user = (name: string, ...roles: string[]) => ({ name, roles, password: null });
 const token = (id: string, owner: string): Token => ({

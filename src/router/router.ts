@@ -188,7 +188,11 @@ class Router {
     const slowMs = options.slowRequestMs ?? limits.SLOW_REQUEST_MS;
     this.#latency = new ProxyLatency(settings.id, slowMs, this.#stalls, log);
     this.#proxy = new RequestProxy({
-      ...{ connector, addressOf, unavailable, log, protocolMax },
+      connector,
+      addressOf,
+      unavailable,
+      log,
+      protocolMax,
       id: settings.id,
       latency: this.#latency,
       zone: options.zone,
@@ -204,7 +208,10 @@ class Router {
     });
     this.#control = this.#createControlService();
     this.#source = new TopologySource({
-      ...{ location: settings.location, access, control: this.#control, log },
+      location: settings.location,
+      access,
+      control: this.#control,
+      log,
       directory: options.hooks?.inMemory ? null : (options.dataDirectory ?? null),
       leaseSeconds: options.etcd?.leaseSeconds,
       self: () => this.#self(),
@@ -212,7 +219,8 @@ class Router {
       onFatal: (error) => this.#failStop(error),
     });
     this.#announcer = new ControllerAnnouncer({
-      ...{ connector, addressOf },
+      connector,
+      addressOf,
       helloTo: (node) => ({ ...this.#hello(node), router: this.#self() }),
       absentNodes: () => this.#control.shell?.absentNodes() ?? [],
     });
@@ -509,7 +517,9 @@ class Router {
     const startedAt = performance.now();
     const host = hostReporter(id, this.#options.hooks?.inMemory ? undefined : this.#options.dataDirectory);
     return {
-      ...{ connector: this.#connector, topologySource: this.#source, scrubs: this.#scrubs },
+      connector: this.#connector,
+      topologySource: this.#source,
+      scrubs: this.#scrubs,
       events: this.#events,
       shell: () => this.#control.shell,
       controllerAddress: () => this.#feed.address,
@@ -520,9 +530,14 @@ class Router {
       addressProblems: () => this.#addresses.problems(),
       routerAddressTroubles: () => this.#poller.addressTroubles(),
       localStats: () => ({
-        ...{ pid: process.pid, id, version: VERSION, protocol: protocolMax },
-        ...{ store: formatLocation(this.#source.location), storeTrouble: this.#storeProblem() },
-        ...{ proxy: this.#proxy.stats(), watchers: this.#watchers.watchers },
+        pid: process.pid,
+        id,
+        version: VERSION,
+        protocol: protocolMax,
+        store: formatLocation(this.#source.location),
+        storeTrouble: this.#storeProblem(),
+        proxy: this.#proxy.stats(),
+        watchers: this.#watchers.watchers,
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
         host: host(),
       }),

@@ -348,12 +348,10 @@ it('restores only states that the history had, and loses no acknowledged write',
   const processes = new BackupProcesses({
     ...process.env,
     ...minio.env,
-    ...{
-      RINGKEEP_URL: cluster.url,
-      RINGKEEP_BACKUP: location,
-      RINGKEEP_BACKUP_KEY: KEY,
-      RINGKEEP_LOG: 'info',
-    },
+    RINGKEEP_URL: cluster.url,
+    RINGKEEP_BACKUP: location,
+    RINGKEEP_BACKUP_KEY: KEY,
+    RINGKEEP_LOG: 'info',
   });
   const history = new History(SKEW_MS);
   const workload = new Workload(db, history);

@@ -23,8 +23,13 @@ it('prints the moments just before a clear and a transaction, amid other writes 
   );
   const serve = (): Promise<void> =>
     runBackupService(db, repository, {
-      ...{ targetId: id, everyMs: HOUR_MS, fullEveryMs: HOUR_MS, intervalMs: 100, timeoutMs: 60_000 },
-      ...{ signal: stop.signal, log: createLog({ process: 'backup', level: 'fatal' }) },
+      targetId: id,
+      everyMs: HOUR_MS,
+      fullEveryMs: HOUR_MS,
+      intervalMs: 100,
+      timeoutMs: 60_000,
+      signal: stop.signal,
+      log: createLog({ process: 'backup', level: 'fatal' }),
     });
   const waitForArchive = (time = Date.now()): Promise<void> =>
     soon(async () =>

@@ -94,7 +94,9 @@ describe('buildIndexes', () => {
     }));
     const users = open({ email, age });
     await expect(users.buildIndexes()).rejects.toMatchObject({
-      ...{ code: 'UNIQUE_VIOLATION', index: 'email', key: Buffer.from('u000') },
+      code: 'UNIQUE_VIOLATION',
+      index: 'email',
+      key: Buffer.from('u000'),
       message: expect.stringMatching(/"u070" has the same value as "u000".*"u150" has/),
     });
     expect((await users.indexes()).map(({ state }) => state)).toEqual(['building', 'ready']);

@@ -179,7 +179,10 @@ describe('a unique index', () => {
   it('names the index and the other document, and frees a value that is given up', async () => {
     const users = await create({ a: { email: 'x' }, b: {}, c: { email: null } });
     await expect(users.put('b', { email: 'x', age: 1 })).rejects.toMatchObject({
-      ...{ code: 'UNIQUE_VIOLATION', outcome: 'not_applied', index: 'email', key: Buffer.from('a') },
+      code: 'UNIQUE_VIOLATION',
+      outcome: 'not_applied',
+      index: 'email',
+      key: Buffer.from('a'),
       message: expect.stringContaining('"b" has the same value as "a"'),
     });
     expect(await users.get('b')).toEqual({});

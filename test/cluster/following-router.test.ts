@@ -58,7 +58,9 @@ it.each(['open', 'secure'])(
       return { ...rest, records: [lost, ...others] };
     };
     const hooks: RouterOptions['hooks'] = {
-      ...{ seed: 1, inMemory: false, onTopology: () => {} },
+      seed: 1,
+      inMemory: false,
+      onTopology: () => {},
       intercept: (services) => ({
         ...services,
         topology: {

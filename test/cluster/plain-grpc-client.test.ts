@@ -82,7 +82,10 @@ async function putGetDelete(address: string): Promise<void> {
   expect(receipt).toMatchObject({ durability: 'quorum', partition: 0, duplicate: false });
   expect(receipt.version).toBeGreaterThan(0);
   expect(await call(client, 'Get', { request: { key } })).toMatchObject({
-    ...{ found: true, value: Buffer.from('hello'), codec: 3, version: receipt.version },
+    found: true,
+    value: Buffer.from('hello'),
+    codec: 3,
+    version: receipt.version,
   });
   const deleted = await call(client, 'Delete', { request: { key, ack: 'ACK_ALL' } });
   expect(deleted).toMatchObject({ durability: 'all' });
@@ -98,7 +101,9 @@ async function putGetDelete(address: string): Promise<void> {
   const conditional = { key: counter, condition: { kind: 'CONDITION_ABSENT' } };
   expect(await call(client, 'Delete', { request: conditional })).toMatchObject({ conditionFailed: true });
   expect(await call(client, 'Get', { request: { key: counter } })).toMatchObject({
-    ...{ found: true, value: Buffer.from('40'), codec: 5 },
+    found: true,
+    value: Buffer.from('40'),
+    codec: 5,
   });
 
   const items = [
@@ -107,7 +112,9 @@ async function putGetDelete(address: string): Promise<void> {
   ];
   const apart = { key, batch: { items } };
   expect(await failureOf(call(client, 'Batch', { request: apart }))).toMatchObject({
-    ...{ status: Status.INVALID_ARGUMENT, code: 'CROSS_PARTITION', outcome: 'not_applied' },
+    status: Status.INVALID_ARGUMENT,
+    code: 'CROSS_PARTITION',
+    outcome: 'not_applied',
     message: expect.stringContaining('Transact'),
   });
   const batch = { key: counter, batch: { items: [items[0]] }, idempotencyKey: Buffer.from('once') };
@@ -117,17 +124,25 @@ async function putGetDelete(address: string): Promise<void> {
 
   const large = { key, put: { value: Buffer.alloc(1024 * 1024 + 1), codec: 4 } };
   expect(await failureOf(call(client, 'Put', { request: large }))).toMatchObject({
-    ...{ status: Status.INVALID_ARGUMENT, code: 'VALUE_TOO_LARGE', outcome: 'not_applied' },
+    status: Status.INVALID_ARGUMENT,
+    code: 'VALUE_TOO_LARGE',
+    outcome: 'not_applied',
   });
   expect(await failureOf(call(client, 'Get', { request: { key: Buffer.alloc(0) } }))).toMatchObject({
-    ...{ status: Status.INVALID_ARGUMENT, code: 'KEY_TOO_LARGE', outcome: 'not_applied' },
+    status: Status.INVALID_ARGUMENT,
+    code: 'KEY_TOO_LARGE',
+    outcome: 'not_applied',
   });
   expect(await failureOf(call(client, 'Put', {}))).toMatchObject({
-    ...{ status: Status.INVALID_ARGUMENT, code: 'INVALID_ARGUMENT', outcome: 'not_applied' },
+    status: Status.INVALID_ARGUMENT,
+    code: 'INVALID_ARGUMENT',
+    outcome: 'not_applied',
   });
   const hello = { protocolMin: 1, protocolMax: 1, role: 'client', clusterId: 'another' };
   expect(await failureOf(call(client, 'Get', { hello, request: { key } }))).toMatchObject({
-    ...{ status: Status.FAILED_PRECONDITION, code: 'WRONG_CLUSTER', outcome: 'not_applied' },
+    status: Status.FAILED_PRECONDITION,
+    code: 'WRONG_CLUSTER',
+    outcome: 'not_applied',
   });
   client.close();
 }
@@ -176,7 +191,8 @@ it('a transaction writes several partitions and keyspaces, unless a condition fa
     condition: { kind: 'CONDITION_ABSENT' },
   };
   expect(await transact([count, insert])).toMatchObject({
-    ...{ conditionFailed: false, items: [{ counter: -2 }, { conditionFailed: false }] },
+    conditionFailed: false,
+    items: [{ counter: -2 }, { conditionFailed: false }],
     transaction: { id: expect.stringMatching(/./), positions: [{ partition: 1 }] },
   });
   const { value, version } = (await db.getEntry(y))!;
@@ -190,7 +206,9 @@ it('a transaction writes several partitions and keyspaces, unless a condition fa
   expect(await transact([count], [{ key: z, index }])).toMatchObject({ items: [{ counter: -4 }] });
   await db.put(z, 'changed');
   expect(await failureOf(transact([count], [{ key: z, index }]))).toMatchObject({
-    ...{ status: Status.ABORTED, code: 'CONFLICT', outcome: 'not_applied' },
+    status: Status.ABORTED,
+    code: 'CONFLICT',
+    outcome: 'not_applied',
     message: expect.stringContaining(`the key "${z}"`),
   });
 
@@ -211,7 +229,8 @@ it('a transaction writes several partitions and keyspaces, unless a condition fa
     [[count], { ack: 'ACK_LEADER' }, 'quorum or all'],
   ] as const)
     expect(await failureOf(transact([...items], [], more))).toMatchObject({
-      ...{ status: Status.INVALID_ARGUMENT, outcome: 'not_applied' },
+      status: Status.INVALID_ARGUMENT,
+      outcome: 'not_applied',
       message: expect.stringContaining(text),
     });
   expect([await db.keyspace('stock').get(x), await db.get(y)]).toEqual([-6, undefined]);

@@ -63,7 +63,10 @@ it('restores queues and indexes whole, from a backup and from a moment, while th
   const reader = new ClusterReader(db.context);
   const { repository } = await openForWriting(await openForTest(location), null, reader.clusterId);
   const archiver = new Archiver(reader, repository, {
-    ...{ signal: new AbortController().signal, timeoutMs: 60_000, targetId: '', intervalMs: 0 },
+    signal: new AbortController().signal,
+    timeoutMs: 60_000,
+    targetId: '',
+    intervalMs: 0,
     readSettings: async () => null,
     onHistoryLost: (reason) => expect.fail(reason),
   });

@@ -91,8 +91,11 @@ describe('a wrong argument', () => {
 
   const SEND = { delayMs: [...NOT_NUMBERS, Date.now()], group: NOT_TEXTS, idempotencyKey: NOT_TEXTS };
   const RETRY = {
-    ...{ attemptsMax: NOT_NUMBERS, backoffMs: NOT_NUMBERS, backoffMsMax: NOT_NUMBERS },
-    ...{ concurrency: NOT_NUMBERS, onError: NOT_FUNCTIONS },
+    attemptsMax: NOT_NUMBERS,
+    backoffMs: NOT_NUMBERS,
+    backoffMsMax: NOT_NUMBERS,
+    concurrency: NOT_NUMBERS,
+    onError: NOT_FUNCTIONS,
   };
   const inTransaction = (use: (tx: Transaction) => unknown) =>
     db.transaction((tx) => {
@@ -160,12 +163,10 @@ describe('a wrong argument', () => {
     ],
     ...optionSlips('a consumer', (options) => db.consume('kept', inGroup(options), handle), {
       ...RETRY,
-      ...{
-        group: [...NOT_TEXTS, undefined],
-        snapshot: NOT_BOOLEANS,
-        leaseMs: NOT_NUMBERS,
-        onGap: NOT_FUNCTIONS,
-      },
+      group: [...NOT_TEXTS, undefined],
+      snapshot: NOT_BOOLEANS,
+      leaseMs: NOT_NUMBERS,
+      onGap: NOT_FUNCTIONS,
     }),
     ...optionSlips('reset', (options) => group().reset(options), { snapshot: NOT_BOOLEANS }),
     ['a selector of queue.stats', (wrong) => given(queue(), 'stats')(wrong), FILTERS, /whole queue/],

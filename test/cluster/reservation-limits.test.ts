@@ -16,7 +16,8 @@ it('ignores a reservation without keys, and keeps half of the memory for locks',
 
   const bytes = 500_000;
   const reads = Array.from({ length: Math.floor(bytes / KEY_BYTES_MAX) }, (_, at) => ({
-    ...{ keyspace: '', index: 0 },
+    keyspace: '',
+    index: 0,
     key: Buffer.from(`${at}`.padEnd(KEY_BYTES_MAX)),
   }));
   let most = 0;

@@ -6,8 +6,11 @@ import { openingWrite, type RawRequest, RawSession } from '../support/raw-sessio
 
 const NODES = ['n1', 'n2', 'n3'];
 const INCREMENT: RawRequest = {
-  ...{ operation: 'increment', key: Buffer.from('counter'), increment: { delta: 1, ttlMs: 0 } },
-  ...{ sequence: 1, lowWater: 1 },
+  operation: 'increment',
+  key: Buffer.from('counter'),
+  increment: { delta: 1, ttlMs: 0 },
+  sequence: 1,
+  lowWater: 1,
 };
 
 it('recognises the retry of an archived client after all nodes were killed', async () => {

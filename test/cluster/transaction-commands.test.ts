@@ -47,7 +47,8 @@ describe('batch --transaction', () => {
     const { version, value } = (await db.keyspace('orders').getEntry(Y))!;
     expect(value).toEqual({ amount: 2 });
     expect(await transact(ORDER, '--keyspace', 'stock')).toEqual({
-      ...{ status: 1, stdout: '' },
+      status: 1,
+      stdout: '',
       stderr: `not written: ${Y} (keyspace orders) has version ${version}\n`,
     });
     expect(await db.keyspace('stock').get(X)).toBe(-2);
@@ -67,7 +68,10 @@ describe('batch --transaction', () => {
   it('prints JSON, and applies an idempotency key once', async () => {
     const first = await transact(ORDER, '--idempotency-key', 'order-7', '--json');
     expect(JSON.parse(first.stdout)).toMatchObject({
-      ...{ applied: true, repeated: false, id: expect.any(String), session: expect.any(String) },
+      applied: true,
+      repeated: false,
+      id: expect.any(String),
+      session: expect.any(String),
       results: [{ failed: false, exact: -2 }, { failed: false }, { failed: false }],
     });
     expect(await transact(ORDER, '--idempotency-key', 'order-7')).toMatchObject({

@@ -89,8 +89,16 @@ it('deduplicates one client id across writers, and keeps a reader out of that se
   const sendOnce = (access: AccessOptions, fields: Partial<Request>) =>
     new Promise<Reply>((resolve, onEnd) => {
       const request = {
-        ...{ id: 1, timeLeftMs: 60_000, keyspace: '', clientId: Buffer.alloc(0), traceParent: '' },
-        ...{ lowWater: fields.sequence, sessionTime: 0, attempt: 1, ack: 'ACK_QUORUM', ...fields },
+        id: 1,
+        timeLeftMs: 60_000,
+        keyspace: '',
+        clientId: Buffer.alloc(0),
+        traceParent: '',
+        lowWater: fields.sequence,
+        sessionTime: 0,
+        attempt: 1,
+        ack: 'ACK_QUORUM',
+        ...fields,
       } as Request;
       const stream = site.connector(access).openStream(site.address('r1'), hello, {
         onWelcome: () => stream.send(request),
@@ -114,7 +122,9 @@ it('deduplicates one client id across writers, and keeps a reader out of that se
     expect(receipt).toMatchObject({ duplicate: false });
   }
   const increment: Partial<Request> = {
-    ...{ operation: 'increment', key: Buffer.from('b:{x}'), sequence: 1 },
+    operation: 'increment',
+    key: Buffer.from('b:{x}'),
+    sequence: 1,
     increment: { delta: 1, ttlMs: 0 },
   };
   const [ada, bob] = [await site.user('ada', writes('b:')), await site.user('bob', writes('b:'))];
@@ -185,9 +195,19 @@ it('recognizes the unmarked probe of an older client by the refused retry before
         const batch = batches[codes.length];
         if (batch === undefined) return resolve(codes);
         stream.send({
-          ...{ id: codes.length + 1, timeLeftMs: 60_000, keyspace: '', key, clientId: Buffer.alloc(0) },
-          ...{ sequence: 1, lowWater: 1, sessionTime: 0, attempt: 2, ack: 'ACK_QUORUM', traceParent: '' },
-          ...{ operation: 'batch', batch },
+          id: codes.length + 1,
+          timeLeftMs: 60_000,
+          keyspace: '',
+          key,
+          clientId: Buffer.alloc(0),
+          sequence: 1,
+          lowWater: 1,
+          sessionTime: 0,
+          attempt: 2,
+          ack: 'ACK_QUORUM',
+          traceParent: '',
+          operation: 'batch',
+          batch,
         });
       };
       const stream = site.connector(access).openStream(site.address('r1'), hello, {

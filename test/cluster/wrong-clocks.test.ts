@@ -182,14 +182,12 @@ describe('a single node whose clock was ahead', () => {
 
     const stop = new AbortController();
     const running = runBackupService(db, repository, {
-      ...{
-        targetId,
-        everyMs: HOUR_MS,
-        fullEveryMs: DAY_MS,
-        intervalMs: 50,
-        timeoutMs: 60_000,
-        signal: stop.signal,
-      },
+      targetId,
+      everyMs: HOUR_MS,
+      fullEveryMs: DAY_MS,
+      intervalMs: 50,
+      timeoutMs: 60_000,
+      signal: stop.signal,
       log: createLog({ process: 'backup', level: 'fatal' }),
     });
     onTestFinished(() => running);

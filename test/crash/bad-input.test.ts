@@ -167,7 +167,9 @@ it('an address without a cluster is UNAVAILABLE', async () => {
         ]);
         const unavailable = 'UNAVAILABLE not_applied';
         expect({ address, mode, write, read, ready }).toMatchObject({
-          ...{ write: unavailable, read: unavailable, ready: unavailable },
+          write: unavailable,
+          read: unavailable,
+          ready: unavailable,
         });
       });
     }

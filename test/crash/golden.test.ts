@@ -237,8 +237,14 @@ it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
     }
 
     const load = new Load({
-      ...{ url: cluster.url, direct: cluster.nodeAddresses, partitions: golden.partitions },
-      ...{ writers: 3, readers: 1, sharedKeys: 2, paceMs: 40, acks: ['leader', 'quorum', 'all'] },
+      url: cluster.url,
+      direct: cluster.nodeAddresses,
+      partitions: golden.partitions,
+      writers: 3,
+      readers: 1,
+      sharedKeys: 2,
+      paceMs: 40,
+      acks: ['leader', 'quorum', 'all'],
       requestTimeoutMs: 60_000,
     });
     await load.start();

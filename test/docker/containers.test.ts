@@ -113,8 +113,13 @@ describe('containers of deploy/compose.yaml', () => {
     beforeAll(async () => {
       ({ partitions } = await cluster.whenHealthy());
       load = new Load({
-        ...{ url: cluster.url, partitions },
-        ...{ writers: 4, readers: 2, keysPerWorker: 1, sharedKeys: 4, paceMs: 150 },
+        url: cluster.url,
+        partitions,
+        writers: 4,
+        readers: 2,
+        keysPerWorker: 1,
+        sharedKeys: 4,
+        paceMs: 150,
       });
       await load.start();
     });

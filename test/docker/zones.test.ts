@@ -116,8 +116,14 @@ describe('containers of deploy/compose/', () => {
     beforeAll(async () => {
       const { partitions, nodes } = await whenWhole();
       load = new Load({
-        ...{ url: cluster.url, direct: nodes.map(({ clientAddress }) => clientAddress), partitions },
-        ...{ writers: 4, readers: 2, keysPerWorker: 1, sharedKeys: 4, paceMs: 150 },
+        url: cluster.url,
+        direct: nodes.map(({ clientAddress }) => clientAddress),
+        partitions,
+        writers: 4,
+        readers: 2,
+        keysPerWorker: 1,
+        sharedKeys: 4,
+        paceMs: 150,
       });
       await load.start();
     });

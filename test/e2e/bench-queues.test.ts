@@ -32,8 +32,13 @@ it('measures every part, judges every target, and leaves nothing behind', async 
   expect(
     Object.fromEntries(sections.map(({ name, cases }) => [name, cases.map((each) => each.name)])),
   ).toEqual({
-    ...{ high: both, moderate: both, complete: ['routed'], groups: ['routed'], latency: both },
-    ...{ depth: depths, stats: depths },
+    high: both,
+    moderate: both,
+    complete: ['routed'],
+    groups: ['routed'],
+    latency: both,
+    depth: depths,
+    stats: depths,
   });
   for (const { name, summary } of sections.flatMap(({ cases }) => cases))
     expect(

@@ -95,7 +95,8 @@ describe('put, get and del', () => {
     ok(await cluster.run(['expire', 'kept', '1h', '--ack', 'all']));
     expect(JSON.parse(ok(await cluster.run(['get', 'kept', '--json']))).expiresAt).toBeGreaterThan(expiresAt);
     expect(await cluster.run(['expire', 'brief', '1h'])).toMatchObject({
-      ...{ status: 1, stderr: 'not changed: brief is absent\n' },
+      status: 1,
+      stderr: 'not changed: brief is absent\n',
     });
     expect((await cluster.run(['put', 'k', 'x', '--ttl', '30'])).status).toBe(2);
     expect((await cluster.run(['expire', 'k', '0s'])).status).toBe(2);

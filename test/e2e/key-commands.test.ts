@@ -29,8 +29,16 @@ it('get, scan and watch print the numbers that are stored', async () => {
 
 it('an error is status 4 where 1 is an answer, and else 1', async () => {
   const statuses = {
-    ...{ 'get k': 4, 'put k v --if-absent': 4, 'del k --if-version 1': 4, 'expire k 1s': 4, 'persist k': 4 },
-    ...{ 'batch -': 4, scrub: 4, damage: 4, 'put k v': 1, 'del k': 1 },
+    'get k': 4,
+    'put k v --if-absent': 4,
+    'del k --if-version 1': 4,
+    'expire k 1s': 4,
+    'persist k': 4,
+    'batch -': 4,
+    scrub: 4,
+    damage: 4,
+    'put k v': 1,
+    'del k': 1,
   };
   const gone = await sharedCluster({ nodes: 1 });
   await gone.close();

@@ -199,7 +199,8 @@ describe('keys, keyspaces and values', () => {
 
   it('a batch has up to 1,024 operations and 8 MiB of keys and values, each no longer than by itself', async () => {
     const item = (n: number, length: number): BatchItem => ({
-      ...{ key: Buffer.from(`{b}${n}`.padEnd(8)), operation: 'put' },
+      key: Buffer.from(`{b}${n}`.padEnd(8)),
+      operation: 'put',
       put: { value: Buffer.alloc(length), codec: 4, ttlMs: 0 },
     });
     const items = (count: number, length: number) => Array.from({ length: count }, (_, n) => item(n, length));
@@ -334,8 +335,17 @@ function messageOf(bytes: number, requests: readonly Request[], rest: Request): 
 }
 
 const BLANK: Request = {
-  ...{ id: 1, timeLeftMs: 30_000, keyspace: '', key: key(1), clientId: new Uint8Array(0) },
-  ...{ sequence: 0, lowWater: 1, sessionTime: 0, attempt: 1, ack: 'ACK_QUORUM', traceParent: '' },
+  id: 1,
+  timeLeftMs: 30_000,
+  keyspace: '',
+  key: key(1),
+  clientId: new Uint8Array(0),
+  sequence: 0,
+  lowWater: 1,
+  sessionTime: 0,
+  attempt: 1,
+  ack: 'ACK_QUORUM',
+  traceParent: '',
   operation: 'get',
 };
 
@@ -359,11 +369,20 @@ describe('messages and streams', () => {
       const prober = new Prober(address);
       const keyOf = (n: number) => Buffer.from(`${name}-${extra}-${n}`);
       const { sessionTime } = await openingWrite(prober.session, {
-        ...{ operation: 'put', key: keyOf(0), put: { value: Buffer.of(1), codec: 4, ttlMs: 0 } },
-        ...{ sequence: 1, lowWater: 1, attempt: 1 },
+        operation: 'put',
+        key: keyOf(0),
+        put: { value: Buffer.of(1), codec: 4, ttlMs: 0 },
+        sequence: 1,
+        lowWater: 1,
+        attempt: 1,
       });
       const make = (n: number): Request => ({
-        ...{ ...BLANK, id: 100 + n, key: keyOf(n), sequence: n + 1, sessionTime, operation: 'put' },
+        ...BLANK,
+        id: 100 + n,
+        key: keyOf(n),
+        sequence: n + 1,
+        sessionTime,
+        operation: 'put',
         put: { value: Buffer.alloc(limits.VALUE_BYTES_MAX, 1), codec: 4, ttlMs: 0 },
       });
       const full = Array.from({ length: 15 }, (_, n) => make(n + 1));

@@ -39,7 +39,9 @@ async function openTop(url: string, variables = '') {
   await type(`unset NO_COLOR FORCE_COLOR; stty -g > before; echo EARLIER""OUTPUT; ${top}`);
   await shows(/^PROCESS /m);
   return {
-    ...{ tmux, type, shows },
+    tmux,
+    type,
+    shows,
     pid: Number(readFileSync(join(folder, 'pid'), 'utf8')),
     /** Waits for the shell, checks that it has its terminal back, and resolves with the screen. */
     expectRestored: async (status: number) => {

@@ -38,7 +38,10 @@ describe('routers with etcd', () => {
     await grpcConnector.setAck(site.address('r2'), CLIENT, { keyspace: '', ack: 'ACK_ALL' }, 3_000);
     for (const id of ['r1', 'r2']) {
       expect(await site.status(id)).toMatchObject({
-        ...{ id, store: topology, storeTrouble: '', topology: { acks: { cluster: 'ACK_ALL' } } },
+        id,
+        store: topology,
+        storeTrouble: '',
+        topology: { acks: { cluster: 'ACK_ALL' } },
         routers: [
           { id: 'r1', zone: 'a', controller: true, address: site.address('r1') },
           { id: 'r2', zone: 'b', controller: false, address: site.address('r2') },

@@ -10,8 +10,15 @@ import { makeTransactionHistory } from '../support/generators/transaction-histor
 import { chunksOf, type Target } from './target.ts';
 
 const RECIPE = {
-  ...{ operations: 5, clients: 2, values: 3, conditions: 0.3, unknown: 0.2, notApplied: 0.1 },
-  ...{ versions: 0.5, durationMax: 5, kinds: ['get', 'put', 'delete', 'increment'] as const },
+  operations: 5,
+  clients: 2,
+  values: 3,
+  conditions: 0.3,
+  unknown: 0.2,
+  notApplied: 0.1,
+  versions: 0.5,
+  durationMax: 5,
+  kinds: ['get', 'put', 'delete', 'increment'] as const,
 };
 const TRANSACTIONS = { transactions: 4, stepsMax: 3, keys: 2, scans: 0.3, spread: 2, stale: 0.5 };
 const LIMITS = { stepsMax: 10_000, configurationsMax: 10_000, now: () => 0, deadline: 1, minimizeMs: 1 };

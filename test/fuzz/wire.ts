@@ -41,8 +41,18 @@ const isShort = (bytes: Uint8Array): boolean => bytes.length < 2_000;
 function validRequests(): Request[] {
   const key = (name: string): Buffer => Buffer.from(`{t}${name}`);
   const head = {
-    ...{ id: 1, timeLeftMs: 5, keyspace: 's', key: key(''), clientId: CLIENT, sequence: 2, lowWater: 1 },
-    ...{ sessionTime: 1, attempt: 1, ack: 'ACK_ALL' as const, traceParent: '', idempotencyKey: key('once') },
+    id: 1,
+    timeLeftMs: 5,
+    keyspace: 's',
+    key: key(''),
+    clientId: CLIENT,
+    sequence: 2,
+    lowWater: 1,
+    sessionTime: 1,
+    attempt: 1,
+    ack: 'ACK_ALL' as const,
+    traceParent: '',
+    idempotencyKey: key('once'),
   };
   const condition = { kind: 'CONDITION_VERSION', version: 3 } as const;
   const writes = [

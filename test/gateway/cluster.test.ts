@@ -52,13 +52,11 @@ it('shows the failure of a node, and then of the router, in the status, the part
   const healthy = { state: 'up', votes: 4, disk: { freeBytes: expect.any(Number) }, lag: { entries: 0 } };
   await soon(async () =>
     expect(await status()).toMatchObject({
-      ...{
-        health: 'healthy',
-        problems: [],
-        replicationFactor: 3,
-        partitionCount: 4,
-        moves: { unfinished: [] },
-      },
+      health: 'healthy',
+      problems: [],
+      replicationFactor: 3,
+      partitionCount: 4,
+      moves: { unfinished: [] },
       nodes: ['n1', 'n2', 'n3'].map((id) => ({ id, address: cluster.address(id), ...healthy })),
       routers: [{ id: 'r1', state: 'up', controller: true }],
     }),
@@ -248,7 +246,8 @@ it('reports the status of an older cluster, and says that it is too old for the 
   });
   for (const path of ['events', 'live'])
     expect((await http.send('GET', `/v1/${path}`)).json).toMatchObject({
-      ...{ status: 502, code: 'VERSION_MISMATCH' },
+      status: 502,
+      code: 'VERSION_MISMATCH',
       detail: expect.stringMatching(/too old to report \w+; upgrade it/),
     });
 });

@@ -220,8 +220,10 @@ export class Kubelet {
           writeFileSync(join(directory, path), contents, { mode: 0o640 });
     }
     const env: NodeJS.ProcessEnv = {
-      ...{ PATH: process.env.PATH, HOME: home },
-      ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: `${this.#plane.port}` },
+      PATH: process.env.PATH,
+      HOME: home,
+      KUBERNETES_SERVICE_HOST: '127.0.0.1',
+      KUBERNETES_SERVICE_PORT: `${this.#plane.port}`,
     };
     const translate = (text: string): string =>
       text

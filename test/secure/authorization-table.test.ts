@@ -112,7 +112,9 @@ function callBy(client: Client, method: Method, { token }: Who): Promise<Verdict
 
 async function everybody(site: SecureCluster): Promise<Record<string, Who>> {
   const user = async (name: string, rights: Right[], keyspace: string | null = null): Promise<Who> => ({
-    ...{ kind: 'user', rights, ofKeyspace: keyspace !== null },
+    kind: 'user',
+    rights,
+    ofKeyspace: keyspace !== null,
     ...(await site.user(name, ...(rights.length > 0 ? [{ rights, keyspace, prefix: '' }] : []))),
   });
   return {
@@ -197,8 +199,15 @@ it('takes from a user who does not administer only the orders of the table, and 
     createToken: { user, ttlMs: null, note: '' },
     revokeToken: { id: byToken.token.slice(3, 19) },
     setProvider: {
-      ...{ name: user, issuer: 'i', audience: 'a', jwksUrl: 'http://127.0.0.1:1/', algorithms: ['ES256'] },
-      ...{ clockSkewSeconds: 0, userClaim: 'sub', groupsClaim: 'groups', groups: [] },
+      name: user,
+      issuer: 'i',
+      audience: 'a',
+      jwksUrl: 'http://127.0.0.1:1/',
+      algorithms: ['ES256'],
+      clockSkewSeconds: 0,
+      userClaim: 'sub',
+      groupsClaim: 'groups',
+      groups: [],
     },
     removeProvider: { name: user },
     setRate: { of: 'user', name: user, requests: 0, bytes: 0 },

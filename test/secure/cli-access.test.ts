@@ -78,7 +78,10 @@ it('sets and removes providers and rates', async () => {
   );
   expect((await admin.json('provider list')).providers).toMatchObject([
     {
-      ...{ algorithms: ['RS256', 'ES256'], clockSkewSeconds: 30, userClaim: 'sub', groupsClaim: 'groups' },
+      algorithms: ['RS256', 'ES256'],
+      clockSkewSeconds: 30,
+      userClaim: 'sub',
+      groupsClaim: 'groups',
       groups: [{ group: 'cn=ops', role: 'admin' }],
     },
   ]);

@@ -47,9 +47,16 @@ const EXAMPLES: Record<string, Example> = {
     keysAt: 'sso.example.com/realms/acme/protocol/openid-connect/certs',
     header: { typ: 'JWT' },
     claims: {
-      ...{ iss: 'https://sso.example.com/realms/acme', aud: ['ringkeep', 'account'], sub: UUID },
-      ...{ typ: 'Bearer', azp: 'cart', scope: 'profile email', preferred_username: 'ada' },
-      ...{ email: 'ada@example.com', email_verified: false, realm_access: { roles: ['offline_access'] } },
+      iss: 'https://sso.example.com/realms/acme',
+      aud: ['ringkeep', 'account'],
+      sub: UUID,
+      typ: 'Bearer',
+      azp: 'cart',
+      scope: 'profile email',
+      preferred_username: 'ada',
+      email: 'ada@example.com',
+      email_verified: false,
+      realm_access: { roles: ['offline_access'] },
       resource_access: { ringkeep: { roles: ['writer'] }, account: { roles: ['view-profile'] } },
     },
     user: `keycloak:${UUID}`,
@@ -62,7 +69,10 @@ const EXAMPLES: Record<string, Example> = {
     keysAt: 'acme.eu.auth0.com/.well-known/jwks.json',
     header: { typ: 'JWT' },
     claims: {
-      ...{ iss: 'https://acme.eu.auth0.com/', sub: 'auth0|64f1', azp: 'Xy12', scope: 'openid profile' },
+      iss: 'https://acme.eu.auth0.com/',
+      sub: 'auth0|64f1',
+      azp: 'Xy12',
+      scope: 'openid profile',
       aud: ['https://ringkeep.example.com', 'https://acme.eu.auth0.com/userinfo'],
       permissions: ['read:reports', 'write:shop'],
     },
@@ -79,8 +89,13 @@ const EXAMPLES: Record<string, Example> = {
     claims: {
       iss: `https://login.microsoftonline.com/${TENANT}/v2.0`,
       aud: '00001111-aaaa-2222-bbbb-3333cccc4444',
-      ...{ sub: 'HKZpfaHyWade', oid: UUID, tid: TENANT, ver: '2.0', preferred_username: 'ada@example.com' },
-      ...{ roles: ['Shop.Write'], scp: 'access_as_user User.Read' },
+      sub: 'HKZpfaHyWade',
+      oid: UUID,
+      tid: TENANT,
+      ver: '2.0',
+      preferred_username: 'ada@example.com',
+      roles: ['Shop.Write'],
+      scp: 'access_as_user User.Read',
     },
     user: `entra:${UUID}`,
     variations: [
@@ -92,8 +107,12 @@ const EXAMPLES: Record<string, Example> = {
     keysAt: 'www.googleapis.com/oauth2/v3/certs',
     header: { typ: 'JWT' },
     claims: {
-      ...{ iss: 'https://accounts.google.com', aud: '1234567890-abc.apps.googleusercontent.com' },
-      ...{ sub: '110169484474386276334', hd: 'example.com', email: 'ada@example.com', email_verified: true },
+      iss: 'https://accounts.google.com',
+      aud: '1234567890-abc.apps.googleusercontent.com',
+      sub: '110169484474386276334',
+      hd: 'example.com',
+      email: 'ada@example.com',
+      email_verified: true,
     },
     user: 'google:ada@example.com',
     variations: [
@@ -109,8 +128,13 @@ const EXAMPLES: Record<string, Example> = {
   'Amazon Cognito': {
     keysAt: `${POOL}/.well-known/jwks.json`,
     claims: {
-      ...{ iss: `https://${POOL}`, client_id: '1example23456789', sub: UUID, username: 'ada' },
-      ...{ token_use: 'access', scope: 'openid email', 'cognito:groups': ['developers'] },
+      iss: `https://${POOL}`,
+      client_id: '1example23456789',
+      sub: UUID,
+      username: 'ada',
+      token_use: 'access',
+      scope: 'openid email',
+      'cognito:groups': ['developers'],
     },
     user: `cognito:${UUID}`,
     variations: [
@@ -120,7 +144,8 @@ const EXAMPLES: Record<string, Example> = {
   },
   Kubernetes: {
     claims: {
-      ...{ iss: 'https://kubernetes.default.svc.cluster.local', aud: ['ringkeep'] },
+      iss: 'https://kubernetes.default.svc.cluster.local',
+      aud: ['ringkeep'],
       ...kubernetesServiceAccount('shop', 'cart'),
     },
     user: 'k8s:system:serviceaccount:shop:cart',
@@ -170,8 +195,10 @@ it.each(Object.entries(EXAMPLES))('logs users in as in the example "%s"', async 
   admin.write('token', `${validToken}\n`);
   const env = {
     ...admin.env,
-    ...{ NODE: process.execPath, PROGRAM: join(ROOT, 'bin/ringkeep.js') },
-    ...{ STAND_IN: origin, KEY_SET: KEY_SET.body },
+    NODE: process.execPath,
+    PROGRAM: join(ROOT, 'bin/ringkeep.js'),
+    STAND_IN: origin,
+    KEY_SET: KEY_SET.body,
   };
   const [createRole, , whoami] = BLOCKS.get('Any provider')!;
   const script = [PROGRAMS, ...new Set([createRole, ...BLOCKS.get(heading)!, whoami])].join('\n');

@@ -30,14 +30,15 @@ async function startBoth() {
   const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   await site.user('readers', { rights: ['read'], keyspace: null, prefix: '' });
   const provider = {
-    ...({
-      order: 'setProvider',
-      name: 'sso',
-      issuer,
-      audience: 'ringkeep',
-      jwksUrl: `${issuer}/keys`,
-    } as const),
-    ...{ algorithms: ['RS256'], clockSkewSeconds: 30, userClaim: 'sub', groupsClaim: 'groups' },
+    order: 'setProvider' as const,
+    name: 'sso',
+    issuer,
+    audience: 'ringkeep',
+    jwksUrl: `${issuer}/keys`,
+    algorithms: ['RS256'],
+    clockSkewSeconds: 30,
+    userClaim: 'sub',
+    groupsClaim: 'groups',
     groups: [{ group: 'staff', role: 'readers' }],
   };
   await site.accessCommand(provider);

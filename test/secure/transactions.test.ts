@@ -99,7 +99,8 @@ it('says which rights export --snapshot lacks', async () => {
   const { token } = await site.user('ada', READ_ALL);
   const env = { ...process.env, RINGKEEP_URL: site.url('r1'), RINGKEEP_TOKEN: token, RINGKEEP_CA: site.ca };
   expect(await runCommand(['export', '--all-keyspaces', '--snapshot'], { env })).toMatchObject({
-    ...{ status: 1, stdout: '' },
+    status: 1,
+    stdout: '',
     stderr: expect.stringMatching(/PERMISSION_DENIED .*--snapshot needs administer on the cluster/),
   });
 });

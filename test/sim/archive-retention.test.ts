@@ -8,8 +8,15 @@ import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
 
 const SHAPE = {
-  ...{ nodes: 3, spares: 1, partitions: 1, replicationFactor: 3, controllers: 1, clients: 2 },
-  ...{ routedClients: 0, datagrams: false, sessionWindowMs: 600_000 },
+  nodes: 3,
+  spares: 1,
+  partitions: 1,
+  replicationFactor: 3,
+  controllers: 1,
+  clients: 2,
+  routedClients: 0,
+  datagrams: false,
+  sessionWindowMs: 600_000,
 };
 const CORE = {
   checkpointBytes: 2_000,

@@ -322,7 +322,12 @@ export class Cluster {
     const { world, sessions, nodes, workload, ghosts, checks } = this;
     if (!this.shape.transactions) return;
     this.transactionClients = new TransactionWorkload({
-      ...{ world, sessions, nodes, workload, checks, routers: this.routers.map(({ id }) => id) },
+      world,
+      sessions,
+      nodes,
+      workload,
+      checks,
+      routers: this.routers.map(({ id }) => id),
       ranges: new RangeChecks(world, ghosts, checks),
       history: new TransactionHistory(world, ghosts, checks.transactions),
     });

@@ -11,13 +11,24 @@ import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
 
 const SHAPE = {
-  ...{ nodes: 1, spares: 2, partitions: 8, replicationFactor: 1, controllers: 1, clients: 0 },
-  ...{ routedClients: 0, datagrams: false, sessionWindowMs: 600_000 },
+  nodes: 1,
+  spares: 2,
+  partitions: 8,
+  replicationFactor: 1,
+  controllers: 1,
+  clients: 0,
+  routedClients: 0,
+  datagrams: false,
+  sessionWindowMs: 600_000,
 };
 const CHUNK = 1_000;
 const CORE = {
-  ...{ checkpointBytes: 2_000, walRetentionBytes: 1_000, logCacheBytes: 200, walHeldBytes: 1_000_000 },
-  ...{ snapshotChunkBytes: CHUNK, snapshotBytesPerSecond: 1_000_000 },
+  checkpointBytes: 2_000,
+  walRetentionBytes: 1_000,
+  logCacheBytes: 200,
+  walHeldBytes: 1_000_000,
+  snapshotChunkBytes: CHUNK,
+  snapshotBytesPerSecond: 1_000_000,
 };
 const RATE = (CHUNK * MOVE_BYTES_PER_SECOND_MIN) / SNAPSHOT_CHUNK_BYTES;
 const MOVES = { bytesPerSecond: RATE, perNode: 4, automatic: true, lostAfterSeconds: 0 };

@@ -27,8 +27,14 @@ const PRODUCTION = {
   },
 };
 const SHAPE = {
-  ...{ nodes: 3, spares: 0, zones: 3, partitions: 1, replicationFactor: 3 },
-  ...{ controllers: 1, datagrams: false, sessionWindowMs: 600_000 },
+  nodes: 3,
+  spares: 0,
+  zones: 3,
+  partitions: 1,
+  replicationFactor: 3,
+  controllers: 1,
+  datagrams: false,
+  sessionWindowMs: 600_000,
 };
 const OPERATION = { ack: 'quorum', condition: null, ttlMs: 0, ...DEFAULT_READ, ...SINGLE_KEY } as const;
 

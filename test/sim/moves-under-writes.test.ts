@@ -8,13 +8,24 @@ import { Cluster, drawShape } from './cluster.ts';
 import { World } from './world.ts';
 
 const SHAPE = {
-  ...{ nodes: 3, spares: 1, partitions: 2, replicationFactor: 3, controllers: 1, clients: 2 },
-  ...{ routedClients: 0, datagrams: false, sessionWindowMs: 600_000 },
+  nodes: 3,
+  spares: 1,
+  partitions: 2,
+  replicationFactor: 3,
+  controllers: 1,
+  clients: 2,
+  routedClients: 0,
+  datagrams: false,
+  sessionWindowMs: 600_000,
 };
 /** The log that a copy of some seconds needs behind it is many times what is kept for followers. */
 const CORE = {
-  ...{ checkpointBytes: 2_000, walRetentionBytes: 1_000, logCacheBytes: 200, walHeldBytes: 1_000_000 },
-  ...{ appendEntriesMax: 2_048, snapshotChunkBytes: 100 },
+  checkpointBytes: 2_000,
+  walRetentionBytes: 1_000,
+  logCacheBytes: 200,
+  walHeldBytes: 1_000_000,
+  appendEntriesMax: 2_048,
+  snapshotChunkBytes: 100,
 };
 const MOVES = { bytesPerSecond: 150, perNode: 2, automatic: true, lostAfterSeconds: 0 };
 /** In which the moves have to end, of virtual time. */

@@ -9,8 +9,15 @@ import { Cluster, drawShape } from './cluster.ts';
 import { World } from './world.ts';
 
 const SHAPE = {
-  ...{ nodes: 3, spares: 0, partitions: 2, replicationFactor: 3, controllers: 1, clients: 2 },
-  ...{ routedClients: 0, datagrams: false, sessionWindowMs: 600_000 },
+  nodes: 3,
+  spares: 0,
+  partitions: 2,
+  replicationFactor: 3,
+  controllers: 1,
+  clients: 2,
+  routedClients: 0,
+  datagrams: false,
+  sessionWindowMs: 600_000,
 };
 const CORE = { checkpointBytes: 6_000, walRetentionBytes: 20_000, appendEntriesMax: 2_048 };
 const WAIT_MS = 60_000;
@@ -32,8 +39,12 @@ class QuietWatcher {
   #poll(): void {
     const watch: WatchOperation = {
       ...UNWRITTEN,
-      ...{ partition: this.partition, after: this.position ?? 0, now: this.position === null },
-      ...{ keysOnly: false, bytesMax: 100_000, waitMs: WAIT_MS },
+      partition: this.partition,
+      after: this.position ?? 0,
+      now: this.position === null,
+      keysOnly: false,
+      bytesMax: 100_000,
+      waitMs: WAIT_MS,
     };
     this.#client.watch(watch, WAIT_MS + 10_000, (changes, error) => {
       if (changes === null) return void this.errors.push(error!.code);

@@ -12,8 +12,14 @@ import { World } from './world.ts';
 
 const SEED = 3;
 const SHAPE = {
-  ...{ nodes: 3, spares: 0, zones: 3, partitions: 1, replicationFactor: 3 },
-  ...{ controllers: 1, datagrams: false, sessionWindowMs: limits.SESSION_WINDOW_MS },
+  nodes: 3,
+  spares: 0,
+  zones: 3,
+  partitions: 1,
+  replicationFactor: 3,
+  controllers: 1,
+  datagrams: false,
+  sessionWindowMs: limits.SESSION_WINDOW_MS,
 };
 const OVERRIDES = {
   hasProductionTimeouts: true,

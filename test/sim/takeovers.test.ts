@@ -8,8 +8,15 @@ import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
 
 const SHAPE = {
-  ...{ nodes: 3, spares: 0, zones: 3, partitions: 3, replicationFactor: 3 },
-  ...{ controllers: 2, leaseMs: 2_000, datagrams: false, sessionWindowMs: 600_000 },
+  nodes: 3,
+  spares: 0,
+  zones: 3,
+  partitions: 3,
+  replicationFactor: 3,
+  controllers: 2,
+  leaseMs: 2_000,
+  datagrams: false,
+  sessionWindowMs: 600_000,
 };
 
 /** A cluster that is formed and has taken writes. */

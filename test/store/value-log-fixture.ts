@@ -71,14 +71,14 @@ export class ValueLogFixture {
   async open(options: Partial<LevelStoreOptions> = {}): Promise<this> {
     await this.close();
     this.#store = await openLevelStore(this.folder, {
-      ...{ disk: new NodeDisk(this.#root), path: 'store', repairsDamage: true },
-      ...{
-        maySeparate: () => true,
-        mayStoreHeads: () => true,
-        valueLogBytesMin: 1_024,
-        valueFileBytesMin: FILE_BYTES,
-        collectPauseMs: 1,
-      },
+      disk: new NodeDisk(this.#root),
+      path: 'store',
+      repairsDamage: true,
+      maySeparate: () => true,
+      mayStoreHeads: () => true,
+      valueLogBytesMin: 1_024,
+      valueFileBytesMin: FILE_BYTES,
+      collectPauseMs: 1,
       ...options,
     });
     return this;

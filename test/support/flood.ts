@@ -39,8 +39,19 @@ const NO_BYTES = new Uint8Array(0);
 
 function requestOf(id: number, part: Partial<Request>): Request {
   return {
-    ...{ id, timeLeftMs: 10_000, keyspace: '', key: NO_BYTES, clientId: NO_BYTES, sequence: 0, lowWater: 0 },
-    ...{ sessionTime: 0, attempt: 1, ack: 'ACK_QUORUM', traceParent: '', operation: 'get', ...part },
+    id,
+    timeLeftMs: 10_000,
+    keyspace: '',
+    key: NO_BYTES,
+    clientId: NO_BYTES,
+    sequence: 0,
+    lowWater: 0,
+    sessionTime: 0,
+    attempt: 1,
+    ack: 'ACK_QUORUM',
+    traceParent: '',
+    operation: 'get',
+    ...part,
   };
 }
 

@@ -56,7 +56,12 @@ export class HttpClient {
     const content = json === undefined ? body : JSON.stringify(json);
     const length = content !== undefined && { 'content-length': Buffer.byteLength(content) };
     const options = {
-      ...{ method, hostname, port, path, localAddress: from, servername: '' },
+      method,
+      hostname,
+      port,
+      path,
+      localAddress: from,
+      servername: '',
       headers: { ...(json !== undefined && AS_JSON), ...length, ...headers },
     };
     return new Promise((resolve, reject) => {
@@ -73,7 +78,10 @@ export class HttpClient {
     const bytes = await buffer(response);
     const text = bytes.toString();
     return {
-      ...{ status: response.statusCode!, headers: response.headers, bytes, text },
+      status: response.statusCode!,
+      headers: response.headers,
+      bytes,
+      text,
       get json() {
         return JSON.parse(text);
       },

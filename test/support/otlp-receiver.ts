@@ -65,7 +65,9 @@ const toObject = (pairs: KeyValues = []) =>
 
 function toSpan(span: WireSpan, resource: KeyValues): ReceivedSpan {
   return {
-    ...{ traceId: hex(span.traceId), spanId: hex(span.spanId), parentSpanId: hex(span.parentSpanId) },
+    traceId: hex(span.traceId),
+    spanId: hex(span.spanId),
+    parentSpanId: hex(span.parentSpanId),
     name: span.name,
     kind: ['', 'internal', 'server', 'client'][span.kind]!,
     startMs: Number(span.startTimeUnixNano) / 1e6,

@@ -20,21 +20,17 @@ const event = (id: number): ClusterEvent => ({
   partitionCount: 0,
 });
 const frame = (time: number, more: Partial<LiveFrame> = {}): LiveFrame => ({
-  ...{
-    time,
-    error: null,
-    health: 'healthy',
-    problems: [],
-    partitionCount: 1,
-    routers: [],
-    nodes: [],
-    events: [],
-  },
-  ...{
-    total: rates(10),
-    operations: { get: rates(7), put: rates(3) },
-    partitionRates: { reads: [7], writes: [3] },
-  },
+  time,
+  error: null,
+  health: 'healthy',
+  problems: [],
+  partitionCount: 1,
+  routers: [],
+  nodes: [],
+  events: [],
+  total: rates(10),
+  operations: { get: rates(7), put: rates(3) },
+  partitionRates: { reads: [7], writes: [3] },
   ...more,
 });
 const historyOf = (...frames: LiveFrame[]) =>

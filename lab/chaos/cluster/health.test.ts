@@ -5,8 +5,15 @@ import type { ReplicaReport } from '#src/wire/protocol/messages.ts';
 import { findHealthProblem } from './health.ts';
 
 const RECORD: PartitionRecord = {
-  ...{ partition: 0, revision: 3, epoch: 1, reservationId: 'r', configuration: 1, previousVoters: [] },
-  ...{ voters: ['n1', 'n2'].map((node) => ({ id: `${node}.a`, node })), led: true, learners: [] },
+  partition: 0,
+  revision: 3,
+  epoch: 1,
+  reservationId: 'r',
+  configuration: 1,
+  previousVoters: [],
+  voters: ['n1', 'n2'].map((node) => ({ id: `${node}.a`, node })),
+  led: true,
+  learners: [],
   established: true,
   leader: { replica: 'n1.a', node: 'n1', boot: 4 },
 };
@@ -17,7 +24,12 @@ const BOOTS = new Map([
 
 function findProblem(more: Partial<PartitionRecord>, commits: Record<string, number> | null, boots = BOOTS) {
   const topology: Topology = {
-    ...{ clusterId: 'c1', revision: 9, partitions: 1, replicationFactor: 2, full: true, nodes: [] },
+    clusterId: 'c1',
+    revision: 9,
+    partitions: 1,
+    replicationFactor: 2,
+    full: true,
+    nodes: [],
     records: [{ ...RECORD, ...more }],
   };
   const reports =

@@ -477,7 +477,14 @@ export async function prepareProcesses(options: ProcessClusterOptions = {}): Pro
     ]);
   });
   return new ProcessCluster({
-    ...{ directory, routers: [router], nodes: members.slice(0, nodes), spares: members.slice(nodes) },
-    ...{ links, zones: null, replicationFactor, keep: options.keep === true, ca },
+    directory,
+    routers: [router],
+    nodes: members.slice(0, nodes),
+    spares: members.slice(nodes),
+    links,
+    zones: null,
+    replicationFactor,
+    keep: options.keep === true,
+    ca,
   });
 }

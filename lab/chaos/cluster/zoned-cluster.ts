@@ -169,7 +169,14 @@ export async function prepareZonedCluster(options: ZonedClusterOptions): Promise
     return createProcess('node', node, [...routerFlags, ...options.nodeFlags]);
   });
   return new ProcessCluster({
-    ...{ directory, routers, nodes: nodes.slice(0, size), spares: nodes.slice(size) },
-    ...{ links: inner, zones: new Zones(parts), replicationFactor: size, keep: options.keep, ca },
+    directory,
+    routers,
+    nodes: nodes.slice(0, size),
+    spares: nodes.slice(size),
+    links: inner,
+    zones: new Zones(parts),
+    replicationFactor: size,
+    keep: options.keep,
+    ca,
   });
 }

@@ -25,14 +25,15 @@ const token = (id: string, more: Partial<Token> = {}): PolicyChange => ({
 const ROLE: PolicyChange = { order: 'addRole', name: 'r' };
 const SCOPE = { role: 'r', keyspace: 'shop', prefix: 'a' };
 const PROVIDER = {
-  ...({
-    order: 'setProvider',
-    name: 'sso',
-    issuer: 'i',
-    audience: 'a',
-    jwksUrl: 'https://sso.example/keys',
-  } as const),
-  ...{ algorithms: ['ES256'], clockSkewSeconds: 0, userClaim: 'sub', groupsClaim: 'groups' },
+  order: 'setProvider' as const,
+  name: 'sso',
+  issuer: 'i',
+  audience: 'a',
+  jwksUrl: 'https://sso.example/keys',
+  algorithms: ['ES256'],
+  clockSkewSeconds: 0,
+  userClaim: 'sub',
+  groupsClaim: 'groups',
   groups: [{ group: 'g', role: 'r' }],
 };
 

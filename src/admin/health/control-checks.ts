@@ -26,7 +26,9 @@ function controllerProblems({ noControllerReason, isFormed, routers }: ClusterFa
   return routers
     .filter(({ storeTrouble }) => storeTrouble !== '')
     .map(({ id, store, storeTrouble }) => ({
-      ...{ kind: 'store_unreachable', severity: 'warning', subject: id },
+      kind: 'store_unreachable',
+      severity: 'warning',
+      subject: id,
       message: `Router ${id} cannot reach ${store}: ${storeTrouble}.`,
       action: `Check the network between them, and the --topology option and the credentials of ${id}.`,
     }));
@@ -34,7 +36,9 @@ function controllerProblems({ noControllerReason, isFormed, routers }: ClusterFa
 
 function missingRouterProblems({ missingRouters }: ClusterFacts): HealthProblem[] {
   return missingRouters.map(({ id, address }) => ({
-    ...{ kind: 'router_missing', severity: 'warning', subject: id },
+    kind: 'router_missing',
+    severity: 'warning',
+    subject: id,
     message: `Router ${id}${address === '' ? '' : ` at ${address}`} is down, or cut off from the controller.`,
     action: `Start it, or restore its network. If it was retired on purpose, run \`ringkeep forget ${id}\`.`,
   }));
@@ -43,7 +47,9 @@ function missingRouterProblems({ missingRouters }: ClusterFacts): HealthProblem[
 function unreachableRouterProblems({ routerAddressTroubles, silentRouters }: ClusterFacts): HealthProblem[] {
   const misaddressed = routerAddressTroubles.map(
     ({ id, address, trouble }): HealthProblem => ({
-      ...{ kind: 'router_address_unreachable', severity: 'warning', subject: id },
+      kind: 'router_address_unreachable',
+      severity: 'warning',
+      subject: id,
       message: `Router ${id} cannot be reached at the address that it advertises, ${address}: ${trouble}.`,
       action: 'Correct its --advertise option, or open the firewall for that address.',
     }),
@@ -54,7 +60,9 @@ function unreachableRouterProblems({ routerAddressTroubles, silentRouters }: Clu
     .filter(({ id }) => !routerAddressTroubles.some((other) => other.id === id))
     .map(
       ({ id, clientAddress }): HealthProblem => ({
-        ...{ kind: 'router_not_answering', severity: 'notice', subject: id },
+        kind: 'router_not_answering',
+        severity: 'notice',
+        subject: id,
         message: `Router ${id} at ${clientAddress} does not answer this client, but is still connected to the controller.`,
         action:
           'Check again in 15 seconds: a router that hangs is then reported as missing. Otherwise only this client cannot reach it, which is normal behind a load balancer.',
@@ -69,7 +77,9 @@ function etcdProblems({ etcdMembers }: ClusterFacts): HealthProblem[] {
   // The URL may list only some members, so the size of etcd's quorum is unknown.
   const margin = `Working members: ${working} of the ${etcdMembers.length} that --topology lists`;
   return down.map(({ address, trouble }) => ({
-    ...{ kind: 'etcd_member_down', severity: 'warning', subject: address },
+    kind: 'etcd_member_down',
+    severity: 'warning',
+    subject: address,
     message: `The etcd member at ${address} serves no requests: ${trouble}. ${margin}.`,
     action:
       "Start the member, or replace it. If it was removed on purpose, take it out of the routers' --topology.",

@@ -9,28 +9,32 @@ const [HOUR_MS, DAY_MS, GIB] = [3_600_000, 86_400_000, 1024 ** 3];
 const NOW = 1_000 * DAY_MS;
 const IDS = ['n1', 'n2', 'n3'];
 const VITALS: NodeVitalFacts = {
-  ...{ diskFreeBytes: 10 * GIB, diskTotalBytes: 100 * GIB, diskFullInMs: 0, diskFillBytesPerSecond: 0 },
-  ...{ refusesWrites: false, followers: [], repairing: [], lost: [], damageFoundAt: 0 },
-  ...{ unsyncedMs: 0, stuck: [] },
+  diskFreeBytes: 10 * GIB,
+  diskTotalBytes: 100 * GIB,
+  diskFullInMs: 0,
+  diskFillBytesPerSecond: 0,
+  refusesWrites: false,
+  followers: [],
+  repairing: [],
+  lost: [],
+  damageFoundAt: 0,
+  unsyncedMs: 0,
+  stuck: [],
 };
 
 /** Partition 0 is led by n1, 1 by n2, and 2 by n3. */
 const RECORDS = IDS.map(
   (leader, partition): PartitionRecord => ({
-    ...{
-      partition,
-      revision: 1,
-      epoch: 1,
-      reservationId: 'r',
-      configuration: 1,
-      led: true,
-      established: true,
-    },
-    ...{
-      voters: IDS.map((node) => ({ id: `${node}.${partition}`, node })),
-      previousVoters: [],
-      learners: [],
-    },
+    partition,
+    revision: 1,
+    epoch: 1,
+    reservationId: 'r',
+    configuration: 1,
+    led: true,
+    established: true,
+    voters: IDS.map((node) => ({ id: `${node}.${partition}`, node })),
+    previousVoters: [],
+    learners: [],
     leader: { replica: `${leader}.${partition}`, node: leader, boot: 1 },
   }),
 );
@@ -39,14 +43,36 @@ type NodeChanges = Record<string, Partial<NodeFacts>>;
 
 function judge(changes: Partial<ClusterFacts> = {}, nodeChanges: NodeChanges = {}) {
   const nodes = [...new Set([...IDS, ...Object.keys(nodeChanges)])].map((id) => ({
-    ...{ id, zone: '', boot: 1, isUp: true, downReason: '', isLeaving: false, isDiskLow: false },
-    ...{ certificateExpiresAt: null, vitals: VITALS, ...nodeChanges[id] },
+    id,
+    zone: '',
+    boot: 1,
+    isUp: true,
+    downReason: '',
+    isLeaving: false,
+    isDiskLow: false,
+    certificateExpiresAt: null,
+    vitals: VITALS,
+    ...nodeChanges[id],
   }));
   return judgeHealth({
-    ...{ now: NOW, isFormed: true, waitingFor: '', noControllerReason: null, nodes, records: RECORDS },
-    ...{ partitionCount: 3, replicationFactor: 3, unavailable: new Map(), handovers: new Set<number>() },
-    ...{ nodeAddressTroubles: [], routerAddressTroubles: [], silentRouters: [] },
-    ...{ routers: [], missingRouters: [], etcdMembers: [], expiringTokens: [], ...changes },
+    now: NOW,
+    isFormed: true,
+    waitingFor: '',
+    noControllerReason: null,
+    nodes,
+    records: RECORDS,
+    partitionCount: 3,
+    replicationFactor: 3,
+    unavailable: new Map(),
+    handovers: new Set<number>(),
+    nodeAddressTroubles: [],
+    routerAddressTroubles: [],
+    silentRouters: [],
+    routers: [],
+    missingRouters: [],
+    etcdMembers: [],
+    expiringTokens: [],
+    ...changes,
   });
 }
 
@@ -309,8 +335,14 @@ describe('credentials', () => {
       leftDays: number | null,
       more: Partial<Token> = {},
     ): Token => ({
-      ...{ id, user: id, hash: 'secret', isLogin: false, note: '', createdAt: NOW - ageDays * DAY_MS },
-      ...{ expiresAt: leftDays === null ? null : NOW + leftDays * DAY_MS, ...more },
+      id,
+      user: id,
+      hash: 'secret',
+      isLogin: false,
+      note: '',
+      createdAt: NOW - ageDays * DAY_MS,
+      expiresAt: leftDays === null ? null : NOW + leftDays * DAY_MS,
+      ...more,
     });
     const selected = expiringTokens(
       [

@@ -35,7 +35,9 @@ function addressProblems({ nodes, nodeAddressTroubles }: ClusterFacts): HealthPr
   return nodeAddressTroubles
     .filter(({ node }) => !nodes.some(({ id, isUp }) => id === node && !isUp))
     .map(({ node, address, trouble }) => ({
-      ...{ kind: 'node_address_unreachable', severity: 'warning', subject: node },
+      kind: 'node_address_unreachable',
+      severity: 'warning',
+      subject: node,
       message: `Node ${node} cannot be reached at the address that it advertises, ${address}: ${trouble}.`,
       action: 'Correct its --advertise option, or open the firewall for that address.',
     }));
@@ -106,14 +108,18 @@ function clockProblems({ id, vitals }: NodeFacts): HealthProblem[] {
   if (clockAheadMs + clockBehindMs > 0) {
     const error = `${durationText(clockAheadMs + clockBehindMs)} ${clockAheadMs > 0 ? 'ahead of' : 'behind'}`;
     problems.push({
-      ...{ kind: 'clock_disagrees', severity: 'warning', subject: id },
+      kind: 'clock_disagrees',
+      severity: 'warning',
+      subject: id,
       message: `The clock of ${id} is ${error} the majority of the nodes, so ${id} uses their time instead.`,
       action: `Correct the clock of ${id}, and check its time synchronization (NTP).`,
     });
   }
   if (logAheadMs > 0)
     problems.push({
-      ...{ kind: 'log_time_ahead', severity: 'notice', subject: id },
+      kind: 'log_time_ahead',
+      severity: 'notice',
+      subject: id,
       message: `Partitions that ${id} leads have log entries from up to ${durationText(logAheadMs)} in the future, because a clock was wrong or has been set back.`,
       action:
         'Check that the clocks are right now. Times to live, locks and delays keep their length, and the difference shrinks by itself.',
@@ -127,21 +133,29 @@ function damageProblems({ now }: ClusterFacts, { id, vitals }: NodeFacts): Healt
   const problems: HealthProblem[] = [];
   if (lost.length > 0)
     problems.push({
-      ...{ kind: 'data_lost', severity: 'critical', subject: id, partitions: lost },
+      kind: 'data_lost',
+      severity: 'critical',
+      subject: id,
+      partitions: lost,
       message: `Node ${id} has lost keys of ${partitionsText(lost)} that have no other replica, and refuses requests for them.`,
       action:
         '`ringkeep damage` lists the keys. Accept the loss with `ringkeep damage --give-up`, and restore them from a backup.',
     });
   if (repairing.length > 0)
     problems.push({
-      ...{ kind: 'replicas_damaged', severity: 'warning', subject: id, partitions: repairing },
+      kind: 'replicas_damaged',
+      severity: 'warning',
+      subject: id,
+      partitions: repairing,
       message: `Node ${id} is replacing its damaged or deleted replicas of ${partitionsText(repairing)}.`,
       action:
         'The node copies them from the other replicas by itself. `ringkeep damage` shows what it found.',
     });
   if (problems.length === 0 && damageFoundAt > 0 && now - damageFoundAt < DAMAGE_NOTICE_MS)
     problems.push({
-      ...{ kind: 'damage_repaired', severity: 'notice', subject: id },
+      kind: 'damage_repaired',
+      severity: 'notice',
+      subject: id,
       message: `Node ${id} found damaged data ${durationText(Math.max(0, now - damageFoundAt))} ago. No repair is pending.`,
       action: '`ringkeep damage` shows what it found. Check the disk, and replace it if damage recurs.',
     });

@@ -47,7 +47,10 @@ export function securityProblems({ now, routers, nodes, expiringTokens }: Cluste
   );
   const tokens = expiringTokens.map(
     ({ id, user, expiresAt }): HealthProblem => ({
-      ...{ kind: 'token_expiring', severity: 'notice', subject: id, dueAt: expiresAt },
+      kind: 'token_expiring',
+      severity: 'notice',
+      subject: id,
+      dueAt: expiresAt,
       message: `Token ${id} of user ${user} ${expiryText(expiresAt - now)}.`,
       action: `Create another with \`ringkeep token create\`, and give it to the programs that use this one.`,
     }),

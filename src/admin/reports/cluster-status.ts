@@ -159,7 +159,9 @@ function nodesOf(status: StatusReply, { nodes, records }: ClusterFacts): StatusN
     const space = vitals?.diskTotalBytes ? vitals : null;
     const sizes = { freeBytes: space?.diskFreeBytes ?? null, totalBytes: space?.diskTotalBytes ?? null };
     return {
-      ...{ id, zone, address: status.topology!.nodes.find((node) => node.id === id)!.clientAddress },
+      id,
+      zone,
+      address: status.topology!.nodes.find((node) => node.id === id)!.clientAddress,
       state: !isUp ? 'down' : isLeaving || reported?.draining ? 'draining' : 'up',
       reason: downReason,
       ...countReplicas(records, id),
@@ -252,7 +254,9 @@ export function toPartitionStatuses(
     const { epoch = 0, leader = null, voters = [], learners = [] } = records.get(partition) ?? {};
     const lags = lagsByLeader.get(leader?.node ?? '');
     return {
-      ...{ partition, epoch, leader: leader?.node ?? null },
+      partition,
+      epoch,
+      leader: leader?.node ?? null,
       voters: voters.map(({ node }) => node),
       learners: learners.map(({ node }) => node),
       problem: unavailable.get(partition) ?? '',

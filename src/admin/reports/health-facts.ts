@@ -151,7 +151,10 @@ function nodeFactsOf(status: StatusReply, json: Partial<StatusJson>, direct: Dir
     const [relayed, own] = [status, reply].map((each) => each?.nodes.find((node) => node.id === id));
     const isUp = id === answeringNode || (hasView ? alive : (answers(id) ?? alive));
     return {
-      ...{ id, zone, boot, isUp },
+      id,
+      zone,
+      boot,
+      isUp,
       downReason: isUp ? '' : reason || (hasView ? '' : 'it does not answer'),
       isLeaving: membership === 'NODE_LEAVING',
       isDiskLow: (relayed ?? own)?.diskFull ?? false,
@@ -206,7 +209,9 @@ export function healthFactsOf(status: StatusReply, direct: DirectStatuses, now: 
     isFormed: clusterId !== '',
     waitingFor: json.waitingFor ?? '',
     noControllerReason: noControllerReasonOf(json),
-    ...{ partitionCount: partitions, replicationFactor, records },
+    partitionCount: partitions,
+    replicationFactor,
+    records,
     unavailable: unavailableOf(status, json, direct),
     handovers: new Set(json.handovers),
     nodes: nodeFactsOf(status, json, direct),

@@ -113,7 +113,9 @@ export function toHotFigures(reply: HotReply): HotFigures {
     share: shareOf(item, reply),
   });
   return {
-    ...{ seconds, reads, writes },
+    seconds,
+    reads,
+    writes,
     keys: reply.keys.map((key) => withShare({ ...key, key: new Uint8Array(key.key) })),
     partitions: reply.partitions.map(withShare),
     nodes: reply.nodes.map(withShare),

@@ -8,7 +8,13 @@ import { mergeHot } from './hot-totals.ts';
 /** What a node tells: keys of partition 1 with reads and writes. */
 function hotReply(keys: Readonly<Record<string, readonly [number, number]>>): HotReply {
   const list = Object.entries(keys).map(([key, [reads, writes]]) => ({
-    ...{ keyspace: '', key: Buffer.from(key), partition: 1, reads, writes, error: 0.5, counter: false },
+    keyspace: '',
+    key: Buffer.from(key),
+    partition: 1,
+    reads,
+    writes,
+    error: 0.5,
+    counter: false,
   }));
   const reads = list.reduce((sum, key) => sum + key.reads, 0);
   const writes = list.reduce((sum, key) => sum + key.writes, 0);
@@ -70,7 +76,12 @@ it('asks each node for more keys than it tells, and leaves out who does not answ
 
 it('has each salted key once, whatever nodes say of it', () => {
   const salted = (key: Buffer, partition: number) => ({
-    ...{ keyspace: '', key, partition, node: 'n1', waitingWrites: 0, automatic: false },
+    keyspace: '',
+    key,
+    partition,
+    node: 'n1',
+    waitingWrites: 0,
+    automatic: false,
     copies: [{ partition: 7, node: 'n2', held: true }],
   });
   const [a, b] = [salted(Buffer.from('a'), 1), salted(Buffer.of(255), 2)];

@@ -53,8 +53,11 @@ export function mergeHot(results: readonly NodeHotResult[], limit: number): HotR
   }
   const sum = (of: 'reads' | 'writes'): number => nodes.reduce((total, each) => total + each[of], 0);
   return {
-    ...{ seconds, reads: sum('reads'), writes: sum('writes') },
-    ...{ keys: hottest(keys.values(), limit), partitions: hottest(partitions.values(), limit) },
+    seconds,
+    reads: sum('reads'),
+    writes: sum('writes'),
+    keys: hottest(keys.values(), limit),
+    partitions: hottest(partitions.values(), limit),
     nodes: nodes.sort((a, b) => a.node.localeCompare(b.node, 'en', { numeric: true })),
     salts: [...salts.entries()].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, salted]) => salted),
   };

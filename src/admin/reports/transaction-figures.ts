@@ -119,9 +119,14 @@ export function toTransactionFigures(reply: TransactionsReply): TransactionFigur
   const conflicts = noConflicts();
   for (const { reason, count } of reply.conflicts) conflicts[reason] = count;
   return {
-    ...{ commits, conflicts, commitsPerSecond, conflictsPerSecond, keys: reply.keys.map(copyKey) },
+    commits,
+    conflicts,
+    commitsPerSecond,
+    conflictsPerSecond,
+    keys: reply.keys.map(copyKey),
     waiting: reply.waiting.map((waiting) => ({ ...waiting, keys: waiting.keys.map(copyKey) })),
-    ...{ isTruncated, missing },
+    isTruncated,
+    missing,
   };
 }
 

@@ -91,7 +91,8 @@ function callsIn(interval: Interval | null, field: 'calls' | 'directCalls'): Cal
   return Object.entries(interval.after[field] ?? {}).map(([operation, after]) => {
     const before = interval.before?.[field]?.[operation];
     return {
-      ...{ operation, ms: interval.ms },
+      operation,
+      ms: interval.ms,
       counts: after.counts.map((count, bucket) => count - (before?.counts[bucket] ?? 0)),
       sumMs: after.sumMs - (before?.sumMs ?? 0),
       errors: after.errors - (before?.errors ?? 0),
@@ -113,7 +114,9 @@ function ratesOf(all: readonly Calls[]): CallRates {
     perSecond: sum(all.map((calls) => (1_000 * sum(calls.counts)) / calls.ms)),
     errorsPerSecond: sum(all.map(({ errors, ms }) => (1_000 * errors) / ms)),
     meanMs: succeeded === 0 ? null : sum(all.map(({ sumMs }) => sumMs)) / succeeded,
-    ...{ p50Ms: percentile(0.5), p99Ms: percentile(0.99), p999Ms: percentile(0.999) },
+    p50Ms: percentile(0.5),
+    p99Ms: percentile(0.99),
+    p999Ms: percentile(0.999),
   };
 }
 

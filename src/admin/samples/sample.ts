@@ -200,14 +200,18 @@ export function assembleSample(
   const lags = worstLags(nodes.flatMap(([, { sample }]) => sample?.followers ?? []));
   const routerSamples = routers.map(
     ([{ id, zone }, result]): RouterSample => ({
-      ...{ id, zone, state: isRunning(result) ? 'up' : 'unreachable' },
+      id,
+      zone,
+      state: isRunning(result) ? 'up' : 'unreachable',
       controller: result.sample?.controller ?? false,
       ...reported(result),
     }),
   );
   const nodeSamples = nodes.map(
     ([node, result]): NodeSample => ({
-      ...{ id: node.id, zone: node.zone, state: nodeState(node, result) },
+      id: node.id,
+      zone: node.zone,
+      state: nodeState(node, result),
       leaders: leaders.get(node.id) ?? 0,
       disk: result.sample?.disk ?? null,
       lag: lags.get(node.id) ?? null,

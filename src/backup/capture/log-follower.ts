@@ -104,8 +104,13 @@ export class LogFollower {
     const { until, logAheadMs = {} } = start;
     this.#reader = reader;
     this.#progress = positions.map((position, partition) => ({
-      ...{ after: position.index, position, time: until, entries: [], offsetMs: null },
-      ...{ readAt: Number.NEGATIVE_INFINITY, leadership: null },
+      after: position.index,
+      position,
+      time: until,
+      entries: [],
+      offsetMs: null,
+      readAt: Number.NEGATIVE_INFINITY,
+      leadership: null,
       clock: { time: until, logAheadMs: logAheadMs[partition] ?? 0 },
     }));
     this.#takenUntil = until;

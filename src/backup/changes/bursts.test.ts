@@ -14,8 +14,12 @@ function series(
   kind: Change['kind'] = 'delete',
 ): Change[] {
   return Array.from({ length: count }, (_, at) => ({
-    ...{ time: START + from + Math.floor(at * everyMs), kind, name: `\0${key(at)}` },
-    ...{ valueBytes: 0, expiresAt: 0, isTransaction: false },
+    time: START + from + Math.floor(at * everyMs),
+    kind,
+    name: `\0${key(at)}`,
+    valueBytes: 0,
+    expiresAt: 0,
+    isTransaction: false,
   }));
 }
 

@@ -66,7 +66,13 @@ function providerOf(name: string, flags: SetFlags): Provider {
   if (jwksUrl === '' && jwksFile === undefined)
     throw invalidArgument("specify the provider's public keys with --jwks-url or --jwks-file");
   return {
-    ...{ name, issuer, audience, jwksUrl, userClaim, groupsClaim, groups },
+    name,
+    issuer,
+    audience,
+    jwksUrl,
+    userClaim,
+    groupsClaim,
+    groups,
     algorithms: flags.algorithms.split(',').map((word) => word.trim()),
     clockSkewSeconds: Math.ceil(flags.clockSkew / 1_000),
     ...(jwksFile !== undefined && { keys: readKeySet(jwksFile) }),

@@ -15,7 +15,13 @@ const MIB = 1024 ** 2;
 
 function move(overrides: Partial<Move>): Move {
   return {
-    ...{ partition: 0, from: 'n1', to: 'n4', state: 'waiting', reason: '', bytes: 160 * MIB, copied: 0 },
+    partition: 0,
+    from: 'n1',
+    to: 'n4',
+    state: 'waiting',
+    reason: '',
+    bytes: 160 * MIB,
+    copied: 0,
     sender: 'n1',
     ...overrides,
   };
@@ -23,14 +29,17 @@ function move(overrides: Partial<Move>): Move {
 
 function reply(overrides: Partial<MovesReply>): MovesReply {
   return {
-    ...{
-      state: 'running',
-      reason: 'n4 joined',
-      moves: [],
-      stuck: [],
-      settings: { ...MOVE_SETTINGS, bytesPerSecond: 16 * MIB },
-    },
-    ...{ replicationFactor: 3, choices: [], bytesPerSecond: 0, plan: 'p1', overfull: [], ...overrides },
+    state: 'running',
+    reason: 'n4 joined',
+    moves: [],
+    stuck: [],
+    settings: { ...MOVE_SETTINGS, bytesPerSecond: 16 * MIB },
+    replicationFactor: 3,
+    choices: [],
+    bytesPerSecond: 0,
+    plan: 'p1',
+    overfull: [],
+    ...overrides,
   };
 }
 

@@ -20,7 +20,12 @@ it('finds no salted keys in a cluster that does not know of any, and where nobod
 
 it('shows keys that are no text as bytes', () => {
   const salted = {
-    ...{ keyspace: '', key: Buffer.of(255), partition: 5, node: '', waitingWrites: 0, automatic: true },
+    keyspace: '',
+    key: Buffer.of(255),
+    partition: 5,
+    node: '',
+    waitingWrites: 0,
+    automatic: true,
     copies: [],
   };
   expect(summarizeSalts([salted])[0]!.key).toEqual({ $base64: '/w==' });

@@ -5,7 +5,9 @@ const RATES = { reads: 120.4, writes: 2.25, share: 0.5 };
 
 it('shows keys, partitions and nodes, and who is missing', () => {
   const text = hotText({
-    ...{ seconds: 14.4, reads: 240, writes: 4.5 },
+    seconds: 14.4,
+    reads: 240,
+    writes: 4.5,
     keys: [{ ...RATES, keyspace: '', key: Buffer.from('user:1'), partition: 7, error: 0, counter: false }],
     partitions: [{ ...RATES, partition: 7 }],
     nodes: [
@@ -38,14 +40,12 @@ it('says that there is nothing', () => {
 
 it('shows what is salted, also when nothing has been asked for', () => {
   const salted = {
-    ...{
-      keyspace: 'pages',
-      key: Buffer.from('front'),
-      partition: 5,
-      node: 'n1',
-      waitingWrites: 1,
-      automatic: false,
-    },
+    keyspace: 'pages',
+    key: Buffer.from('front'),
+    partition: 5,
+    node: 'n1',
+    waitingWrites: 1,
+    automatic: false,
     copies: [
       { partition: 7, node: 'n2', held: true },
       { partition: 9, node: '', held: false },
@@ -67,7 +67,11 @@ it('shows what is salted, also when nothing has been asked for', () => {
 it('escapes control characters in the names of keys and keyspaces', () => {
   const names = { keyspace: 'a\u001b\u009b', key: Buffer.from('b\u007f\u009b'), partition: 7 };
   const text = hotText({
-    ...{ seconds: 1, reads: 1, writes: 1, partitions: [], nodes: [] },
+    seconds: 1,
+    reads: 1,
+    writes: 1,
+    partitions: [],
+    nodes: [],
     keys: [{ ...RATES, ...names, error: 0, counter: false }],
     salts: [{ ...names, node: 'n1', waitingWrites: 0, automatic: false, copies: [] }],
   });

@@ -12,8 +12,16 @@ afterEach(async () => {
 });
 
 const IDLE: MovesReply = {
-  ...{ state: 'none', reason: '', moves: [], stuck: [], settings: MOVE_SETTINGS, replicationFactor: 3 },
-  ...{ choices: [], bytesPerSecond: 0, plan: '', overfull: [] },
+  state: 'none',
+  reason: '',
+  moves: [],
+  stuck: [],
+  settings: MOVE_SETTINGS,
+  replicationFactor: 3,
+  choices: [],
+  bytesPerSecond: 0,
+  plan: '',
+  overfull: [],
 };
 const LEFT = {
   partition: 0,
@@ -34,7 +42,11 @@ async function router(answer: (request: MovesRequest) => MovesReply) {
   };
   const server = await listen({
     admin: {
-      ...{ status: refuse, hashPartition: refuse, setAck: refuse, hot: refuse, scrub: refuse },
+      status: refuse,
+      hashPartition: refuse,
+      setAck: refuse,
+      hot: refuse,
+      scrub: refuse,
       moves: async (_peer, request) => {
         asked.push(request.order);
         return answer(request);

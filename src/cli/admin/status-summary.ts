@@ -156,8 +156,16 @@ function summarizeNodes(status: StatusReply, replies: NodeReplies): NodeSummary[
     const ownStats = nodeReply?.nodes.find((node) => node.id === id);
     const vitals = ownStats?.vitals ?? stats?.vitals;
     return {
-      ...{ id, address, clientAddress, zone, pid: (hasNoController && own.pid) || pid, boot },
-      ...{ protocol, version: own.version ?? null, alive, reason: alive ? '' : reason },
+      id,
+      address,
+      clientAddress,
+      zone,
+      pid: (hasNoController && own.pid) || pid,
+      boot,
+      protocol,
+      version: own.version ?? null,
+      alive,
+      reason: alive ? '' : reason,
       leaving: membership === 'NODE_LEAVING',
       diskBytes: stats?.diskBytes ?? (hasNoController ? null : 0),
       diskFreeBytes: vitals?.diskTotalBytes ? vitals.diskFreeBytes : null,
@@ -217,7 +225,9 @@ export function summarizeStatus(status: StatusReply, replies: DirectReplies = {}
     backups = null,
   } = statsFromStatus<RouterStats>(status);
   const routerFacts = routers.map(({ id, store, storeTrouble, security }) => ({
-    ...{ id, store, storeTrouble },
+    id,
+    store,
+    storeTrouble,
     certificateExpiresAt: security?.expiresAt ?? null,
   }));
   const silentRouters = (replies.routers ?? []).filter(

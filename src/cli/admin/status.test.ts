@@ -9,32 +9,73 @@ import { storageIn, summarizeStatus } from './status-summary.ts';
 
 function report(partition: number, replica: string, commitIndex: number): ReplicaReport {
   return {
-    ...{ partition, replica, state: 'leader', promiseEpoch: 2, reservationId: 'r', configuration: 1 },
-    ...{ voters: [], previousVoters: [], lastEpoch: 2, lastIndex: commitIndex + 3, commitIndex },
-    ...{ appliedIndex: commitIndex, ledEpoch: 2, established: true, paused: false },
-    ...{ levelTarget: '', levelLearners: [], durableEpoch: 0 },
+    partition,
+    replica,
+    state: 'leader',
+    promiseEpoch: 2,
+    reservationId: 'r',
+    configuration: 1,
+    voters: [],
+    previousVoters: [],
+    lastEpoch: 2,
+    lastIndex: commitIndex + 3,
+    commitIndex,
+    appliedIndex: commitIndex,
+    ledEpoch: 2,
+    established: true,
+    paused: false,
+    levelTarget: '',
+    levelLearners: [],
+    durableEpoch: 0,
   };
 }
 
 const STORAGE = computeStorageStats(2_000_000, 3_000_000, {
-  ...{ level0Files: 3, tableBytes: 1_250, deepestBytes: 1_000, tableBytesWritten: 5_000_000 },
-  ...{ batches: 9, batchBytes: 1_100, slowBatches: 2, slowBatchMs: 1_234, longestBatchMs: 1_100 },
-  ...{ valueLogBytes: 0, valueLogBytesWritten: 0 },
+  level0Files: 3,
+  tableBytes: 1_250,
+  deepestBytes: 1_000,
+  tableBytesWritten: 5_000_000,
+  batches: 9,
+  batchBytes: 1_100,
+  slowBatches: 2,
+  slowBatchMs: 1_234,
+  longestBatchMs: 1_100,
+  valueLogBytes: 0,
+  valueLogBytesWritten: 0,
   ...EMPTY_VIEW_STATS,
 });
 
 const REPLY: StatusReply = {
   topology: {
-    ...{ clusterId: 'c1', revision: 9, partitions: 2, replicationFactor: 2, full: true },
+    clusterId: 'c1',
+    revision: 9,
+    partitions: 2,
+    replicationFactor: 2,
+    full: true,
     nodes: ['n10', 'n2'].map((id, index) => ({
-      ...{ id, incarnation: id, boot: 3, address: `${id}:1`, clientAddress: `${id}:2`, zone: 'a' },
-      ...{ alive: index === 1, reason: index === 1 ? '' : 'silent for 900 ms', pid: 100 + index },
-      ...{ run: `run of ${id}`, formerRuns: [] },
+      id,
+      incarnation: id,
+      boot: 3,
+      address: `${id}:1`,
+      clientAddress: `${id}:2`,
+      zone: 'a',
+      alive: index === 1,
+      reason: index === 1 ? '' : 'silent for 900 ms',
+      pid: 100 + index,
+      run: `run of ${id}`,
+      formerRuns: [],
     })),
     records: [1, 0].map((partition) => ({
-      ...{ partition, revision: 1, epoch: 2, reservationId: 'r', configuration: 1 },
+      partition,
+      revision: 1,
+      epoch: 2,
+      reservationId: 'r',
+      configuration: 1,
       voters: ['n2', 'n10'].map((node) => ({ id: `${node}.${partition}`, node })),
-      ...{ previousVoters: [], learners: [], led: true, established: partition === 0 },
+      previousVoters: [],
+      learners: [],
+      led: true,
+      established: partition === 0,
       leader: partition === 0 ? { replica: 'n2.0', node: 'n2', boot: 3 } : null,
     })),
   },
@@ -60,12 +101,26 @@ describe('showStatus', () => {
   it('gives each partition its leader and the commit index that this leader told', () => {
     expect(summarizeStatus(REPLY).partitions).toEqual([
       {
-        ...{ partition: 0, epoch: 2, leader: 'n2', established: true, voters: ['n2', 'n10'] },
-        ...{ previousVoters: [], learners: [], commitIndex: 41, reason: '' },
+        partition: 0,
+        epoch: 2,
+        leader: 'n2',
+        established: true,
+        voters: ['n2', 'n10'],
+        previousVoters: [],
+        learners: [],
+        commitIndex: 41,
+        reason: '',
       },
       {
-        ...{ partition: 1, epoch: 2, leader: null, established: false, voters: ['n2', 'n10'] },
-        ...{ previousVoters: [], learners: [], commitIndex: 0, reason: 'fenced: waiting for n10' },
+        partition: 1,
+        epoch: 2,
+        leader: null,
+        established: false,
+        voters: ['n2', 'n10'],
+        previousVoters: [],
+        learners: [],
+        commitIndex: 0,
+        reason: 'fenced: waiting for n10',
       },
     ]);
   });
@@ -160,7 +215,14 @@ describe('routers', () => {
     json: JSON.stringify({ mode: 'active', waitingFor: '', id: 'r2', pid: 7, protocol: 4, ...figures }),
   });
   const record = (id: string, store: string, controller = false) => ({
-    ...{ id, address: `${id}:1`, clientAddress: `${id}:2`, zone: '', pid: 7, controller, store, protocol: 4 },
+    id,
+    address: `${id}:1`,
+    clientAddress: `${id}:2`,
+    zone: '',
+    pid: 7,
+    controller,
+    store,
+    protocol: 4,
   });
 
   it('are one entry of an earlier build, at the address that was asked, and no table', () => {

@@ -21,7 +21,10 @@ it('ends the last export before the forced exit, so that a slow but clean stop l
     });
   });
   void runService('node', { json: true, logLevel: 'info' }, async (_, tracer) => ({
-    ...{ id: 'n1', address: 'n1:1', httpAddress: null, failed: new Promise<Error>(() => {}) },
+    id: 'n1',
+    address: 'n1:1',
+    httpAddress: null,
+    failed: new Promise<Error>(() => {}),
     stop: async (graceMs) => {
       await new Promise((resolve) => setTimeout(resolve, graceMs + 1_000));
       const span = tracer!.sample('', true)!;

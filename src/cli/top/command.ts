@@ -47,8 +47,13 @@ interface TopFlags extends ClusterOptions {
 function frameJson({ time, health, figures, error }: Frame): string {
   const { sample, rates, hot = [] } = figures ?? {};
   const json = toJson({
-    ...{ time, error, health: health?.health ?? null, problems: health?.problems ?? [] },
-    ...{ seconds: rates?.seconds ?? null, total: rates?.total ?? null, operations: rates?.operations ?? {} },
+    time,
+    error,
+    health: health?.health ?? null,
+    problems: health?.problems ?? [],
+    seconds: rates?.seconds ?? null,
+    total: rates?.total ?? null,
+    operations: rates?.operations ?? {},
     partitions: sample?.partitions ?? null,
     routers: processesWithRates(sample?.routers, rates?.routers),
     nodes: processesWithRates(sample?.nodes, rates?.nodes),

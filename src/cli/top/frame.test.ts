@@ -27,7 +27,9 @@ function frameOf(
     error: 0,
   };
   return {
-    ...{ url: 'ringkeep://127.0.0.1:7400', time: new Date(2030, 0, 1, 12, 30, 5).getTime(), error: null },
+    url: 'ringkeep://127.0.0.1:7400',
+    time: new Date(2030, 0, 1, 12, 30, 5).getTime(),
+    error: null,
     health: {
       health: problems.length === 0 ? 'healthy' : 'degraded',
       problems: problems.map((message) => ({ message }) as HealthProblem),

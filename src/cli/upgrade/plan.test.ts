@@ -29,10 +29,24 @@ const TWO = [router('r1', { controller: true }), router('r2')];
 function report({ partition, voters, leader }: PartitionRecord, replica: string): ReplicaReport {
   const leads = leader?.replica === replica;
   return {
-    ...{ partition, replica, state: leads ? 'leader' : 'follower', promiseEpoch: 2, reservationId: 'r' },
-    ...{ configuration: 1, voters, previousVoters: [], lastEpoch: 2, lastIndex: COMMIT, commitIndex: COMMIT },
-    ...{ appliedIndex: COMMIT, ledEpoch: leads ? 2 : 0, established: leads, paused: false },
-    ...{ levelTarget: '', levelLearners: [], durableEpoch: 2 },
+    partition,
+    replica,
+    state: leads ? 'leader' : 'follower',
+    promiseEpoch: 2,
+    reservationId: 'r',
+    configuration: 1,
+    voters,
+    previousVoters: [],
+    lastEpoch: 2,
+    lastIndex: COMMIT,
+    commitIndex: COMMIT,
+    appliedIndex: COMMIT,
+    ledEpoch: leads ? 2 : 0,
+    established: leads,
+    paused: false,
+    levelTarget: '',
+    levelLearners: [],
+    durableEpoch: 2,
   };
 }
 
@@ -54,19 +68,26 @@ function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> 
   const ids = [...new Set([...sets.join(' ').split(' '), ...Object.keys(zones)])];
   const nodes = ids.map(
     (id): NodeRecord => ({
-      ...{
-        id,
-        incarnation: id,
-        boot: 1,
-        address: `${id}:1`,
-        clientAddress: `${id}:2`,
-        zone: zones[id] ?? '',
-      },
-      ...{ alive: true, reason: '', pid: 1, run: id, formerRuns: [] },
+      id,
+      incarnation: id,
+      boot: 1,
+      address: `${id}:1`,
+      clientAddress: `${id}:2`,
+      zone: zones[id] ?? '',
+      alive: true,
+      reason: '',
+      pid: 1,
+      run: id,
+      formerRuns: [],
     }),
   );
   const word = (id: string): NodeSelfReport => ({
-    ...{ id, version: null, protocol: 5, controllerAttached: true, draining: false, diskFull: false },
+    id,
+    version: null,
+    protocol: 5,
+    controllerAttached: true,
+    draining: false,
+    diskFull: false,
     replicas: records.flatMap((record) =>
       record.voters.filter(({ node }) => node === id).map((voter) => report(record, voter.id)),
     ),
@@ -81,7 +102,11 @@ function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> 
       nodes,
       records,
     },
-    ...{ noController: null, waitingFor: '', unresponsiveAddresses: [], unavailable: new Map(), moves: 0 },
+    noController: null,
+    waitingFor: '',
+    unresponsiveAddresses: [],
+    unavailable: new Map(),
+    moves: 0,
     routers: [router('router', { controller: true, store: 'embedded' })],
     nodes: new Map(ids.map((id) => [id, word(id)])),
     committed: new Map(sets.map((_, partition) => [partition, COMMIT])),

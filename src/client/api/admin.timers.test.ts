@@ -60,7 +60,9 @@ function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
       calls: new PendingCalls(),
       destroySignal: new AbortController().signal,
       discover: true,
-      ...{ transport, endpoints: Object.keys(answers), requestTimeoutMs: 700 },
+      transport,
+      endpoints: Object.keys(answers),
+      requestTimeoutMs: 700,
       runner: { cluster: new ClusterInfo(), submit: () => Promise.reject(new Error('nothing is submitted')) },
     }),
   };
@@ -101,8 +103,18 @@ describe('the copies of a hot key', () => {
   function receiptOf(request: Request): Reply {
     const partitions = copiesAt.slice(0, request.salt!.copies);
     const receipt: Receipt = {
-      ...{ partition: HOME, epoch: 1, version: 9, durability: 'quorum', logTime: 0, duplicate: false },
-      ...{ counter: 0, conditionFailed: false, index: 9, items: [], repeated: false, salts: { partitions } },
+      partition: HOME,
+      epoch: 1,
+      version: 9,
+      durability: 'quorum',
+      logTime: 0,
+      duplicate: false,
+      counter: 0,
+      conditionFailed: false,
+      index: 9,
+      items: [],
+      repeated: false,
+      salts: { partitions },
     };
     return { id: request.id, end: true, result: 'receipt', receipt };
   }

@@ -206,7 +206,9 @@ describe('a fence', () => {
     expect(put).toMatchObject({ applied: true, fenced: false });
     expect((await db.getEntry('report'))!.version).toBe(put.version);
     expect(await db.put('report', 2, { ifFence, ifAbsent: true })).toMatchObject({
-      ...{ applied: false, fenced: false, version: put.version },
+      applied: false,
+      fenced: false,
+      version: put.version,
     });
     expect(await db.increment('{report}:n', 5, { ifFence })).toMatchObject({
       fenced: false,
@@ -264,10 +266,14 @@ describe('a fence', () => {
     const { fence: ifFence } = lock;
     const sent = router.requests.length;
     const checks = Array.from({ length: BATCH_DEPENDENT_MAX - 1 }, (_, at) => ({
-      ...({ type: 'check', key: `{report}:${at}`, ifAbsent: true } as const),
+      type: 'check' as const,
+      key: `{report}:${at}`,
+      ifAbsent: true as const,
     }));
     const puts = Array.from({ length: BATCH_OPERATIONS_MAX - 1 }, (_, at) => ({
-      ...({ type: 'put', key: `{report}:${at}`, value: 1 } as const),
+      type: 'put' as const,
+      key: `{report}:${at}`,
+      value: 1,
     }));
     const ends = await Promise.all([
       failureCodeOf(db.put('other', 1, { ifFence })),

@@ -34,8 +34,15 @@ import { combineWrites, patchOf } from './write-buffer.ts';
 const TRACKED: TransactionalFields = { tracked: true };
 
 const ABSENT: StoredEntry = {
-  ...{ found: false, value: NO_BYTES, codec: 0, version: 0, epoch: 0 },
-  ...{ expiresAt: 0, partition: 0, seenIndex: 0, stalenessMs: 0 },
+  found: false,
+  value: NO_BYTES,
+  codec: 0,
+  version: 0,
+  epoch: 0,
+  expiresAt: 0,
+  partition: 0,
+  seenIndex: 0,
+  stalenessMs: 0,
 };
 
 /** One run of a transaction's function. */

@@ -12,8 +12,12 @@ const someKeys = fc.subarray(KEYS);
 const bound = fc.constantFrom('', '', ...KEYS);
 const scenarios = fc.record({
   keyspace: fc.constantFrom('', 's', 'é'),
-  ...{ stored: someKeys, puts: someKeys, deletes: someKeys },
-  ...{ from: bound, to: bound, reverse: fc.boolean() },
+  stored: someKeys,
+  puts: someKeys,
+  deletes: someKeys,
+  from: bound,
+  to: bound,
+  reverse: fc.boolean(),
   /** The keys at which pages end. A page ends at an absent key if that key is locked. */
   cuts: someKeys,
 });

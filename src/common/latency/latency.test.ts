@@ -84,14 +84,22 @@ describe('the slow-request log', () => {
     };
   }
   const slow = (durationMs: number, changes: Partial<SlowRequest> = {}): SlowRequest => ({
-    ...{ time: 1, process: 'n1', role: 'node', operation: 'put', partition: 3, node: 'n1', code: 'OK' },
-    ...{
-      durationMs,
-      stage: 'fsync',
-      stages: { ...emptyStages(), fsync: durationMs },
-      causes: ['slow_fsync'],
-    },
-    ...{ stalledProcess: '', follower: '', traceId: '', calls: 1, ...changes },
+    time: 1,
+    process: 'n1',
+    role: 'node',
+    operation: 'put',
+    partition: 3,
+    node: 'n1',
+    code: 'OK',
+    durationMs,
+    stage: 'fsync',
+    stages: { ...emptyStages(), fsync: durationMs },
+    causes: ['slow_fsync'],
+    stalledProcess: '',
+    follower: '',
+    traceId: '',
+    calls: 1,
+    ...changes,
   });
 
   it('keeps one entry for an incident, with its slowest request and the number of calls', () => {

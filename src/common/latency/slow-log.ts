@@ -128,7 +128,13 @@ export class SlowRequestLog {
       ([, ms]) => ms > 0,
     );
     this.#log.warn('slow_request', {
-      ...{ operation, partition, code, calls, durationMs: round(request.durationMs), stage, causes },
+      operation,
+      partition,
+      code,
+      calls,
+      durationMs: round(request.durationMs),
+      stage,
+      causes,
       ...Object.fromEntries(times),
       target: (request.role === 'router' && request.node) || undefined,
       stalledProcess: request.stalledProcess || undefined,

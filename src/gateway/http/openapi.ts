@@ -101,7 +101,10 @@ function describeOperation(
   const inPath = Object.entries(PATH_PARAMETERS).filter(([name]) => path.includes(`{${name}}`));
   const statuses = [...COMMON_PROBLEMS, ...(body === undefined ? [] : [413, 415]), ...problems];
   return {
-    ...{ operationId: id, tags: [tag], summary, description },
+    operationId: id,
+    tags: [tag],
+    summary,
+    description,
     security: operation.isAnonymous ? [] : undefined,
     parameters: [
       ...parametersOf('path', Object.fromEntries(inPath)),

@@ -44,7 +44,10 @@ function traceRequest(call: RequestCall, { method }: Operation, { path }: Endpoi
   call.whenDone(() => {
     const status = reply.raw.statusCode;
     context.tracer!.record(span, {
-      ...{ name: `${method} ${path}`, kind: 'server', startedAt, endedAt: performance.now() },
+      name: `${method} ${path}`,
+      kind: 'server',
+      startedAt,
+      endedAt: performance.now(),
       attributes: { 'http.request.method': method, 'http.route': path, 'http.response.status_code': status },
       errorCode: status >= 500 ? `${status}` : undefined,
     });

@@ -38,7 +38,11 @@ export function operationsSchema(
     `${title}Operation`,
     { type },
     {
-      ...{ ...more, ...KEY_FIELDS, ...VALUE_FIELDS, ...DELTA, ...TTL },
+      ...more,
+      ...KEY_FIELDS,
+      ...VALUE_FIELDS,
+      ...DELTA,
+      ...TTL,
       ifAbsent: schema.flag(`${onlyIf} the key does not exist.`),
       ifExists: schema.flag(`${onlyIf} the key exists.`),
       ifVersion: schema.integer(`${onlyIf} the key has this version.`, 1),

@@ -99,7 +99,10 @@ function operationsOf({ title, path: base, tag, find }: Source): Operation[] {
   const path = `${base}/dead-letters`;
   const shared = { tag, query: NAME_QUERY, responses: COUNTED };
   const listing = defineOperation<PageQuery>({
-    ...{ id: `list${title}DeadLetters`, method: 'GET', path, tag },
+    id: `list${title}DeadLetters`,
+    method: 'GET',
+    path,
+    tag,
     summary: 'List dead letters with their errors and values, a page at a time',
     query: {
       limit: { ...integer('The most dead letters in a page.', 1, GATEWAY_PAGE_ENTRIES_MAX), default: 100 },
@@ -121,7 +124,10 @@ function operationsOf({ title, path: base, tag, find }: Source): Operation[] {
   ] as const;
   const changes = actions.flatMap(({ action, verb, method, suffix }) => [
     defineOperation({
-      ...{ ...shared, id: `${action}${title}DeadLetter`, method, path: `${path}/{id}${suffix}` },
+      ...shared,
+      id: `${action}${title}DeadLetter`,
+      method,
+      path: `${path}/{id}${suffix}`,
       summary: `${verb} a dead letter`,
       problems: [404, 409, 507],
       async handle(call) {
@@ -134,7 +140,10 @@ function operationsOf({ title, path: base, tag, find }: Source): Operation[] {
       },
     }),
     defineOperation({
-      ...{ ...shared, id: `${action}All${title}DeadLetters`, method, path: `${path}${suffix}` },
+      ...shared,
+      id: `${action}All${title}DeadLetters`,
+      method,
+      path: `${path}${suffix}`,
       summary: `${verb} all dead letters`,
       description: 'This is not atomic. After an error, repeat the request for the remaining dead letters.',
       problems: [409, 507],

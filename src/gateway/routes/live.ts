@@ -33,12 +33,13 @@ function toLiveFrame(frame: Frame): LiveFrame {
   const { health = null, problems = [] } = healthOf(frame) ?? {};
   const byPartition = rates?.partitions;
   return {
-    ...{ time, error: error && messageWithoutCode(error), health, problems },
-    ...{
-      partitionCount: sample?.partitions ?? 0,
-      total: rates?.total ?? null,
-      operations: rates?.operations ?? {},
-    },
+    time,
+    error: error && messageWithoutCode(error),
+    health,
+    problems,
+    partitionCount: sample?.partitions ?? 0,
+    total: rates?.total ?? null,
+    operations: rates?.operations ?? {},
     routers: processesWithRates(sample?.routers, rates?.routers),
     nodes: processesWithRates(sample?.nodes, rates?.nodes).map(({ leaders, ...node }) => ({
       ...node,

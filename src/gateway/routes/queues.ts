@@ -115,7 +115,11 @@ function defineList(listing: Listing): Operation {
   const { plural, title, tag, summary, cost, stats } = listing;
   const entry = object(`Listed${title}`, { name: text('The name.') }, { stats, problem: PROBLEM_SCHEMA });
   return defineOperation<ListQuery>({
-    ...{ id: `list${title}s`, method: 'GET', path: `/${plural}`, tag, summary },
+    id: `list${title}s`,
+    method: 'GET',
+    path: `/${plural}`,
+    tag,
+    summary,
     description: `An entry whose figures cannot be read has a \`problem\` in place of \`stats\`. ${cost}`,
     query: {
       prefix: text('Lists only the names that begin with this text.', { default: '' }),
@@ -140,7 +144,11 @@ function defineList(listing: Listing): Operation {
 
 export const QUEUE_OPERATIONS: readonly Operation[] = [
   defineList({
-    ...{ plural: 'queues', title: 'Queue', tag: 'Queues', cost: QUEUE_COST, stats: QUEUE_STATS },
+    plural: 'queues',
+    title: 'Queue',
+    tag: 'Queues',
+    cost: QUEUE_COST,
+    stats: QUEUE_STATS,
     summary: 'List the queues with their depth',
     readStats: ({ caller }, name) => caller.db.queue(name).stats(),
   }),
@@ -158,7 +166,11 @@ export const QUEUE_OPERATIONS: readonly Operation[] = [
     handle: (call) => queueIn(call).stats(),
   }),
   defineList({
-    ...{ plural: 'groups', title: 'Group', tag: 'Consumer groups', cost: GROUP_COST, stats: GROUP_STATS },
+    plural: 'groups',
+    title: 'Group',
+    tag: 'Consumer groups',
+    cost: GROUP_COST,
+    stats: GROUP_STATS,
     summary: 'List the consumer groups with their lag',
     readStats: ({ caller }, name) => readGroup(caller.db.group(name)),
   }),

@@ -54,7 +54,11 @@ export class Leadership implements LeaderContext {
     this.expiry = new Expiry(replica, leader);
     this.salting = new Salting(replica, leader, this.writes, this.readIndex, shared);
     this.transactions = new Transactions({
-      ...{ host: replica.host, replica, leader, writes: this.writes, readIndex: this.readIndex },
+      host: replica.host,
+      replica,
+      leader,
+      writes: this.writes,
+      readIndex: this.readIndex,
       usage: shared.transactions,
       saltedCounters: () => this.salting.counters.names(),
     });

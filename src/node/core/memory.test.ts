@@ -20,8 +20,15 @@ const MIB = 1024 * 1024;
 const VALUE = Buffer.alloc(MIB, 7);
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at + 1);
 const WATCH: WatchOperation = {
-  ...{ partition: 0, after: 0, now: false, from: NO_BYTES, to: NO_BYTES },
-  ...{ allKeyspaces: false, keysOnly: false, bytesMax: MIB, waitMs: 0 },
+  partition: 0,
+  after: 0,
+  now: false,
+  from: NO_BYTES,
+  to: NO_BYTES,
+  allKeyspaces: false,
+  keysOnly: false,
+  bytesMax: MIB,
+  waitMs: 0,
 };
 
 /** Starts nodes whose stores have the large values `k1`, `k2` and so on. */

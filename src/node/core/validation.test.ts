@@ -14,8 +14,17 @@ const VALUE_MAX = 1024 * 1024;
 
 function batch(items: BatchItem[], fields: Partial<Request> = {}): Request {
   return {
-    ...{ id: 1, timeLeftMs: 5, keyspace: '', key: Buffer.from('{t}'), clientId: Buffer.alloc(16, 1) },
-    ...{ sequence: 1, lowWater: 1, sessionTime: 1, attempt: 1, ack: 'ACK_QUORUM', traceParent: '' },
+    id: 1,
+    timeLeftMs: 5,
+    keyspace: '',
+    key: Buffer.from('{t}'),
+    clientId: Buffer.alloc(16, 1),
+    sequence: 1,
+    lowWater: 1,
+    sessionTime: 1,
+    attempt: 1,
+    ack: 'ACK_QUORUM',
+    traceParent: '',
     operation: 'batch',
     batch: { items },
     ...fields,

@@ -117,7 +117,11 @@ async function salvageReplica(
 ): Promise<DamageDecision> {
   const { partition } = replica;
   const damaged = {
-    ...{ ...replica, store, lost, usesTransactions, limits: dedupLimits(options) },
+    ...replica,
+    store,
+    lost,
+    usesTransactions,
+    limits: dedupLimits(options),
     endIndex: opened.trueLastIndexes.get(partition) ?? null,
     entries: (from: number) => opened.entries(partition, from),
   };

@@ -17,8 +17,16 @@ import { type DamagedReplica, rebuild, salvage } from './salvage.ts';
 
 const CLIENT = 'c'.repeat(16);
 const META = {
-  ...{ replica: 'r', promiseEpoch: 1, reservationId: '', configuration: 1, voters: [], previousVoters: [] },
-  ...{ generation: 1, baseIndex: 0, baseEpoch: 0, damaged: true },
+  replica: 'r',
+  promiseEpoch: 1,
+  reservationId: '',
+  configuration: 1,
+  voters: [],
+  previousVoters: [],
+  generation: 1,
+  baseIndex: 0,
+  baseEpoch: 0,
+  damaged: true,
 };
 const COMMANDS: readonly Command[] = [put('k', 'v'), { kind: 'archiveSessions', before: 2 }];
 const ENTRIES = COMMANDS.map((command, at) => {
@@ -43,15 +51,13 @@ it.each([
     });
     const from = storeKey(0, 1, TABLE_VALUES, lost);
     const replica: DamagedReplica = {
-      ...{
-        partition: 0,
-        meta: META,
-        damage: null,
-        firstIndex: 1,
-        lastIndex: 2,
-        endIndex: 2,
-        epochs: [{ index: 1, epoch: 1 }],
-      },
+      partition: 0,
+      meta: META,
+      damage: null,
+      firstIndex: 1,
+      lastIndex: 2,
+      endIndex: 2,
+      epochs: [{ index: 1, epoch: 1 }],
       store,
       usesTransactions: false,
       lost: [{ from, to: Buffer.concat([from, Buffer.of(0)]) }],

@@ -193,12 +193,10 @@ class Salvage {
     const { broken: _, ...keptMeta } = meta;
     return {
       ...keptMeta,
-      ...{
-        promiseEpoch: Math.max(meta.promiseEpoch, epoch),
-        baseIndex: index,
-        baseEpoch: epoch,
-        damaged: false,
-      },
+      promiseEpoch: Math.max(meta.promiseEpoch, epoch),
+      baseIndex: index,
+      baseEpoch: epoch,
+      damaged: false,
       ...(lost.length > 0 ? { lost } : {}),
       ...(!hasLostSessions && lastIndex === endIndex && highestIndex === endIndex ? {} : { forgotAt: now }),
     };

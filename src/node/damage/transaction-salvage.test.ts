@@ -29,8 +29,16 @@ import { salvage } from './salvage.ts';
 const ID = '1.1.1';
 const LIMITS = dedupLimits({ sessionWindowMs: 600_000 });
 const META = {
-  ...{ replica: 'r', promiseEpoch: 1, reservationId: '', configuration: 1, voters: [], previousVoters: [] },
-  ...{ generation: 1, baseIndex: 0, baseEpoch: 0, damaged: true },
+  replica: 'r',
+  promiseEpoch: 1,
+  reservationId: '',
+  configuration: 1,
+  voters: [],
+  previousVoters: [],
+  generation: 1,
+  baseIndex: 0,
+  baseEpoch: 0,
+  damaged: true,
 };
 const NAMES = ['a', 'b', 'c', 'read'];
 const TICK: Command = { kind: 'tick' };
@@ -104,14 +112,14 @@ async function salvaged({
   await writeBatch(store, damage);
 
   const meta = await salvage({
-    ...{
-      partition: 0,
-      meta: { ...META, baseIndex: rest.baseIndex ?? 0 },
-      damage: null,
-      store,
-      limits: LIMITS,
-    },
-    ...{ firstIndex, lastIndex: log.length, endIndex: rest.isLogEndLost ? null : log.length },
+    partition: 0,
+    meta: { ...META, baseIndex: rest.baseIndex ?? 0 },
+    damage: null,
+    store,
+    limits: LIMITS,
+    firstIndex,
+    lastIndex: log.length,
+    endIndex: rest.isLogEndLost ? null : log.length,
     epochs: [{ index: 1, epoch: 1 }],
     lost: damage.map(({ key: from }) => ({ from, to: keyAfter(from) })),
     entries: (from) => entries.slice(Math.max(from, firstIndex) - 1),
@@ -164,7 +172,8 @@ describe('a prepared part', () => {
       'without its row loses the keys that a replayed finish commits, and those that depend on them',
       {
         log: [prepare([write('a')]), finish(1), commit([create('a'), write('b')]), write('c')],
-        ...{ applied: 1, lostRows: [PREPARED_ROW] },
+        applied: 1,
+        lostRows: [PREPARED_ROW],
       },
       { ...UNLOCKED, lost: ['a', 'b'], values: ['c=new'] },
     ],
@@ -192,7 +201,8 @@ describe('a prepared part', () => {
       'that was refused does not lock the keys of a later part',
       {
         log: [write('b'), prepare([create('b'), write('a')]), prepare([write('a')], '1.1.2')],
-        ...{ applied: 1, lostRows: [valueRow(key('b'))] },
+        applied: 1,
+        lostRows: [valueRow(key('b'))],
       },
       { locks: [3], writeLocked: ['a'], lost: ['b'] },
     ],

@@ -2,7 +2,12 @@ import { expect, it } from 'vitest';
 import { FollowerLagMeter } from './follower-lag.ts';
 
 const progress = (node: string, match: number, more = {}) => ({
-  ...{ replica: { node }, isVoter: true, match, resumeIndex: match + 1, lastSeenAt: 0, ...more },
+  replica: { node },
+  isVoter: true,
+  match,
+  resumeIndex: match + 1,
+  lastSeenAt: 0,
+  ...more,
 });
 
 it('measures the age of the oldest entry that a follower lacks, until it has caught up', () => {

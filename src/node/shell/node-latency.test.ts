@@ -30,7 +30,12 @@ it('splits a write into stages, and reports them only to a caller that asked', (
   const marks = { appendedAt: 1_001, durableAt: 1_003, replicatedAt: 1_007, follower: 'n2' };
   expect(answer(latency, put(1, 3), marks, 1_015).timing).toBeUndefined();
   expect(answer(latency, put(1, 3, { timed: true }), marks, 1_015).timing).toMatchObject({
-    ...{ queueUs: 1_000, fsyncUs: 2_000, replicationUs: 4_000, applyUs: 8_000, readUs: 0, follower: 'n2' },
+    queueUs: 1_000,
+    fsyncUs: 2_000,
+    replicationUs: 4_000,
+    applyUs: 8_000,
+    readUs: 0,
+    follower: 'n2',
   });
   expect(Object.values(latency.writeStages).map((stage) => stage.snapshot().sumMs)).toEqual([2, 4, 8, 16]);
   expect(latency.requests.snapshot().operations.put!.sumMs).toBe(30);

@@ -13,7 +13,12 @@ function createScriptedNode(damages: Error[], hasRepaired: boolean) {
     const damage = damages.shift();
     if (damage === undefined) throw new Error('no further opening');
     return {
-      ...{ id, address: '', clientAddress: '', httpAddress: null, listen: 'its port', hasRepaired },
+      id,
+      address: '',
+      clientAddress: '',
+      httpAddress: null,
+      listen: 'its port',
+      hasRepaired,
       kill: async () => {},
       stop: async () => void steps.push('stop'),
       failed: new Promise(() => {}),

@@ -124,7 +124,8 @@ function listSaltedKeys(core: CoreRunner['core']): SaltedKey[] {
   const leaders = new Map(core.topology()?.records.map(({ partition, leader }) => [partition, leader?.node]));
   const nodeOf = (partition: number): string => leaders.get(partition) ?? '';
   return reports.map((report) => ({
-    ...{ ...report, node: core.options.nodeId },
+    ...report,
+    node: core.options.nodeId,
     copies: report.copies.map((copy) => ({ ...copy, node: nodeOf(copy.partition) })),
   }));
 }

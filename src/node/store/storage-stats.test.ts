@@ -14,8 +14,11 @@ describe('BatchTimes', () => {
     times.add(30, SLOW_BATCH_MS + 1);
     times.add(40, 1_000);
     expect(times.stats).toEqual({
-      ...{ batches: 4, batchBytes: 100, slowBatches: 2 },
-      ...{ slowBatchMs: SLOW_BATCH_MS + 1_001, longestBatchMs: 1_000 },
+      batches: 4,
+      batchBytes: 100,
+      slowBatches: 2,
+      slowBatchMs: SLOW_BATCH_MS + 1_001,
+      longestBatchMs: 1_000,
     });
   });
 });
@@ -27,8 +30,12 @@ describe('storageFigures', () => {
     const store = { level0Files: 2, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 };
     const mib = 1024 * 1024;
     expect(computeStorageStats(mib, 4 * mib - 2_500, { ...store, ...none })).toEqual({
-      ...{ clientBytes: mib, walBytesWritten: 4 * mib - 2_500, ...store, ...none },
-      ...{ writeAmplification: 4, spaceAmplification: 1.2 },
+      clientBytes: mib,
+      walBytesWritten: 4 * mib - 2_500,
+      ...store,
+      ...none,
+      writeAmplification: 4,
+      spaceAmplification: 1.2,
     });
   });
 

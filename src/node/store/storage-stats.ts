@@ -55,10 +55,24 @@ export function computeStorageStats(
   const { batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs } = store;
   const { views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews } = store;
   return {
-    ...{ clientBytes, walBytesWritten, tableBytesWritten, tableBytes, deepestBytes, level0Files },
-    ...{ valueLogBytes, valueLogBytesWritten },
-    ...{ batches, batchBytes, slowBatches, slowBatchMs, longestBatchMs },
-    ...{ views, oldestViewMs, viewMemoryBytes, viewDiskBytes, revokedViews },
+    clientBytes,
+    walBytesWritten,
+    tableBytesWritten,
+    tableBytes,
+    deepestBytes,
+    level0Files,
+    valueLogBytes,
+    valueLogBytesWritten,
+    batches,
+    batchBytes,
+    slowBatches,
+    slowBatchMs,
+    longestBatchMs,
+    views,
+    oldestViewMs,
+    viewMemoryBytes,
+    viewDiskBytes,
+    revokedViews,
     writeAmplification:
       clientBytes < AMPLIFICATION_BYTES_MIN
         ? null

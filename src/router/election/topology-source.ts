@@ -82,7 +82,12 @@ export class TopologySource {
   #createMigration(): TopologyMigration {
     const { directory, access, control, self, onChange, onFatal } = this.#options;
     return new TopologyMigration({
-      ...{ directory, access, control, self, onChange, onFatal },
+      directory,
+      access,
+      control,
+      self,
+      onChange,
+      onFatal,
       location: () => this.location,
       registeredRouters: () => this.registeredRouters,
       isStopped: () => this.#isStopped,
@@ -203,7 +208,12 @@ export class TopologySource {
   #joinElection(url: EtcdUrl): Promise<void> {
     const { access, leaseSeconds = CONTROLLER_LEASE_SECONDS, control, log, self, onChange } = this.#options;
     this.#election = new EtcdElection({
-      ...{ client: new EtcdClient(url, access), leaseSeconds, control, log, self, onChange },
+      client: new EtcdClient(url, access),
+      leaseSeconds,
+      control,
+      log,
+      self,
+      onChange,
       migratedStoreId: () => this.#locationFile?.storeId,
       onMigratedOut: (marker) => {
         if (marker.address === self().address && marker.storeId !== this.#locationFile?.storeId) {

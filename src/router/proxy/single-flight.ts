@@ -86,9 +86,18 @@ export function sharedRequest(waiters: readonly ForwardedRequest[], now: number)
   const { keyspace, key, get, attempt } = waiters[0]!.request;
   const { user } = waiters[0]!;
   return {
-    ...{ id: 0, timeLeftMs, keyspace, key, attempt, sharedReads: waiters.length - 1 },
+    id: 0,
+    timeLeftMs,
+    keyspace,
+    key,
+    attempt,
+    sharedReads: waiters.length - 1,
     ...combineTraceParents(waiters.map(({ request }) => request.traceParent)),
-    ...{ clientId: NO_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, ack: 'ACK_QUORUM' },
+    clientId: NO_BYTES,
+    sequence: 0,
+    lowWater: 0,
+    sessionTime: 0,
+    ack: 'ACK_QUORUM',
     userId: waiters.every((waiter) => waiter.user === user) ? user : NO_USER,
     operation: 'get',
     get: { ...LINEARIZABLE_GET, level: get!.level },

@@ -19,7 +19,9 @@ let notified: AddressCheck[];
 let checks: AddressChecks;
 
 const log: Log = {
-  ...{ debug: () => {}, warn: () => {}, fatal: () => {} },
+  debug: () => {},
+  warn: () => {},
+  fatal: () => {},
   info: (event, fields = {}) => lines.push({ level: 'info', event, fields }),
   error: (event, fields = {}) => lines.push({ level: 'error', event, fields }),
   with: () => log,

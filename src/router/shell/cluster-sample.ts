@@ -53,7 +53,8 @@ export async function collectSample(sources: SampleSources, call: SampleCall): P
   const [routers, nodes] = await Promise.all([Promise.all(askRouters), Promise.all(askNodes)]);
   const sample = assembleSample(time, topology, [[self, { sample: local }], ...routers], nodes);
   const reports = nodes.map(([{ id }, result]) => ({
-    ...{ node: id, reply: result.hot },
+    node: id,
+    reply: result.hot,
     problem: result.sample === null ? result.problem : '',
   }));
   return { json: JSON.stringify(sample), hot: wanted === 0 ? null : mergeHot(reports, wanted), events: [] };

@@ -15,20 +15,16 @@ afterEach(() => {
 
 function recordOf(partition: number, leader: string | null): PartitionRecord {
   return {
-    ...{
-      partition,
-      revision: 1,
-      epoch: 1,
-      reservationId: '',
-      configuration: 1,
-      led: true,
-      established: true,
-    },
-    ...{
-      voters: NODES.map((node) => ({ id: `${node}-${partition}`, node })),
-      previousVoters: [],
-      learners: [],
-    },
+    partition,
+    revision: 1,
+    epoch: 1,
+    reservationId: '',
+    configuration: 1,
+    led: true,
+    established: true,
+    voters: NODES.map((node) => ({ id: `${node}-${partition}`, node })),
+    previousVoters: [],
+    learners: [],
     leader: leader === null ? null : { replica: `${leader}-${partition}`, node: leader, boot: 1 },
   };
 }
@@ -48,7 +44,8 @@ class FakeCluster {
       topology: () => this.topology(),
       unavailable: () => new Map([[9, 'its voters are dead']]),
       requestScrub: (node, order) => this.#ask(node.id, order),
-      ...{ pollMs: 1, ...more },
+      pollMs: 1,
+      ...more,
     });
     opened.push(this.scrubs);
   }

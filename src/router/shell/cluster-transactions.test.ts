@@ -38,7 +38,8 @@ function cluster(reports: Record<string, Partial<LocalTransactions>>, silent = '
   const topology = {
     nodes: [...'abcde'].map((id) => ({ id, alive: id in reports || id === silent })),
     records: VOTERS.map((nodes, partition) => ({
-      ...{ partition, leader: { node: nodes[0] } },
+      partition,
+      leader: { node: nodes[0] },
       voters: nodes.map((node) => ({ node })),
     })),
   } as unknown as Topology;
@@ -47,8 +48,14 @@ function cluster(reports: Record<string, Partial<LocalTransactions>>, silent = '
     report: async ({ id }) => {
       if (!(id in reports)) throw new RingkeepError('UNAVAILABLE', 'refused');
       return {
-        ...{ commits: 0, conflicts: [], commitsPerSecond: 0, conflictsPerSecond: 0, keys: [] },
-        ...{ waiting: [], isTruncated: false, missing: [] },
+        commits: 0,
+        conflicts: [],
+        commitsPerSecond: 0,
+        conflictsPerSecond: 0,
+        keys: [],
+        waiting: [],
+        isTruncated: false,
+        missing: [],
         local: { locks: [], decisions: [], serving: [], isolated: [], ...reports[id] },
       };
     },
@@ -79,7 +86,9 @@ describe('the list of waiting transactions', () => {
   it('shows a commit that waits for participants of which no replica answers', async () => {
     expect(await cluster({ a: { serving: [0], decisions: [DECISION] }, b: {} }).waiting()).toMatchObject([
       {
-        ...{ id: ID, ageMs: 9_000, isCommitted: true },
+        id: ID,
+        ageMs: 9_000,
+        isCommitted: true,
         participants: [1, 2].map((partition) => ({ partition, state: 'unknown' })),
         waitsFor: [1, 2].map((partition) => ({ partition, reason: 'no_quorum' })),
       },

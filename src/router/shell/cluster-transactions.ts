@@ -66,7 +66,8 @@ export async function collectTransactions(
   return {
     ...addTotals([...replies.values()], wanted),
     ...new TransactionSurvey(sources.topology, replies).waiting(),
-    ...{ missing, local: null },
+    missing,
+    local: null,
   };
 }
 

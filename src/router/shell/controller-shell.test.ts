@@ -157,23 +157,24 @@ describe('ControllerShell', () => {
   it('tells of replicas that are damaged, when a node comes and when it says so', async () => {
     const { shell, damaged } = await start();
     const report = (partition: number, state: ReplicaReport['state']): ReplicaReport => ({
-      ...{
-        partition,
-        replica: `n1-${partition}`,
-        state,
-        promiseEpoch: 0,
-        reservationId: '',
-        configuration: 1,
-      },
-      ...{ voters: [], previousVoters: [], lastEpoch: 0, lastIndex: 0, commitIndex: 0, appliedIndex: 0 },
-      ...{
-        ledEpoch: 0,
-        established: false,
-        paused: false,
-        levelTarget: '',
-        levelLearners: [],
-        durableEpoch: 0,
-      },
+      partition,
+      replica: `n1-${partition}`,
+      state,
+      promiseEpoch: 0,
+      reservationId: '',
+      configuration: 1,
+      voters: [],
+      previousVoters: [],
+      lastEpoch: 0,
+      lastIndex: 0,
+      commitIndex: 0,
+      appliedIndex: 0,
+      ledEpoch: 0,
+      established: false,
+      paused: false,
+      levelTarget: '',
+      levelLearners: [],
+      durableEpoch: 0,
     });
     const node = new FakeNode('n1').attach(shell, null, [report(0, 'damaged'), report(1, 'follower')]);
     expect(damaged).toEqual(['0 n1-0 n1']);
@@ -243,8 +244,13 @@ describe('ControllerShell', () => {
     await until(() => shell.status().waitingFor.includes('knows the topology'), 'the controller waits');
     expect(store.table.state().entries.size).toBe(0);
     const known: Topology = {
-      ...{ clusterId: 'old', revision: 9, partitions: 8, replicationFactor: 3, full: true },
-      ...{ nodes: [], records: [] },
+      clusterId: 'old',
+      revision: 9,
+      partitions: 8,
+      replicationFactor: 3,
+      full: true,
+      nodes: [],
+      records: [],
     };
     new FakeNode('n4', { clusterId: 'old' }).attach(shell, known);
     await until(() => shell.formed, 'the old cluster is back');

@@ -116,8 +116,12 @@ export class TransactionSurvey {
     });
     const slow = decision === undefined ? [home] : unfinished;
     return {
-      ...{ id, home, ageMs: Math.max(decision?.ageMs ?? 0, ...locks.map(({ ageMs }) => ageMs)) },
-      ...{ isCommitted: decision !== undefined, written, participants },
+      id,
+      home,
+      ageMs: Math.max(decision?.ageMs ?? 0, ...locks.map(({ ageMs }) => ageMs)),
+      isCommitted: decision !== undefined,
+      written,
+      participants,
       keys: locks.flatMap(({ keys }) => keys).slice(0, LOCKED_KEYS_LISTED_MAX),
       waitsFor: faults.length > 0 ? faults : slow.map((partition) => ({ partition, reason: 'slow' })),
     };

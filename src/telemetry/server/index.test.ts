@@ -56,13 +56,14 @@ it.each([
     { path: '/v1/traces', headers: { 'content-type': contentType, 'x-api-key': 'a b' } },
   ]);
   expect(receiver.spans[0]).toMatchObject({
-    ...{ traceId: span.traceId, spanId: span.spanId, parentSpanId: '', links: [linked.spanId] },
-    ...{
-      name: 'node put',
-      kind: 'server',
-      error: 'NO_QUORUM',
-      attributes: { n: 1, 'error.type': 'NO_QUORUM' },
-    },
+    traceId: span.traceId,
+    spanId: span.spanId,
+    parentSpanId: '',
+    links: [linked.spanId],
+    name: 'node put',
+    kind: 'server',
+    error: 'NO_QUORUM',
+    attributes: { n: 1, 'error.type': 'NO_QUORUM' },
     resource: { 'service.name': 'store', 'service.instance.id': 'n1', 'deployment.environment.name': 'test' },
   });
   const { startMs, endMs } = receiver.spans[0]!;

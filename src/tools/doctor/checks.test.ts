@@ -23,8 +23,12 @@ describe('a machine', () => {
     directories: [{ ...disk, fsync, ...changes }],
   });
   const host: HostFacts = {
-    ...{ now: NOW, nodeVersion: '24.1.0', openFilesMax: 65_536, isClockSynchronized: true },
-    ...{ ...withDisk({}), ports: [{ address: 'a:1', state: 'ringkeep', detail: 'node n1' }] },
+    now: NOW,
+    nodeVersion: '24.1.0',
+    openFilesMax: 65_536,
+    isClockSynchronized: true,
+    ...withDisk({}),
+    ports: [{ address: 'a:1', state: 'ringkeep', detail: 'node n1' }],
   };
 
   it.each<[string, Partial<HostFacts>, string[]]>([
@@ -138,15 +142,15 @@ describe('a cluster', () => {
     service: null,
   });
   const cluster: ClusterObservations = {
-    ...{
-      now: NOW,
-      clusterId: 'c',
-      problems: [],
-      store: 'etcd://e:1,e:2,e:3/p',
-      etcdMembers: 3,
-      processes: [],
-    },
-    ...{ nodes: nodesIn('a', 'b', 'c'), routers: routersIn('a', 'b'), backups: [manual('t', DAY_MS)] },
+    now: NOW,
+    clusterId: 'c',
+    problems: [],
+    store: 'etcd://e:1,e:2,e:3/p',
+    etcdMembers: 3,
+    processes: [],
+    nodes: nodesIn('a', 'b', 'c'),
+    routers: routersIn('a', 'b'),
+    backups: [manual('t', DAY_MS)],
     partitions: [{ voters: ['n0', 'n1', 'n2'] }],
   };
 

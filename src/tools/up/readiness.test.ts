@@ -10,23 +10,44 @@ const PIDS = new Map([
 function node(id: string, pid: number, boot: number, more: Partial<NodeRecord> = {}): NodeRecord {
   const address = `127.0.0.1:${pid}`;
   return {
-    ...{ id, pid, boot, address, clientAddress: address, zone: '', incarnation: id, alive: true, reason: '' },
-    ...{ run: `run ${pid}`, formerRuns: [] },
+    id,
+    pid,
+    boot,
+    address,
+    clientAddress: address,
+    zone: '',
+    incarnation: id,
+    alive: true,
+    reason: '',
+    run: `run ${pid}`,
+    formerRuns: [],
     ...more,
   };
 }
 
 function record(partition: number, node: string, boot: number, established = true): PartitionRecord {
   return {
-    ...{ partition, revision: 3, epoch: 1, reservationId: 'r', configuration: 1, previousVoters: [] },
-    ...{ voters: [{ id: `${node}.a`, node }], led: true, learners: [], established },
+    partition,
+    revision: 3,
+    epoch: 1,
+    reservationId: 'r',
+    configuration: 1,
+    previousVoters: [],
+    voters: [{ id: `${node}.a`, node }],
+    led: true,
+    learners: [],
+    established,
     leader: { replica: `${node}.a`, node, boot },
   };
 }
 
 function topology(more: Partial<Topology> = {}): Topology {
   return {
-    ...{ clusterId: 'c1', revision: 9, partitions: 2, replicationFactor: 2, full: true },
+    clusterId: 'c1',
+    revision: 9,
+    partitions: 2,
+    replicationFactor: 2,
+    full: true,
     nodes: [node('n1', 101, 4), node('n2', 102, 7)],
     records: [record(0, 'n1', 4), record(1, 'n2', 7)],
     ...more,

@@ -4,9 +4,16 @@ import { INITIAL_POLICY, type Policy, type Provider, type PublicKey } from '../.
 import { Authenticator } from './authenticator.ts';
 
 const PROVIDER: Provider = {
-  ...{ name: 'sso', issuer: 'https://sso.example', audience: 'ringkeep' },
-  ...{ jwksUrl: '', keys: [SIGNING_KEY as PublicKey], algorithms: ['RS256'], clockSkewSeconds: 0 },
-  ...{ userClaim: 'sub', groupsClaim: 'groups', groups: [{ group: 'staff', role: 'shop' }] },
+  name: 'sso',
+  issuer: 'https://sso.example',
+  audience: 'ringkeep',
+  jwksUrl: '',
+  keys: [SIGNING_KEY as PublicKey],
+  algorithms: ['RS256'],
+  clockSkewSeconds: 0,
+  userClaim: 'sub',
+  groupsClaim: 'groups',
+  groups: [{ group: 'staff', role: 'shop' }],
 };
 const CLAIMS = { iss: PROVIDER.issuer, aud: 'ringkeep', sub: 'ada', groups: ['staff'] };
 const CONNECTION = { host: '127.0.0.1', isSecure: true, certificate: null, certificateError: '' };

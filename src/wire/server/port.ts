@@ -56,8 +56,12 @@ export interface PortOptions {
  */
 export async function tryListen(address: Address): Promise<void> {
   const port = new Port({
-    ...{ helloTimeoutMs: 1, guard: undefined, alpn: 'h2', acceptsFrames: () => false },
-    ...{ onFrames: () => {}, onOther: () => {} },
+    helloTimeoutMs: 1,
+    guard: undefined,
+    alpn: 'h2',
+    acceptsFrames: () => false,
+    onFrames: () => {},
+    onOther: () => {},
   });
   await port.bind(address);
   port.close();

@@ -67,7 +67,12 @@ function failed(request: Request, error: RingkeepError): Reply {
 
 const HOT = { partition: 3, reads: 10.5, writes: 0 };
 const SALTED = {
-  ...{ keyspace: 'k', key: Buffer.of(255), partition: 3, node: 'n1', waitingWrites: 2, automatic: true },
+  keyspace: 'k',
+  key: Buffer.of(255),
+  partition: 3,
+  node: 'n1',
+  waitingWrites: 2,
+  automatic: true,
   copies: [{ partition: 4, node: 'n2', held: true }],
 };
 const MOVE = { from: 'n1', to: '', state: 'active', reason: 'why', bytes: 5e12, copied: 1, sender: 'n1' };
@@ -307,7 +312,9 @@ describe('administration', () => {
           keyspaces: ack === 'ACK_ALL' ? [{ keyspace, ack }] : [],
         }),
         hot: async (_peer, { limit }) => ({
-          ...{ seconds: 12.5, reads: 1e6, writes: 0.25 },
+          seconds: 12.5,
+          reads: 1e6,
+          writes: 0.25,
           keys: [{ ...HOT, keyspace: 'k', key: Buffer.of(0, 255), error: limit, counter: true }],
           partitions: [HOT],
           nodes: [{ node: 'n1', reads: 1, writes: 2, problem: 'away' }],
@@ -318,7 +325,9 @@ describe('administration', () => {
           return { replica: 'r', appliedIndex: 5, hash: 'ab', rows: partition };
         },
         moves: async (_peer, { order, settings, replicationFactor, node, membership, partition }) => ({
-          ...{ state: order, reason: `${node} ${membership}`, replicationFactor },
+          state: order,
+          reason: `${node} ${membership}`,
+          replicationFactor,
           // What is not named of a change does not arrive; zero and false do.
           settings: { bytesPerSecond: 5e9, perNode: 3, lostAfterSeconds: 60, automatic: true, ...settings },
           moves: [{ ...MOVE, partition }],
@@ -346,7 +355,9 @@ describe('administration', () => {
     const settings = { lostAfterSeconds: 0, automatic: false };
     const moves = { order: 'MOVES_CONFIGURE', settings, node: 'n4', partition: 8 } as const;
     expect(await grpcConnector.moves(server.address, hello, moves, 2000)).toEqual({
-      ...{ state: 'MOVES_CONFIGURE', reason: 'n4 NODE_MEMBER', replicationFactor: 0 },
+      state: 'MOVES_CONFIGURE',
+      reason: 'n4 NODE_MEMBER',
+      replicationFactor: 0,
       settings: { bytesPerSecond: 5e9, perNode: 3, leaderZone: '', ...settings },
       moves: [{ ...MOVE, partition: 8 }],
       stuck: [{ partition: 8, node: 'n4' }],
@@ -361,7 +372,9 @@ describe('administration', () => {
       partitions: [{ ...found, partition: 2 }],
     });
     expect(await grpcConnector.hot(server.address, hello, { limit: 7 }, 2000)).toEqual({
-      ...{ seconds: 12.5, reads: 1e6, writes: 0.25 },
+      seconds: 12.5,
+      reads: 1e6,
+      writes: 0.25,
       keys: [{ ...HOT, keyspace: 'k', key: Buffer.of(0, 255), error: 7, counter: true }],
       partitions: [HOT],
       nodes: [{ node: 'n1', reads: 1, writes: 2, problem: 'away' }],

@@ -302,8 +302,12 @@ it('takes a new backup and reports the gap when the nodes have lost the history'
     const stop = new AbortController();
     onTestFinished(() => stop.abort());
     const running = runBackupService(client, repository, {
-      ...{ targetId: '0123456789abcdef', everyMs: HOUR_MS, fullEveryMs: HOUR_MS, intervalMs: 50 },
-      ...{ timeoutMs: 60_000, signal: stop.signal },
+      targetId: '0123456789abcdef',
+      everyMs: HOUR_MS,
+      fullEveryMs: HOUR_MS,
+      intervalMs: 50,
+      timeoutMs: 60_000,
+      signal: stop.signal,
       log: createLog({ process: 'backup', level: 'info', destination }),
     });
     await soon(() => expect(events.map((each) => each.event)).toContain(event));

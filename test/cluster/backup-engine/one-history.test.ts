@@ -223,7 +223,11 @@ describe('a stopping service', () => {
   async function stopAtOnce(stopMs = 60_000): Promise<void> {
     onTestFinished(async () => void (await db.admin.forgetBackup('memory')));
     await runBackupService(db, archive.repository, {
-      ...{ targetId: '0123456789abcdef', everyMs: HOUR_MS, fullEveryMs: HOUR_MS, timeoutMs: 60_000, stopMs },
+      targetId: '0123456789abcdef',
+      everyMs: HOUR_MS,
+      fullEveryMs: HOUR_MS,
+      timeoutMs: 60_000,
+      stopMs,
       signal: AbortSignal.abort(),
       log: createLog({ process: 'backup', destination: { write: () => {} } }),
     });

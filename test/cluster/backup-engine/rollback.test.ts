@@ -44,7 +44,8 @@ function withoutStamps(reader: ClusterReader): void {
   const log = reader.log.bind(reader);
   vi.spyOn(reader, 'log').mockImplementation(async (watch, options) => ({
     ...(await log({ ...watch, oneEntry: false }, options)),
-    ...{ stamp: null, clock: null },
+    stamp: null,
+    clock: null,
   }));
 }
 

@@ -39,14 +39,13 @@ async function start(routerOptions = {}) {
   const serve = (options: Partial<ServiceOptions> = {}): (() => Promise<void>) => {
     const controller = new AbortController();
     const running = runBackupService(db, repository, {
-      ...{
-        targetId: id,
-        everyMs: 24 * HOUR_MS,
-        fullEveryMs: 100 * HOUR_MS,
-        intervalMs: 50,
-        timeoutMs: 60_000,
-      },
-      ...{ log: createLog({ process: 'backup', level: 'info', destination }), signal: controller.signal },
+      targetId: id,
+      everyMs: 24 * HOUR_MS,
+      fullEveryMs: 100 * HOUR_MS,
+      intervalMs: 50,
+      timeoutMs: 60_000,
+      log: createLog({ process: 'backup', level: 'info', destination }),
+      signal: controller.signal,
       ...options,
     });
     const stop = (): Promise<void> => {
@@ -58,7 +57,13 @@ async function start(routerOptions = {}) {
   };
   const logged = (event: string) => events.filter((each) => each.event === event);
   return {
-    ...{ url: cluster.url('r1'), clocks, db, target, repository, serve, logged },
+    url: cluster.url('r1'),
+    clocks,
+    db,
+    target,
+    repository,
+    serve,
+    logged,
     takeBackup: () => createBackup(reader, repository, { ...REQUESTS, fullBefore: Number.POSITIVE_INFINITY }),
     waitForLog: (event: string, count = 1) =>
       soon(() => expect(logged(event).length).toBeGreaterThanOrEqual(count)),

@@ -19,6 +19,20 @@ import { writes } from './writes.ts';
 
 /** Features finish in this order. Those that write in the background therefore precede those that read the final state. */
 export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
-  ...{ queues, writes, transactions, collections, idempotency, locks, salts, closing },
-  ...{ reads, views, watches, groups, archive, copies, faults, storage },
+  queues,
+  writes,
+  transactions,
+  collections,
+  idempotency,
+  locks,
+  salts,
+  closing,
+  reads,
+  views,
+  watches,
+  groups,
+  archive,
+  copies,
+  faults,
+  storage,
 };

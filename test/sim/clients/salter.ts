@@ -83,9 +83,19 @@ export class Salter {
   private buildRequest(key: string, salt: SaltOperation): Request {
     this.requests += 1;
     return {
-      ...{ id: this.requests, timeLeftMs: 1_000, keyspace: '', key: Buffer.from(key), clientId: NO_BYTES },
-      ...{ sequence: 0, lowWater: 0, sessionTime: 0, attempt: 1, ack: 'ACK_QUORUM', traceParent: '' },
-      ...{ operation: 'salt', salt },
+      id: this.requests,
+      timeLeftMs: 1_000,
+      keyspace: '',
+      key: Buffer.from(key),
+      clientId: NO_BYTES,
+      sequence: 0,
+      lowWater: 0,
+      sessionTime: 0,
+      attempt: 1,
+      ack: 'ACK_QUORUM',
+      traceParent: '',
+      operation: 'salt',
+      salt,
     };
   }
 }

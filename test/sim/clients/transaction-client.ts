@@ -183,9 +183,16 @@ export class TransactionClient {
   ): Task {
     const { world, ranges } = this.deps;
     let scan: ScanOperation = {
-      ...{ partition, cursor: NO_BYTES, from: Buffer.from(from), to: Buffer.from(to), allKeyspaces: false },
-      ...{ content: 'SCAN_ROWS', bytesMax: 100_000, view: view?.id ?? '' },
-      ...{ reverse: world.chance(0.3), rowsMax: world.pick(view ? [8, 100] : [1, 100, 100]) },
+      partition,
+      cursor: NO_BYTES,
+      from: Buffer.from(from),
+      to: Buffer.from(to),
+      allKeyspaces: false,
+      content: 'SCAN_ROWS',
+      bytesMax: 100_000,
+      view: view?.id ?? '',
+      reverse: world.chance(0.3),
+      rowsMax: world.pick(view ? [8, 100] : [1, 100, 100]),
     };
     const state: ScanState = {
       client: this.id,
@@ -259,7 +266,9 @@ export class TransactionClient {
     const durationMs = Math.ceil(Math.min(RESERVATION_MS_MAX, RESERVATION_MS_MAX / 4 + 4 * attemptMs));
     const requests = this.partitions
       .map((partition) => ({
-        ...{ partition, reservation, durationMs },
+        partition,
+        reservation,
+        durationMs,
         reads: this.#inPartition(partition, [...attempt.reads, ...keysOf(true)]),
         writes: this.#inPartition(partition, keysOf(false)),
       }))
@@ -306,7 +315,11 @@ export class TransactionClient {
     const writes = items.flatMap((item) => this.#beginWrite(item));
     const { result, name } = yield* this.#request<Receipt>(
       {
-        ...{ kind: 'transact', resultOf: asWireReceipt, key, batch: items, session: this.#session },
+        kind: 'transact',
+        resultOf: asWireReceipt,
+        key,
+        batch: items,
+        session: this.#session,
         ack: world.chance(0.1) ? 'ACK_ALL' : 'ACK_QUORUM',
         transactional: { transact: { items, reads, reservation: run.reservation } },
       },
@@ -354,16 +367,17 @@ export class TransactionClient {
     if (!isShared || kind === 'check') return [];
     const input = put ? toLatin1(put.value) : String(increment?.delta ?? '');
     const operation = checks.call({
-      ...{
-        ...SINGLE_KEY,
-        ...DEFAULT_READ,
-        kind,
-        key,
-        input,
-        condition,
-        ttlMs: (put ?? increment)?.ttlMs ?? 0,
-      },
-      ...{ ack: 'quorum', client: this.id, request: '', seen: null },
+      ...SINGLE_KEY,
+      ...DEFAULT_READ,
+      kind,
+      key,
+      input,
+      condition,
+      ttlMs: (put ?? increment)?.ttlMs ?? 0,
+      ack: 'quorum',
+      client: this.id,
+      request: '',
+      seen: null,
       partition: partitionOf(bytes, workload.partitions),
     });
     return [operation];

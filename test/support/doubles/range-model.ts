@@ -147,7 +147,10 @@ export class RangeModel {
     )
       [selected, next] = [[], cursorAt(locked)];
     const page: Row[] = selected.map(([key, { value, version }]) => ({
-      ...{ keyspace: '', key: Buffer.from(key), version, expiresAt: 0 },
+      keyspace: '',
+      key: Buffer.from(key),
+      version,
+      expiresAt: 0,
       ...(content === 'SCAN_KEYS'
         ? { value: NO_BYTES, codec: 0 }
         : { value: Buffer.from(value), codec: STRING_CODEC }),

@@ -187,7 +187,12 @@ export class ScriptedCluster {
       };
       const reports = node.reports();
       instance.controller.nodeAttached(this.now, node.id, {
-        ...{ incarnation, boot, protocol: node.protocol, clusterId, register, reports },
+        incarnation,
+        boot,
+        protocol: node.protocol,
+        clusterId,
+        register,
+        reports,
         knownTopology: known,
       });
       instance.reported.set(node.id, JSON.stringify(reports));

@@ -47,12 +47,18 @@ const results = fc.array(fc.record({ failed: fc.boolean(), version: safe, counte
 });
 /** The locks of a prepared part of a transaction. */
 export const locks: fc.Arbitrary<Lock> = fc.record({
-  ...{ id, index: safe, timestamp: safe, written: partitions, items: results },
+  id,
+  index: safe,
+  timestamp: safe,
+  written: partitions,
+  items: results,
   footprint: fc.record({ writes: fc.array(name, { maxLength: 3 }), ...reads }),
 });
 /** The record that a transaction has committed. */
 export const decisions: fc.Arbitrary<CommitDecision> = fc.record({
-  ...{ id, index: safe, timestamp: safe },
+  id,
+  index: safe,
+  timestamp: safe,
   votes: fc.array(fc.record({ partition: fc.nat(4_095), index: safe }), { maxLength: 3 }),
 });
 /** The commands of the four steps of a transaction. */

@@ -57,7 +57,11 @@ const head = {
   attempt: uint32,
   ack: fc.constantFrom<AckName>('ACK_QUORUM', 'ACK_LEADER', 'ACK_ALL', 'ACK_DEFAULT'),
   traceParent: text,
-  ...{ idempotencyKey: bytes, sharedReads: uint32, saltIn: uint32, saltSet: uint64, beside: uint64 },
+  idempotencyKey: bytes,
+  sharedReads: uint32,
+  saltIn: uint32,
+  saltSet: uint64,
+  beside: uint64,
   userId: uint64,
   timed: fc.boolean(),
   traceLinks: text,
@@ -145,7 +149,11 @@ const snapshot = fc.record({
     'SNAPSHOT_RENEW',
     'SNAPSHOT_CLOSE',
   ),
-  ...{ partition: uint32, view: text, holdMs: uint32, transaction: text, counter: fc.option(counter) },
+  partition: uint32,
+  view: text,
+  holdMs: uint32,
+  transaction: text,
+  counter: fc.option(counter),
 });
 export const request: fc.Arbitrary<Request> = fc.oneof(
   fc.record({
@@ -233,17 +241,19 @@ export const receiptOf = fc.record({
   ),
 });
 export const blankReceipt = {
-  ...{ partition: 1, epoch: 2, version: 3, durability: 'quorum' as const, logTime: 4 },
-  ...{
-    duplicate: false,
-    counter: 0,
-    conditionFailed: false,
-    index: 5,
-    items: [],
-    repeated: false,
-    salts: null,
-    transaction: null,
-  },
+  partition: 1,
+  epoch: 2,
+  version: 3,
+  durability: 'quorum' as const,
+  logTime: 4,
+  duplicate: false,
+  counter: 0,
+  conditionFailed: false,
+  index: 5,
+  items: [],
+  repeated: false,
+  salts: null,
+  transaction: null,
 };
 
 export const value = fc.record({
@@ -288,9 +298,18 @@ const snapshotPartition = fc.record({
 });
 const timing = fc.option(
   fc.record({
-    ...{ routeUs: uint32, networkUs: uint32, stallUs: uint32, queueUs: uint32, fsyncUs: uint32 },
-    ...{ replicationUs: uint32, applyUs: uint32, readUs: uint32, causes: fc.array(text, { maxLength: 3 }) },
-    ...{ stalledProcess: text, follower: text, isNodeUntimed: fc.boolean() },
+    routeUs: uint32,
+    networkUs: uint32,
+    stallUs: uint32,
+    queueUs: uint32,
+    fsyncUs: uint32,
+    replicationUs: uint32,
+    applyUs: uint32,
+    readUs: uint32,
+    causes: fc.array(text, { maxLength: 3 }),
+    stalledProcess: text,
+    follower: text,
+    isNodeUntimed: fc.boolean(),
   }),
 );
 
@@ -444,7 +463,11 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
       kind: fc.constantFrom(
         ...(['COUNTER_LOOK', 'COUNTER_OPEN', 'COUNTER_CLOSE', 'COUNTER_FORGET', 'COUNTER_ASK'] as const),
       ),
-      ...{ home: uint32, number: uint64, key: bytes, set: uint64, delta: int64 },
+      home: uint32,
+      number: uint64,
+      key: bytes,
+      set: uint64,
+      delta: int64,
     }),
   }),
   fc.record({
@@ -503,15 +526,27 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
         'TRANSACTION_ABORT',
         'TRANSACTION_ASK',
       ),
-      ...{ sender: uint32, number: uint64, id: text, part: fc.option(transact), written: few(uint32) },
-      ...{ mayWait: fc.boolean(), vote: uint64, commitIndex: uint64, allVoters: fc.boolean() },
+      sender: uint32,
+      number: uint64,
+      id: text,
+      part: fc.option(transact),
+      written: few(uint32),
+      mayWait: fc.boolean(),
+      vote: uint64,
+      commitIndex: uint64,
+      allVoters: fc.boolean(),
     }),
   }),
   fc.record({
     ...peerHead,
     body: fc.constant('transactionReply' as const),
     transactionReply: fc.record({
-      ...{ number: uint64, senderEpoch: uint64, index: uint64, items: receiptItems, conflict, code: text },
+      number: uint64,
+      senderEpoch: uint64,
+      index: uint64,
+      items: receiptItems,
+      conflict,
+      code: text,
       state: fc.constantFrom('' as const, 'aborted' as const, 'pending' as const, 'lost' as const),
     }),
   }),

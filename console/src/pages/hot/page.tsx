@@ -57,7 +57,7 @@ function HeatCard({ selected }: { selected: number | null }) {
       {heat.length === 0 ? (
         <Pending error={error ?? (frame?.error ? new Error(frame.error) : null)} />
       ) : (
-        <HeatMap history={heat} {...{ spanMs, measure, selected }} onSelect={select} />
+        <HeatMap history={heat} spanMs={spanMs} measure={measure} selected={selected} onSelect={select} />
       )}
     </Card>
   );

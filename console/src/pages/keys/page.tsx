@@ -70,7 +70,13 @@ export function KeysPage({ grants }: ActiveSession) {
         </section>
         <div class={`stack key-side${key === '' && !showsWatch ? ' unused' : ''}`}>
           {key !== '' && (
-            <ValuePanel key={JSON.stringify([keyspace, key])} {...{ place, grants, writes, onWritten }} />
+            <ValuePanel
+              key={JSON.stringify([keyspace, key])}
+              place={place}
+              grants={grants}
+              writes={writes}
+              onWritten={onWritten}
+            />
           )}
           {showsWatch && <WatchPanel key={id} place={place} />}
           {key === '' && !showsWatch && (

@@ -162,7 +162,12 @@ export function ValuePanel({ place, grants, writes, onWritten }: Props) {
         <Editor place={place} stored={dialog.value} onClose={closeDialog} onSaved={onWritten} />
       )}
       {dialog?.kind === 'delete' && (
-        <DeleteDialog {...{ name, onDeleted }} version={dialog.value.version} onClose={closeDialog} />
+        <DeleteDialog
+          name={name}
+          onDeleted={onDeleted}
+          version={dialog.value.version}
+          onClose={closeDialog}
+        />
       )}
     </section>
   );

@@ -68,7 +68,8 @@ export function NodesCard({ nodes, isLoaded }: { nodes: readonly PlaygroundNode[
         {nodes.map((node) => (
           <NodeRow
             key={node.id}
-            {...{ node, nodes }}
+            node={node}
+            nodes={nodes}
             leads={leaders.filter((leader) => leader === node.id).length}
             onAction={(action) => run(() => actOnNode(action, node.id))}
           />

@@ -195,7 +195,13 @@ export function DeadLetters({ source, count, round, canChange, onChanged }: Dead
       )}
       <TrailPager noun="dead letters" trail={trail} next={data?.cursor ?? null} onChange={setTrail} />
       {subject && (
-        <ChangeDialog {...{ source, subject, canChange, change }} onClose={() => setSubject(null)} />
+        <ChangeDialog
+          source={source}
+          subject={subject}
+          canChange={canChange}
+          change={change}
+          onClose={() => setSubject(null)}
+        />
       )}
     </Card>
   );

@@ -54,12 +54,13 @@ export function QueuesPage({ grants }: ActiveSession) {
       {source ? (
         <Details
           key={keyspace}
-          {...{ source, round }}
+          source={source}
+          round={round}
           canChange={allows(grants, 'write', keyspace, DEAD_PREFIX)}
           onChanged={refresh}
         />
       ) : (
-        KINDS.map((one) => <SourceList key={`${one} ${prefix}`} kind={one} {...{ prefix, round }} />)
+        KINDS.map((one) => <SourceList key={`${one} ${prefix}`} kind={one} prefix={prefix} round={round} />)
       )}
     </>
   );

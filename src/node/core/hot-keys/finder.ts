@@ -275,8 +275,11 @@ export class HotKeyFinder {
     const sum = (field: 'reads' | 'writes'): number =>
       partitions.reduce((total, rates) => total + rates[field], 0);
     return {
-      ...{ seconds, keys: keys.filter(({ reads, writes }) => reads + writes > 0) },
-      ...{ partitions: partitions.slice(0, limit), reads: sum('reads'), writes: sum('writes') },
+      seconds,
+      keys: keys.filter(({ reads, writes }) => reads + writes > 0),
+      partitions: partitions.slice(0, limit),
+      reads: sum('reads'),
+      writes: sum('writes'),
     };
   }
 }

@@ -71,8 +71,14 @@ class Lab {
     const { reads = 0, writes = 0, others = 0, shared = 0, level = 'READ_LINEARIZABLE' } = load;
     const base = { id: 1, timeLeftMs: 1, keyspace: '', key: KEY, clientId: KEY, sequence: 1, lowWater: 0 };
     const request: Request = {
-      ...{ ...base, sessionTime: 0, attempt: 1, ack: 'ACK_QUORUM', traceParent: '' },
-      ...{ operation: 'get', get: { ...LINEARIZABLE_GET, level }, sharedReads: shared },
+      ...base,
+      sessionTime: 0,
+      attempt: 1,
+      ack: 'ACK_QUORUM',
+      traceParent: '',
+      operation: 'get',
+      get: { ...LINEARIZABLE_GET, level },
+      sharedReads: shared,
     };
     for (let second = 0; second < seconds; second += 1) {
       for (let at = 0; at < reads; at += 1) this.hot.record(HOME, request);

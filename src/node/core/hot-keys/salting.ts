@@ -99,8 +99,17 @@ export class Salting implements WriteGate {
     const { host, partition, machine } = this.#replica;
     const version = machine.decidedIndex;
     host.succeed(handle, {
-      ...{ partition, epoch: this.#leader.epoch, version, index: version, durability: 'quorum', logTime: 0 },
-      ...{ duplicate: false, counter: 0, conditionFailed: false, items: [], repeated: false },
+      partition,
+      epoch: this.#leader.epoch,
+      version,
+      index: version,
+      durability: 'quorum',
+      logTime: 0,
+      duplicate: false,
+      counter: 0,
+      conditionFailed: false,
+      items: [],
+      repeated: false,
       salts,
     });
   }

@@ -113,8 +113,11 @@ export class TopKeys {
 
   #countOf(slot: number): KeyCount {
     return {
-      ...{ key: this.#keys[slot]!, reads: this.#reads[slot]!, writes: this.#writes[slot]! },
-      ...{ leaderReads: this.#leaderReads[slot]!, error: this.#errors[slot]! },
+      key: this.#keys[slot]!,
+      reads: this.#reads[slot]!,
+      writes: this.#writes[slot]!,
+      leaderReads: this.#leaderReads[slot]!,
+      error: this.#errors[slot]!,
     };
   }
 

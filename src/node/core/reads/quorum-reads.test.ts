@@ -24,7 +24,11 @@ function withValue(): { bench: CoreBench; read: () => () => string } {
 function promise(bench: CoreBench, nodes: readonly BenchNode[], voters: readonly string[]): void {
   for (const { core, replicaName } of nodes) {
     core.seal({
-      ...{ partition: 0, replica: replicaName.id, epoch: 2, reservationId: 'e2', configuration: 2 },
+      partition: 0,
+      replica: replicaName.id,
+      epoch: 2,
+      reservationId: 'e2',
+      configuration: 2,
       voters: voters.map((id) => bench.node(id).replicaName),
       previousVoters: bench.nodes.map((node) => node.replicaName),
     });

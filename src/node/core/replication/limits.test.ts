@@ -38,7 +38,9 @@ describe('sessions of a partition', () => {
     const known = bench.put('a', { sequence: 2, clientId: clientOf(SESSIONS_MAX) });
     bench.advance(100);
     expect(failureOf(bench, over)).toMatchObject({
-      ...{ code: 'OVERLOADED', outcome: 'not_applied', retryAfterMs: 1_000 },
+      code: 'OVERLOADED',
+      outcome: 'not_applied',
+      retryAfterMs: 1_000,
     });
     expect(bench.outcome('a', known)).toBe('quorum');
     expect(sessions.size).toBe(SESSIONS_MAX);

@@ -353,7 +353,8 @@ describe('a replica among others', () => {
       voters: [],
       previousVoters: [],
       sentAt: 0,
-      ...{ echo: 0, echoBoot: 0 },
+      echo: 0,
+      echoBoot: 0,
     };
     const ends = { from: a.replicaName.id, to: b.replicaName.id };
     b.core.onPeerMessages('a', [{ partition: 0, ...ends, epoch: 1, body: 'append', append }]);

@@ -80,8 +80,12 @@ export class SoleVoterJump {
     // recovery's own jump, and the commit decisions of all earlier epochs may be incomplete.
     const isRecovery = meta.baseEpoch < recoveryEpochOf(this.record);
     const marker = {
-      ...({ kind: 'value', codec: 0, expiresAt: 0, value: NO_BYTES } as const),
-      ...{ version: this.#from - 1, epoch: this.record.epoch },
+      kind: 'value' as const,
+      codec: 0,
+      expiresAt: 0,
+      value: NO_BYTES,
+      version: this.#from - 1,
+      epoch: this.record.epoch,
     };
     const row = {
       key: machine.keyOf(TABLE_VALUES, LOST_DECISIONS_KEY),

@@ -4,8 +4,17 @@ import { encodeRecord, fingerprintOf, recordKey, replayRecord } from './idempote
 import type { WriteResult } from './result.ts';
 
 const put: Request = {
-  ...{ id: 1, timeLeftMs: 5, keyspace: 'k', key: Buffer.from('a'), clientId: Buffer.alloc(0) },
-  ...{ sequence: 1, lowWater: 1, sessionTime: 1, attempt: 1, ack: 'ACK_QUORUM', traceParent: '' },
+  id: 1,
+  timeLeftMs: 5,
+  keyspace: 'k',
+  key: Buffer.from('a'),
+  clientId: Buffer.alloc(0),
+  sequence: 1,
+  lowWater: 1,
+  sessionTime: 1,
+  attempt: 1,
+  ack: 'ACK_QUORUM',
+  traceParent: '',
   operation: 'put',
   put: { value: Buffer.from('v'), codec: 1, ttlMs: 0 },
 };
@@ -72,7 +81,10 @@ describe('a record', () => {
     const items = [{ failed: true, version: 4, counter: null }];
     const failed = encodeRecord(fingerprint, { kind: 'condition', index: 8, version: 0, items });
     expect(replayRecord(failed, fingerprint)).toEqual({
-      ...{ kind: 'condition', index: 8, version: 0, items },
+      kind: 'condition',
+      index: 8,
+      version: 0,
+      items,
       repeated: true,
     });
     const other = fingerprintOf({ ...put, key: Buffer.from('b') });

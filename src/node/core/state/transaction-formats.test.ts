@@ -95,7 +95,10 @@ it('a stored trailer has the held lock and the undelivered decision', () => {
   const { written, ...reads } = READS;
   expect([...transactions.locks.values()]).toMatchObject([
     {
-      ...{ id: '0.1.3', index: 10, timestamp: 10, written },
+      id: '0.1.3',
+      index: 10,
+      timestamp: 10,
+      written,
       footprint: { writes: [name('counter'), name('applied')], ...reads },
       items: [{ counter: 2n ** 61n }, { counter: null }],
     },

@@ -177,7 +177,10 @@ export class Coordinator {
     const { host, writes } = this.#context;
     const { proposal, deadline } = run;
     this.#control.waiters.add({
-      ...{ blocker: blocker!, footprint: NO_CLAIM, since: host.now, deadline },
+      blocker: blocker!,
+      footprint: NO_CLAIM,
+      since: host.now,
+      deadline,
       isWanted: () => host.isOpen(proposal.handle),
       resume: () => writes.submit(proposal),
       giveUp: (reason) => {

@@ -50,7 +50,12 @@ function toLocalLock({ replica, leadership }: InspectedReplica, lock: Lock, ageM
   const { partition } = replica;
   const names = [...footprint.writes, ...footprint.reads].slice(0, LOCKED_KEYS_LISTED_MAX);
   return {
-    ...{ id, home: parseTransactionId(id).home, partition, index, ageMs, written: [...written] },
+    id,
+    home: parseTransactionId(id).home,
+    partition,
+    index,
+    ageMs,
+    written: [...written],
     keys: names.map((name) => ({ ...splitUserKey(fromLatin1(name)), partition })),
     isHomeLost: leadership?.transactions.participant.isHomeLost(id) ?? false,
   };
@@ -147,7 +152,9 @@ export class TransactionInspector {
       leaders.filter(matches).map(({ replica }) => replica.partition);
     return {
       ...this.#counters.report(this.#host.now, limit, this.#host.partitionCount),
-      ...{ waiting: [], missing: [], isTruncated: listed.length < locks.length },
+      waiting: [],
+      missing: [],
+      isTruncated: listed.length < locks.length,
       local: {
         locks: listed.map(({ at, record, ageMs }) => toLocalLock(at, record, ageMs)),
         decisions: oldestOf(decisions).map(({ record, ageMs }) => toLocalDecision(record, ageMs)),

@@ -146,7 +146,10 @@ export class Participant {
     const token = {};
     this.#waitTokens.set(id, token);
     this.#control.waiters.add({
-      ...{ blocker: blocker!, footprint: NO_CLAIM, since: this.#context.host.now, deadline },
+      blocker: blocker!,
+      footprint: NO_CLAIM,
+      since: this.#context.host.now,
+      deadline,
       isWanted: () => this.#waitTokens.get(id) === token,
       resume: () => {
         this.#waitTokens.delete(id);

@@ -23,15 +23,17 @@ export function emptyReceipt(
 ): Receipt {
   const { decidedIndex: index, mark } = replica.machine;
   return {
-    ...{ partition: replica.partition, epoch: leader.epoch, version: 0, index, logTime: mark.logTime },
-    ...{
-      durability: 'quorum',
-      duplicate: false,
-      counter: 0,
-      conditionFailed: false,
-      items: [],
-      repeated: false,
-    },
+    partition: replica.partition,
+    epoch: leader.epoch,
+    version: 0,
+    index,
+    logTime: mark.logTime,
+    durability: 'quorum',
+    duplicate: false,
+    counter: 0,
+    conditionFailed: false,
+    items: [],
+    repeated: false,
     transaction: { id: '', positions: [], conflict: conflict && toSentConflict(conflict) },
   };
 }

@@ -10,7 +10,11 @@ import { RateMeter, TransferProgress, type TransferSizes } from './transfer-prog
 
 const LIMIT_MS = 60_000;
 const NONE = {
-  ...{ hello: null, settings: null, replicationFactor: 0, node: '', partition: 0 },
+  hello: null,
+  settings: null,
+  replicationFactor: 0,
+  node: '',
+  partition: 0,
   membership: 'NODE_MEMBER' as const,
 };
 

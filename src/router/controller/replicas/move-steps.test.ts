@@ -153,7 +153,9 @@ describe('a voter is given up', () => {
     // Whoever may lead leads: no partition is taken down by what cannot be.
     for (const { voters, previousVoters, established } of one.cluster.store.records())
       expect({ pending: previousVoters.length, established, least: voters.length >= 2 }).toEqual({
-        ...{ pending: 0, established: true, least: true },
+        pending: 0,
+        established: true,
+        least: true,
       });
     const { moves } = one.controller.moves.status(one.cluster.now);
     const reasons = new Set(moves.filter(({ state }) => state !== 'done').map(({ reason }) => reason));
@@ -220,7 +222,8 @@ describe('a target whose disk gets full while it is copied to', () => {
       n4.diskFull = true;
       one.cluster.until('rolled back', () => learning() === 0);
       expect(one.cluster.eventsNamed('move_rolled_back').at(-1)).toMatchObject({
-        ...{ target: 'n4', reason: 'the disk of n4 is full' },
+        target: 'n4',
+        reason: 'the disk of n4 is full',
       });
       // The room is back at once, and filled again by nobody for a while.
       n4.diskFull = false;

@@ -195,8 +195,11 @@ describe('a new epoch', () => {
 
 describe('a rebuilt record', () => {
   const rebuilt: PartitionRecord = {
-    ...{ ...unled, epoch: 9, led: true, reservationId: 'r9' },
-    ...{ revision: led.revision + REVISION_JUMP },
+    ...unled,
+    epoch: 9,
+    led: true,
+    reservationId: 'r9',
+    revision: led.revision + REVISION_JUMP,
   };
 
   it('has no leader, was led, and is newer than what is replaced', () => {

@@ -65,7 +65,10 @@ export class CheckedWrites {
     this.#keptUntil = Date.now() + ring.ttlMs;
     this.#slots = Array.from({ length: ring.keys }, (_, index) => ({
       key: ring.prefix + `${index}`.padStart(digits, '0'),
-      ...{ write: 0, version: 0, isVerified: false, isBusy: false },
+      write: 0,
+      version: 0,
+      isVerified: false,
+      isBusy: false,
     }));
   }
 

@@ -95,7 +95,9 @@ export class Load {
     return {
       phase: this.#phase,
       ...this.#settings,
-      ...{ keyspace: KEYSPACE, prefix: this.#prefix, startedAt: this.#startedAt },
+      keyspace: KEYSPACE,
+      prefix: this.#prefix,
+      startedAt: this.#startedAt,
       remainingMs: this.#phase === 'running' ? Math.max(0, this.#endsAt - Date.now()) : 0,
       ...(this.#finalFigures ?? this.#writes.figures()),
     };
