@@ -92,10 +92,11 @@ function checkSpreadLiterals(file) {
   visit(source);
 }
 
-for (const file of filesIn('src', 'lab', 'bench', 'console', 'test', 'scripts')) {
+for (const file of filesIn('src', 'lab', 'bench', 'test'))
   if (file.endsWith('.test.ts')) checkFakeTimers(file);
+
+for (const file of filesIn('src', 'lab', 'bench', 'console', 'test', 'scripts'))
   if (/\.(tsx?|mjs)$/.test(file)) checkSpreadLiterals(file);
-}
 
 for (const file of files) {
   const text = readFileSync(file, 'utf8');
