@@ -9,7 +9,7 @@ const DIRECTIONS = {
     access: ['common'],
     disk: ['common'],
     wire: ['access', 'disk', 'common'],
-    admin: ['wire', 'access', 'common'],
+    admin: ['wire', 'access', 'disk', 'common'],
     node: ['admin', 'wire', 'access', 'disk', 'common'],
     router: ['admin', 'wire', 'access', 'disk', 'common'],
     client: ['admin', 'wire', 'access', 'common'],
@@ -37,8 +37,9 @@ const DIRECTIONS = {
   'src/admin': {
     health: [],
     samples: [],
-    reports: ['health', 'samples'],
-    survey: ['reports', 'health'],
+    model: ['health', 'samples'],
+    reports: ['model', 'health', 'samples'],
+    survey: ['model', 'health'],
   },
 
   'src/backup': {
@@ -162,7 +163,7 @@ export const PURE = [
   '^src/client/features/cache-state\\.ts$',
   '^src/common/(buckets|bytes|cluster-event|crc32c|damage|errors|fifo|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|random|replica-choice|replica-id|text|topology|topology-cache|trace-parent|user-shares)\\.ts$',
   '^src/common/latency/',
-  '^src/admin/(health|reports|samples)/',
+  '^src/admin/(health|model|reports|samples)/',
   '^src/access/policy/',
   '^src/disk/disk\\.ts$',
   '^src/node/shell/(disk-trend|follower-lag)\\.ts$',

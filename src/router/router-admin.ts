@@ -4,7 +4,7 @@
  */
 
 import type { TokenFacts } from '../admin/health/index.ts';
-import type { RouterHealthStats } from '../admin/reports/index.ts';
+import type { RouterHealthStats } from '../admin/model/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import { SAMPLE_PROCESS_TIMEOUT_MS } from '../common/limits.ts';
 import type { NodeRecord, RouterRecord, Topology } from '../common/topology.ts';

@@ -14,7 +14,7 @@ import {
   PROBLEM_KINDS,
   partitionsWith,
 } from '../admin/health/index.ts';
-import { healthFactsOf } from '../admin/reports/index.ts';
+import { healthFactsOf } from '../admin/model/index.ts';
 import { byLabel, expose, type MetricSeries, type Registry } from '../common/metrics.ts';
 import { type AdminSources, localStatus } from './router-admin.ts';
 

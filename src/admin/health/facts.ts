@@ -1,6 +1,6 @@
 /**
  * Defines the observations from which health is judged. They describe what processes have reported, and
- * contain no verdicts. src/admin/reports/health-facts.ts extracts them from status replies.
+ * contain no verdicts. src/admin/model/health-facts.ts extracts them from status replies.
  */
 import type { PartitionRecord } from '../../common/topology.ts';
 

@@ -12,6 +12,7 @@ import {
   type HealthReport,
   judgeHealth,
 } from '../health/index.ts';
+import { listedRoutersOf } from '../model/index.ts';
 import {
   byId,
   type DiskSample,
@@ -20,7 +21,6 @@ import {
   type PartitionLag,
   worstLags,
 } from '../samples/index.ts';
-import { listedRoutersOf } from './health-facts.ts';
 import { summarizeMoves } from './moves-summary.ts';
 
 /** A node in the result of `admin.status`. */

@@ -8,7 +8,7 @@ import {
 } from '../../common/limits.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
 import type { ClusterFacts } from '../health/index.ts';
-import { healthFactsOf, healthSourcesOf, routerFactsOf } from '../reports/index.ts';
+import { healthFactsOf, healthSourcesOf, routerFactsOf } from '../model/index.ts';
 
 /** Requests the status of the process at `address`. Rejects with RingkeepError. */
 export type StatusRequester = (address: string, timeoutMs: number) => Promise<StatusReply>;

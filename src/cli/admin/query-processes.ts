@@ -4,10 +4,9 @@
  * instead of causing an error.
  */
 
+import { healthSourcesOf, statusRank } from '../../admin/model/index.ts';
 import {
-  healthSourcesOf,
   type MovesSummary,
-  statusRank,
   summarizeMoves,
   type TransactionFigures,
   toHotFigures,

@@ -4,7 +4,8 @@
  * JSON output (see test/e2e/cli.test.ts), so fields may be added but never renamed or removed.
  */
 import { type BackupStatus, type HealthReport, judgeHealth } from '../../admin/health/index.ts';
-import { countReplicas, healthFactsOf } from '../../admin/reports/index.ts';
+import { healthFactsOf } from '../../admin/model/index.ts';
+import { countReplicas } from '../../admin/reports/index.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../node/store/index.ts';
 import type { RouterStats } from '../../router/index.ts';

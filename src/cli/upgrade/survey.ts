@@ -5,7 +5,7 @@
  * highest commit index in the first.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { explainNoController } from '../../admin/reports/index.ts';
+import { explainNoController } from '../../admin/model/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { ROUTER_STATUS_TIMEOUT_MS } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';

@@ -1,7 +1,7 @@
 /** Asks a client's endpoints for the status of the cluster, for `db.admin.health`, `status` and `partitions`. */
 
 import { type ClusterFacts, type HealthReport, judgeUnanswered } from '../../admin/health/index.ts';
-import { healthFactsOf, statusRank } from '../../admin/reports/index.ts';
+import { healthFactsOf, statusRank } from '../../admin/model/index.ts';
 import { awaitEtcdCheck, surveyFacts } from '../../admin/survey/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { PartitionRecord } from '../../common/topology.ts';

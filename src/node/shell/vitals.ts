@@ -4,7 +4,7 @@
  * that the controller can judge the cluster's health without asking the nodes.
  */
 
-import { damageVitals } from '../../admin/reports/index.ts';
+import { damageVitals } from '../../admin/model/index.ts';
 import type { PartitionLag } from '../../admin/samples/index.ts';
 import type { DamageReport } from '../../common/damage.ts';
 import { expose, type MetricSeries, type Registry } from '../../common/metrics.ts';

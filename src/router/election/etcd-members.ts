@@ -5,7 +5,7 @@
  * the caller never waits for a check.
  */
 
-import type { RouterHealthStats } from '../../admin/reports/index.ts';
+import type { RouterHealthStats } from '../../admin/model/index.ts';
 import { ETCD_PROBE_TIMEOUT_MS } from '../../common/limits.ts';
 import type { EtcdClient } from '../../wire/etcd/index.ts';
 

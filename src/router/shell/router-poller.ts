@@ -5,7 +5,7 @@
  * controller learns of the epoch.
  */
 
-import type { RouterHealthStats } from '../../admin/reports/index.ts';
+import type { RouterHealthStats } from '../../admin/model/index.ts';
 import { messageWithoutCode } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
