@@ -19,6 +19,33 @@ const EXHAUSTIVE = [
   'test/contract/store-damage.test.ts',
   'test/sim/{sim,rot,copy-turns,election}.test.ts',
 ];
+/** Of the others, the ones that take more than about five seconds. `npm run test:integration` runs them. */
+const SLOW = [
+  'src/cli/usage-errors.test.ts',
+  'src/client/features/{watch,scan}.test.ts',
+  'src/node/core/memory.test.ts',
+  'src/node/core/replication/{expiry,session-archiver}.test.ts',
+  'src/node/wal/rewrites.test.ts',
+  'src/router/controller/{random-walk,leaders/leader-zone,replicas/placement-rule}.test.ts',
+  'src/wire/codecs/well-formed.test.ts',
+  'lab/check/{search,minimize,transactions/brute-force}.test.ts',
+  'test/contract/level-store.test.ts',
+  'test/deploy/{render,compose-secure}.test.ts',
+  'test/fuzz/fuzz.test.ts',
+  'test/mutants/list.test.ts',
+  'test/sim/{more-seeds,archive-retention,moves-under-writes,recovery,revoked-views,transactions}.test.ts',
+  'test/store/{model,value-log,version-order,views}.test.ts',
+];
+const WITH_CLUSTER = ['test/{cluster,gateway}/**/*.test.ts'];
+/** Of these, the ones that `npm test` runs: at least one for each feature. */
+const SMOKE = [
+  'test/cluster/{smoke,*-manual}.test.ts',
+  'test/cluster/{at-most-once,coalescing,many-keys,near-cache,scans-and-watches,salted-counters}.test.ts',
+  'test/cluster/{collections,queue-commands,transaction-arguments,transaction-mistakes}.test.ts',
+  'test/cluster/{keyv,level-failover,tracing}.test.ts',
+  'test/cluster/{backup-status,certificates,doctor,metrics,routers,slow,zones}.test.ts',
+  'test/gateway/{guards,keys,playground,ranges,transactions}.test.ts',
+];
 /** This simulation takes ten minutes, and its checks keep several GiB of history. */
 const SHORT_LIVED_CLIENTS = 'test/sim/short-lived-clients.test.ts';
 /**
@@ -35,6 +62,8 @@ const SIDE_BY_SIDE = {
   // A process and all imports for each file would take as long as the tests do. So a module that tests share registers no hooks.
   isolate: false,
 };
+/** Cluster tests spend much of their time waiting for timeouts, so they get more workers than there are cores. */
+const OVERLAPPING = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 5 } };
 /** CI runs only this test of the packed package. The others take minutes, and install the newest bundlers and test runners. */
 const PACKAGE_TEST = 'test/release/package.test.ts';
 /** That test installs without a lock file, as users do. It ignores later releases, so that they cannot fail an unchanged commit. */
@@ -46,7 +75,7 @@ const PACKED = {
   sequence: { groupOrder: 2 },
 };
 
-/** `unit`, `timers` and `cluster` are `npm test`; docs/internals/testing.md tells of the others. */
+/** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow` and `cluster`. See docs/internals/testing.md. */
 export default defineConfig({
   test: {
     // The Docker engine of the container tests is stopped, and what it has written is removed.
@@ -57,11 +86,13 @@ export default defineConfig({
           ...SIDE_BY_SIDE,
           name: 'unit',
           include: WITHOUT_PROCESSES,
-          exclude: [...EXHAUSTIVE, SHORT_LIVED_CLIENTS, ...WITH_FAKE_TIMERS],
+          exclude: [...EXHAUSTIVE, ...SLOW, SHORT_LIVED_CLIENTS, ...WITH_FAKE_TIMERS],
         },
       },
       { test: { ...SIDE_BY_SIDE, name: 'timers', include: WITH_FAKE_TIMERS, isolate: true } },
-      { test: { ...SIDE_BY_SIDE, name: 'cluster', include: ['test/{cluster,gateway}/**/*.test.ts'] } },
+      { test: { ...SIDE_BY_SIDE, name: 'smoke', include: SMOKE } },
+      { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'slow', include: SLOW } },
+      { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'cluster', include: WITH_CLUSTER, exclude: SMOKE } },
       { test: { ...SIDE_BY_SIDE, name: 'exhaustive', include: EXHAUSTIVE } },
       {
         test: {

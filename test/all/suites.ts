@@ -17,8 +17,8 @@ const vitest = (args: string) => (): string => `npx vitest run ${args}`;
 const range = (first: number, count: number): string => `${first}..${first + count - 1}`;
 
 export const SUITES: readonly Suite[] = [
-  { name: 'properties', command: vitest('--project unit --project timers') },
-  { name: 'gateway', command: vitest('--project cluster test/gateway/') },
+  { name: 'properties', command: vitest('--project unit --project timers --project slow') },
+  { name: 'gateway', command: vitest('--project smoke --project cluster test/gateway/') },
   { name: 'exhaustive', command: vitest('--project exhaustive') },
   { name: 'many-clients', command: vitest('--project many-clients') },
   { name: 'simulation', command: (seed) => `npm run --silent sim -- --seeds ${range(seed, 600)}` },

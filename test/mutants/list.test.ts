@@ -24,10 +24,12 @@ function edited(text: string, ...edits: Edit[]): string {
   return mutate(text, join(ROOT, 'moved.ts'), computeSplices(edits, new Map([['moved.ts', text]])));
 }
 
-/** Asks vitest which files `npm test` runs. */
-async function filesOfNpmTest(): Promise<string[]> {
+/** Asks vitest which files `npm test` and `npm run test:integration` run. */
+async function filesOfCi(): Promise<string[]> {
   const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const projects = scripts.test.split('vitest run ')[1].split(' ');
+  const projects = ['test', 'test:integration'].flatMap((name) =>
+    scripts[name].split('vitest run ')[1].split(' '),
+  );
   const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly', ...projects, '--json'];
   const { status, stdout, stderr } = await runProgram(process.execPath, args, { cwd: ROOT });
   expect(status, stderr).toBe(0);
@@ -86,8 +88,10 @@ describe('there is a mutant', () => {
   });
 
   it('for each guarantee that a test of CI catches', async () => {
-    expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toMatch(/^suite .* npm test /m);
-    const files = await filesOfNpmTest();
+    expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toMatch(
+      /^suite .* npm test .*\nsuite .* test:integration /m,
+    );
+    const files = await filesOfCi();
     const caught = MUTANTS.filter((mutant) => 'test' in mutant && files.includes(findTestFile(mutant.test)));
     const covered = caught.flatMap(({ breaks }) => breaks.map(String));
     expect(GUARANTEES.match(GUARANTEE)!.filter((guarantee) => !covered.includes(guarantee))).toEqual([]);

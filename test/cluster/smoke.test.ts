@@ -1,0 +1,82 @@
+/** One quick test of each feature whose other cluster tests are too slow for `npm test`. */
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import { backupJson, contentOf, temporaryFolder } from '../support/backup-command.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { runInProcess } from '../support/in-process-command.ts';
+
+const HANG = { timeout: 60_000 };
+
+let cluster: OperatedCluster;
+let db: RingkeepClient;
+
+beforeAll(async () => {
+  cluster = await sharedCluster();
+  db = cluster.connect();
+});
+afterAll(() => cluster.close());
+beforeEach(() => cluster.clear());
+
+it('keyspaces keep the same key apart', async () => {
+  await db.put('id', 1);
+  await db.keyspace('orders').put('id', 2);
+  expect(await contentOf(db)).toEqual({ '': { id: 1 }, orders: { id: 2 } });
+});
+
+it('a lock has one holder, and fences the writes of an earlier one', async () => {
+  const first = await db.lock('report');
+  expect(await cluster.connect().tryLock('report')).toBeNull();
+  await first.release();
+  const second = await db.lock('report');
+  expect(await db.put('result', 'late', { ifFence: first.fence })).toMatchObject({ fenced: true });
+  await db.put('result', 'current', { ifFence: second.fence });
+  await second.release();
+  expect(await db.get('result')).toBe('current');
+});
+
+it('a queue and a consumer group each handle a transaction once', async () => {
+  const consumer = db.consume('order:', { group: 'totals' }, (change) =>
+    change.complete((tx) => tx.increment('sold', 2)),
+  );
+  const worker = db
+    .queue('invoices')
+    .consume((message) => message.complete((tx) => tx.increment('invoiced')));
+  await consumer.ready();
+  await db.transaction(async (tx) => {
+    tx.put('order:7', { tea: 2 });
+    tx.queue('invoices').send({ order: 7 });
+  });
+  await vi.waitFor(
+    async () => expect([await db.get('sold'), await db.get('invoiced')]).toEqual([2, 1]),
+    HANG,
+  );
+  await Promise.all([consumer.close(), worker.close()]);
+});
+
+it('an import brings back what an export has written', async () => {
+  const file = join(temporaryFolder(), 'keys.jsonl');
+  await db.keyspace('orders').put('id', { total: 5 });
+  await runInProcess('export', file, '--all-keyspaces', '--url', cluster.url);
+  await cluster.clear();
+  await runInProcess('import', file, '--url', cluster.url);
+  expect(await contentOf(db)).toEqual({ orders: { id: { total: 5 } } });
+});
+
+it('a restore brings back what a verified backup has stored', async () => {
+  const target = temporaryFolder();
+  await db.put('kept', 1);
+  await backupJson('create', '--to', target, '--url', cluster.url);
+  await cluster.clear();
+  expect(await backupJson('verify', '--from', target)).toMatchObject({ ok: true });
+  await backupJson('restore', '--from', target, '--url', cluster.url, '--yes');
+  expect(await contentOf(db)).toEqual({ '': { kept: 1 } });
+});
+
+it('a counter loses no increment when its leader is killed', async () => {
+  await db.increment('visits');
+  const leader = cluster.leaderOf('visits');
+  await leader.kill();
+  await db.increment('visits', 1, { timeoutMs: HANG.timeout });
+  expect(await db.get('visits', { timeoutMs: HANG.timeout })).toBe(2);
+});

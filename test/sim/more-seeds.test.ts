@@ -1,0 +1,10 @@
+/** The seeds that follow those of seeds.test.ts, without and with damaged rows. */
+import { expect, it } from 'vitest';
+import { simulate } from './run.ts';
+
+const range = (first: number, last: number): number[] =>
+  Array.from({ length: last - first + 1 }, (_, at) => first + at);
+
+it.each([...range(3, 10), ...range(502, 510)])('the simulation passes with seed %i', (seed) => {
+  expect(() => simulate(seed)).not.toThrow();
+});
