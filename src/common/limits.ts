@@ -748,8 +748,8 @@ export const RESERVATION_ID_LENGTH_MAX = 64;
  * The time for which a node first pauses its commits for a cluster snapshot, unless the client ends the pause
  * earlier, and the maximum to which a slow client may raise it.
  */
-export const SNAPSHOT_HOLD_MS = 100;
-export const SNAPSHOT_HOLD_MS_MAX = 1_000;
+export const CLUSTER_SNAPSHOT_HOLD_MS = 100;
+export const CLUSTER_SNAPSHOT_HOLD_MS_MAX = 1_000;
 /** The number of keys whose conflicts a node counts, and the most that it reports. Each may take a key's size. */
 export const CONFLICT_KEYS_MAX = 128;
 /** A transaction is listed as waiting once a node has seen its lock for this long. A commit takes milliseconds. */

@@ -12,7 +12,7 @@ import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'pr
 import { assert } from './errors.ts';
 import {
   CAUSES,
-  type HistogramSnapshot,
+  type HistogramData,
   LATENCY_BUCKETS_MS,
   type LatencyRecorder,
   type SlowRequestLog,
@@ -124,9 +124,9 @@ export function exposeHistograms(
   name: string,
   help: string,
   label: string,
-  read: () => (readonly [string, HistogramSnapshot])[],
+  read: () => (readonly [string, HistogramData])[],
 ): void {
-  const seriesOf = ([value, { counts, sumMs }]: readonly [string, HistogramSnapshot]) => {
+  const seriesOf = ([value, { counts, sumMs }]: readonly [string, HistogramData]) => {
     const labels = { [label]: value };
     let total = 0;
     const buckets = counts.map((count, bucket) => {
@@ -155,7 +155,7 @@ export function exposeLatency(
     `ringkeep_${role}_request_duration_seconds`,
     `Time from the arrival of a successful call at the ${role} until its reply.`,
     'operation',
-    () => Object.entries(requests.snapshot().operations),
+    () => Object.entries(requests.toData().operations),
   );
   expose(
     registry,

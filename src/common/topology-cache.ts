@@ -119,7 +119,7 @@ export class TopologyCache {
   }
 
   /** Returns the full cached topology, or null if none has been received yet. */
-  snapshot(): Topology | null {
+  toTopology(): Topology | null {
     if (this.partitionCount === 0) return null;
     return {
       clusterId: this.#clusterId,

@@ -3,7 +3,7 @@
  * Nodes and routers put it into their status for `ringkeep doctor`. Only Linux provides these facts.
  */
 import { readFileSync, statfsSync } from 'node:fs';
-import type { HistogramSnapshot } from '../common/latency/index.ts';
+import type { HistogramData } from '../common/latency/index.ts';
 
 /** The field `host` in the status JSON of a node or router. Since protocol 7. */
 export interface HostReport {
@@ -16,7 +16,7 @@ export interface HostReport {
   /** The type of the data directory's file system. Null if unknown, and absent if there is no directory. */
   readonly fileSystem?: string | null;
   /** From a node: how long the writes that it has led since its start have waited for their fsync. */
-  readonly fsync?: HistogramSnapshot;
+  readonly fsync?: HistogramData;
 }
 
 /** The names of file systems by their statfs(2) type number. ext2 and ext3 have the number of ext4. */

@@ -368,7 +368,7 @@ class NodeShell {
             ...this.#collectStats(),
             storage: this.#storageStats(),
             damage: this.#damage.report(),
-            host: { ...host(), fsync: this.#runner.latency.writeStages.fsync.snapshot() },
+            host: { ...host(), fsync: this.#runner.latency.writeStages.fsync.toData() },
           }),
           (partitions) => this.#damage.abandonLostKeys(partitions),
           () => this.#vitals.partitionLags,

@@ -246,7 +246,7 @@ class Router {
     return new ControlService({
       makeController: () => new Controller({ random, bootstrap: this.#settings.bootstrap, options }),
       routers: () => this.#routersToPublish(),
-      known: () => this.#known.snapshot(),
+      known: () => this.#known.toTopology(),
       onTopology: (topology) => this.#applyTopology(topology),
       onDamage: (partition, replica) => this.#scrubs.recordDamage(partition, replica),
       addresses: this.#addresses,
@@ -369,7 +369,7 @@ class Router {
 
   /** Returns the full topology: the local controller's if it has one, and otherwise the last one received. */
   #topology(): Topology | null {
-    return this.#control.shell?.topology() ?? this.#known.snapshot();
+    return this.#control.shell?.topology() ?? this.#known.toTopology();
   }
 
   #applyTopology(received: Topology): void {
@@ -399,7 +399,7 @@ class Router {
    * @throws RingkeepError NOT_READY if the router has no topology yet
    */
   #applyAccess(access: StoredAccess): void {
-    const known = this.#known.snapshot();
+    const known = this.#known.toTopology();
     if (known === null) throw new RingkeepError('NOT_READY', 'the router has no topology yet');
     if (access.revision > (known.access?.revision ?? 0))
       this.#applyTopology(makeTopologyChange(known, { access }));
@@ -410,7 +410,7 @@ class Router {
    * options that the existing cluster overrides.
    */
   #startServing(): void {
-    const topology = this.#known.snapshot();
+    const topology = this.#known.toTopology();
     if (topology === null || this.#server === undefined) return;
     this.#server.setServing(true);
     const { clusterId, partitions, replicationFactor } = topology;
@@ -430,7 +430,7 @@ class Router {
    * topology and cannot reach etcd uses the nodes that have connected to it.
    */
   #nodesToWatch(): readonly Pick<NodeRecord, 'id' | 'address'>[] {
-    const alive = this.#known.snapshot()?.nodes.filter((node) => node.alive);
+    const alive = this.#known.toTopology()?.nodes.filter((node) => node.alive);
     return alive ?? (this.#source.lastError === null ? [] : this.#control.standbyNodes());
   }
 
@@ -480,7 +480,7 @@ class Router {
       shell.observeRouters(this.#routers());
       if (!isDeepStrictEqual(this.#routersToPublish(), this.#known.routers)) shell.broadcastRouters();
     } else if (previous.controller && this.#known.routers.length > 0) {
-      this.#applyTopology(makeTopologyChange(this.#known.snapshot()!, { routers: this.#routers() }));
+      this.#applyTopology(makeTopologyChange(this.#known.toTopology()!, { routers: this.#routers() }));
     }
   }
 
@@ -548,7 +548,7 @@ class Router {
       sample: (request, isClusterWide) => this.#sample(request, isClusterWide),
       slow: (limit, isClusterWide) => this.#fetchSlowRequests(limit, isClusterWide),
       transactions: () => ({
-        topology: this.#known.snapshot() ?? { nodes: [], records: [] },
+        topology: this.#known.toTopology() ?? { nodes: [], records: [] },
         report: (node, call, ms) =>
           this.#polling.transactions(this.#addressOf(node), this.#hello(node.id), call, ms),
         settle: (node, call, ms) =>
@@ -626,7 +626,7 @@ class Router {
     const routers = this.#routers().filter(({ id }) => id !== this.#settings.id);
     return collectSlowRequests(
       own,
-      [...routers, ...(this.#known.snapshot()?.nodes ?? [])],
+      [...routers, ...(this.#known.toTopology()?.nodes ?? [])],
       limit,
       (process) =>
         this.#polling.slow(this.#addressOf(process), this.#hello(process.id), limit, SLOW_LOG_TIMEOUT_MS),
@@ -634,18 +634,18 @@ class Router {
   }
 
   async #sample(call: SampleCall, isClusterWide: boolean): Promise<SampleReply> {
-    const calls = callCounters(this.#latency.requests.snapshot(), this.#proxy.counters.errors());
+    const calls = callCounters(this.#latency.requests.toData(), this.#proxy.counters.errors());
     const local = { ...this.#meter.sample({ calls }), controller: this.#control.shell !== null };
     if (!isClusterWide) return { json: JSON.stringify(local), hot: null, events: [] };
     const request = (other: Pick<NodeRecord, 'id' | 'address'>, part: SampleCall, timeoutMs: number) =>
       this.#polling.sample(this.#addressOf(other), this.#hello(other.id), part, timeoutMs);
-    return collectSample({ self: this.#self(), local, topology: this.#known.snapshot(), request }, call);
+    return collectSample({ self: this.#self(), local, topology: this.#known.toTopology(), request }, call);
   }
 
   #fetchHotKeys(call: HotCall): Promise<HotReply> {
     const request = (node: NodeRecord, limit: number): Promise<HotReply> =>
       this.#polling.hot(this.#addressOf(node), this.#hello(node.id), { ...call, limit }, ADMIN_TIMEOUT_MS);
-    return collectHotKeys(this.#known.snapshot()?.nodes ?? [], call.limit, ({ id }) => id, request);
+    return collectHotKeys(this.#known.toTopology()?.nodes ?? [], call.limit, ({ id }) => id, request);
   }
 }
 

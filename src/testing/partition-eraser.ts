@@ -59,7 +59,7 @@ export async function hasExpiredValues(serving: ServingPartition, time: number):
   const { rows } = await readPage(serving, { ...PAGE, from: bound(0), to: bound(time + 1) });
   const keyOffset = bound(0).length;
   return rows.some(({ key }) => {
-    const lock = serving.transactions.control.locks.claims.holderOf(toLatin1(key.subarray(keyOffset)));
+    const lock = serving.transactions.control.locks.footprints.holderOf(toLatin1(key.subarray(keyOffset)));
     return lock === undefined || serving.runner.core.now - lock.since < STUCK_LOCK_MS;
   });
 }
@@ -121,7 +121,8 @@ export class PartitionEraser {
       isQueued = false;
     };
     const resume = (): void => {
-      const blocker = (locks.claims.findConflict(footprint) ?? reservations.findConflict(footprint))?.holder;
+      const blocker = (locks.footprints.findConflict(footprint) ?? reservations.findConflict(footprint))
+        ?.holder;
       isQueued = blocker !== undefined;
       if (blocker === undefined) index = this.#append(leadership, { kind: 'batch', items });
       else

@@ -75,7 +75,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'the home checks its part only before the votes',
     breaks: ['G11'],
-    edits: [{ in: 'Coordinator.admit', call: 'checkCommit', to: "run.phase === 'new' ? $ : null" }],
+    edits: [{ in: 'Coordinator.admit', call: 'checkCommit', to: "attempt.phase === 'new' ? $ : null" }],
     test: 'are checked again in the home after the votes',
   },
   // A scan guards its range.
@@ -139,7 +139,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       {
         in: 'Coordinator.admit',
         call: 'running.set',
-        to: '$, this.decisions.deliver({ id: run.id, index: 1, votes: run.votes })',
+        to: '$, this.decisions.deliver({ id: attempt.id, index: 1, votes: attempt.votes })',
       },
     ],
     test: 'if a failover drops its commit entry',

@@ -21,7 +21,7 @@ export interface ReloadOptions<Sources, Value> {
 }
 
 /** Reads all sources, and returns sources that keep returning those contents. */
-function snapshot<Sources extends SourceSet<Sources>>(sources: Sources): Sources {
+function readSources<Sources extends SourceSet<Sources>>(sources: Sources): Sources {
   const entries = Object.entries<CredentialSource | undefined>(sources).map(([name, source]) => {
     const bytes = source?.read();
     return [name, source && { label: source.label, read: () => bytes }];
@@ -41,7 +41,7 @@ export class Reloadable<Sources extends SourceSet<Sources>, Value> {
   constructor(sources: Sources, options: ReloadOptions<Sources, Value>) {
     this.#sources = sources;
     this.#options = options;
-    this.#contents = snapshot(sources);
+    this.#contents = readSources(sources);
     this.#value = options.build(this.#contents);
   }
 
@@ -55,7 +55,7 @@ export class Reloadable<Sources extends SourceSet<Sources>, Value> {
     // The refresh uses the accepted contents, so that it also happens while the files are unusable.
     if (refreshAt !== undefined && refreshAt(this.#value) <= Date.now()) this.#value = build(this.#contents);
     try {
-      const contents = snapshot(this.#sources);
+      const contents = readSources(this.#sources);
       if (this.#differs(contents)) {
         const value = build(contents);
         checkReplacement?.(contents, value);

@@ -5,7 +5,7 @@
  * INVARIANT: the size of a sample does not depend on the number of partitions, unless figures by partition
  * were requested.
  */
-import type { LatencySnapshot } from '../../common/latency/index.ts';
+import type { LatencyData } from '../../common/latency/index.ts';
 import type { NodeRecord, Topology } from '../../common/topology.ts';
 
 /** Counts the answered calls of one operation, such as `get` or `put`. */
@@ -146,7 +146,7 @@ export function isCountedError(code: string): boolean {
 
 /** Combines a process's latency histograms with its numbers of errors by operation. */
 export function callCounters(
-  { operations }: LatencySnapshot,
+  { operations }: LatencyData,
   errors: ReadonlyMap<string, number>,
 ): ProcessCounters['calls'] {
   const all = Object.entries(operations).map(

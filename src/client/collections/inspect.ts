@@ -80,7 +80,7 @@ export async function inspectDocuments(
   };
   const findings: Finding[] = [];
   // The first document that lacks an entry would get it, so a second one is a duplicate.
-  const claims = new Map<string, Uint8Array>();
+  const newOwners = new Map<string, Uint8Array>();
   const documents = await Promise.all(keys.filter((key) => isDocumentId(idOf(key))).map(read));
   for (const { source, id, refusals, wanted, stored } of documents) {
     for (const refusal of refusals.filter(({ index }) => isSelected(index)))
@@ -91,9 +91,10 @@ export async function inspectDocuments(
     for (const [at, { index, key }] of wanted.entries()) {
       const { found, value } = stored[at]!;
       if (found && asBuffer(value).equals(id)) continue;
-      const owner = found && (await hasEntry(reader, index, value, key)) ? value : claims.get(toLatin1(key));
+      const owner =
+        found && (await hasEntry(reader, index, value, key)) ? value : newOwners.get(toLatin1(key));
       if (owner === undefined) {
-        claims.set(toLatin1(key), id);
+        newOwners.set(toLatin1(key), id);
         const message = `the index "${index.name}" lacks an entry of the document ${quoteId(id)}`;
         findings.push({ source, entry: key, problem: problemOf('missing', index, id, message) });
       } else {

@@ -1,6 +1,6 @@
 /**
  * Maintains a lease or lock after it has been acquired: renews it, detects its loss, and releases it.
- * claim.ts implements acquisition, and lock.ts adds what is specific to locks.
+ * acquire.ts implements acquisition, and lock.ts adds what is specific to locks.
  * INVARIANT: `signal` is aborted at the latest `ttlMs` after the last successful renewal was sent, measured
  * on this process's clock.
  * INVARIANT: only the row that this holder acquired is renewed or removed, never a row that another holder

@@ -32,7 +32,7 @@ import {
   type TouchOptions,
   writeSpec,
 } from '../calls/index.ts';
-import { acquire, type Claim } from './claim.ts';
+import { acquire, type LeaseTarget } from './acquire.ts';
 import type { KeyspaceContext } from './context.ts';
 import type { HeldRow, Lease } from './lease.ts';
 
@@ -88,7 +88,12 @@ function rowOperations(context: KeyspaceContext) {
  * Returns the storage operations for acquiring a lease, which is a key that holds a value as long as it is
  * renewed.
  */
-function leaseClaim(context: KeyspaceContext, key: Key, value: Uint8Array, ttlMs: number): Claim<null> {
+function leaseTarget(
+  context: KeyspaceContext,
+  key: Key,
+  value: Uint8Array,
+  ttlMs: number,
+): LeaseTarget<null> {
   const rows = rowOperations(context);
   // `encodeKey` copies a key that was passed as bytes, so the caller cannot modify it later.
   const row = encodeKey(key);
@@ -112,7 +117,7 @@ function leaseClaim(context: KeyspaceContext, key: Key, value: Uint8Array, ttlMs
  * Returns the storage operations for acquiring a lock, which is stored as an expiring row that names the
  * holder and a row whose version is the fencing token.
  */
-function lockClaim(context: KeyspaceContext, lock: Key, ttlMs: number): Claim<Fence> {
+function lockTarget(context: KeyspaceContext, lock: Key, ttlMs: number): LeaseTarget<Fence> {
   const rows = rowOperations(context);
   const { lease, fence } = lockKeys(lock);
   const name = typeof lock === 'string' ? lock : encodeKey(lock);
@@ -163,18 +168,18 @@ export async function takeLease(
   // Encode the value now, so that later changes to it have no effect while the call waits for the key.
   const bytes = encodeValue(context.codec, value);
   return assertAcquired(
-    await acquire(context, 'lease', options, (ttlMs) => leaseClaim(context, key, bytes, ttlMs)),
+    await acquire(context, 'lease', options, (ttlMs) => leaseTarget(context, key, bytes, ttlMs)),
   );
 }
 
 /** Implements `Keyspace.lock`. */
 export async function takeLock(context: KeyspaceContext, name: Key, options: LeaseOptions): Promise<Lock> {
-  return assertAcquired(await acquire(context, 'lock', options, (ttlMs) => lockClaim(context, name, ttlMs)));
+  return assertAcquired(await acquire(context, 'lock', options, (ttlMs) => lockTarget(context, name, ttlMs)));
 }
 
 /** Implements `Keyspace.tryLock`. */
 export function tryLock(context: KeyspaceContext, name: Key, options: LeaseOptions): Promise<Lock | null> {
-  return acquire(context, 'tryLock', options, (ttlMs) => lockClaim(context, name, ttlMs));
+  return acquire(context, 'tryLock', options, (ttlMs) => lockTarget(context, name, ttlMs));
 }
 
 function assertAcquired<L>(lease: L | null): L {

@@ -44,7 +44,7 @@ const PAUSE_MS_MAX = 3_200;
 /** One change in a partition, with the watch's position after that change is delivered. */
 export interface FeedItem {
   readonly change: WireChange;
-  /** True if the item is part of the initial snapshot. */
+  /** True if the item is part of the initial scan. */
   readonly initial: boolean;
   readonly position: Position;
 }
@@ -67,7 +67,7 @@ export class WatchFeed {
   /** Every write acknowledged before this time has been delivered. In ms on the process's monotonic clock. */
   currentAt = Number.NEGATIVE_INFINITY;
   /**
-   * The next scan page of the watch's initial snapshot. It is held back while the changes up to its log index
+   * The next scan page of the watch's initial scan. It is held back while the changes up to its log index
    * are delivered for the keys of earlier pages.
    */
   #page: ScanPage | null = null;
@@ -97,7 +97,7 @@ export class WatchFeed {
   /** Checks that a watch can resume at a position. Rejects with the same errors as a get, or with TOO_OLD. */
   static async probe(partition: number, options: FeedOptions, position: Position): Promise<void> {
     const feed = new WatchFeed(partition, { ...options, keysOnly: true }, position);
-    // If the watch's initial snapshot has not delivered its first page (the cursor is empty), the watch needs
+    // If the watch's initial scan has not delivered its first page (the cursor is empty), the watch needs
     // no old log entries, so ask only for the current log position.
     await feed.#request({ now: position.cursor?.length === 0, waitMs: 0 }, options.context.requestTimeoutMs);
   }
@@ -164,7 +164,7 @@ export class WatchFeed {
   }
 
   /**
-   * Returns the next page of the watch's initial snapshot. If the keys already delivered (those before
+   * Returns the next page of the watch's initial scan. If the keys already delivered (those before
    * `cursor`) are known only as of an earlier log index than that page, first returns their changes, one
    * reply per call.
    */
@@ -181,7 +181,7 @@ export class WatchFeed {
       return { change: changeOf(row), initial: true, position };
     });
     // A page that ends before a locked key may be short, and from a node of 0.2.0 even empty. Only its cursor
-    // shows where the snapshot continues.
+    // shows where the initial scan continues.
     const next = isLastPage ? null : page.cursor.subarray(keyspaceStart(this.#options.context.name).length);
     this.#position = { index: page.index, skip: 0, cursor: next };
     return items;
@@ -202,7 +202,7 @@ export class WatchFeed {
   }
 
   /**
-   * During the watch's initial snapshot, fetches the next changes of the keys already delivered (those before
+   * During the watch's initial scan, fetches the next changes of the keys already delivered (those before
    * `cursor`), up to log index `until`.
    */
   async #catchUp(cursor: Uint8Array, until: number): Promise<FeedItem[]> {

@@ -1,6 +1,6 @@
 /**
  * Represents the progress of a watch and encodes it as a token, from which any process can resume. For each
- * partition, the position is a log index plus the progress within a log entry or within the initial snapshot.
+ * partition, the position is a log index plus the progress within a log entry or within the initial scan.
  * The code is pure, apart from the token codec.
  * INVARIANT: while `cursor` is set, the keys before it have been delivered as of `index`, and the keys from
  * the cursor onward have not been delivered at all.
@@ -20,7 +20,7 @@ export interface Position {
   index: number;
   /** The number of changes of the next log entry that have already been delivered. */
   skip: number;
-  /** The key from which the initial snapshot continues. Null if no snapshot is in progress. */
+  /** The key from which the initial scan continues. Null if none is in progress. */
   cursor: Uint8Array | null;
 }
 

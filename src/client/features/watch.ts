@@ -65,7 +65,7 @@ export interface Change<T = unknown> {
    * expires.
    */
   readonly expiresAt: number | null;
-  /** True if this entry is part of the initial snapshot rather than a new change. */
+  /** True if this entry is part of the initial scan rather than a new change. */
   readonly initial: boolean;
   /**
    * Present only if a transaction made the change: its id, which its changes in all partitions share. Each
@@ -219,7 +219,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     const buffer = new WatchBuffer(this.#positions, defaultPageBytes(cluster.partitions), signal);
     for await (const [partition, { change, initial }] of buffer.read(feeds)) {
       const event = toChange<T>(change, partition, initial, keysOnly ? null : this.#decode);
-      // Snapshot entries were already recorded in the history as scan reads.
+      // The entries of the initial scan were already recorded in the history as scan reads.
       if (!initial) recorder?.recordChange(watchName, name, change);
       yield event;
     }

@@ -32,7 +32,7 @@ export const MEMBER_PREFIX = '{group}:member:';
 export const DEAD_LETTER_SHARDS = 1;
 
 /** The position from which a watch delivers the existing entries first. */
-export const SNAPSHOT_POSITION: Position = { index: 0, skip: 0, cursor: NO_BYTES };
+export const INITIAL_SCAN_POSITION: Position = { index: 0, skip: 0, cursor: NO_BYTES };
 
 /** What a group consumes. */
 export interface Definition {
@@ -123,7 +123,7 @@ export async function startPosition(
   partition: number,
   snapshot: boolean,
 ): Promise<Position> {
-  if (snapshot) return SNAPSHOT_POSITION;
+  if (snapshot) return INITIAL_SCAN_POSITION;
   const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
   return WatchFeed.currentPosition(partition, options);
 }

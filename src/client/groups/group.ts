@@ -24,7 +24,7 @@ import {
   writeRows,
 } from './group-rows.ts';
 import { listMembers } from './membership.ts';
-import { checkSnapshot, groupContext } from './options.ts';
+import { checkInitialScanOption, groupContext } from './options.ts';
 
 /** The progress of a consumer group in one partition. */
 export interface GroupPartition {
@@ -171,7 +171,7 @@ export class ConsumerGroup {
   reset(options: { readonly snapshot?: boolean } = {}): Promise<boolean> {
     return this.#context.calls.run(async () => {
       checkOptionNames('reset', options, RESET_NAMES);
-      const snapshot = checkSnapshot(options.snapshot);
+      const snapshot = checkInitialScanOption(options.snapshot);
       const context = this.#context;
       const definition = await readDefinition(context);
       if (definition === null) return false;

@@ -94,7 +94,7 @@ export function groupContext(context: KeyspaceContext, group: string): KeyspaceC
 }
 
 /** Returns the option `snapshot`, or throws INVALID_ARGUMENT. */
-export function checkSnapshot(snapshot = false): boolean {
+export function checkInitialScanOption(snapshot = false): boolean {
   if (typeof snapshot !== 'boolean') throw invalid('snapshot must be true or false');
   return snapshot;
 }
@@ -124,7 +124,7 @@ export function checkConsumer<T>(
     // Only the SDK writes to the keyspace of a collection, a queue or a group.
     transactionContext: managedIn(source.name) === null ? source : { ...source, ...source.clientDefaults },
     range: rangeOf(prefix === '' ? prefix : encodeKey(prefix), {}),
-    snapshot: checkSnapshot(options.snapshot),
+    snapshot: checkInitialScanOption(options.snapshot),
     concurrency: checkConcurrency(options.concurrency ?? CONSUMER_CONCURRENCY_MAX),
     leaseMs: Math.ceil(leaseMs),
     onGap,

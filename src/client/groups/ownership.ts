@@ -11,13 +11,13 @@ import { LogClock, RowEditor } from '../messages/index.ts';
 import { type CompleteOptions, commitWith, pause } from '../queues/index.ts';
 import type { Attempt, Transaction } from '../transactions/index.ts';
 import {
+  INITIAL_SCAN_POSITION,
   MEMBER_PREFIX,
   type Offset,
   packOffset,
   partitionKeys,
   readOffset,
   readRow,
-  SNAPSHOT_POSITION,
   writeRows,
 } from './group-rows.ts';
 
@@ -82,7 +82,7 @@ export class Ownership {
         if (receipt.conditionFailed) continue;
         const clock = new LogClock(context.clock());
         clock.observe(receipt.logTime, sentAt);
-        const missing = { origin: '', position: SNAPSHOT_POSITION, attempts: null, gaps: 0 };
+        const missing = { origin: '', position: INITIAL_SCAN_POSITION, attempts: null, gaps: 0 };
         const offset = (await readOffset(context, partition)) ?? missing;
         const acquired = { version: receipt.version, clock, followsCrash: isOther, offset };
         return new Ownership(context, partition, acquired);

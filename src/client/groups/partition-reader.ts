@@ -17,7 +17,7 @@ import {
   RETRY_PAUSE_MS,
   retryTransient,
 } from '../queues/index.ts';
-import { type Attempts, requireDefinition, SNAPSHOT_POSITION } from './group-rows.ts';
+import { type Attempts, INITIAL_SCAN_POSITION, requireDefinition } from './group-rows.ts';
 import type { HandlerSlots } from './handler-slots.ts';
 import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
 import { IDLE_OFFSET_MS, Ownership, UNSTORED_CHANGES_MAX } from './ownership.ts';
@@ -111,7 +111,7 @@ export class PartitionReader {
       throw new GapError('the consumer stops at a gap', { cause });
     }
     const gaps = ownership.offset.gaps + 1;
-    await ownership.store({ origin, position: SNAPSHOT_POSITION, attempts: null, gaps });
+    await ownership.store({ origin, position: INITIAL_SCAN_POSITION, attempts: null, gaps });
   }
 
   /** Resolves with true when the signal is aborted, and with false if the offset is no longer in the log. */

@@ -8,7 +8,7 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { SNAPSHOT_HOLD_MS, SNAPSHOT_HOLD_MS_MAX } from '../../common/limits.ts';
+import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../common/limits.ts';
 import { parseCounter } from '../../common/text.ts';
 import type {
   Reply,
@@ -46,7 +46,7 @@ export interface PartitionView {
 
 const OPTION_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
 /** The longest wait for one node's hold or release. The holds of the other nodes have lapsed by then. */
-const STEP_TIMEOUT_MS = 2 * SNAPSHOT_HOLD_MS_MAX;
+const STEP_TIMEOUT_MS = 2 * CLUSTER_SNAPSHOT_HOLD_MS_MAX;
 /** The pause after a failed try, which doubles, so that tries rarely pause a cluster that lacks a leader. */
 const RETRY_MS = { first: 10, max: 1_000 };
 /** The number of prepared parts that are read at a time. Each may be as large as a batch. */
@@ -105,7 +105,7 @@ type Captured = SnapshotPartition & { readonly view: string };
 class SnapshotTaker {
   readonly #context: KeyspaceContext;
   readonly #deadline: CallDeadline;
-  #holdMs = SNAPSHOT_HOLD_MS;
+  #holdMs = CLUSTER_SNAPSHOT_HOLD_MS;
 
   constructor(context: KeyspaceContext, deadline: CallDeadline) {
     this.#context = context;
@@ -144,7 +144,7 @@ class SnapshotTaker {
     );
     const views = holds.flatMap((hold) => (hold.status === 'fulfilled' ? hold.value.view : []));
     if (views.length === holds.length && performance.now() - startedAt > holdMs / 2)
-      this.#holdMs = Math.min(SNAPSHOT_HOLD_MS_MAX, 2 * holdMs);
+      this.#holdMs = Math.min(CLUSTER_SNAPSHOT_HOLD_MS_MAX, 2 * holdMs);
     const release = async (view: string): Promise<void> => {
       const { partitions } = await this.#step({ step: 'SNAPSHOT_RELEASE', partition: 0, view });
       // Two holds reach the same node if a leader has moved in between. Either of their views will do.

@@ -9,7 +9,7 @@ export const LATENCY_BUCKETS_MS: readonly number[] = [
 ];
 
 /** The contents of a latency histogram. */
-export interface HistogramSnapshot {
+export interface HistogramData {
   /** The number of calls in each bucket, followed by the number of calls above the last bound. */
   readonly counts: readonly number[];
   readonly sumMs: number;
@@ -28,7 +28,7 @@ export class LatencyHistogram {
     this.#sumMs += ms * calls;
   }
 
-  snapshot(): HistogramSnapshot {
+  toData(): HistogramData {
     return { counts: [...this.#counts], sumMs: this.#sumMs };
   }
 }

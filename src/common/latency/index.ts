@@ -11,13 +11,13 @@ export {
   STALL_CAUSES,
 } from './causes.ts';
 export {
-  type HistogramSnapshot,
+  type HistogramData,
   LATENCY_BUCKETS_MS,
   LatencyHistogram,
   percentileMs,
 } from './histogram.ts';
 export { RecentIntervals } from './intervals.ts';
-export { LatencyRecorder, type LatencySnapshot } from './recorder.ts';
+export { type LatencyData, LatencyRecorder } from './recorder.ts';
 export { type SlowRequest, SlowRequestLog } from './slow-log.ts';
 export {
   CALL_PARTS,

@@ -20,7 +20,7 @@ describe('a histogram', () => {
     const histogram = new LatencyHistogram();
     for (const ms of [0, 0.25, 0.26, 10_000, 10_001]) histogram.record(ms);
     histogram.record(100, 3);
-    const { counts, sumMs } = histogram.snapshot();
+    const { counts, sumMs } = histogram.toData();
     expect(counts).toEqual([2, 1, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 1, 1]);
     expect(sumMs).toBeCloseTo(20_301.51);
   });
@@ -35,7 +35,7 @@ describe('a histogram', () => {
   it('counts the calls of a coalesced write by their own operations', () => {
     const recorder = new LatencyRecorder();
     recorder.record('put', 5, 2, 1);
-    const { put, delete: deletes } = recorder.snapshot().operations;
+    const { put, delete: deletes } = recorder.toData().operations;
     expect([put!.sumMs, deletes!.sumMs]).toEqual([3, 2]);
   });
 });

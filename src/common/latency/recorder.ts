@@ -1,9 +1,9 @@
 /** Holds the latency histograms of one node or router, one for each operation. */
-import { type HistogramSnapshot, LatencyHistogram } from './histogram.ts';
+import { type HistogramData, LatencyHistogram } from './histogram.ts';
 
 /** The latencies of the successful calls that a process has answered since it started. */
-export interface LatencySnapshot {
-  readonly operations: Readonly<Record<string, HistogramSnapshot>>;
+export interface LatencyData {
+  readonly operations: Readonly<Record<string, HistogramData>>;
 }
 
 /** The operations whose latency is measured. Watches, reservations and snapshots wait by design. */
@@ -35,8 +35,8 @@ export class LatencyRecorder {
     if (calls > deletes) this.#histograms.get(operation)?.record(ms, calls - deletes);
   }
 
-  snapshot(): LatencySnapshot {
-    const operations = [...this.#histograms].map(([name, histogram]) => [name, histogram.snapshot()]);
+  toData(): LatencyData {
+    const operations = [...this.#histograms].map(([name, histogram]) => [name, histogram.toData()]);
     return { operations: Object.fromEntries(operations) };
   }
 }

@@ -105,7 +105,7 @@ export class NodeCore implements Host {
   readonly hotKeys: HotKeyFinder;
   readonly protocols: PeerProtocols;
   readonly views: ReadViews = new ReadViews(this);
-  readonly #snapshots = new ClusterSnapshots(this, this.views, () => this.leaderships());
+  readonly #clusterSnapshots = new ClusterSnapshots(this, this.views, () => this.leaderships());
   readonly #shared: NodeResources;
   readonly #saltPolicy: SaltPolicy;
   readonly diskHeadroom: DiskHeadroom;
@@ -215,7 +215,7 @@ export class NodeCore implements Host {
     this.#saltPolicy.tick(this.now);
     this.scrubs.tick(this.now);
     this.views.tick();
-    this.#snapshots.tick();
+    this.#clusterSnapshots.tick();
     this.isIdleHeartbeatTick = this.now >= this.#nextIdleHeartbeatAt;
     if (this.isIdleHeartbeatTick)
       this.#nextIdleHeartbeatAt = this.now + IDLE_HEARTBEAT_MS - IDLE_HEARTBEAT_SLACK_MS;
@@ -236,7 +236,7 @@ export class NodeCore implements Host {
 
   #updateClockPeers(): void {
     const members =
-      this.#cache.snapshot()?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
+      this.#cache.toTopology()?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
     this.clock.setPeers(members.map(({ id }) => id).filter((id) => id !== this.options.nodeId));
   }
 
@@ -291,7 +291,7 @@ export class NodeCore implements Host {
    * promises that the node has made.
    */
   onTopology(topology: Topology): void {
-    const cached = this.#cache.snapshot();
+    const cached = this.#cache.toTopology();
     assert(
       cached === null || topology.clusterId === cached.clusterId || topology.clusterId === '',
       'the shell refuses the topology of another cluster',
@@ -367,7 +367,7 @@ export class NodeCore implements Host {
     if (ranged) handle.logAheadMs = this.#logAheadMs(ranged.partition);
     if (request.scan?.view) return scanView(this.views, this, handle, request);
     if (request.snapshot && request.snapshot.step !== 'SNAPSHOT_HOLD' && this.partitionCount > 0)
-      return this.#snapshots.request(handle, request.snapshot);
+      return this.#clusterSnapshots.request(handle, request.snapshot);
     this.#route(handle, request, readClientId(client));
   }
 
@@ -400,7 +400,7 @@ export class NodeCore implements Host {
     if ((get?.level === 'READ_STALE' || get?.level === 'READ_SESSION') && driver?.replica.record === null)
       return driver.replica.redirect(handle, 'UNAVAILABLE', 'this replica has no partition record yet');
     if (!driver?.leadership) return this.fail(handle, this.#notLeaderError(partition));
-    if (request.snapshot) return this.#snapshots.request(handle, request.snapshot);
+    if (request.snapshot) return this.#clusterSnapshots.request(handle, request.snapshot);
     this.hotKeys.record(partition, request);
     driver.dispatch(handle, request, client, home);
   }
@@ -491,8 +491,8 @@ export class NodeCore implements Host {
    */
   takeEffects(): Effects {
     this.#flushReplicas();
-    if (!this.#snapshots.isIdle) {
-      this.#snapshots.flush();
+    if (!this.#clusterSnapshots.isIdle) {
+      this.#clusterSnapshots.flush();
       this.#flushReplicas();
     }
     const effects = this.#effects;
@@ -525,7 +525,7 @@ export class NodeCore implements Host {
    */
   get isQuiescent(): boolean {
     if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isInProgress) return false;
-    return this.#awake.size === 0 && this.#snapshots.isIdle && !this.clock.isAwaited;
+    return this.#awake.size === 0 && this.#clusterSnapshots.isIdle && !this.clock.isAwaited;
   }
 
   defaultAck(keyspace: string): AckLevel {
@@ -533,7 +533,7 @@ export class NodeCore implements Host {
   }
 
   topology(): Topology | null {
-    return this.#cache.snapshot();
+    return this.#cache.toTopology();
   }
 
   /**
@@ -575,7 +575,7 @@ export class NodeCore implements Host {
       roomForCopies: !this.diskHeadroom.isExhausted,
       sharedReads: this.#shared.sharedReads,
       scrubbedBytes: this.scrubs.bytesRead,
-      clusterSnapshots: this.#snapshots.taken,
+      clusterSnapshots: this.#clusterSnapshots.taken,
       ...this.transactions.stats(),
       ...this.hotKeys.shares(),
       ...collectLeaderStats(this.leaderships()),

@@ -292,7 +292,7 @@ export class ReplicaDriver {
   /**
    * Becomes the leader if the partition's topology record names this replica, in the current process start of
    * its node, as the leader. The replica must also have durably promised the record's epoch, with the same
-   * `reservationId`, which identifies the controller's claim to that epoch.
+   * `reservationId`, which identifies the controller's reservation of that epoch.
    */
   #tryLead(): void {
     const { replica } = this;

@@ -12,11 +12,11 @@ import {
   BATCH_BYTES_MAX,
   BATCH_DEPENDENT_MAX,
   BATCH_OPERATIONS_MAX,
+  CLUSTER_SNAPSHOT_HOLD_MS_MAX,
   KEY_BYTES_MAX,
   KEYSPACE_BYTES_MAX,
   RESERVATION_ID_LENGTH_MAX,
   RESERVATION_MS_MAX,
-  SNAPSHOT_HOLD_MS_MAX,
   TRANSACTION_KEY_BYTES_MAX,
   TRANSACTION_READS_MAX,
 } from '../../common/limits.ts';
@@ -120,7 +120,7 @@ describe('accepts the limit, and refuses one more, of', () => {
       (size) => transact([PUT], [], 'r'.repeat(size)),
       'INVALID_ARGUMENT',
     ],
-    ["a hold's time", SNAPSHOT_HOLD_MS_MAX, (holdMs) => snapshot({ holdMs }), 'INVALID_ARGUMENT'],
+    ["a hold's time", CLUSTER_SNAPSHOT_HOLD_MS_MAX, (holdMs) => snapshot({ holdMs }), 'INVALID_ARGUMENT'],
     [
       "a range's partition",
       PARTITIONS - 1,

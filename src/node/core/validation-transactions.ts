@@ -6,10 +6,10 @@
 import { bytesEqual, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
+  CLUSTER_SNAPSHOT_HOLD_MS_MAX,
   KEY_BYTES_MAX,
   RESERVATION_ID_LENGTH_MAX,
   RESERVATION_MS_MAX,
-  SNAPSHOT_HOLD_MS_MAX,
 } from '../../common/limits.ts';
 import {
   checkTransactionSize,
@@ -100,11 +100,11 @@ export function checkReadSet({ validate, reserve, saltIn }: Request): RingkeepEr
 }
 
 /** Checks a step of a cluster snapshot. */
-export function checkSnapshot({ snapshot, saltIn }: Request): RingkeepError | null {
+export function checkClusterSnapshot({ snapshot, saltIn }: Request): RingkeepError | null {
   if (!snapshot || saltIn) return invalidArgument('the request has no operation, or names a key copy');
   const { step, holdMs = 0, counter, transaction = '' } = snapshot;
-  if (holdMs > SNAPSHOT_HOLD_MS_MAX)
-    return invalidArgument(`a snapshot pauses commits for at most ${SNAPSHOT_HOLD_MS_MAX} ms`);
+  if (holdMs > CLUSTER_SNAPSHOT_HOLD_MS_MAX)
+    return invalidArgument(`a snapshot pauses commits for at most ${CLUSTER_SNAPSHOT_HOLD_MS_MAX} ms`);
   if (transaction.length > RESERVATION_ID_LENGTH_MAX)
     return invalidArgument('the id of the transaction is too long');
   if (step !== 'SNAPSHOT_READ_SUB_COUNTER') return null;

@@ -37,9 +37,9 @@ import {
   isValidDelta,
 } from './validation-fields.ts';
 import {
+  checkClusterSnapshot,
   checkReadPartitions,
   checkReadSet,
-  checkSnapshot,
   checkTransact,
   isTrackable,
 } from './validation-transactions.ts';
@@ -55,7 +55,7 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
     return invalidArgument('only linearizable gets and scans of one keyspace can be tracked');
   if (operation === 'scan' || operation === 'watch') return checkRange(request);
   if (operation === 'validate' || operation === 'reserve') return checkReadSet(request);
-  if (operation === 'snapshot') return checkSnapshot(request);
+  if (operation === 'snapshot') return checkClusterSnapshot(request);
   const problem = checkKey(key) ?? checkKeyspace(keyspace);
   if (problem !== null) return problem;
   if (operation === 'get') return checkGet(request);

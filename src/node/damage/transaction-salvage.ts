@@ -189,7 +189,7 @@ export class TransactionSalvage {
     for (const { id } of state.locks.values()) rows.delete(toLatin1(preparedRowKey(id)));
     // A part that conflicts with a later lock was not locked at that time: its `prepare` entry was refused.
     const held = [...this.#lostParts.values()].filter(
-      ({ id, footprint }) => !state.locks.has(id) && state.claims.findConflict(footprint) === null,
+      ({ id, footprint }) => !state.locks.has(id) && state.footprints.findConflict(footprint) === null,
     );
     for (const part of held) {
       this.#loseWrites(part);

@@ -37,8 +37,8 @@ it('splits a write into stages, and reports them only to a caller that asked', (
     readUs: 0,
     follower: 'n2',
   });
-  expect(Object.values(latency.writeStages).map((stage) => stage.snapshot().sumMs)).toEqual([2, 4, 8, 16]);
-  expect(latency.requests.snapshot().operations.put!.sumMs).toBe(30);
+  expect(Object.values(latency.writeStages).map((stage) => stage.toData().sumMs)).toEqual([2, 4, 8, 16]);
+  expect(latency.requests.toData().operations.put!.sumMs).toBe(30);
   expect(latency.slow.latest(10)).toEqual([]);
 });
 
@@ -54,14 +54,14 @@ it('gives the time of a failed request to the stage that it did not complete, an
     ...['queue 200 ', 'fsync 200 slow_fsync', 'replication 200 slow_follower', 'read 200 '],
   ]);
   expect(entries[0]!.code).toBe('DEADLINE_EXCEEDED');
-  expect(latency.requests.snapshot().operations.put!.sumMs).toBe(0);
+  expect(latency.requests.toData().operations.put!.sumMs).toBe(0);
 });
 
 it('counts the wait for admission as the stage queue', () => {
   const latency = open();
   answer(latency, get(1, 3), { queuedMs: 150 }, 1_001);
   expect(latency.slow.latest(1)).toMatchObject([{ durationMs: 151, stages: { queue: 150, read: 1 } }]);
-  expect(latency.requests.snapshot().operations.get!.sumMs).toBe(151);
+  expect(latency.requests.toData().operations.get!.sumMs).toBe(151);
 });
 
 it('does not blame the disk for a pause during an fsync', () => {

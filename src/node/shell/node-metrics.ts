@@ -219,7 +219,7 @@ export class NodeMetrics {
       'ringkeep_node_write_stage_duration_seconds',
       'Time that successful writes spent in each stage on their leader.',
       'stage',
-      () => Object.entries(latency.writeStages).map(([stage, histogram]) => [stage, histogram.snapshot()]),
+      () => Object.entries(latency.writeStages).map(([stage, histogram]) => [stage, histogram.toData()]),
     );
   }
 

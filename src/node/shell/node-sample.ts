@@ -38,8 +38,8 @@ export class NodeSampler {
 
   /** Returns the node's sample. `requests` holds the latencies of all its successful calls. */
   sample(requests: LatencyRecorder, { diskBytes, draining, vitals }: NodeStatus): LocalSample {
-    const calls = callCounters(requests.snapshot(), this.#errors);
-    const directCalls = callCounters(this.#direct.snapshot(), this.#directErrors);
+    const calls = callCounters(requests.toData(), this.#errors);
+    const directCalls = callCounters(this.#direct.toData(), this.#directErrors);
     const space = vitals?.diskTotalBytes ? vitals : null;
     return {
       ...this.#meter.sample({ calls, directCalls }),

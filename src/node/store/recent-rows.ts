@@ -9,7 +9,7 @@
 import { compareAt, hashOfKey } from '../../common/bytes.ts';
 import { lowerBound } from '../../disk/tables/index.ts';
 import type { RowRange, StoreWrite } from './contract.ts';
-import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
+import { DELETED, type SortedRunRange, Versions } from './sorted-runs.ts';
 import type { LookupResult } from './table.ts';
 
 const SLAB_BYTES = 2 * 1024 * 1024;
@@ -23,7 +23,7 @@ const SLAB_ROWS = 16_384;
  * slab has rows. This is the base-2 logarithm of the number of slots.
  */
 const SLOT_BITS = 15;
-const RUN_ROWS = 32;
+const SORTED_RUN_ROWS = 32;
 /**
  * The size of the index arrays of one slab (buffer of recent writes): two offsets, a deletion flag and a
  * sorted position for each row, plus the hash table.
@@ -92,12 +92,15 @@ export class Slab {
    * Yields, in key order and in batches, this slab's writes to a key range whose sequence numbers are at most
    * `newest`.
    */
-  *sortedRun(range: RunRange, newest: number): Generator<Versions> {
+  *sortedRun(range: SortedRunRange, newest: number): Generator<Versions> {
     const { reverse } = range;
     if (this.#firstSequence > newest) return;
     for (let rest = this.#rowsIn(range); rest.length > 0; ) {
-      yield this.#versions(reverse ? rest.subarray(-RUN_ROWS) : rest.subarray(0, RUN_ROWS), newest);
-      rest = reverse ? rest.subarray(0, -RUN_ROWS) : rest.subarray(RUN_ROWS);
+      yield this.#versions(
+        reverse ? rest.subarray(-SORTED_RUN_ROWS) : rest.subarray(0, SORTED_RUN_ROWS),
+        newest,
+      );
+      rest = reverse ? rest.subarray(0, -SORTED_RUN_ROWS) : rest.subarray(SORTED_RUN_ROWS);
     }
   }
 

@@ -86,7 +86,7 @@ export class Version {
 }
 
 /** The key range to read, and whether to read it in descending order. */
-export interface RunRange extends RowRange {
+export interface SortedRunRange extends RowRange {
   readonly reverse: boolean;
 }
 
@@ -105,7 +105,7 @@ const YIELD_INTERVAL_MS = 2;
 const SHARED_BYTES_MAX = 16 * 1024;
 
 /** A cursor that points at the next version of a sorted run. */
-interface RunCursor {
+interface SortedRunCursor {
   readonly run: SortedRun;
   readonly layer: number;
   readonly versions: Versions;
@@ -115,7 +115,7 @@ interface RunCursor {
 function compareKeys(
   { keys: a, fields: fieldsA }: Versions,
   atA: number,
-  { versions, at: atB }: RunCursor,
+  { versions, at: atB }: SortedRunCursor,
 ): number {
   const { keys: b, fields: fieldsB } = versions;
   const endA = fieldsA[atA + 1]! | 0;
@@ -128,7 +128,7 @@ function compareKeys(
 
 class Merge {
   /** The cursors of the runs that have versions left, sorted so that the one with the next key is last. */
-  readonly cursors: RunCursor[] = [];
+  readonly cursors: SortedRunCursor[] = [];
   readonly #direction: number;
   #yieldAt = performance.now() + YIELD_INTERVAL_MS;
 
@@ -147,14 +147,14 @@ class Merge {
    * false if the cursor's current batch of versions is exhausted. The caller must then call `fill` to load
    * the next batch.
    */
-  advance(cursor: RunCursor): boolean {
+  advance(cursor: SortedRunCursor): boolean {
     cursor.at += FIELDS_PER_VERSION * this.#direction;
     if (cursor.at < 0 || cursor.at >= cursor.versions.fields.length) return false;
     this.#insert(cursor);
     return true;
   }
 
-  #insert(cursor: RunCursor): void {
+  #insert(cursor: SortedRunCursor): void {
     const { cursors } = this;
     let at = cursors.length;
     for (; at > 0 && compareKeys(cursor.versions, cursor.at, cursors[at - 1]!) * this.#direction > 0; at--)

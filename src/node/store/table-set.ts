@@ -15,7 +15,7 @@ import {
 import type { RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
 import { RefCount } from './ref-count.ts';
-import type { RunRange, SortedRun, Versions } from './sorted-runs.ts';
+import type { SortedRun, SortedRunRange, Versions } from './sorted-runs.ts';
 import { type LookupResult, Table, type TableCaches } from './table.ts';
 
 /**
@@ -36,7 +36,7 @@ function overlappingTables(layer: readonly Table[], { from, to }: RowRange): Tab
   return layer.slice(findTableIndex(layer, from), end);
 }
 
-async function* concatTables(tables: Table[], range: RunRange): AsyncGenerator<Versions> {
+async function* concatTables(tables: Table[], range: SortedRunRange): AsyncGenerator<Versions> {
   for (const table of range.reverse ? tables.reverse() : tables) yield* table.sortedRun(range);
 }
 
@@ -104,7 +104,7 @@ export class TableSet {
     return undefined;
   }
 
-  sortedRuns(range: RunRange): SortedRun[] {
+  sortedRuns(range: SortedRunRange): SortedRun[] {
     return this.#layers.map((layer) => concatTables(overlappingTables(layer, range), range));
   }
 

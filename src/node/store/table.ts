@@ -15,7 +15,7 @@ import {
   type TableLayout,
 } from '../../disk/tables/index.ts';
 import type { BlockCache, BlockLoader, CachedBlock } from './block-cache.ts';
-import { DELETED, type RunRange, Versions } from './sorted-runs.ts';
+import { DELETED, type SortedRunRange, Versions } from './sorted-runs.ts';
 
 /** The initial size of the buffer for the keys of one block. */
 const KEYS_BYTES = 1024;
@@ -108,7 +108,7 @@ export class Table {
    * Yields the row versions in a key range, one block at a time. The data blocks are not added to the cache,
    * so a scan does not evict other data.
    */
-  async *sortedRun(range: RunRange): AsyncGenerator<Versions> {
+  async *sortedRun(range: SortedRunRange): AsyncGenerator<Versions> {
     const index = await this.#loadIndex();
     const first = index.findRestart(range.from);
     const last = Math.min(index.findRestart(range.to), index.restarts - 1);
@@ -162,7 +162,7 @@ export class Table {
  * Decodes the versions in a data block that lie within `range`. `isInner` means that the whole block is known
  * to be in the range, so the bounds are not checked.
  */
-function versionsIn(contents: Buffer, range: RunRange, isInner: boolean): Versions {
+function versionsIn(contents: Buffer, range: SortedRunRange, isInner: boolean): Versions {
   const entries = new BlockReader(contents);
   const versions = new Versions(Buffer.allocUnsafe(KEYS_BYTES), contents);
   let keyAt = 0;

@@ -20,7 +20,7 @@ describe('a candidacy', () => {
   it('claims a free seat, and has no term before a look has shown it', () => {
     const candidacy = new Candidacy();
     expect(poll(candidacy, 0, { controllerKeyState: 'heldByOther' })).toBe('wait');
-    expect(poll(candidacy, 10, { controllerKeyState: 'absent' })).toBe('claim');
+    expect(poll(candidacy, 10, { controllerKeyState: 'absent' })).toBe('campaign');
     expect(candidacy.term(10)).toBe(0);
     expect(poll(candidacy, 20)).toBe('hold');
     expect(candidacy.term(20)).toBe(7);
@@ -71,13 +71,13 @@ describe('a candidacy', () => {
     expect([20, 30, 40].map(fail)).toEqual(['hold', 'hold', 'resign']);
     expect([2_039, 2_040].map((now) => poll(candidacy, now, { controllerKeyState: 'absent' }))).toEqual([
       'wait',
-      'claim',
+      'campaign',
     ]);
   });
 
   it.each([
-    [0, 0, 'claim'],
-    [2, 3, 'claim'],
+    [0, 0, 'campaign'],
+    [2, 3, 'campaign'],
     [2, 4, 'wait'],
     [0, 1, 'wait'],
   ])('leaves a free seat to one that hears twice as many nodes: %i beside %i', (hears, othersHear, step) => {

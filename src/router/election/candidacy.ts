@@ -33,10 +33,10 @@ export interface ElectionView {
 }
 
 /**
- * A router's next action in the election. `claim` creates the etcd key that names the controller if it does
+ * A router's next action in the election. `campaign` creates the etcd key that names the controller if it does
  * not exist, `hold` stays the controller, `resign` revokes the router's etcd lease, and `wait` does nothing.
  */
-export type ElectionStep = 'claim' | 'hold' | 'resign' | 'wait';
+export type ElectionStep = 'campaign' | 'hold' | 'resign' | 'wait';
 
 /**
  * The controller resigns once another router has been able to reach at least twice as many nodes as the
@@ -133,7 +133,7 @@ export class Candidacy {
     this.#term = 0;
     const canLead = isElectionOpen && this.isEligible(now);
     if (controllerKeyState === 'heldByOther') return 'wait';
-    if (controllerKeyState === 'absent') return canLead && !isOutranked ? 'claim' : 'wait';
+    if (controllerKeyState === 'absent') return canLead && !isOutranked ? 'campaign' : 'wait';
     if (!canLead || now - (this.#outrankedSince ?? now) >= RESIGN_AFTER_MS) return 'resign';
     this.#term = controllerKeyState;
     this.#until = renewSentAt + leaseMs;

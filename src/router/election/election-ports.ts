@@ -27,7 +27,7 @@ export interface ControllerKey {
  * The result of one linearizable etcd read of the election's keys and of the key `store/head`, which holds
  * the topology store's id, revision and migration marker.
  */
-export interface ElectionSnapshot {
+export interface ElectionReading {
   readonly head: StoreHead | null;
   readonly controllerKey: ControllerKey | null;
   /**
@@ -70,7 +70,7 @@ export interface ElectionEtcd<Call, Store extends TenureStore> {
   /** Renews a lease, and returns its duration, or 0 if it has expired. */
   keepAlive(lease: number, timeoutMs: number): ElectionTask<Call, number>;
   revoke(lease: number, timeoutMs: number): ElectionTask<Call>;
-  read(timeoutMs: number): ElectionTask<Call, ElectionSnapshot>;
+  read(timeoutMs: number): ElectionTask<Call, ElectionReading>;
   /**
    * Writes the etcd key that lists this router and the number of nodes it can reach, attached to the router's
    * lease.
@@ -80,7 +80,7 @@ export interface ElectionEtcd<Call, Store extends TenureStore> {
    * Tries to make this router the controller: creates the etcd key `seat/controller`, attached to `lease`,
    * unless the key exists.
    */
-  claim(lease: number, timeoutMs: number): ElectionTask<Call>;
+  campaign(lease: number, timeoutMs: number): ElectionTask<Call>;
   /**
    * Completes a migration of the topology into etcd by removing the migration marker from the key
    * `store/head`. Does nothing if that key no longer has the value `head`.

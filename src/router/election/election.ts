@@ -16,7 +16,7 @@ import type {
   ControllerKey,
   ElectionEtcd,
   ElectionHost,
-  ElectionSnapshot,
+  ElectionReading,
   ElectionTask,
   TenureStore,
 } from './election-ports.ts';
@@ -147,12 +147,12 @@ export class Election<Call, Store extends TenureStore> {
     // Note the known revisions of the topology store before reading etcd. The controller keeps writing while
     // the read is in flight, so revisions noted afterwards could make the result look like a rollback.
     const known = [this.#head, this.#store?.head];
-    const snapshot = yield* this.#etcd.read(this.#timeoutMs);
+    const reading = yield* this.#etcd.read(this.#timeoutMs);
     if (this.#isStopped) return;
-    const { head, controllerKey } = snapshot;
+    const { head, controllerKey } = reading;
     this.#checkRollback(head, known);
     if (head?.move?.state === 'left') return host.onMigratedOut(head.move);
-    const step = this.#chooseStep(snapshot, renewSentAt);
+    const step = this.#chooseStep(reading, renewSentAt);
     if (step !== 'hold')
       this.#endTenure(step === 'resign' ? 'the router resigned' : 'the router lost the election key');
     else if (this.#mayAct() && this.#store !== null && head?.storeId !== this.#store.storeId)
@@ -163,8 +163,8 @@ export class Election<Call, Store extends TenureStore> {
     else if (host.isControllerRunning() || (step !== 'hold' && this.#candidacy.isEligible(host.now())))
       this.#setLastError(null);
     if (step === 'resign') return yield* this.#resign();
-    yield* this.#register(snapshot);
-    if (step === 'claim') yield* this.#claim();
+    yield* this.#register(reading);
+    if (step === 'campaign') yield* this.#campaign();
     if (head?.move !== undefined && head.storeId === host.migratedStoreId())
       yield* this.#finishMigration(head);
   }
@@ -192,9 +192,9 @@ export class Election<Call, Store extends TenureStore> {
     this.#store = null;
   }
 
-  #chooseStep(snapshot: ElectionSnapshot, renewSentAt: number): ElectionStep {
-    const { head, controllerKey } = snapshot;
-    const others = snapshot.readRegistrations().filter(({ lease }) => lease !== this.#lease);
+  #chooseStep(reading: ElectionReading, renewSentAt: number): ElectionStep {
+    const { head, controllerKey } = reading;
+    const others = reading.readRegistrations().filter(({ lease }) => lease !== this.#lease);
     return this.#candidacy.observe(this.#host.now(), {
       renewSentAt,
       leaseMs: this.#leaseMs,
@@ -220,14 +220,14 @@ export class Election<Call, Store extends TenureStore> {
     yield* this.#etcd.revoke(lease, this.#timeoutMs);
   }
 
-  *#register(snapshot: ElectionSnapshot): ElectionTask<Call> {
+  *#register(reading: ElectionReading): ElectionTask<Call> {
     const reachableNodes = this.#host.reachableNodes();
-    if (snapshot.isRegistered(this.#lease, reachableNodes)) return;
+    if (reading.isRegistered(this.#lease, reachableNodes)) return;
     yield* this.#etcd.register(this.#lease, reachableNodes, this.#timeoutMs);
   }
 
-  *#claim(): ElectionTask<Call> {
-    yield* this.#etcd.claim(this.#lease, this.#timeoutMs);
+  *#campaign(): ElectionTask<Call> {
+    yield* this.#etcd.campaign(this.#lease, this.#timeoutMs);
     this.#pollAgain = true;
   }
 

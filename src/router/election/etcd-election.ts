@@ -30,7 +30,7 @@ import type {
   ElectionEtcd,
   ElectionEvent,
   ElectionHost,
-  ElectionSnapshot,
+  ElectionReading,
   ElectionTask,
 } from './election-ports.ts';
 import { EtcdMemberChecks } from './etcd-members.ts';
@@ -220,7 +220,7 @@ export class EtcdElection {
         const { key, value } = this.#encodeRegistration(lease, reachableNodes);
         return write({ success: [put(key, value, lease)] }, timeoutMs);
       },
-      claim: (lease, timeoutMs) => {
+      campaign: (lease, timeoutMs) => {
         const success = [put(keys.controller, self().id, lease)];
         return write({ compare: [hasCreateRevision(keys.controller, 0)], success }, timeoutMs);
       },
@@ -241,7 +241,7 @@ export class EtcdElection {
     };
   }
 
-  *#read(timeoutMs: number): Task<ElectionSnapshot> {
+  *#read(timeoutMs: number): Task<ElectionReading> {
     const keys = this.#keys;
     const success = [readPrefix(keys.election), range(keys.head)];
     const { found } = yield* waitFor(this.#options.client.txn({ success }, timeoutMs));
@@ -261,7 +261,7 @@ export class EtcdElection {
   #readRegistrations(
     found: readonly KeyValue[],
     controllerKey: KeyValue | undefined,
-  ): ReturnType<ElectionSnapshot['readRegistrations']> {
+  ): ReturnType<ElectionReading['readRegistrations']> {
     const rows = found.filter(({ key }) => key.startsWith(`${this.#keys.routers}/`));
     rows.sort((a, b) => a.createRevision - b.createRevision);
     const registrations = rows.map((row) => ({

@@ -63,7 +63,7 @@ export interface ProxyOptions {
 /** The proxy options with the default limits and clock filled in. */
 export type ProxySettings = ProxyOptions & { readonly limits: ProxyLimits; readonly clock: Clock };
 
-/** A snapshot of the proxy's current load, for metrics. */
+/** The proxy's current load, for metrics. */
 export interface ProxyStats {
   readonly sessions: number;
   readonly requests: number;

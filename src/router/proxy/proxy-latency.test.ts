@@ -42,7 +42,7 @@ it('adds its own stages for a client that asked, and removes the timing for any 
   expect(answer(latency, 1_001, fromNode({ fsync: 5 }), 1_010).timing).toBeNull();
   const { timing } = answer(latency, 1_001, fromNode({ fsync: 5 }), 1_010, true);
   expect(timing).toMatchObject({ routeUs: 1_000, networkUs: 4_000, fsyncUs: 5_000, follower: 'n3' });
-  expect(latency.requests.snapshot().operations.put!.sumMs).toBe(20);
+  expect(latency.requests.toData().operations.put!.sumMs).toBe(20);
 });
 
 it('tells the client if the node reported no timing', () => {

@@ -11,8 +11,8 @@ import { TopologyCache } from '../../common/topology-cache.ts';
 /** The latest topology that this router has received, merged from full and incremental updates. */
 export class KnownTopology {
   readonly #cache = new TopologyCache();
-  /** The result of `snapshot`, until the next update. Building it takes time in proportion to the partitions. */
-  #snapshot: Topology | null = null;
+  /** The result of `toTopology`, until the next update. Building it takes time in proportion to the partitions. */
+  #topology: Topology | null = null;
   /** The cluster's id. Empty until the first topology is received. */
   clusterId = '';
 
@@ -30,9 +30,9 @@ export class KnownTopology {
   }
 
   /** Returns the full cached topology, or null if none has been received. */
-  snapshot(): Topology | null {
-    this.#snapshot ??= this.#cache.snapshot();
-    return this.#snapshot;
+  toTopology(): Topology | null {
+    this.#topology ??= this.#cache.toTopology();
+    return this.#topology;
   }
 
   /**
@@ -43,7 +43,7 @@ export class KnownTopology {
     this.clusterId = topology.clusterId;
     const gone = topology.full ? this.#removedNodes(topology) : [];
     this.#cache.merge({ ...topology, nodes: [...topology.nodes, ...gone] });
-    this.#snapshot = null;
+    this.#topology = null;
     return { ...topology, nodes: [...topology.nodes, ...gone], revision: this.#cache.revision };
   }
 
@@ -53,7 +53,7 @@ export class KnownTopology {
    * hold voters are exempt: their records may be missing only because the topology store is being rebuilt.
    */
   #removedNodes({ nodes }: Topology): Topology['nodes'] {
-    const { nodes: known = [], records = [] } = this.snapshot() ?? {};
+    const { nodes: known = [], records = [] } = this.toTopology() ?? {};
     const named = new Set([
       ...nodes.map(({ id }) => id),
       ...records.flatMap(({ voters }) => voters.map(({ node }) => node)),

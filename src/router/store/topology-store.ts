@@ -78,7 +78,7 @@ export class TopologyTable {
     this.#entries = new Map(state.entries);
   }
 
-  /** Returns a snapshot of the table that later commits do not change. */
+  /** Returns a copy of the table that later commits do not change. */
   state(): StoreState {
     return { storeId: this.storeId, revision: this.#revision, entries: new Map(this.#entries) };
   }

@@ -108,7 +108,7 @@ function isCopyOfPrivate(names: readonly string[]): boolean {
   return isWhole || names.every((name) => name === 'backup.key' || name === 'backup.env');
 }
 
-function claimFolders(root: string): void {
+function prepareFolders(root: string): void {
   const folders = FOLDERS.map((name) => join(root, name));
   for (const folder of folders) {
     const isOwn = nullIfMissing(() => readFileSync(join(folder, '.gitignore'), 'utf8')) === GITIGNORE;
@@ -157,7 +157,7 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
     throw invalidArgument(
       `${keyFile} is missing, and a new key cannot read ${description.backup.restoreFrom}: put the lost cluster's key there`,
     );
-  claimFolders(root);
+  prepareFolders(root);
 
   const history = advance(earlier?.history, description);
   const keys = new Keys(join(root, 'private'));

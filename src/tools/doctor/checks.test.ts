@@ -91,7 +91,7 @@ describe('processes', () => {
       sentAt: NOW,
       receivedAt: NOW,
       openFilesMax: 65_536,
-      fsync: fsync.snapshot(),
+      fsync: fsync.toData(),
     };
     return {
       role: 'node',

@@ -1,7 +1,7 @@
 /**
  * The guard is the security layer of one node or router. It authenticates callers, checks each call against
  * rules.ts, and keeps up with changes to the access policy and the certificate files.
- * INVARIANT: the role and name that a caller claims in its hello message are trusted only if they match its
+ * INVARIANT: the role and name that a caller states in its hello message are trusted only if they match its
  * verified certificate.
  * INVARIANT: no user is admitted before the process knows a topology. The topology carries the access policy,
  * so until then the process cannot know which users were removed.
@@ -45,19 +45,19 @@ function identifyMember(
   { hello }: AuthRequest,
   authorization: string,
 ): Caller | null {
-  const [claimed, kind] = [memberKind(hello?.role), memberKind(certificate?.role)];
-  if (claimed === null)
+  const [statedKind, kind] = [memberKind(hello?.role), memberKind(certificate?.role)];
+  if (statedKind === null)
     return kind === null || authorization !== '' ? null : { kind, name: certificate!.name };
   if (certificate === null)
     throw new AuthenticationError(
       certificateError === ''
-        ? `a ${claimed} must present its certificate`
+        ? `a ${statedKind} must present its certificate`
         : `the caller's certificate ${certificateError}`,
     );
-  const name = (claimed === 'node' ? hello!.nodeId : hello!.router?.id) || certificate.name;
-  if (kind === claimed && name === certificate.name) return { kind, name };
+  const name = (statedKind === 'node' ? hello!.nodeId : hello!.router?.id) || certificate.name;
+  if (kind === statedKind && name === certificate.name) return { kind, name };
   throw new AuthenticationError(
-    `the caller's certificate is that of ${certificate.role} ${certificate.name}, not of the ${claimed} that it claims to be`,
+    `the caller's certificate is that of ${certificate.role} ${certificate.name}, not of the ${statedKind} that it claims to be`,
   );
 }
 

@@ -14,7 +14,7 @@ import { findUnfinishedParts } from '../../../src/client/transactions/take-snaps
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
-import { SNAPSHOT_HOLD_MS } from '../../../src/common/limits.ts';
+import { CLUSTER_SNAPSHOT_HOLD_MS } from '../../../src/common/limits.ts';
 import { parseCounter } from '../../../src/common/text.ts';
 import type { Reply, SnapshotOperation, SnapshotPartition } from '../../../src/wire/protocol/messages.ts';
 import { isSaltedCounter } from '../checks/salted-counter-checks.ts';
@@ -67,7 +67,7 @@ export class SnapshotReader {
   *#capture(views: string[]): Task {
     const world: World = this.#world;
     const located = yield* this.#step({ step: 'SNAPSHOT_LOCATE', partition: 0 });
-    const holdMs = world.pick([1, 1, 3]) * SNAPSHOT_HOLD_MS;
+    const holdMs = world.pick([1, 1, 3]) * CLUSTER_SNAPSHOT_HOLD_MS;
     const holds = yield* allSettled(
       located.snapshot!.partitions.map(({ partition }) =>
         this.#step({ step: 'SNAPSHOT_HOLD', partition, holdMs }),

@@ -140,7 +140,7 @@ export class SimController {
   learnFromRouter(known: KnownTopology): void {
     if (this.core?.formed !== true || this.process.paused || this.polledRouters.has(known)) return;
     this.polledRouters.add(known);
-    this.dispatch((core) => core.observeRouterTopology(known.snapshot()));
+    this.dispatch((core) => core.observeRouterTopology(known.toTopology()));
   }
 
   /** Why partitions are not served, by partition. */

@@ -8,7 +8,7 @@ import type {
   ElectionEtcd,
   ElectionEvent,
   ElectionHost,
-  ElectionSnapshot,
+  ElectionReading,
   Tenure,
 } from '../../../src/router/election/election-ports.ts';
 import { NodeLiveness } from '../../../src/router/shell/node-liveness.ts';
@@ -104,7 +104,7 @@ export class SimElection {
       revoke: (lease, timeoutMs) => call(timeoutMs, () => etcd.revoke(lease)),
       read: (timeoutMs) => this.read(timeoutMs),
       register: (lease, nodes, timeoutMs) => call(timeoutMs, () => etcd.putRouterKey(lease, nodes)),
-      claim: (lease, timeoutMs) => call(timeoutMs, () => etcd.claim(process.id, lease)),
+      campaign: (lease, timeoutMs) => call(timeoutMs, () => etcd.campaign(process.id, lease)),
       finishMigration: migrationNotSimulated,
       *openStore(fence, timeoutMs, onLost) {
         const head = yield* call(timeoutMs, () => etcd.keys.head);
@@ -119,7 +119,7 @@ export class SimElection {
     };
   }
 
-  private *read(timeoutMs: number): Task<ElectionSnapshot> {
+  private *read(timeoutMs: number): Task<ElectionReading> {
     this.isReading = true;
     try {
       const { electionKey, routerKeys, head } = yield* call(timeoutMs, () => this.deps.etcd.keys);

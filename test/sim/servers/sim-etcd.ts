@@ -141,7 +141,7 @@ export class SimEtcd {
   }
 
   /** Writes the controller's key if there is none. */
-  claim(router: string, lease: number): void {
+  campaign(router: string, lease: number): void {
     if (this.keys.electionKey !== null || !this.leases.has(lease)) return;
     const term = this.keys.revision + 1;
     this.world.trace(`etcd: term ${term} of ${router} begins`);

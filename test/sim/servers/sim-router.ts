@@ -60,7 +60,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
   }
 
   knownTopology(): Topology | null {
-    return this.running ? (this.known?.snapshot() ?? null) : null;
+    return this.running ? (this.known?.toTopology() ?? null) : null;
   }
 
   readonly handler: KeyValueHandler = {
@@ -145,7 +145,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
 
   private applyTopology(update: Topology): void {
     this.proxy!.applyTopology(this.known?.apply(update) ?? update);
-    this.topology = this.known?.snapshot() ?? update;
+    this.topology = this.known?.toTopology() ?? update;
   }
 
   /** Takes what its source knows, unless that is what it took `last`. */

@@ -1,5 +1,5 @@
 /**
- * Tracks the read views that this node keeps open. A read view is a point-in-time snapshot of a partition,
+ * Tracks the read views that this node keeps open. A read view is a point-in-time picture of a partition,
  * or of all partitions that the node leads, which later scan pages refer to by id.
  * A view belongs to the store, so it outlives the leadership under
  * which it was opened, but not the process. Its id starts with the node id, so that routers and direct
@@ -18,7 +18,7 @@ import type { Host } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import { ReadLimiter } from './read-limiter.ts';
 
-/** A snapshot of a replica's state as of one log entry. */
+/** A picture of a replica's state as of one log entry. */
 export interface StateView {
   readonly replica: Replica;
   readonly view: StoreView;

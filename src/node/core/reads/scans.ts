@@ -4,7 +4,7 @@
  * page, salted counters are summed over their sub-counters, without requiring the sum to be linearizable. A
  * read view cannot provide such sums, so it is refused if the keyspace has salted counters in the partition.
  * unlocked-range.ts has the rules for the locks of transactions.
- * INVARIANT: only the last page of a range is empty. The watches of SDK 0.2.0 end their snapshot at an empty page.
+ * INVARIANT: only the last page of a range is empty. The watches of SDK 0.2.0 end their initial scan at an empty page.
  */
 import { bytesEqual, compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
@@ -79,7 +79,7 @@ function startScan(
   const again = (): void => scan(replica, context, views, handle, request);
   if (operation.viewUse === 'VIEW_OPEN') {
     const keyspace = rangeOf(request.keyspace, { allKeyspaces: operation.allKeyspaces });
-    if (transactions.claims.writerIn([toNameRange(keyspace)]) === null)
+    if (transactions.footprints.writerIn([toNameRange(keyspace)]) === null)
       return scanUnlocked(replica, context, views, handle, request);
     whenUnlocked(transactions, context, handle, keyspace, again);
     return false;
@@ -218,7 +218,7 @@ function startViewPage(
   const { view: id = '', partition } = request.scan!;
   const state = views.pin(id, partition);
   if (state === undefined) return viewGoneError(partition);
-  // A snapshot of the cluster needs the right `administer`, which its id must not pass on to other users.
+  // A cluster snapshot needs the right `administer`, which its id must not pass on to other users.
   if (state.keyspace === null && !views.belongsTo(id, handle.user)) {
     views.unpin(id);
     return viewGoneError(partition);

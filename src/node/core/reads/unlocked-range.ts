@@ -27,14 +27,14 @@ export interface UnlockedRange {
  * empty. Returns null if the range has no such key.
  */
 export function cutAtWriteLock(
-  { claims }: TransactionState,
+  { footprints }: TransactionState,
   range: KeyRange,
   reverse: boolean,
 ): UnlockedRange | null {
-  if (claims.size === 0) return null;
+  if (footprints.size === 0) return null;
   const { from, to } = toNameRange(range);
   let first: string | null = null;
-  for (const name of claims.writtenNames())
+  for (const name of footprints.writtenNames())
     if (name >= from && name < to && (first === null || (reverse ? name > first : name < first)))
       first = name;
   if (first === null) return null;
@@ -42,12 +42,12 @@ export function cutAtWriteLock(
   return {
     range: reverse ? { from: keyAfter(key), to: range.to } : { from: range.from, to: key },
     throughLock: reverse ? { from: key, to: range.to } : { from: range.from, to: keyAfter(key) },
-    lock: claims.writerOf(first)!,
+    lock: footprints.writerOf(first)!,
   };
 }
 
 /**
- * Calls `resume` at a moment when no key of `range` has a write lock. A request that has waited for long claims
+ * Calls `resume` at a moment when no key of `range` has a write lock. A request that has waited for long gets priority on
  * the range, so that new locks cannot starve it.
  */
 export function whenUnlocked(
@@ -58,7 +58,7 @@ export function whenUnlocked(
   resume: () => void,
 ): void {
   const names = toNameRange(range);
-  const locked = state.claims.writerIn([names]);
+  const locked = state.footprints.writerIn([names]);
   if (locked === null) return resume();
   const again = (): void => whenUnlocked(state, context, handle, range, resume);
   context.transactions.waitForUnlock(handle, locked.holder, again, names);

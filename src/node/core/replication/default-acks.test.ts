@@ -84,9 +84,9 @@ describe('the levels that a node knows', () => {
     cache.merge({ ...HEAD, full: false, acks: ACKS });
     cache.merge({ ...HEAD, full: false, acks: null });
     expect(of(cache)).toEqual(['ACK_ALL', 'ACK_LEADER']);
-    expect(cache.snapshot()!.acks).toEqual(ACKS);
+    expect(cache.toTopology()!.acks).toEqual(ACKS);
     const restarted = new TopologyCache();
-    restarted.merge(cache.snapshot()!);
+    restarted.merge(cache.toTopology()!);
     expect(of(restarted)).toEqual(['ACK_ALL', 'ACK_LEADER']);
     cache.merge({ ...HEAD, full: true });
     expect(of(cache)).toEqual(['ACK_QUORUM', 'ACK_QUORUM']);

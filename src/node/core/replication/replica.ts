@@ -401,7 +401,7 @@ export class Replica {
   }
 
   /**
-   * Reads one page of rows from the decided state. If the store cannot open a view (a LevelDB snapshot) for
+   * Reads one page of rows from the decided state. If the store cannot open a view for
    * the read, `done` receives neither an error nor a page.
    */
   readPage(range: PageRange, done: (error: DiskError | null, page?: Page) => void): void {

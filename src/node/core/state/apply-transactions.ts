@@ -18,7 +18,7 @@ import {
   NO_CONDITION,
   type TransactionCommand,
 } from './entry.ts';
-import type { Footprint } from './key-claims.ts';
+import type { Footprint } from './footprint-index.ts';
 import { preparedRowKey, type StoredValue } from './layout.ts';
 import { toClientValue } from './read-replies.ts';
 import type { Conflict, WriteResult } from './result.ts';

@@ -41,17 +41,17 @@ export {
   type WriteCommand,
 } from './entry.ts';
 export { EpochStarts } from './epoch-starts.ts';
-export { fingerprintOf, recordKey } from './idempotency.ts';
 export {
   coversName,
   type Footprint,
+  FootprintIndex,
   findRange,
   footprintBytes,
-  KeyClaims,
   NAME_OVERHEAD_BYTES,
   type NameRange,
   type Overlap,
-} from './key-claims.ts';
+} from './footprint-index.ts';
+export { fingerprintOf, recordKey } from './idempotency.ts';
 export {
   type AppliedMark,
   absoluteKey,

@@ -641,7 +641,7 @@ export class Machine {
   }
 
   /**
-   * Opens a store view (a LevelDB snapshot) of exactly the decided state. If the purpose is `snapshot`, the
+   * Opens a store view of exactly the decided state. If the purpose is `snapshot`, the
    * view includes the dedup table as of that state. The store may revoke a view at any time, unless the
    * purpose is `page`: the caller must then read one page of rows at once and close the view.
    */

@@ -11,7 +11,7 @@
  */
 
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
-import { type Footprint, KeyClaims, NAME_OVERHEAD_BYTES } from './key-claims.ts';
+import { type Footprint, FootprintIndex, NAME_OVERHEAD_BYTES } from './footprint-index.ts';
 import { DamagedRowError } from './layout.ts';
 import { type ItemResult, type PackedItem, packItems, packr, unpackItems } from './result.ts';
 import { type PackedReads, packReads, unpackReads } from './transaction-steps.ts';
@@ -85,7 +85,7 @@ function decisionBytes({ votes }: CommitDecision): number {
 export class TransactionState {
   readonly #locks = new Map<string, Lock>();
   readonly #decisions = new Map<string, CommitDecision>();
-  readonly claims = new KeyClaims<Lock>();
+  readonly footprints = new FootprintIndex<Lock>();
   /** The approximate memory that the decisions use. */
   decisionBytes = 0;
   #encoded: Uint8Array | null = NO_BYTES;
@@ -104,23 +104,23 @@ export class TransactionState {
 
   /** Returns the lock of the transaction that is going to write a user key, if there is one. */
   writeLockOf(key: Uint8Array): Lock | undefined {
-    return this.#locks.size === 0 ? undefined : this.claims.writerOf(toLatin1(key));
+    return this.#locks.size === 0 ? undefined : this.footprints.writerOf(toLatin1(key));
   }
 
   /** Returns true if a transaction has locked a key, given as a latin1 string, for reading or writing. */
   isLocked(name: string): boolean {
-    return this.#locks.size > 0 && this.claims.holderOf(name) !== undefined;
+    return this.#locks.size > 0 && this.footprints.holderOf(name) !== undefined;
   }
 
   lock(lock: Lock): void {
     this.#locks.set(lock.id, lock);
-    this.claims.add(lock);
+    this.footprints.add(lock);
     this.#encoded = null;
   }
 
   unlock(lock: Lock): void {
     this.#locks.delete(lock.id);
-    this.claims.delete(lock);
+    this.footprints.delete(lock);
     this.#encoded = null;
   }
 

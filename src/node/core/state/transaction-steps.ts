@@ -10,7 +10,7 @@
 
 import { fromLatin1, toLatin1 } from '../../../common/bytes.ts';
 import type { ErrorCode } from '../../../common/errors.ts';
-import type { Footprint, NameRange } from './key-claims.ts';
+import type { Footprint, NameRange } from './footprint-index.ts';
 import {
   type PackedTransaction,
   packr,

@@ -6,7 +6,11 @@ import {
   putItem,
   TransactionBench,
 } from '../../../../test/support/fixtures/transaction-bench.ts';
-import { READ_VIEWS_MAX, SNAPSHOT_HOLD_MS, SNAPSHOT_HOLD_MS_MAX } from '../../../common/limits.ts';
+import {
+  CLUSTER_SNAPSHOT_HOLD_MS,
+  CLUSTER_SNAPSHOT_HOLD_MS_MAX,
+  READ_VIEWS_MAX,
+} from '../../../common/limits.ts';
 import type { SnapshotOperation } from '../../../wire/protocol/index.ts';
 
 const [X, OTHER] = keysOf(0);
@@ -64,7 +68,7 @@ describe('a hold', () => {
       node.disk = isOpened;
       const view = bench.hold();
       const write = bench.write(X, 'new');
-      bench.advance(SNAPSHOT_HOLD_MS);
+      bench.advance(CLUSTER_SNAPSHOT_HOLD_MS);
       node.disk = true;
       bench.pump();
       expect(bench.summary(write)).toBe('ok');
@@ -81,7 +85,7 @@ describe('a hold', () => {
     const view = bench.hold();
     const write = bench.write(X, 'new');
     expect(bench.release(view)).toBeUndefined();
-    bench.advance(SNAPSHOT_HOLD_MS);
+    bench.advance(CLUSTER_SNAPSHOT_HOLD_MS);
     expect(node.replica.log.commitIndex).toBe(node.replica.log.lastIndex);
     node.resumeReads();
     bench.pump();
@@ -91,8 +95,8 @@ describe('a hold', () => {
   it('is refused once overlapping holds have paused the node for too long', () => {
     const bench = new Bench();
     const write = (): string => bench.summary(bench.write(X, 'new'));
-    bench.hold(0, SNAPSHOT_HOLD_MS_MAX);
-    bench.advance(SNAPSHOT_HOLD_MS_MAX - 100);
+    bench.hold(0, CLUSTER_SNAPSHOT_HOLD_MS_MAX);
+    bench.advance(CLUSTER_SNAPSHOT_HOLD_MS_MAX - 100);
     bench.hold(0, 200);
     bench.advance(120);
     expect(write()).toBe('waiting');

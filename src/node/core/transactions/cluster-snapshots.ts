@@ -6,12 +6,12 @@
  * the release, and a quorum confirmed its leader after the release arrived. If every partition is listed, the
  * views therefore show the cluster as it was at any moment between the last hold and the first release.
  * INVARIANT: a hold lapses by itself, and overlapping holds cannot pause commits for longer than twice
- * `SNAPSHOT_HOLD_MS_MAX`.
+ * `CLUSTER_SNAPSHOT_HOLD_MS_MAX`.
  */
 
 import { fromLatin1 } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
-import { SNAPSHOT_HOLD_MS, SNAPSHOT_HOLD_MS_MAX } from '../../../common/limits.ts';
+import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import type { SnapshotOperation, SnapshotPartition } from '../../../wire/protocol/index.ts';
 import type { StoreView } from '../../store/index.ts';
@@ -19,7 +19,7 @@ import type { Host, RequestHandle } from '../host/index.ts';
 import { type ReadViews, type StateView, viewGoneError } from '../reads/index.ts';
 import type { Leader, ReadIndex, WritePath } from '../replication/index.ts';
 import { isSubCounterSet, type Machine, splitUserKey } from '../state/index.ts';
-import { readPreparedPart, readSubCounter } from './snapshot-rows.ts';
+import { readPreparedPart, readSubCounter } from './cluster-snapshot-rows.ts';
 
 /** The store keys of all partitions. */
 const WHOLE_STORE = { from: Buffer.alloc(4), to: Buffer.alloc(4, 0xff) };
@@ -103,7 +103,8 @@ export class ClusterSnapshots {
   request(handle: RequestHandle, operation: SnapshotOperation): void {
     const { step, view = '', holdMs } = operation;
     if (step === 'SNAPSHOT_LOCATE') this.#reply(handle, '', this.#locate());
-    else if (step === 'SNAPSHOT_HOLD') this.#hold(handle, operation.partition, holdMs || SNAPSHOT_HOLD_MS);
+    else if (step === 'SNAPSHOT_HOLD')
+      this.#hold(handle, operation.partition, holdMs || CLUSTER_SNAPSHOT_HOLD_MS);
     else if (step === 'SNAPSHOT_RELEASE') this.#release(handle, view);
     else if (step === 'SNAPSHOT_READ_PREPARED') readPreparedPart(this.#host, this.#views, handle, operation);
     else if (step === 'SNAPSHOT_READ_SUB_COUNTER') readSubCounter(this.#host, this.#views, handle, operation);
@@ -135,11 +136,11 @@ export class ClusterSnapshots {
   #hold(handle: RequestHandle, partition: number, holdMs: number): void {
     const { now } = this.#host;
     if (![...this.#holds.values()].some(({ isPaused }) => isPaused)) this.#pausedSince = now;
-    if (now - this.#pausedSince > SNAPSHOT_HOLD_MS_MAX) {
+    if (now - this.#pausedSince > CLUSTER_SNAPSHOT_HOLD_MS_MAX) {
       const text = 'other snapshots have paused the commits of this node for too long; retry later';
       return this.#host.fail(
         handle,
-        new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: SNAPSHOT_HOLD_MS }),
+        new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: CLUSTER_SNAPSHOT_HOLD_MS }),
       );
     }
     const refusal = this.#views.reserve(partition, handle.user);

@@ -19,7 +19,7 @@ import {
   type Conflict,
   coversName,
   type Footprint,
-  KeyClaims,
+  FootprintIndex,
   keyCommands,
   type Overlap,
   touchedKeys,
@@ -35,7 +35,7 @@ import { Reservation, Reservations } from './reservations.ts';
 /** The longest wait of a plain call for one blocker, after which its client retries. It outlasts a failover. */
 const WAIT_MS_MAX = 5_000;
 /** A locked key whose value has expired takes no new lock for this long, which covers the next search. */
-const EXPIRY_CLAIM_MS = 250;
+const EXPIRY_PRIORITY_MS = 250;
 
 /** What keeps a part from being appended. `blocker` is null if waiting cannot help. */
 export interface Obstacle {
@@ -56,9 +56,9 @@ export class ConcurrencyControl implements LockGate {
   #recentWrites: RecentWrites | null = null;
   /** When a transaction last read or validated in this partition, in ms on the core's clock. */
   #lastReadAt = 0;
-  /** The locked keys that wait to be expired, and their claims. */
+  /** The locked keys that wait to be expired, and their footprints. */
   readonly #expiring = new Map<string, { readonly footprint: Footprint; readonly endsAt: number }>();
-  readonly #expiringClaims = new KeyClaims<{ readonly footprint: Footprint }>();
+  readonly #expiringFootprints = new FootprintIndex<{ readonly footprint: Footprint }>();
 
   constructor(context: TransactionContext) {
     this.#context = context;
@@ -123,8 +123,8 @@ export class ConcurrencyControl implements LockGate {
   checkReads(reads: ReadSet): Conflict | null {
     if (reads.keys.size + reads.ranges.length === 0) return null;
     const written = this.trackWrites().findConflict(reads);
-    if (written !== null || this.locks.claims.size === 0) return written;
-    const locked = this.locks.claims.findConflict({
+    if (written !== null || this.locks.footprints.size === 0) return written;
+    const locked = this.locks.footprints.findConflict({
       writes: [],
       reads: [...reads.keys.keys()],
       ranges: reads.ranges,
@@ -153,12 +153,12 @@ export class ConcurrencyControl implements LockGate {
     const blocked = this.#findBlocker(footprint, footprint, reservation);
     if (blocked !== null || this.reservations.isGranted(reservation)) return blocked;
     const overdue =
-      this.waiters.claims.findConflict(footprint) ?? this.#expiringClaims.findConflict(footprint);
+      this.waiters.footprints.findConflict(footprint) ?? this.#expiringFootprints.findConflict(footprint);
     return overdue && { conflict: toConflict(overdue, 'locked'), blocker: null };
   }
 
   #findBlocker(againstLocks: Footprint, againstReservations: Footprint, own = ''): Obstacle | null {
-    const locked = this.locks.claims.findConflict(againstLocks);
+    const locked = this.locks.footprints.findConflict(againstLocks);
     if (locked !== null) return { conflict: toConflict(locked, 'locked'), blocker: locked.holder };
     const reserved = this.reservations.findConflict(againstReservations, own);
     return reserved && { conflict: toConflict(reserved, 'reserved'), blocker: reserved.holder };
@@ -167,7 +167,7 @@ export class ConcurrencyControl implements LockGate {
   // ---------------------------------------------------------------- plain calls
 
   intercept(proposal: Proposal): boolean {
-    if (this.locks.claims.size + this.reservations.size === 0) return false;
+    if (this.locks.footprints.size + this.reservations.size === 0) return false;
     const { handle, command } = proposal;
     const footprint = { writes: keyCommands(command).map(({ key }) => toLatin1(key)), reads: [], ranges: [] };
     const blocker = this.#findBlocker(footprint, footprint)?.blocker;
@@ -218,25 +218,25 @@ export class ConcurrencyControl implements LockGate {
   }
 
   mayExpire(key: Uint8Array): boolean {
-    if (this.locks.claims.size + this.#expiring.size === 0) return true;
+    if (this.locks.footprints.size + this.#expiring.size === 0) return true;
     const name = toLatin1(key);
-    this.#endExpiryClaim(name);
-    if (this.locks.claims.holderOf(name) === undefined) return true;
+    this.#endExpiryPriority(name);
+    if (this.locks.footprints.holderOf(name) === undefined) return true;
     if (this.#expiring.size >= LOCK_WAITERS_MAX) return false;
-    const claim = {
+    const priority = {
       footprint: { writes: [name], reads: [], ranges: [] },
-      endsAt: this.#context.host.now + EXPIRY_CLAIM_MS,
+      endsAt: this.#context.host.now + EXPIRY_PRIORITY_MS,
     };
-    this.#expiring.set(name, claim);
-    this.#expiringClaims.add(claim);
+    this.#expiring.set(name, priority);
+    this.#expiringFootprints.add(priority);
     return false;
   }
 
-  #endExpiryClaim(name: string): void {
-    const claim = this.#expiring.get(name);
-    if (claim === undefined) return;
+  #endExpiryPriority(name: string): void {
+    const priority = this.#expiring.get(name);
+    if (priority === undefined) return;
     this.#expiring.delete(name);
-    this.#expiringClaims.delete(claim);
+    this.#expiringFootprints.delete(priority);
   }
 
   onAppended(command: Command, index: number): void {
@@ -251,7 +251,7 @@ export class ConcurrencyControl implements LockGate {
     if (leader.isPaused) this.waiters.end();
     else this.waiters.tick();
     this.reservations.tick();
-    for (const [name, { endsAt }] of this.#expiring) if (endsAt <= host.now) this.#endExpiryClaim(name);
+    for (const [name, { endsAt }] of this.#expiring) if (endsAt <= host.now) this.#endExpiryPriority(name);
     // No transaction is open for longer than the longest timeout.
     if (host.now - this.#lastReadAt > REQUEST_TIMEOUT_MS_MAX) this.#stopTracking();
     this.#recentWrites?.trim();

@@ -48,7 +48,7 @@ import {
 import type { ConcurrencyControl, Obstacle } from './concurrency-control.ts';
 import type { TransactionContext } from './context.ts';
 import { Decisions } from './decisions.ts';
-import { NO_CLAIM } from './lock-waiters.ts';
+import { NO_FOOTPRINT } from './lock-waiters.ts';
 import { PART_WAIT_MS } from './participant.ts';
 import { hasWrites, type Part, splitByPartition, toPart } from './parts.ts';
 import { type Incoming, type PeerRequests, RETRY_MS_PER_MIB } from './peer-requests.ts';
@@ -78,7 +78,7 @@ type Commit = Extract<TransactionCommand, { kind: 'commit' }>;
 type Refusal = Partial<Pick<Commit, 'conflict' | 'code' | 'votes'>>;
 
 /** One attempt of one client request. */
-interface Run {
+interface CommitAttempt {
   readonly id: string;
   readonly request: Request;
   readonly own: Part;
@@ -92,7 +92,7 @@ interface Run {
   code: ErrorCode | '';
   /** The number of the unanswered request to each participant, by partition. */
   readonly requests: Map<number, number>;
-  /** Until when the run may wait for locks while it is new, and afterwards for votes. */
+  /** Until when the attempt may wait for locks while it is new, and afterwards for votes. */
   deadline: number;
 }
 
@@ -102,7 +102,7 @@ export class Coordinator {
   readonly #control: ConcurrencyControl;
   readonly #peers: PeerRequests;
   readonly decisions: Decisions;
-  readonly #running = new Map<string, Run>();
+  readonly #running = new Map<string, CommitAttempt>();
   #lastNumber = 0;
 
   constructor(context: TransactionContext, control: ConcurrencyControl, peers: PeerRequests) {
@@ -126,8 +126,8 @@ export class Coordinator {
     const command: Commit = { kind: 'commit', id, items: own.items, votes: [], conflict: null, code: '' };
     const { sequence, lowWater, sessionTime } = request;
     const hooks: ProposalHooks = {
-      admit: (proposal) => this.#admit(run, proposal),
-      onResult: (result, receipt) => this.#onResult(run, result, receipt),
+      admit: (proposal) => this.#admit(attempt, proposal),
+      onResult: (result, receipt) => this.#onResult(attempt, result, receipt),
     };
     const proposal: Proposal = {
       handle,
@@ -138,7 +138,7 @@ export class Coordinator {
       hooks,
     };
     const deadline = Math.min(host.now + PART_WAIT_MS, handle.deadline - REPLY_MARGIN_MS);
-    const run: Run = {
+    const attempt: CommitAttempt = {
       id,
       request,
       own,
@@ -154,38 +154,41 @@ export class Coordinator {
   }
 
   /** Returns the command that the write path appends now, or null. The request is known not to be a duplicate. */
-  #admit(run: Run, { command }: Proposal): Command | null {
-    if (run.phase === 'ended') return null;
-    if (this.#context.host.protocolGate < TRANSACTION_PROTOCOL) return this.#fail(run, 'VERSION_MISMATCH');
-    if (run.phase === 'refused') return this.#report(run, command as Commit);
-    if (this.#control.coversSaltedCounter(run.own.footprint)) return this.#fail(run, 'COUNTER_SALTED');
-    const obstacle = this.#control.checkCommit(run.own);
+  #admit(attempt: CommitAttempt, { command }: Proposal): Command | null {
+    if (attempt.phase === 'ended') return null;
+    if (this.#context.host.protocolGate < TRANSACTION_PROTOCOL)
+      return this.#fail(attempt, 'VERSION_MISMATCH');
+    if (attempt.phase === 'refused') return this.#report(attempt, command as Commit);
+    if (this.#control.coversSaltedCounter(attempt.own.footprint))
+      return this.#fail(attempt, 'COUNTER_SALTED');
+    const obstacle = this.#control.checkCommit(attempt.own);
     // A transaction that holds no lock yet cannot deadlock by waiting.
-    if (obstacle?.blocker && run.phase === 'new' && this.#context.host.now < run.deadline)
-      return this.#wait(run, obstacle);
-    if (obstacle !== null) return this.#report(run, this.#abort(run, { conflict: obstacle.conflict }));
-    if (run.phase === 'new' && run.others.size > 0) return this.#collectVotes(run);
-    const failed = run.votes.filter(({ index }) => index === 0);
-    if (failed.length > 0) return this.#report(run, this.#abort(run, { votes: failed }));
-    if (run.code !== '') return this.#report(run, this.#abort(run, { code: run.code }));
-    run.phase = 'appended';
-    this.#running.set(run.id, run);
-    return { ...(command as Commit), votes: run.votes };
+    if (obstacle?.blocker && attempt.phase === 'new' && this.#context.host.now < attempt.deadline)
+      return this.#wait(attempt, obstacle);
+    if (obstacle !== null)
+      return this.#report(attempt, this.#abort(attempt, { conflict: obstacle.conflict }));
+    if (attempt.phase === 'new' && attempt.others.size > 0) return this.#collectVotes(attempt);
+    const failed = attempt.votes.filter(({ index }) => index === 0);
+    if (failed.length > 0) return this.#report(attempt, this.#abort(attempt, { votes: failed }));
+    if (attempt.code !== '') return this.#report(attempt, this.#abort(attempt, { code: attempt.code }));
+    attempt.phase = 'appended';
+    this.#running.set(attempt.id, attempt);
+    return { ...(command as Commit), votes: attempt.votes };
   }
 
-  #wait(run: Run, { blocker, conflict }: Obstacle): null {
+  #wait(attempt: CommitAttempt, { blocker, conflict }: Obstacle): null {
     const { host, writes } = this.#context;
-    const { proposal, deadline } = run;
+    const { proposal, deadline } = attempt;
     this.#control.waiters.add({
       blocker: blocker!,
-      footprint: NO_CLAIM,
+      footprint: NO_FOOTPRINT,
       since: host.now,
       deadline,
       isWanted: () => host.isOpen(proposal.handle),
       resume: () => writes.submit(proposal),
       giveUp: (reason) => {
-        if (reason !== 'timeout') this.#fail(run, reason === 'limit' ? 'OVERLOADED' : 'NOT_LEADER');
-        else this.#refuse(run, { conflict });
+        if (reason !== 'timeout') this.#fail(attempt, reason === 'limit' ? 'OVERLOADED' : 'NOT_LEADER');
+        else this.#refuse(attempt, { conflict });
       },
     });
     return null;
@@ -193,80 +196,83 @@ export class Coordinator {
 
   // ---------------------------------------------------------------- votes
 
-  #collectVotes(run: Run): null {
+  #collectVotes(attempt: CommitAttempt): null {
     const { host, replica } = this.#context;
     if (replica.machine.transactions.decisionBytes >= PARTITION_LOCK_BYTES_MAX)
-      return this.#fail(run, 'OVERLOADED');
-    const { id, others, own, request, proposal } = run;
+      return this.#fail(attempt, 'OVERLOADED');
+    const { id, others, own, request, proposal } = attempt;
     const transferMs = (batchBytes(request.transact!.items) / 2 ** 20) * RETRY_MS_PER_MIB;
-    run.phase = 'voting';
-    run.deadline = Math.min(host.now + VOTE_MS + 2 * transferMs, proposal.handle.deadline - REPLY_MARGIN_MS);
-    this.#running.set(id, run);
+    attempt.phase = 'voting';
+    attempt.deadline = Math.min(
+      host.now + VOTE_MS + 2 * transferMs,
+      proposal.handle.deadline - REPLY_MARGIN_MS,
+    );
+    this.#running.set(id, attempt);
     const written: number[] = [];
     for (const [partition, part] of others) if (hasWrites(part)) written.push(partition);
     if (own.footprint.writes.length > 0) written.push(replica.partition);
     for (const [partition, part] of others) {
       const fields = { step: 'TRANSACTION_PREPARE', id, part, written, mayWait: others.size === 1 } as const;
-      run.requests.set(
+      attempt.requests.set(
         partition,
-        this.#peers.send(partition, fields, (reply) => this.#onVote(run, partition, reply), transferMs),
+        this.#peers.send(partition, fields, (reply) => this.#onVote(attempt, partition, reply), transferMs),
       );
     }
     return null;
   }
 
   #onVote(
-    run: Run,
+    attempt: CommitAttempt,
     partition: number,
     { index = 0, items = [], conflict, code = '' }: TransactionReply,
   ): void {
-    const part = run.others.get(partition)!;
-    run.requests.delete(partition);
-    if (conflict) return this.#refuse(run, { conflict: fromSentConflict(conflict) });
-    if (code === 'NOT_A_COUNTER' || code === 'COUNTER_OVERFLOW') run.code = code;
+    const part = attempt.others.get(partition)!;
+    attempt.requests.delete(partition);
+    if (conflict) return this.#refuse(attempt, { conflict: fromSentConflict(conflict) });
+    if (code === 'NOT_A_COUNTER' || code === 'COUNTER_OVERFLOW') attempt.code = code;
     else if (code !== '') {
-      this.#fail(run, isErrorCode(code) ? code : 'INTERNAL', partition);
+      this.#fail(attempt, isErrorCode(code) ? code : 'INTERNAL', partition);
       return;
     } else {
       const results = items.map((item, at) => fromReceiptItem(item, part.items[at]));
-      run.votes.push({ partition, index, writes: hasWrites(part), items: results });
+      attempt.votes.push({ partition, index, writes: hasWrites(part), items: results });
     }
-    if (run.requests.size > 0) return;
-    run.phase = 'voted';
+    if (attempt.requests.size > 0) return;
+    attempt.phase = 'voted';
     const { host, writes } = this.#context;
-    if (host.isOpen(run.proposal.handle)) writes.submit(run.proposal);
-    if (!host.isOpen(run.proposal.handle)) this.#end(run);
+    if (host.isOpen(attempt.proposal.handle)) writes.submit(attempt.proposal);
+    if (!host.isOpen(attempt.proposal.handle)) this.#end(attempt);
   }
 
   // ---------------------------------------------------------------- refusals
 
-  /** Releases the participants of a run, and returns the `commit` entry that would record its refusal. */
-  #abort(run: Run, refusal: Refusal): Commit {
-    this.#end(run);
-    run.phase = 'refused';
-    return { kind: 'commit', id: run.id, items: [], votes: [], conflict: null, code: '', ...refusal };
+  /** Releases the participants of an attempt, and returns the `commit` entry that would record its refusal. */
+  #abort(attempt: CommitAttempt, refusal: Refusal): Commit {
+    this.#end(attempt);
+    attempt.phase = 'refused';
+    return { kind: 'commit', id: attempt.id, items: [], votes: [], conflict: null, code: '', ...refusal };
   }
 
-  /** Aborts a run, and reports the refusal unless another attempt of the request has a result by now. */
-  #refuse(run: Run, refusal: Refusal): void {
-    const command = this.#abort(run, refusal);
-    if (this.#context.host.isOpen(run.proposal.handle))
-      this.#context.writes.submit({ ...run.proposal, command });
+  /** Aborts an attempt, and reports the refusal unless another attempt of the request has a result by now. */
+  #refuse(attempt: CommitAttempt, refusal: Refusal): void {
+    const command = this.#abort(attempt, refusal);
+    if (this.#context.host.isOpen(attempt.proposal.handle))
+      this.#context.writes.submit({ ...attempt.proposal, command });
   }
 
   /** Answers the first attempt of a request with its refusal. For any other, returns the entry that records it. */
-  #report(run: Run, refusal: Commit): Commit | null {
-    run.phase = 'ended';
+  #report(attempt: CommitAttempt, refusal: Commit): Commit | null {
+    attempt.phase = 'ended';
     // A client that does not number its attempts sends 0, also when it retries.
-    if (run.request.attempt !== 1) return refusal;
+    if (attempt.request.attempt !== 1) return refusal;
     const { code, conflict, votes } = refusal;
-    if (code !== '') return this.#fail(run, code);
-    this.#replyRefused(run, emptyReceipt(this.#context), conflict, votes);
+    if (code !== '') return this.#fail(attempt, code);
+    this.#replyRefused(attempt, emptyReceipt(this.#context), conflict, votes);
     return null;
   }
 
   #replyRefused(
-    { proposal, request }: Run,
+    { proposal, request }: CommitAttempt,
     receipt: Receipt,
     conflict: Conflict | null,
     parts: readonly Pick<Vote, 'partition' | 'items'>[],
@@ -281,14 +287,14 @@ export class Coordinator {
     });
   }
 
-  /** Aborts a run with an error that says nothing about other attempts, so that the client may retry. */
+  /** Aborts an attempt with an error that says nothing about other attempts, so that the client may retry. */
   #fail(
-    run: Run,
+    attempt: CommitAttempt,
     code: ErrorCode,
     partition?: number,
     message = PART_REFUSALS[code] ?? REFUSAL_MESSAGES[code] ?? 'the leader is changing',
   ): null {
-    this.#end(run);
+    this.#end(attempt);
     const text = partition === undefined ? message : `partition ${partition}: ${message}`;
     // With `voters: 1`, the client knows that no other replica can repair the damage.
     const details =
@@ -297,19 +303,19 @@ export class Coordinator {
         : code === 'OVERLOADED'
           ? { retryAfterMs: OVERLOADED_RETRY_AFTER_MS }
           : {};
-    this.#context.replica.fail(run.proposal.handle, code, text, 'not_applied', details);
+    this.#context.replica.fail(attempt.proposal.handle, code, text, 'not_applied', details);
     return null;
   }
 
-  /** Aborts a run, unless its `commit` entry has been appended. */
-  #end(run: Run): void {
-    if (run.phase === 'appended') return;
-    if (this.#running.delete(run.id)) this.#release(run, [...run.others.keys()]);
-    run.phase = 'ended';
+  /** Aborts an attempt, unless its `commit` entry has been appended. */
+  #end(attempt: CommitAttempt): void {
+    if (attempt.phase === 'appended') return;
+    if (this.#running.delete(attempt.id)) this.#release(attempt, [...attempt.others.keys()]);
+    attempt.phase = 'ended';
   }
 
   /** Tells participants to drop their locks. One that misses the message asks later. */
-  #release({ id, requests }: Run, partitions: readonly number[]): void {
+  #release({ id, requests }: CommitAttempt, partitions: readonly number[]): void {
     for (const number of requests.values()) this.#peers.cancel(number);
     for (const partition of partitions) this.#peers.notify(partition, { step: 'TRANSACTION_ABORT', id });
   }
@@ -320,33 +326,33 @@ export class Coordinator {
   onCommitDecided({ id }: Commit, { index }: Entry): void {
     const decision = this.#context.replica.machine.transactions.decisions.get(id);
     if (decision?.index === index) this.decisions.deliver(decision);
-    const run = this.#running.get(id);
-    if (run === undefined) return;
+    const attempt = this.#running.get(id);
+    if (attempt === undefined) return;
     this.#running.delete(id);
-    run.phase = 'ended';
+    attempt.phase = 'ended';
     // A participant that only reads has nothing to apply, so it is released like one of an aborted transaction.
     const isReleased = ({ writes }: Vote): boolean => decision === undefined || !writes;
     this.#release(
-      run,
-      run.votes.filter(isReleased).map(({ partition }) => partition),
+      attempt,
+      attempt.votes.filter(isReleased).map(({ partition }) => partition),
     );
-    this.#control.reservations.release(run.own.reservation);
+    this.#control.reservations.release(attempt.own.reservation);
   }
 
   /** Replies with the result of the request, which may be that of another attempt. */
-  #onResult(run: Run, result: DecidedWrite, receipt: Receipt): void {
+  #onResult(attempt: CommitAttempt, result: DecidedWrite, receipt: Receipt): void {
     const { host, replica, usage } = this.#context;
-    this.#end(run);
+    this.#end(attempt);
     const { id = '', votes = [], conflict = null } = result.transaction ?? {};
     const parts = [...votes, { partition: replica.partition, items: result.items ?? [] }];
-    if (result.kind === 'condition') return this.#replyRefused(run, receipt, conflict, parts);
+    if (result.kind === 'condition') return this.#replyRefused(attempt, receipt, conflict, parts);
     if (!receipt.duplicate) usage.counters.countCommit(host.now);
     // The receipt belongs to this request alone, and a copy with an added field would be slow.
-    receipt.items = mergeItems(run.request.transact!.items, parts, host.partitionCount);
+    receipt.items = mergeItems(attempt.request.transact!.items, parts, host.partitionCount);
     receipt.transaction = { id, positions: [], conflict: null };
     this.decisions.replyWhenApplied(
       { id, index: result.index, votes: votes.filter(({ writes }) => writes) },
-      run.proposal.handle,
+      attempt.proposal.handle,
       receipt,
     );
   }
@@ -373,27 +379,27 @@ export class Coordinator {
 
   // ---------------------------------------------------------------- timers
 
-  /** Aborts the runs that lack a vote for too long, or whose client has stopped waiting. */
+  /** Aborts the attempts that lack a vote for too long, or whose client has stopped waiting. */
   tick(): void {
     const { host, leader } = this.#context;
-    for (const run of [...this.#running.values()]) {
-      if (run.phase === 'appended') continue;
-      if (leader.isPaused) this.#fail(run, 'NOT_LEADER');
-      else if (run.deadline <= host.now || !host.isOpen(run.proposal.handle))
+    for (const attempt of [...this.#running.values()]) {
+      if (attempt.phase === 'appended') continue;
+      if (leader.isPaused) this.#fail(attempt, 'NOT_LEADER');
+      else if (attempt.deadline <= host.now || !host.isOpen(attempt.proposal.handle))
         this.#fail(
-          run,
+          attempt,
           'UNAVAILABLE',
-          [...run.requests.keys()][0],
+          [...attempt.requests.keys()][0],
           'the transaction could not be prepared in time',
         );
     }
     this.decisions.tick();
   }
 
-  /** Fails the runs whose `commit` entry was not appended. write-path.ts fails the others. */
+  /** Fails the attempts whose `commit` entry was not appended. write-path.ts fails the others. */
   end(): void {
-    for (const run of [...this.#running.values()])
-      if (run.phase !== 'appended') this.#fail(run, 'NOT_LEADER');
+    for (const attempt of [...this.#running.values()])
+      if (attempt.phase !== 'appended') this.#fail(attempt, 'NOT_LEADER');
     this.decisions.end();
   }
 }

@@ -11,9 +11,9 @@ import {
   type Command,
   endsLock,
   type Footprint,
+  FootprintIndex,
   footprintBytes,
   footprintOfPrepare,
-  KeyClaims,
 } from '../state/index.ts';
 import type { TransactionContext, TransactionUsage } from './context.ts';
 
@@ -31,7 +31,7 @@ export class LockTable {
   readonly #context: TransactionContext;
   readonly #usage: TransactionUsage;
   readonly #byId = new Map<string, HeldLock>();
-  readonly claims = new KeyClaims<HeldLock>();
+  readonly footprints = new FootprintIndex<HeldLock>();
   /** The keys that each undecided `finish` entry writes, by the entry's index. */
   readonly #finishing = new Map<number, readonly string[]>();
   /** The approximate size of the locks. */
@@ -88,14 +88,14 @@ export class LockTable {
     if (refused !== undefined) this.delete(refused);
     const lock = { id, index, footprint, since: this.#context.host.now };
     this.#byId.set(id, lock);
-    this.claims.add(lock);
+    this.footprints.add(lock);
     this.#account(footprintBytes(footprint));
   }
 
   delete(lock: HeldLock): void {
     assert(this.#byId.get(lock.id) === lock, 'only a held lock is released');
     this.#byId.delete(lock.id);
-    this.claims.delete(lock);
+    this.footprints.delete(lock);
     this.#account(-footprintBytes(lock.footprint));
   }
 

@@ -79,6 +79,6 @@ describe('plain calls at a locked key', () => {
     expect(share()).toBe(`locked ${Y}`);
     commit();
     expect(bench.summary(write)).toBe('ok');
-    expect(bench.transactionsOf(1).control.waiters.claims.size).toBe(0);
+    expect(bench.transactionsOf(1).control.waiters.footprints.size).toBe(0);
   });
 });

@@ -2,17 +2,17 @@
  * Holds the requests that wait for a lock or a reservation of one partition. The waiters of one blocker resume
  * in arrival order.
  * A waiter that needs several keys, or a key that transactions only read, could wait forever while locks
- * overlap. After `OVERDUE_MS` it therefore claims its keys, which then take no new lock or reservation.
+ * overlap. After `OVERDUE_MS` it therefore gets priority on its keys, which then take no new lock or reservation.
  */
 
 import { LOCK_WAITERS_MAX } from '../../../common/limits.ts';
 import type { Host } from '../host/index.ts';
-import { type Footprint, KeyClaims } from '../state/index.ts';
+import { type Footprint, FootprintIndex } from '../state/index.ts';
 
 const OVERDUE_MS = 20;
 
-/** The footprint of a waiter that never claims any key. */
-export const NO_CLAIM: Footprint = { writes: [], reads: [], ranges: [] };
+/** The footprint of a waiter that never gets priority on any key. */
+export const NO_FOOTPRINT: Footprint = { writes: [], reads: [], ranges: [] };
 
 /** Why a waiter stops waiting although its blocker remains. */
 export type GiveUpReason = 'timeout' | 'limit' | 'leaderChange';
@@ -21,7 +21,7 @@ export type GiveUpReason = 'timeout' | 'limit' | 'leaderChange';
 export interface LockWaiter {
   /** The lock or reservation for which the request waits. Blockers are compared by identity. */
   readonly blocker: object;
-  /** The keys that the request claims once it is overdue. */
+  /** The keys on which the request gets priority once it is overdue. */
   readonly footprint: Footprint;
   /** When the request first waited, and when it gives up, in ms on the core's clock. */
   readonly since: number;
@@ -36,11 +36,11 @@ export class LockWaiters {
   readonly #host: Host;
   readonly #byBlocker = new Map<object, LockWaiter[]>();
   readonly #overdue = new Set<LockWaiter>();
-  /** The claims of the overdue waiters. */
-  readonly claims = new KeyClaims<LockWaiter>();
+  /** The footprints of the overdue waiters, which have priority. */
+  readonly footprints = new FootprintIndex<LockWaiter>();
   size = 0;
-  /** The number of claims that have ended so far. */
-  endedClaims = 0;
+  /** The number of priorities that have ended so far. */
+  endedPriorities = 0;
 
   constructor(host: Host) {
     this.#host = host;
@@ -52,28 +52,28 @@ export class LockWaiters {
     const waiters = this.#byBlocker.get(waiter.blocker);
     if (waiters === undefined) this.#byBlocker.set(waiter.blocker, [waiter]);
     else waiters.push(waiter);
-    this.#claimIfOverdue(waiter);
+    this.#prioritizeIfOverdue(waiter);
   }
 
-  #claimIfOverdue(waiter: LockWaiter): void {
+  #prioritizeIfOverdue(waiter: LockWaiter): void {
     if (
       this.#host.now - waiter.since < OVERDUE_MS ||
-      waiter.footprint === NO_CLAIM ||
+      waiter.footprint === NO_FOOTPRINT ||
       this.#overdue.has(waiter)
     )
       return;
     this.#overdue.add(waiter);
-    this.claims.add(waiter);
+    this.footprints.add(waiter);
   }
 
   #forget(waiter: LockWaiter): void {
     this.size--;
     if (!this.#overdue.delete(waiter)) return;
-    this.claims.delete(waiter);
-    this.endedClaims++;
+    this.footprints.delete(waiter);
+    this.endedPriorities++;
   }
 
-  /** Resumes the waiters of a blocker that has ended. Each keeps its claim until it is its turn. */
+  /** Resumes the waiters of a blocker that has ended. Each keeps its priority until it is its turn. */
   wake(blocker: object): void {
     const waiters = this.#byBlocker.get(blocker);
     if (waiters === undefined) return;
@@ -84,12 +84,12 @@ export class LockWaiters {
     }
   }
 
-  /** Gives claims to the waiters that have become overdue, and ends those that have timed out. */
+  /** Gives priority to the waiters that have become overdue, and ends those that have timed out. */
   tick(): void {
     for (const waiter of this.#remove((each) => each.deadline <= this.#host.now || !each.isWanted()))
       if (waiter.isWanted()) waiter.giveUp('timeout');
     for (const waiters of this.#byBlocker.values())
-      for (const waiter of waiters) this.#claimIfOverdue(waiter);
+      for (const waiter of waiters) this.#prioritizeIfOverdue(waiter);
   }
 
   /** Ends all waiters, because the leader is about to change or has changed. */

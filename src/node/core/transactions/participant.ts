@@ -28,7 +28,7 @@ import {
 import type { ConcurrencyControl, Obstacle } from './concurrency-control.ts';
 import type { TransactionContext } from './context.ts';
 import type { HeldLock } from './lock-table.ts';
-import { NO_CLAIM } from './lock-waiters.ts';
+import { NO_FOOTPRINT } from './lock-waiters.ts';
 import { type Part, toPart } from './parts.ts';
 import type { Incoming, PeerRequests, ReplyFields } from './peer-requests.ts';
 import { toSentConflict } from './receipts.ts';
@@ -147,7 +147,7 @@ export class Participant {
     this.#waitTokens.set(id, token);
     this.#control.waiters.add({
       blocker: blocker!,
-      footprint: NO_CLAIM,
+      footprint: NO_FOOTPRINT,
       since: this.#context.host.now,
       deadline,
       isWanted: () => this.#waitTokens.get(id) === token,

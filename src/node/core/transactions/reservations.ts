@@ -9,7 +9,7 @@
 
 import { LOCK_WAITERS_MAX, NODE_RESERVATION_BYTES_MAX } from '../../../common/limits.ts';
 import type { RequestHandle } from '../host/index.ts';
-import { type Footprint, footprintBytes, KeyClaims, type Overlap } from '../state/index.ts';
+import { type Footprint, FootprintIndex, footprintBytes, type Overlap } from '../state/index.ts';
 import type { TransactionContext } from './context.ts';
 import type { LockTable } from './lock-table.ts';
 import type { LockWaiters } from './lock-waiters.ts';
@@ -48,16 +48,16 @@ export class Reservations {
   readonly #locks: LockTable;
   readonly #waiters: LockWaiters;
   readonly #byId = new Map<string, Reservation>();
-  readonly #granted = new KeyClaims<Reservation>();
-  /** The reservations that wait for older ones, oldest first, and their claims. */
+  readonly #granted = new FootprintIndex<Reservation>();
+  /** The reservations that wait for older ones, oldest first, and their footprints. */
   readonly #queue: Reservation[] = [];
-  readonly #queued = new KeyClaims<Reservation>();
+  readonly #queued = new FootprintIndex<Reservation>();
   /** The granted reservations whose request is answered once earlier writes of their keys are decided. */
   readonly #draining = new Set<Reservation>();
   /** True if a reservation has begun or ended since the queue was last examined. */
   #hasChanged = false;
-  /** The value of `LockWaiters.endedClaims` at that time. */
-  #endedClaims = 0;
+  /** The value of `LockWaiters.endedPriorities` at that time. */
+  #endedPriorities = 0;
 
   constructor(context: TransactionContext, locks: LockTable, waiters: LockWaiters) {
     this.#context = context;
@@ -123,14 +123,14 @@ export class Reservations {
 
   /** Grants the queued reservations that need not wait any longer, and answers those that are ready. */
   flush(): void {
-    while (this.#hasChanged || this.#endedClaims !== this.#waiters.endedClaims) {
+    while (this.#hasChanged || this.#endedPriorities !== this.#waiters.endedPriorities) {
       this.#hasChanged = false;
-      this.#endedClaims = this.#waiters.endedClaims;
+      this.#endedPriorities = this.#waiters.endedPriorities;
       for (const reservation of [...this.#queue]) this.#tryGrant(reservation);
     }
     const { log, machine } = this.#context.replica;
     for (const reservation of this.#draining) {
-      if (reservation.readyIndex === 0 && this.#locks.claims.findConflict(reservation.footprint) === null)
+      if (reservation.readyIndex === 0 && this.#locks.footprints.findConflict(reservation.footprint) === null)
         reservation.readyIndex = log.lastIndex;
       if (reservation.readyIndex === 0 || reservation.readyIndex > machine.decidedIndex) continue;
       this.#draining.delete(reservation);
@@ -147,7 +147,7 @@ export class Reservations {
       blocker instanceof Reservation && this.#byId.get(blocker.id) === blocker && matches(blocker);
     return (
       this.#granted.findConflict(footprint, matches)?.holder ??
-      (this.#waiters.claims.findConflict(footprint, ({ blocker }) => isRival(blocker))?.holder.blocker as
+      (this.#waiters.footprints.findConflict(footprint, ({ blocker }) => isRival(blocker))?.holder.blocker as
         | Reservation
         | undefined)
     );
@@ -161,7 +161,7 @@ export class Reservations {
     // An overdue call would never get a turn if each lock were followed at once by the next reservation. Waiting
     // for it cannot deadlock, because a transaction that holds a lock never waits for a reservation.
     if (
-      this.#waiters.claims.findConflict(
+      this.#waiters.footprints.findConflict(
         reservation.footprint,
         ({ blocker }) => !(blocker instanceof Reservation),
       )

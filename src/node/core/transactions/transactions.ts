@@ -27,7 +27,7 @@ import {
 import { ConcurrencyControl } from './concurrency-control.ts';
 import type { TransactionContext } from './context.ts';
 import { Coordinator, PART_REFUSALS } from './coordinator.ts';
-import { NO_CLAIM } from './lock-waiters.ts';
+import { NO_FOOTPRINT } from './lock-waiters.ts';
 import { Participant } from './participant.ts';
 import { toFootprint, toReadSet } from './parts.ts';
 import { PeerRequests } from './peer-requests.ts';
@@ -115,7 +115,12 @@ export class Transactions implements LockedReads {
 
   waitForUnlock(handle: RequestHandle, lock: Lock, resume: () => void, range?: NameRange): void {
     this.#awaited.set(lock.id, lock);
-    this.control.wait(handle, lock, range ? { writes: [], reads: [], ranges: [range] } : NO_CLAIM, resume);
+    this.control.wait(
+      handle,
+      lock,
+      range ? { writes: [], reads: [], ranges: [range] } : NO_FOOTPRINT,
+      resume,
+    );
   }
 
   // ---------------------------------------------------------------- events

@@ -5,7 +5,7 @@
 import { LOG_END_LOST } from '../../../common/damage.ts';
 import { type Membership, type NodeRecord, STOP_ANNOUNCED } from '../../../common/topology.ts';
 import { type Context, emit } from './context.ts';
-import { isAdmitted, isSupersededStart, nextFormerRuns, rollbackProblem } from './node-starts.ts';
+import { isAdmitted, isSupersededStart, nextFormerStarts, rollbackProblem } from './node-starts.ts';
 import type { NodeState } from './nodes.ts';
 import { replicasToSeal } from './record-rules.ts';
 
@@ -27,7 +27,7 @@ export function writeNodes(context: Context, now: number): void {
     const known =
       stored !== null && !verdict.alive ? { ...stored, alive: false, reason: verdict.reason } : stored;
     const updated =
-      present === null ? known : { ...present, formerRuns: nextFormerRuns(stored, present.incarnation) };
+      present === null ? known : { ...present, formerRuns: nextFormerStarts(stored, present.incarnation) };
     const next = updated === null ? null : { ...updated, membership };
     if (next === null || (stored !== null && sameNode(stored, next))) {
       pending.membership.delete(id);

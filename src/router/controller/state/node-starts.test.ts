@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import type { FormerRun, NodeRecord } from '../../../common/topology.ts';
+import type { FormerStart, NodeRecord } from '../../../common/topology.ts';
 import {
-  FORMER_RUNS_MAX,
+  FORMER_STARTS_MAX,
   isAdmitted,
   isSupersededStart,
-  nextFormerRuns,
+  nextFormerStarts,
   rollbackProblem,
 } from './node-starts.ts';
 
-function stored(incarnation: string, run: string, former: readonly FormerRun[] = [], boot = 9): NodeRecord {
+function stored(incarnation: string, run: string, former: readonly FormerStart[] = [], boot = 9): NodeRecord {
   const address = { address: 'a:1', clientAddress: 'a:1', zone: '', alive: true, reason: '', pid: 1 };
   return { id: 'n1', incarnation, boot, ...address, run, formerRuns: former };
 }
@@ -74,18 +74,18 @@ describe('the store', () => {
   });
 
   it('remembers the directories that were used before, the last ones first', () => {
-    expect(nextFormerRuns(null, 'i')).toEqual([]);
+    expect(nextFormerStarts(null, 'i')).toEqual([]);
     const first = { incarnation: 'i', boot: 9, run: 'r2' };
-    expect(nextFormerRuns(stored('i', 'r2'), 'j')).toEqual([first]);
-    expect(nextFormerRuns(stored('j', 's1', [first]), 'j')).toEqual([first]);
-    expect(nextFormerRuns(stored('j', 's1', [first]), 'i')).toEqual([
+    expect(nextFormerStarts(stored('i', 'r2'), 'j')).toEqual([first]);
+    expect(nextFormerStarts(stored('j', 's1', [first]), 'j')).toEqual([first]);
+    expect(nextFormerStarts(stored('j', 's1', [first]), 'i')).toEqual([
       { incarnation: 'j', boot: 9, run: 's1' },
     ]);
-    const many = Array.from({ length: FORMER_RUNS_MAX }, (_, at) => ({
+    const many = Array.from({ length: FORMER_STARTS_MAX }, (_, at) => ({
       incarnation: `k${at}`,
       boot: 1,
       run: 'r',
     }));
-    expect(nextFormerRuns(stored('j', 's1', many), 'l')).toHaveLength(FORMER_RUNS_MAX);
+    expect(nextFormerStarts(stored('j', 's1', many), 'l')).toHaveLength(FORMER_STARTS_MAX);
   });
 });

@@ -10,14 +10,14 @@
  * lists. A node whose start is not recorded does not answer.
  * The remaining limitations are described in docs/internals/controller.md, "Admission".
  */
-import type { FormerRun, NodeRecord } from '../../../common/topology.ts';
+import type { FormerStart, NodeRecord } from '../../../common/topology.ts';
 import type { NodeState } from './nodes.ts';
 
 /**
  * The maximum number of former data directories that a node's record remembers in addition to the current
  * one.
  */
-export const FORMER_RUNS_MAX = 8;
+export const FORMER_STARTS_MAX = 8;
 
 /**
  * Returns a message that explains why a node's data directory is an old copy, or an empty string if it is
@@ -60,9 +60,9 @@ export function isAdmitted(
  * Returns the `formerRuns` to store when a start on the directory `incarnation` is admitted: the last start
  * of each of the node's earlier directories.
  */
-export function nextFormerRuns(stored: NodeRecord | null, incarnation: string): readonly FormerRun[] {
+export function nextFormerStarts(stored: NodeRecord | null, incarnation: string): readonly FormerStart[] {
   if (stored === null || stored.incarnation === incarnation) return stored?.formerRuns ?? [];
   const others = stored.formerRuns.filter((former) => former.incarnation !== incarnation);
   const { boot, run } = stored;
-  return [{ incarnation: stored.incarnation, boot, run }, ...others].slice(0, FORMER_RUNS_MAX);
+  return [{ incarnation: stored.incarnation, boot, run }, ...others].slice(0, FORMER_STARTS_MAX);
 }

@@ -3,7 +3,7 @@
  * every write. Only a rebuild (`formation/rebuild.ts`) and a recovery (`formation/quorum-recovery.ts`) construct
  * records elsewhere, which `checkRebuilt` and `checkRecovered` check.
  * INVARIANT: `leader` is written once per epoch and is never cleared within the epoch. A new epoch has a
- * fresh reservation id (the random id of the write that claims the epoch) and no leader.
+ * fresh reservation id (the random id of the write that reserves the epoch) and no leader.
  * INVARIANT: `voters` and `previousVoters` include every set of voters that may hold a committed entry that
  * is not replicated elsewhere. Only a recovery, on an operator's order, gives up such a set.
  * Source: docs/internals/protocol.md ("The record", "Failover", "Reconfiguration").
@@ -110,9 +110,9 @@ export function bootstrapRecord(partition: number, voters: readonly Replica[]): 
 }
 
 /**
- * The parameters with which the controller claims a new epoch in a partition's record. `epoch` must exceed
+ * The parameters with which the controller reserves a new epoch in a partition's record. `epoch` must exceed
  * the record's epoch and every epoch that a replica is known to have promised. `reservationId` is a random id
- * for this claim. `voters` defaults to the current voters.
+ * for this reservation. `voters` defaults to the current voters.
  */
 export interface Reservation {
   readonly epoch: number;

@@ -1,5 +1,5 @@
 /**
- * Indexes the keys and ranges that transactions claim, and finds the claims that conflict. Two claims conflict
+ * Indexes the footprints (keys and ranges) of transactions, and finds those that conflict. Two footprints conflict
  * if one of them writes a key that the other reads or writes.
  * Keys are user keys (layout.ts) as latin1 strings, which compare like the bytes.
  */
@@ -19,7 +19,7 @@ export interface Footprint {
   readonly ranges: readonly NameRange[];
 }
 
-/** A conflicting claim, and a key on which it conflicts. */
+/** A conflicting holder, and a key on which it conflicts. */
 export interface Overlap<Holder> {
   readonly holder: Holder;
   readonly name: string;
@@ -81,15 +81,15 @@ function deleteHolder<Holder>(
   }
 }
 
-/** A set of claims. It allows conflicting claims; callers that must avoid them ask first. */
-export class KeyClaims<Holder extends { readonly footprint: Footprint }> {
+/** A set of footprints. It allows conflicting footprints; callers that must avoid them ask first. */
+export class FootprintIndex<Holder extends { readonly footprint: Footprint }> {
   readonly #writers = new Map<string, Holder[]>();
   readonly #readers = new Map<string, Holder[]>();
   readonly #rangeReaders = new Set<Holder>();
   /** The number of holders. */
   size = 0;
 
-  /** Adds the claims of a holder that is not in the set. */
+  /** Adds the footprint of a holder that is not in the set. */
   add(holder: Holder): void {
     const { writes, reads, ranges } = holder.footprint;
     addHolder(this.#writers, writes, holder);
@@ -98,7 +98,7 @@ export class KeyClaims<Holder extends { readonly footprint: Footprint }> {
     this.size++;
   }
 
-  /** Removes the claims of a holder that is in the set. */
+  /** Removes the footprint of a holder that is in the set. */
   delete(holder: Holder): void {
     const { writes, reads } = holder.footprint;
     deleteHolder(this.#writers, writes, holder);
@@ -136,7 +136,7 @@ export class KeyClaims<Holder extends { readonly footprint: Footprint }> {
     return null;
   }
 
-  /** Returns a holder that passes `filter` and whose claims conflict with a footprint. */
+  /** Returns a holder that passes `filter` and whose footprint conflicts with `footprint`. */
   findConflict({ writes, reads, ranges }: Footprint, filter: Filter<Holder> = ANY): Overlap<Holder> | null {
     if (this.size === 0) return null;
     for (const name of writes) {

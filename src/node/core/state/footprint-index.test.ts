@@ -1,7 +1,7 @@
-/** Compares the index of claims with a search of all holders and keys. */
+/** Compares the index of footprints with a search of all holders and keys. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { coversName, type Footprint, KeyClaims } from './key-claims.ts';
+import { coversName, type Footprint, FootprintIndex } from './footprint-index.ts';
 
 const NAMES = [...'abcdefgh'];
 
@@ -42,14 +42,14 @@ it('finds a conflict exactly if one side writes a key that the other uses, and f
   );
   fc.assert(
     fc.property(holders, footprints, (all, asked) => {
-      const claims = new KeyClaims<(typeof all)[number]>();
-      for (const holder of all) claims.add(holder);
-      for (const holder of all) if (holder.isRemoved) claims.delete(holder);
+      const index = new FootprintIndex<(typeof all)[number]>();
+      for (const holder of all) index.add(holder);
+      for (const holder of all) if (holder.isRemoved) index.delete(holder);
       const held = all.filter(({ isRemoved }) => !isRemoved);
       const rivals = held.filter(
         ({ footprint, isWanted }) => isWanted && NAMES.some((name) => conflictsOn(footprint, asked, name)),
       );
-      const found = claims.findConflict(asked, ({ isWanted }) => isWanted);
+      const found = index.findConflict(asked, ({ isWanted }) => isWanted);
       if (found === null) expect(rivals).toEqual([]);
       else
         expect([
@@ -57,12 +57,10 @@ it('finds a conflict exactly if one side writes a key that the other uses, and f
           conflictsOn(found.holder.footprint, asked, found.name),
         ]).toEqual([true, true]);
 
-      for (const holder of held) claims.delete(holder);
-      expect([
-        claims.size,
-        ...claims.writtenNames(),
-        ...NAMES.filter((name) => claims.holderOf(name)),
-      ]).toEqual([0]);
+      for (const holder of held) index.delete(holder);
+      expect([index.size, ...index.writtenNames(), ...NAMES.filter((name) => index.holderOf(name))]).toEqual([
+        0,
+      ]);
     }),
     { numRuns: 500 },
   );

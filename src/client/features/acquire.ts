@@ -1,7 +1,7 @@
 /**
- * Acquires leases and locks; a *claim* is either of the two. It attempts a conditional write that succeeds
+ * Acquires leases and locks; a *target* is either of the two. It attempts a conditional write that succeeds
  * only if there is no holder, and polls the current holder's row between attempts. lock.ts defines the rows
- * for each kind of claim, and lease.ts takes over after acquisition. Waiters are not queued: the first to
+ * for each kind of target, and lease.ts takes over after acquisition. Waiters are not queued: the first to
  * write after a release wins.
  * INVARIANT: a lease is returned only if its time to live has not yet elapsed when the caller receives it.
  */
@@ -26,7 +26,7 @@ import { type HeldRow, ignoreRingkeepError, Lease } from './lease.ts';
 import { closedError, type PendingCalls } from './pending-calls.ts';
 
 /** The storage operations for a lease or lock, which only one holder can have at a time. */
-export interface Claim<F extends Fence | null = Fence | null> {
+export interface LeaseTarget<F extends Fence | null = Fence | null> {
   /**
    * Tries to acquire the lease or lock by writing its row, if the row is absent. If `staleVersion` is not 0,
    * replaces instead the row with that version, which has no holder (see `isOrphaned`).
@@ -79,7 +79,7 @@ function checkLeaseTtl(ttlMs: number = LEASE_TTL_MS): number {
 }
 
 /**
- * Acquires the lease or lock that `claimFor` describes and starts renewing it. Resolves with null only for
+ * Acquires the lease or lock that `targetFor` describes and starts renewing it. Resolves with null only for
  * `tryLock`, if somebody else holds the lock. Rejects with RingkeepError, in particular DEADLINE_EXCEEDED if
  * somebody else held it for the whole timeout.
  */
@@ -87,19 +87,19 @@ export async function acquire<F extends Fence | null>(
   context: KeyspaceContext,
   call: 'lease' | 'lock' | 'tryLock',
   options: LeaseOptions,
-  claimFor: (ttlMs: number) => Claim<F>,
+  targetFor: (ttlMs: number) => LeaseTarget<F>,
 ): Promise<Lease<F> | null> {
   checkOptionNames(call, options, OPTION_NAMES.lease);
   const deadline = new CallDeadline(options, timeoutOf(context, options));
   const ttlMs = checkLeaseTtl(options.ttlMs);
-  const claim = claimFor(ttlMs);
+  const target = targetFor(ttlMs);
   const { calls } = context;
   const clock = context.clock();
-  for await (const staleVersion of acquireAttempts(claim, deadline, call !== 'tryLock', calls)) {
+  for await (const staleVersion of acquireAttempts(target, deadline, call !== 'tryLock', calls)) {
     const takenAt = clock.now();
-    const { applied, version } = await tryTake(claim, staleVersion, deadline, calls);
+    const { applied, version } = await tryTake(target, staleVersion, deadline, calls);
     if (!applied) continue;
-    const row = claim.heldRow(version);
+    const row = target.heldRow(version);
     if (clock.now() < takenAt + ttlMs) return new Lease(row, ttlMs, version, takenAt, { clock, calls });
     // The reply took so long that the lease may already have expired, so release it and try again.
     await row.remove(version);
@@ -108,24 +108,24 @@ export async function acquire<F extends Fence | null>(
 }
 
 async function tryTake(
-  claim: Claim,
+  target: LeaseTarget,
   staleVersion: number,
   deadline: CallDeadline,
   calls: PendingCalls,
 ): Promise<Receipt> {
   try {
-    return await claim.take(staleVersion, deadline.nextOptions);
+    return await target.take(staleVersion, deadline.nextOptions);
   } catch (error) {
     // The caller will not receive the lease, so try to remove it rather than make others wait for its expiry.
     if (error instanceof RingkeepError && error.outcome !== 'not_applied')
-      calls.track(claim.abandon()).catch(ignoreRingkeepError);
+      calls.track(target.abandon()).catch(ignoreRingkeepError);
     throw error;
   }
 }
 
 /** Reads the holder's row. A caller that is waiting for the holder also waits for an open circuit to close. */
 async function readHolder(
-  claim: Claim,
+  target: LeaseTarget,
   deadline: CallDeadline,
   shouldWait: boolean,
   calls: PendingCalls,
@@ -134,7 +134,7 @@ async function readHolder(
     // Another holder may keep the row for any length of time, so `close` ends the wait.
     if (shouldWait && calls.isClosed) throw closedError();
     try {
-      return await claim.read(deadline.nextOptions);
+      return await target.read(deadline.nextOptions);
     } catch (error) {
       const isRefused = error instanceof RingkeepError && error.code === 'CIRCUIT_OPEN';
       if (!isRefused || !shouldWait || !(await deadline.pause(PAUSE_MS_MAX))) throw error;
@@ -148,22 +148,22 @@ async function readHolder(
  * is the holder and `shouldWait` is false.
  */
 async function* acquireAttempts(
-  claim: Claim,
+  target: LeaseTarget,
   deadline: CallDeadline,
   shouldWait: boolean,
   calls: PendingCalls,
 ): AsyncGenerator<number> {
   yield 0;
   for (let polls = 0; ; ) {
-    const entry = await readHolder(claim, deadline, shouldWait, calls);
-    if (entry === undefined || claim.isOrphaned(entry)) {
+    const entry = await readHolder(target, deadline, shouldWait, calls);
+    if (entry === undefined || target.isOrphaned(entry)) {
       polls = 0;
       yield entry?.version ?? 0;
       continue;
     }
     if (!shouldWait) return;
     if (!(await deadline.pause(pauseMs(polls++, entry.expiresAt))))
-      throw new RingkeepError('DEADLINE_EXCEEDED', claim.describe(entry), 'not_applied');
+      throw new RingkeepError('DEADLINE_EXCEEDED', target.describe(entry), 'not_applied');
     // A read returns an expired row until the leader has removed it, but a write sees it as absent. So try to
     // acquire it as soon as its expiry time has passed.
     if (entry.expiresAt !== null && entry.expiresAt <= Date.now()) yield 0;
