@@ -18,6 +18,7 @@ import { VERSION } from '../common/version.ts';
 import { DiskError } from '../disk/disk.ts';
 import { withPath } from '../disk/error-path.ts';
 import { hostReporter } from '../disk/host-report.ts';
+import type { StorageStats } from '../disk/storage-stats.ts';
 import type { StoreDamage } from '../disk/tables/index.ts';
 import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/index.ts';
 import {
@@ -71,7 +72,7 @@ import {
   whyNotCaughtUp,
   withDirectoryInAlarms,
 } from './shell/index.ts';
-import { computeStorageStats, type StorageStats } from './store/index.ts';
+import { computeStorageStats } from './store/index.ts';
 
 export type { RunningNode };
 

@@ -2,7 +2,7 @@
 
 import { partitionsWith } from '../../admin/health/index.ts';
 import { formatBytes, plural } from '../../common/format.ts';
-import type { StorageStats } from '../../node/store/index.ts';
+import type { StorageStats } from '../../disk/storage-stats.ts';
 import { formatTable } from '../shared/index.ts';
 import { backupsText } from './format-backups.ts';
 import { healthText } from './format-health.ts';

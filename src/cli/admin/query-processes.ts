@@ -17,7 +17,7 @@ import type { SaltedKeyFigures } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { NODE_STATUS_TIMEOUT_MS, ROUTER_STATUS_TIMEOUT_MS } from '../../common/limits.ts';
 import type { NodeRecord } from '../../common/topology.ts';
-import type { StorageStats } from '../../node/store/index.ts';
+import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { RouterStats } from '../../router/index.ts';
 import {
   type Connector,

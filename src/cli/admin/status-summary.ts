@@ -7,7 +7,7 @@ import { type BackupStatus, type HealthReport, judgeHealth } from '../../admin/h
 import { healthFactsOf } from '../../admin/model/index.ts';
 import { countReplicas } from '../../admin/reports/index.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
-import type { StorageStats } from '../../node/store/index.ts';
+import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { RouterStats } from '../../router/index.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
 import { statsFromStatus } from '../shared/index.ts';

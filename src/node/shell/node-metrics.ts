@@ -14,8 +14,8 @@ import {
   Gauge,
   type Registry,
 } from '../../common/metrics.ts';
+import type { StorageStats } from '../../disk/storage-stats.ts';
 import { CORE_EVENTS, type CoreEvent, type CoreStats } from '../core/index.ts';
-import type { StorageStats } from '../store/index.ts';
 import type { NodeLatency } from './node-latency.ts';
 
 /** The node statistics that are collected on demand, for example for a metrics scrape. */

@@ -12,5 +12,5 @@ export {
 } from './level-store.ts';
 export type { LevelStoreOptions } from './options.ts';
 export { closedError } from './range-removal.ts';
-export { computeStorageStats, type StorageStats } from './storage-stats.ts';
+export { computeStorageStats } from './storage-stats.ts';
 export { EMPTY_VIEW_STATS } from './views.ts';

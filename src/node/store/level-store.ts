@@ -14,6 +14,7 @@
  * INVARIANT: after the first failed write, no later write is attempted, so that no gap can arise. Reads
  * continue to work.
  */
+
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../common/errors.ts';
@@ -21,6 +22,7 @@ import { Fifo } from '../../common/fifo.ts';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { type Callback, DiskError } from '../../disk/disk.ts';
 import { type LevelStats, toDiskError } from '../../disk/leveldb.ts';
+import type { BatchStats, ViewStats } from '../../disk/storage-stats.ts';
 import { manifestName, StoreDamage, StoreFiles } from '../../disk/tables/index.ts';
 import {
   assertOutside,
@@ -42,28 +44,7 @@ import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
 import { Collector, openValueLog, type ValueHost, WritePause, withoutFileRows } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
-import type { View, ViewStats } from './views.ts';
-
-/**
- * Statistics of the store's write batches, timed from the call to LevelDB until its callback. LevelDB delays
- * a write by 1 ms when level 0 has 8 files, and blocks it at 12 files or while both memtables are full. The
- * times also include waiting for a pool thread and for the event loop to run the callback.
- */
-export interface BatchStats {
-  readonly batches: number;
-  /**
-   * The bytes of keys and values in all batches, including the node's internal rows. This approximates the
-   * bytes written to LevelDB's log.
-   */
-  readonly batchBytes: number;
-  /**
-   * The number of batches that took longer than `SLOW_BATCH_MS`. The next two fields hold their total
-   * duration and the duration of the longest batch.
-   */
-  readonly slowBatches: number;
-  readonly slowBatchMs: number;
-  readonly longestBatchMs: number;
-}
+import type { View } from './views.ts';
 
 /** Accumulates the number, size and duration of a store's write batches. */
 export class BatchTimes {

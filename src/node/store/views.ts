@@ -7,7 +7,9 @@
  * INVARIANT: after a call of `enforceCaps`, the long-lived views (those with a `ViewScope`) together retain
  * no more than the limits on memory and disk space allow.
  */
+
 import { NO_USER } from '../../common/user-shares.ts';
+import type { ViewStats } from '../../disk/storage-stats.ts';
 import type { RowRange, ViewScope } from './contract.ts';
 import type { LevelStoreOptions } from './options.ts';
 import { RecentRows, type Slab } from './recent-rows.ts';
@@ -41,23 +43,6 @@ export interface View {
    * that hold only the rows of the view's key range.
    */
   hasOwnSlabs: boolean;
-}
-
-/** Statistics of the long-lived views, which are those opened with a `ViewScope`. */
-export interface ViewStats {
-  readonly views: number;
-  /** The age of the oldest view; 0 without views. */
-  readonly oldestViewMs: number;
-  /**
-   * The bytes of memory (slabs of recent writes) that are retained only for open views. The next field is the
-   * same for disk space (tables).
-   */
-  readonly viewMemoryBytes: number;
-  readonly viewDiskBytes: number;
-  /**
-   * The number of views that the store has closed early to free memory or disk space, since it was opened.
-   */
-  readonly revokedViews: number;
 }
 
 export const EMPTY_VIEW_STATS: ViewStats = {
