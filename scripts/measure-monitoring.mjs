@@ -14,7 +14,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-/** The stream of each page, and what it polls, with the interval in ms. docs/reference/http-admin.md states the same. */
+/** The stream of each page, and what it polls, with the interval in ms. docs/reference/http.md states the same. */
 const PAGES = {
   overview: { stream: '/live', polls: { '/slow?limit=48': 5_000 } },
   cluster: { stream: '/live', polls: { '/status': 5_000, '/partitions': 5_000 } },

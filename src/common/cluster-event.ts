@@ -9,7 +9,7 @@
  */
 export type ProblemSeverity = 'critical' | 'warning' | 'notice';
 
-/** The stable name of a kind of event. docs/reference/http-admin.md describes each. Later versions may add kinds. */
+/** The stable name of a kind of event. docs/reference/http.md describes each. Later versions may add kinds. */
 export type ClusterEventKind =
   | 'node_joined'
   | 'node_down'

@@ -331,7 +331,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/operate/gateway.md, docs/reference/http-admin.md, docs/operate/hot-keys.md and docs/operate/top.md', async () => {
+  it('docs/operate/gateway.md, docs/reference/http.md, docs/operate/hot-keys.md and docs/operate/top.md', async () => {
     const operator = new Operator();
     await operator.launchCluster();
     const salted = async (): Promise<unknown[]> => (await operator.json('hot')).salts;
@@ -366,7 +366,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
 
     operator.env.RINGKEEP_HTTP = 'http://127.0.0.1:7480';
     const curl = (code: string) => operator.shell(code, { 'curl ': 'curl --fail-with-body ' });
-    await followPage('docs/reference/http-admin.md', [
+    await followPage('docs/reference/http.md', [
       {
         begins: 'curl $RINGKEEP_HTTP/v1/status',
         run: async (code) => expect(await curl(code)).toMatch(/"health":.*"events":/s),

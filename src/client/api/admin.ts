@@ -255,7 +255,7 @@ export class ClientAdmin {
 
   /**
    * Resolves with recent events, the oldest first: nodes and routers that failed, stopped, came back, joined or
-   * left, changes of leaders, and replica moves (docs/reference/http-admin.md). Each router keeps the latest 1,000 in
+   * left, changes of leaders, and replica moves (docs/reference/http.md). Each router keeps the latest 1,000 in
    * memory, from its own start on. One endpoint must be a router.
    *
    * Rejects with the same errors as `sample`.

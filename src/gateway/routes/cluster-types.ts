@@ -141,7 +141,7 @@ export interface PartitionsResponse {
   readonly partitions: readonly Partition[];
 }
 
-/** Something that happened to the cluster. docs/reference/http-admin.md lists the kinds. */
+/** Something that happened to the cluster. docs/reference/http.md lists the kinds. */
 export interface ClusterEvent {
   /** Increases with each event. */
   readonly id: number;
