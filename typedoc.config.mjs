@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 
 const errors = readFileSync(new URL('src/common/errors.ts', import.meta.url), 'utf8');
-const errorCodes = errors.match(/(?<=^ {2})[A-Z_]+(?=:)/gm);
+const errorCodes = errors.match(/(?<=[,{]\n {2})[A-Z_]+(?=:)/g);
 
 export default {
   name: 'Ringkeep',
@@ -40,7 +40,7 @@ export default {
   },
   treatWarningsAsErrors: true,
   intentionallyNotDocumented: [
-    // The value of each error code is its description.
+    // The value of each error code is its description. Only some have a docstring too.
     ...errorCodes.map((code) => `ringkeep.ERROR_CODES.__type.${code}`),
     // These members of inline types are described by the enclosing docstring.
     'ringkeep.BatchOperation.__type.delta',

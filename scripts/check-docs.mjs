@@ -8,6 +8,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { anchorOf } from './reference/markdown.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const problems = [];
@@ -30,12 +31,6 @@ function eachProseLine(text, each) {
     if (/^\s*```/.test(line)) fenced = !fenced;
     else if (!fenced) each(line, index + 1);
   }
-}
-
-/** The anchor of a heading, as GitHub makes it. */
-function anchorOf(heading) {
-  const plain = heading.replace(/`|\[([^\]]*)\]\([^)]*\)/g, '$1').toLowerCase();
-  return plain.replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-');
 }
 
 /** The anchors of a document's headings. */
@@ -182,46 +177,6 @@ function checkLimits(file, text) {
   });
 }
 
-/** The retried column of docs/develop/failures.md is what the retry policy says. The codes themselves are held by a unit test. */
-function checkRetried() {
-  const policy = read('src/client/engine/retry-policy.ts');
-  const retried = new Set(
-    [...policy.matchAll(/\['([A-Z_]+)', '(?:redirect|backoff)'\]/g)].map((match) => match[1]),
-  );
-  for (const [index, line] of read('docs/develop/failures.md').split('\n').entries()) {
-    const row = /^\| `([A-Z_]+)` \|.*\| (yes)? *\|$/.exec(line);
-    if (row !== null && retried.has(row[1]) !== (row[2] === 'yes')) {
-      say(
-        'docs/develop/failures.md',
-        index + 1,
-        `${row[1]} is ${retried.has(row[1]) ? '' : 'not '}retried by the client`,
-      );
-    }
-  }
-}
-
-/** Metrics that are named in full are registered somewhere. */
-function checkMetrics(file, text) {
-  const sources = [
-    'src/common/metrics.ts',
-    'src/node/shell/node-metrics.ts',
-    'src/node/damage/findings.ts',
-    'src/node/shell/vitals.ts',
-    'src/router/router-health.ts',
-    'src/router/router-metrics.ts',
-  ]
-    .map(read)
-    .join('\n');
-  const known = (name) =>
-    new RegExp(`('|'ringkeep_node_|role}_)${name}['\`]|^  ${name}: `, 'm').test(sources);
-  for (const [index, line] of text.split('\n').entries()) {
-    for (const [, name] of line.matchAll(/ringkeep_(?:node|router)_([a-z\d_]+[a-z])/g)) {
-      if (!known(name) && !known(name.replace(/_(bucket|sum|count)$/, '')))
-        say(file, index + 1, `there is no metric ${name}`);
-    }
-  }
-}
-
 const OF_A_MACHINE = /(?<![\w.~}/-])\/(?:home|Users|root|work|workspace)\/[\w.-]+|[A-Z]:\\Users\\/;
 
 function checkMachinePaths(file, text) {
@@ -237,12 +192,10 @@ for (const file of documents) {
   checkNamedFiles(file, text);
   checkCommandLines(file, text);
   checkLimits(file, text);
-  checkMetrics(file, text);
 }
 for (const file of files.filter((name) => /^deploy\/.*(?:yaml|service|Dockerfile)$/.test(name))) {
   checkCommandLines(file, read(file));
 }
-checkRetried();
 for (const file of files.filter((name) => !/^package-lock\.json$|\.(?:png|ico|tgz|bin|gz)$/.test(name))) {
   const text = withoutCommentMarks(read(file));
   checkMachinePaths(file, text);

@@ -1,20 +1,16 @@
-/**
- * Generates the tables of rights in docs/operate/security.md from the rules that servers enforce. With --check it
- * writes nothing and fails if the tables are out of date. A test runs that check.
- */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { POLICY_REQUEST_NAMES } from '../src/access/policy/index.ts';
-import { REQUEST_RIGHTS } from '../src/wire/auth/request-rights.ts';
-import { CALLS, SELF_SERVICE_COMMANDS } from '../src/wire/auth/rules.ts';
+/** Generates docs/reference/rights.md from the rules that servers enforce. */
+import { POLICY_REQUEST_NAMES } from '../../src/access/policy/index.ts';
+import { NEEDS as GRANTS } from '../../src/access/policy/managed-rights.ts';
+import { REQUEST_RIGHTS } from '../../src/wire/auth/request-rights.ts';
+import { CALLS, SELF_SERVICE_COMMANDS } from '../../src/wire/auth/rules.ts';
+import { requiredDocstrings } from './docstrings.mjs';
+import { code, codes, prose, table } from './markdown.mjs';
 
-const PAGE = join(import.meta.dirname, '../docs/operate/security.md');
-const BETWEEN = /(?<=<!-- made by `npm run docs:rights` -->\n)[\s\S]*(?=<!-- end -->)/;
 const NEEDS = {
   none: 'nothing, not even a login',
   authenticated: 'a login, but no rights',
-  'per request': 'the rights for each request (second table)',
-  'per command': 'the rights for the command (third table)',
+  'per request': 'the rights for each request ([below](#requests))',
+  'per command': 'the rights for the command ([below](#commands-for-users-and-rights))',
   'administer keyspace': '`administer` on the keyspace or cluster whose default level is being set',
   administer: '`administer` on the cluster',
   never: '(users may not make this call)',
@@ -22,30 +18,50 @@ const NEEDS = {
   password: 'a password login to act on their own account; otherwise `administer` on the cluster',
 };
 
-/** Formats a Markdown table. Entries with the same requirements share a row. */
-function table(heads, entries) {
-  const names = new Map();
-  for (const [name, ...cells] of entries)
-    names.set(cells.join(' | '), [...(names.get(cells.join(' | ')) ?? []), `\`${name}\``]);
-  const rows = [...names].map(([cells, all]) => `| ${all.join(', ')} | ${cells} |`);
-  return [`| ${heads.join(' | ')} |`, `|${' --- |'.repeat(heads.length)}`, ...rows, ''].join('\n');
+/** Formats a table in which the entries with the same requirements share a row. */
+function groupedTable(heads, entries) {
+  const rows = new Map();
+  for (const [name, ...cells] of entries) {
+    if (!rows.has(cells.join())) rows.set(cells.join(), { names: [], cells });
+    rows.get(cells.join()).names.push(name);
+  }
+  return table(
+    heads,
+    Array.from(rows.values(), ({ names, cells }) => [codes(names), ...cells]),
+  );
 }
 
-const tables = [
-  table(
-    ['Call', 'A user needs', 'Servers that may call it'],
-    Object.entries(CALLS).map(([call, { user, members }]) => [call, NEEDS[user], members.join(', ')]),
-  ),
-  table(['Request', 'Rights that a user needs'], Object.entries(REQUEST_RIGHTS)),
-  table(
-    ['Command of `Admin/Access`', 'A user needs'],
-    POLICY_REQUEST_NAMES.map((order) => [order, NEEDS[SELF_SERVICE_COMMANDS[order] ?? 'administer']]),
-  ),
-];
-const page = readFileSync(PAGE, 'utf8');
-const made = page.replace(BETWEEN, `\n${tables.join('\n')}\n`);
-if (!process.argv.includes('--check')) writeFileSync(PAGE, made);
-else if (made !== page || !BETWEEN.test(page)) {
-  console.error('docs/operate/security.md is out of date: run `npm run docs:rights`');
-  process.exitCode = 1;
+/** Returns the rows of the rights to a queue, a consumer group or a collection. */
+function managedRows(kind) {
+  const describeGrant = ([right, prefix]) => code(right) + (prefix === '' ? '' : ` on ${code(prefix)}`);
+  return Array.from(
+    requiredDocstrings('src/access/policy/managed-rights.ts', `NEEDS.${kind}`),
+    ([name, allows]) => [
+      code(`--${kind}`),
+      code(name),
+      prose(allows),
+      GRANTS[kind][name].map(describeGrant).join(', '),
+    ],
+  );
+}
+
+/** Returns the regions of the page. */
+export function generate() {
+  const rights = requiredDocstrings('src/access/policy/policy.ts', 'RIGHTS');
+  return {
+    rights: table(
+      ['Right', 'Allows'],
+      Array.from(rights, ([name, allows]) => [code(name), prose(allows)]),
+    ),
+    managed: table(['Option', 'Right', 'Allows', 'Grants'], Object.keys(GRANTS).flatMap(managedRows)),
+    calls: groupedTable(
+      ['Call', 'A user needs', 'Servers that may call it'],
+      Object.entries(CALLS).map(([call, { user, members }]) => [call, NEEDS[user], members.join(', ')]),
+    ),
+    requests: groupedTable(['Request', 'Rights that a user needs'], Object.entries(REQUEST_RIGHTS)),
+    commands: groupedTable(
+      ['Command', 'A user needs'],
+      POLICY_REQUEST_NAMES.map((order) => [order, NEEDS[SELF_SERVICE_COMMANDS[order] ?? 'administer']]),
+    ),
+  };
 }

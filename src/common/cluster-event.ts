@@ -9,23 +9,39 @@
  */
 export type ProblemSeverity = 'critical' | 'warning' | 'notice';
 
-/** The stable name of a kind of event. docs/reference/http.md describes each. Later versions may add kinds. */
+/** The stable name of a kind of event. Later versions may add kinds. */
 export type ClusterEventKind =
+  /** A node was added. */
   | 'node_joined'
+  /** A node stopped responding. */
   | 'node_down'
+  /** A node announced its shutdown, and then stopped. */
   | 'node_stopped'
+  /** A node responds again, or has restarted. */
   | 'node_back'
+  /** A node is being drained. */
   | 'node_draining'
+  /** A node was removed. */
   | 'node_left'
+  /** The node that led these partitions is down or has restarted. */
   | 'leaders_lost'
+  /** Partitions that had no leader have one. */
   | 'leaders_elected'
+  /** Running nodes handed leaderships over, as before a shutdown or for balance. */
   | 'leaders_moved'
+  /** Replicas started to move or to be replaced. */
   | 'moves_started'
+  /** Replicas ceased to move or to be replaced. */
   | 'moves_finished'
+  /** Another router became the controller. */
   | 'controller_changed'
+  /** A router started. */
   | 'router_joined'
+  /** A router stopped or lost its connection. */
   | 'router_left'
+  /** An operator recovered partitions that had lost their quorum, with `ringkeep recover`. */
   | 'partitions_recovered'
+  /** An operator ran `ringkeep transactions settle`. Only the router that took the command has this event. */
   | 'transaction_settled';
 
 /** The severity of each kind of event. */

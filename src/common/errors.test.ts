@@ -1,20 +1,5 @@
-import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { AssertionError, assert, ERROR_CODES, RingkeepError } from './errors.ts';
-
-/** Rows of the table under "## Codes" of docs/develop/failures.md: code → meaning. */
-function documentedCodes(): Map<string, string> {
-  const text = readFileSync(new URL('../../docs/develop/failures.md', import.meta.url), 'utf8');
-  const section = text.split('\n## Codes\n')[1]?.split('\n## ')[0] ?? '';
-  const rows = section.matchAll(/^\| `([A-Z_]+)` \| (.*?) \| .*\|$/gm);
-  return new Map([...rows].map(([, code, meaning]) => [code!, meaning!]));
-}
-
-describe('docs/develop/failures.md', () => {
-  it('lists every code with its meaning, in the order of the table in the code, and no other', () => {
-    expect([...documentedCodes()]).toEqual(Object.entries(ERROR_CODES));
-  });
-});
+import { AssertionError, assert, RingkeepError } from './errors.ts';
 
 describe('RingkeepError', () => {
   it('carries code, outcome and details, and repeats the code in its text', () => {

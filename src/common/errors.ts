@@ -9,8 +9,8 @@
 export type Outcome = 'applied' | 'not_applied' | 'unknown';
 
 /**
- * Every error code that a caller can receive, with its meaning. A test checks that the table in
- * docs/develop/failures.md matches this object.
+ * Every error code that a caller can receive, with its meaning. docs/reference/errors.md also says which of them
+ * the client retries.
  */
 export const ERROR_CODES = {
   INVALID_ARGUMENT: 'The request is malformed or an argument is out of range.',
@@ -26,9 +26,15 @@ export const ERROR_CODES = {
   NOT_LEADER: 'This node does not lead the partition; the current leader may be named in the error.',
   NO_QUORUM: 'Fewer voters than a quorum can be reached.',
   DEADLINE_EXCEEDED: 'The request timed out.',
+  /** If the limit is one of the client's own, the call fails at once. See docs/reference/limits.md#load. */
   OVERLOADED: 'A limit was reached; retry after `retryAfterMs`.',
   DISK_FULL: 'The node cannot write to its disk; reads still work.',
+  /** Treat the error as the write's result: its outcome is `applied`, and it has the new `version`. */
   ACK_NOT_REACHED: 'The write is applied, but the acknowledgement level was not reached in time.',
+  /**
+   * The client normally recovers by itself. You see this error only if an earlier attempt of the write may have
+   * taken effect, and the outcome is then `unknown`.
+   */
   SESSION_EXPIRED:
     'The deduplication session of this client has expired; a retry cannot be distinguished from a new write.',
   SESSION_TIME: 'The leader reports its log time before it opens a session; clients retry immediately.',
@@ -52,12 +58,15 @@ export const ERROR_CODES = {
   VIEW_GONE:
     'The read view has ended: it was idle for a minute, its node stopped, or its node had too many views ' +
     'or too much old data in them.',
+  /** If you aborted the call's `signal`, the call fails at once. */
   CANCELLED: 'The caller cancelled the request.',
   CLOSED: 'The client is closed.',
   UNAVAILABLE: 'The other side cannot be reached.',
+  /** The call fails at once, unless it is one that keeps waiting, such as a running watch. */
   CIRCUIT_OPEN:
     'The circuit breaker of the client found the partition unavailable; retry after `retryAfterMs`.',
   SHUTTING_DOWN: 'The process is stopping; another one takes over.',
+  /** If the key is lost because its partition's only replica is damaged, the call fails at once. */
   DAMAGED:
     'Stored bytes failed their checksum; the replica is being repaired from the others, if there are any.',
   NOT_READY: 'The cluster has not been formed yet.',
@@ -67,6 +76,7 @@ export const ERROR_CODES = {
   TLS_FAILED: 'One side uses TLS and the other does not, or the certificate of a server is not trusted.',
   UNAUTHENTICATED: 'The password, token or certificate is missing, wrong, revoked or expired.',
   PERMISSION_DENIED: 'None of the roles of the caller grants the permission that the call needs.',
+  /** If you connected with `retry: { rateLimited: false }`, the call fails at once. */
   RATE_LIMITED: 'The user or the keyspace exceeded its rate limit; retry after `retryAfterMs`.',
   INTERNAL: 'An unexpected failure; the log has the details.',
 } as const;

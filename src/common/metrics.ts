@@ -138,10 +138,11 @@ export function exposeHistograms(
     const sum = { metricName: `${name}_sum`, labels, value: sumMs / 1_000 };
     return [...buckets, sum, { metricName: `${name}_count`, labels, value: total }];
   };
-  // A registry needs only the name and `get` of a metric. prom-client's own histogram cannot be filled from
+  // A registry needs only the description and `get` of a metric. prom-client's own histogram cannot be filled from
   // bucket counts.
-  const get = async () => ({ name, help, type: 'histogram', values: read().flatMap(seriesOf) });
-  registry.registerMetric({ name, get } as unknown as Metric);
+  const type = 'histogram';
+  const get = async () => ({ name, help, type, values: read().flatMap(seriesOf) });
+  registry.registerMetric({ name, help, type, labelNames: [label], get } as unknown as Metric);
 }
 
 /** Registers the latency histograms and the counter of slow requests of a node or router. */

@@ -27,7 +27,7 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
     const ageMs = backups()[0]?.ageMs ?? null;
     return ageMs === null ? [] : [[{}, ageMs / 1_000]];
   };
-  const ageHelp = 'Age of the newest complete backup in any target.';
+  const ageHelp = 'Age of the newest complete backup in any target. Absent if the cluster knows none.';
   // A gauge without label names would report 0, which means a fresh backup, while there is none.
   define('backup_age_seconds', ageHelp, newestAge, 'unused');
   const perService = (name: string, help: string, read: (service: BackupService) => number | null): void => {
@@ -38,7 +38,11 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
       });
     define(name, help, collect, 'target');
   };
-  perService('archive_lag_seconds', 'How far the archive of a backup service is behind.', archiveDelayMs);
+  perService(
+    'archive_lag_seconds',
+    'How far the archive of a backup service is behind; before its first backup, how long it has been silent.',
+    archiveDelayMs,
+  );
   perService(
     'backup_overdue_seconds',
     'How long a scheduled backup has been late.',
@@ -46,7 +50,7 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
   );
   perService(
     'backup_verified_age_seconds',
-    'Age of the newest backup that a service has verified.',
+    'Age of the newest backup that a service has verified. Absent before the first.',
     ({ verification }) => verification?.ageMs ?? null,
   );
   const damagedFiles = (): MetricSeries[] =>
@@ -66,7 +70,13 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
         ? BACKUP_TASKS.map((task): MetricSeries => [{ target, task }, Number(task in failures)])
         : [];
     });
-  define('backup_task_failing', '1 if a task of a backup service keeps failing.', failing, 'target', 'task');
+  define(
+    'backup_task_failing',
+    '1 while a task of a backup service keeps failing: archive, backup, prune, inspect (listing) or verify.',
+    failing,
+    'target',
+    'task',
+  );
 }
 
 /** Registers the health metrics. */
@@ -90,8 +100,11 @@ export function exposeHealth(registry: Registry, sources: AdminSources): void {
     // An unlabelled gauge without a value would be exposed as 0. Declaring a label prevents that.
     expose(registry, `ringkeep_router_${name}`, help, collect, labels.length > 0 ? labels : ['unused']);
   };
-  define('health', '1 for the current state of the cluster, 0 for the others.', ['state'], ({ health }) =>
-    byLabel('state', [[health, 1]], HEALTH_STATES),
+  define(
+    'health',
+    '1 for the current state of the cluster, 0 for the others: healthy, degraded or unavailable.',
+    ['state'],
+    ({ health }) => byLabel('state', [[health, 1]], HEALTH_STATES),
   );
   define('problems', 'Current health problems by kind.', ['kind'], ({ problems }) =>
     PROBLEM_KINDS.map((kind) => [{ kind }, problems.filter((problem) => problem.kind === kind).length]),

@@ -54,15 +54,20 @@ function defineRequests(
   labelled('requests_total', 'Answered requests.', ['operation', 'code'], () =>
     requests.answered().map(({ operation, code, count }) => [{ operation, code }, count]),
   );
-  labelled('refused_total', 'Requests refused with OVERLOADED.', ['bound'], () =>
-    requests.refusals().map(({ bound, count }) => [{ bound }, count]),
+  labelled(
+    'refused_total',
+    'Requests refused with OVERLOADED, by the limit that was reached.',
+    ['bound'],
+    () => requests.refusals().map(({ bound, count }) => [{ bound }, count]),
   );
   single(
     'forwarded_again_total',
-    'Requests sent to a node that was not the leader.',
+    'Requests forwarded again because the leader had changed.',
     () => requests.forwardedAgain,
   );
-  const redirected = 'Gets and scans that a follower referred to its leader with UNAVAILABLE.';
+  const redirected =
+    'Gets and scans that a follower referred to its leader, where the client retries them. ' +
+    'They count as UNAVAILABLE among the answered requests.';
   single('redirected_reads_total', redirected, () => requests.redirectedReads);
   single(
     'shared_reads_total',
@@ -75,8 +80,8 @@ function defineRequests(
   single('salted_reads_home_total', home, () => requests.saltedReadsHome);
   single('requests_in_flight', 'Requests in the router.', () => proxy().requests);
   single('request_bytes', 'Bytes of requests in the router.', () => proxy().requestBytes);
-  single('requests_held', 'Requests whose partition has no leader.', () => proxy().held);
-  labelled('node_requests', 'Requests on the way to a node.', ['target', 'state'], () =>
+  single('requests_held', 'Requests that wait because their partition has no leader.', () => proxy().held);
+  labelled('node_requests', 'Requests that are queued for a node, or sent to it.', ['target', 'state'], () =>
     proxy().nodes.flatMap(({ node: id, queued, sent }) => [
       [{ target: node(id), state: 'queued' }, queued],
       [{ target: node(id), state: 'sent' }, sent],
@@ -114,7 +119,7 @@ function defineController(
   labelled('partitions', 'Partitions by controller phase.', ['phase'], () =>
     controller().partitions.map(({ phase }) => [{ phase }, 1]),
   );
-  labelled('moves', 'Moves of the last plan by state.', ['state'], () => {
+  labelled('moves', 'Moves of the last plan by state: done, active or waiting.', ['state'], () => {
     const counted = new Map([...MOVE_STATES].map((state) => [state, 0]));
     for (const { state } of sources.moves()?.moves ?? []) counted.set(state, counted.get(state)! + 1);
     return [...counted].map(([state, count]) => [{ state }, count]);

@@ -10,15 +10,9 @@ const readPage = (path: string): string => readFileSync(new URL(path, ROOT), 'ut
 /** The suffixes of a histogram's series. The manual lists a histogram by its name without them. */
 const HISTOGRAM_SUFFIX = /(?<=_seconds)_(?:bucket|count|sum)\b/g;
 
-/** Returns the full names of the metrics in the tables of docs/operate/monitoring.md. */
+/** Returns the names of the metrics in the tables of docs/reference/metrics.md. */
 function documentedMetrics(): string[] {
-  const tables = readPage('docs/operate/monitoring.md').matchAll(/^\| `(ringkeep_\w*)…` .*\n((?:\|.*\n)+)/gm);
-  return [...tables].flatMap(([, prefix, rows]) =>
-    rows!
-      .split('\n')
-      .flatMap((row) => row.split('|')[1]?.match(/(?<=`)\w+/g) ?? [])
-      .map((name) => prefix + name),
-  );
+  return [...readPage('docs/reference/metrics.md').match(/(?<=^\| `)ringkeep_\w+/gm)!];
 }
 
 it('metrics that the manual, the rules and the dashboard name exist', async () => {
@@ -45,22 +39,20 @@ it('metrics that the manual, the rules and the dashboard name exist', async () =
 });
 
 it('metrics have the labels that are documented', async () => {
-  const page = readPage('docs/operate/monitoring.md');
+  const page = readPage('docs/reference/metrics.md');
   await using cluster = await startCluster({ nodes: 1, metrics: true });
   await cluster.connect().put('a', 1);
   const served = new Set<string>();
   for (const { httpAddress } of [cluster, ...cluster.nodes]) {
     const text = await (await fetch(`http://${httpAddress}/metrics`)).text();
-    for (const [, name, pairs] of text
-      .replace(HISTOGRAM_SUFFIX, '')
-      .matchAll(/^ringkeep_(?:router|node)_(\w+)\{(.*)\}/gm)) {
+    for (const [, name, pairs] of text.replace(HISTOGRAM_SUFFIX, '').matchAll(/^(ringkeep_\w+)\{(.*)\}/gm)) {
       const labels = pairs!
         .match(/\w+(?==")/g)!
         .filter((label) => !['process', 'node', 'le'].includes(label));
       served.add(labels.length === 0 ? name! : `${name}{${labels}}`);
     }
   }
-  expect(served).toContain('node_alive{target}');
+  expect(served).toContain('ringkeep_router_node_alive{target}');
   expect([...served].filter((series) => !page.includes(`\`${series}\``))).toEqual([]);
 });
 

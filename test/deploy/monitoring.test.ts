@@ -16,13 +16,6 @@ it('links every alert to its runbook, and has no other runbooks', () => {
     expect(annotations?.runbook_url?.split('#')).toEqual(['docs/RUNBOOKS.md', alert!.toLowerCase()]);
 });
 
-it('documents the severity and the delay of every alert', () => {
-  const rows = [...manual.matchAll(/^\| \[`(Ringkeep\w+)`\]\S+ \| (\w+) \|.*\| (\w*) ?\|$/gm)];
-  expect(rows.map((row) => row.slice(1)).sort()).toEqual(
-    ALERTS.map((rule) => [rule.alert, rule.labels?.severity, rule.for ?? '']).sort(),
-  );
-});
-
 it('counts the error codes that the manual blames on the store', () => {
   const { expr } = RULES.find(
     ({ record, labels }) => record === 'ringkeep:slo_bad:rate5m' && labels?.slo === 'availability',

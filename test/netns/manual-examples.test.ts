@@ -371,7 +371,6 @@ describe('the examples of', { timeout: 400_000 }, () => {
         begins: 'curl $RINGKEEP_HTTP/v1/status',
         run: async (code) => expect(await curl(code)).toMatch(/"health":.*"events":/s),
       },
-      { begins: '{ "id":', cannotRun: OUTPUT },
       {
         begins: 'curl $RINGKEEP_HTTP/v1/hot',
         async run(code) {

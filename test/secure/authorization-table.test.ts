@@ -1,5 +1,4 @@
 /** Every call of the schema and every page, by every kind of caller, with a gRPC client that is not ours. The calls are not taken from the table. */
-import { execFileSync } from 'node:child_process';
 import { Client, credentials, Metadata, type MethodDefinition, status as Status } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
@@ -9,7 +8,6 @@ import { CALLS, type CallRule, SELF_SERVICE_COMMANDS } from '../../src/wire/auth
 import { CLIENT } from '../support/in-process-cluster.ts';
 import { packageDefinition } from '../support/package-definition.ts';
 import { httpGet, outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
-import { ROOT } from '../support/user-project.ts';
 
 type Method = MethodDefinition<
   unknown,
@@ -242,10 +240,4 @@ it('takes from a user who does not administer only the orders of the table, and 
   expect(await outcomeOf(site.accessCommand({ order: 'whoami' }, byToken))).toMatch(
     /^UNAUTHENTICATED: .*revoked/,
   );
-});
-
-it('is in the manual as it is in the code', () => {
-  expect(() =>
-    execFileSync('npm', ['run', '--silent', 'docs:rights', '--', '--check'], { cwd: ROOT }),
-  ).not.toThrow();
 });

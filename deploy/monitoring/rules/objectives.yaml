@@ -96,8 +96,8 @@ groups:
             avg_over_time(ringkeep:slo_bad:rate5m[3d]) / clamp_min(avg_over_time(ringkeep:slo_requests:rate5m[3d]), 1)
           ) / on (slo) group_left () (1 - ringkeep:slo_target:ratio)
 
-      # 2 % of the budget of 30 days in an hour, or 5 % in six hours. The short window ends the alert soon after the
-      # problem has ended.
+      # An objective's error budget is being used quickly: 2 % of the budget of 30 days in an hour, or 5 % in six hours.
+      # The short window ends the alert soon after the problem has ended.
       - alert: RingkeepErrorBudgetFastBurn
         expr: |
           (ringkeep:slo_burn_rate:1h > 14.4 and ringkeep:slo_burn_rate:5m > 14.4)
@@ -108,7 +108,7 @@ groups:
           summary: 'Cluster {{ $labels.cluster }} uses its {{ $labels.slo }} budget {{ $value | printf "%.0f" }} times too fast.'
           runbook_url: docs/RUNBOOKS.md#ringkeeperrorbudgetfastburn
 
-      # 10 % of the budget in three days.
+      # An objective will be missed at the current rate: 10 % of the budget in three days.
       - alert: RingkeepErrorBudgetSlowBurn
         expr: ringkeep:slo_burn_rate:3d > 1 and ringkeep:slo_burn_rate:6h > 1
         for: 1h

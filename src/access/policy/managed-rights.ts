@@ -27,28 +27,40 @@ const INSPECT: readonly Need[] = [
   ['read', DEAD_PREFIX],
 ];
 
-const NEEDS: Readonly<Record<ManagedKind, Readonly<Record<string, readonly Need[]>>>> = {
+/** The grants behind each right. docs/reference/rights.md is generated from them and their docstrings. */
+export const NEEDS: Readonly<Record<ManagedKind, Readonly<Record<string, readonly Need[]>>>> = {
   queue: {
+    /** Sending, also in a transaction. */
     // A sender reads the rows of groups and idempotency keys, and the leader's time. None has a message's value.
     send: [
       ['write', ''],
       ['read', SENDER_PREFIX],
     ],
+    /** Running workers, retrying and deleting dead letters, and all that `send` and `inspect` allow. */
     consume: CONSUME,
+    /** `stats`, and listing dead letters. It can read every message. */
     inspect: INSPECT,
   },
-  group: { consume: CONSUME, inspect: INSPECT },
+  group: {
+    /** Running consumers, and every other call of the group. */
+    consume: CONSUME,
+    /** `stats`, and listing dead letters. */
+    inspect: INSPECT,
+  },
   collection: {
+    /** Reads, lookups and `verify`. */
     // The second grant records that `read` was given, and not only `write`.
     read: [
       ['read', ''],
       ['read', 'doc:'],
     ],
+    /** Writes, changing and repairing indexes, and all reads. */
     // A write reads the definitions of the indexes, the old document and the entries of unique indexes.
     write: [
       ['read', ''],
       ['write', ''],
     ],
+    /** Watching or consuming the documents. */
     watch: [['watch', '']],
   },
 };

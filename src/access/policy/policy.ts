@@ -7,7 +7,29 @@
  */
 import type { StoredAccess } from '../../common/topology.ts';
 
-export const RIGHTS = ['read', 'write', 'watch', 'administer'] as const;
+export const RIGHTS = [
+  /**
+   * Gets, scans, counts and exports, and the reads and checks of transactions. `ringkeep keyspaces` lists the
+   * keyspaces in which the user has this right for any prefix.
+   */
+  'read',
+  /**
+   * Puts and deletes. Conditional writes, counters, `expire` and locks reveal what is stored, so they also need
+   * `read`.
+   */
+  'write',
+  /**
+   * Watches, including the values in their events. The SDK's `cache` for a keyspace needs this right for the whole
+   * keyspace.
+   */
+  'watch',
+  /**
+   * Salting keys. If granted for a whole keyspace, it also allows setting the keyspace's default acknowledgement
+   * level. If granted for all keyspaces, it allows taking snapshots and backups, and managing the cluster and its
+   * users, and therefore everything.
+   */
+  'administer',
+] as const;
 export type Right = (typeof RIGHTS)[number];
 
 /** Rights to the keys that begin with `prefix`. */

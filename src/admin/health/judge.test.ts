@@ -1,9 +1,8 @@
-import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { type Token, UP_LOGIN_NOTE } from '../../access/policy/index.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
 import type { BackupService, ClusterFacts, NodeFacts, NodeVitalFacts } from './facts.ts';
-import { expiringTokens, judgeHealth, judgeUnanswered, PROBLEM_KINDS } from './index.ts';
+import { expiringTokens, judgeHealth, judgeUnanswered } from './index.ts';
 
 const [HOUR_MS, DAY_MS, GIB] = [3_600_000, 86_400_000, 1024 ** 3];
 const NOW = 1_000 * DAY_MS;
@@ -411,12 +410,4 @@ describe('backups', () => {
       ],
     ]);
   });
-});
-
-it('the manual lists every kind of problem', () => {
-  const page = readFileSync(new URL('../../../docs/operate/health.md', import.meta.url), 'utf8');
-  const listed = [...page.matchAll(/^\| `(\w+)` \| (?:critical|warning|notice) \|/gm)].map(
-    ([, kind]) => kind,
-  );
-  expect(listed).toEqual(PROBLEM_KINDS);
 });

@@ -15,43 +15,114 @@ export type HealthState = 'healthy' | 'degraded' | 'unavailable';
 
 export type { ProblemSeverity };
 
-/** The stable name of a kind of problem. docs/operate/health.md describes each. Later versions may add kinds. */
+/** The stable name of a kind of problem. Each is listed with its usual severity. Later versions may add kinds. */
 export type ProblemKind =
+  /** Critical. No address in the URL answers. */
   | 'cluster_unreachable'
+  /** Critical. The router has no topology yet. The message says what it waits for, such as `2 more of 3 nodes`. */
   | 'cluster_not_formed'
+  /**
+   * Critical. Partitions have no leader that accepts writes, have no majority of working replicas, or have
+   * committed none of their pending writes for 5 s (`WRITE_STALL_WARNING_MS`). If a majority is lost for good, see
+   * docs/operate/disasters.md.
+   */
   | 'partitions_unavailable'
+  /** Critical. A node has lost keys that have no other replica, and refuses requests for them. */
   | 'data_lost'
+  /**
+   * Critical. A transaction has locked keys for 5 s or more, so requests for those keys fail. `ringkeep
+   * transactions` says for which partition it waits.
+   */
   | 'transactions_waiting'
+  /** Warning. No router is the controller, so nothing fails over. */
   | 'no_controller'
+  /** Warning. A node is down. It is a notice if the node was drained first. */
   | 'node_down'
+  /** Warning. Partitions have fewer working replicas than the replication factor. */
   | 'partitions_under_replicated'
+  /** Warning. A router that was part of the cluster is not connected. */
   | 'router_missing'
+  /** Warning. The controller cannot reach a router at the address that the router advertised when it connected. */
   | 'router_address_unreachable'
+  /**
+   * Notice. A router is connected to the controller, but does not answer you. If it hangs, it is `router_missing`
+   * within about 15 s. Behind a load balancer, the notice is normal.
+   */
   | 'router_not_answering'
+  /** Warning. A router cannot reach etcd, or the router that it follows. */
   | 'store_unreachable'
+  /** Warning. A member of etcd serves no read within 2 s (`ETCD_PROBE_TIMEOUT_MS`). */
   | 'etcd_member_down'
+  /** Warning. The controller cannot reach a node at the address that the node advertises. */
   | 'node_address_unreachable'
+  /** Warning. A running node has not answered a leader for 5 s (`FOLLOWER_SILENCE_WARNING_MS`). */
   | 'follower_unreachable'
+  /** Warning. A node lacks entries that were committed 10 s (`REPLICATION_LAG_WARNING_MS`) ago. */
   | 'replication_lag'
+  /** Warning. A node has waited 5 s (`WRITE_STALL_WARNING_MS`) for an fsync of its write-ahead log. */
   | 'disk_stalled'
+  /** Warning. A node refuses writes for lack of space. */
   | 'disk_full'
+  /** Warning. A node has too little space to accept new replicas. */
   | 'disk_low'
+  /** Warning. Steady growth will fill a node's disk within 24 hours. It is a notice if that takes longer. */
   | 'disk_filling'
+  /** Warning. A node's clock differs from the majority's by more than 500 ms (`CLOCK_DIFFERENCE_WARNING_MS`). */
   | 'clock_disagrees'
+  /** Notice. A node leads partitions whose log is ahead of the clock. */
   | 'log_time_ahead'
+  /** Warning. A node is replacing replicas that were damaged or deleted. */
   | 'replicas_damaged'
+  /** Notice. A node has found damage in the last 24 hours and since its start, and no repair is pending. */
   | 'damage_repaired'
+  /**
+   * Notice. The certificate of a node or router, or its CA, expires within 30 days (`CERTIFICATE_WARNING_MS`). It
+   * is a warning in the last 7 days (`CERTIFICATE_URGENT_MS`).
+   */
   | 'certificate_expiring'
+  /**
+   * Notice. A token expires within 7 days (`TOKEN_WARNING_MS`), and is in the last quarter of its life. Tokens of
+   * `login` and of the console link of `up` are skipped, and so is a token whose user has a later one with the
+   * same note.
+   */
   | 'token_expiring'
+  /**
+   * Warning. The archive of a backup service is more than 60 s (`ARCHIVE_LAG_WARNING_MS`) behind. Before its first
+   * backup: the service has been silent that long.
+   */
   | 'archive_lagging'
+  /**
+   * Warning. The last backup of a backup service is older than one and a half intervals plus an hour
+   * (`BACKUP_LATE_MARGIN_MS`).
+   */
   | 'backup_late'
+  /**
+   * Warning. A backup service cannot start, or the routers run with `--expect-backups` and no service has ever
+   * reported. The latter is a notice for the router's first 2 minutes (`BACKUP_SERVICE_WAIT_MS`).
+   */
   | 'backup_not_running'
+  /** Warning. A backup service keeps failing to archive changes. */
   | 'archive_failing'
+  /** Warning. A backup service keeps failing to take a backup. */
   | 'backup_failing'
+  /**
+   * Warning. A backup service keeps failing to prune its target, or has postponed that because the cluster's clock
+   * has leapt.
+   */
   | 'prune_failing'
+  /** Warning. A backup service keeps failing to list or read its target. */
   | 'verify_failing'
+  /**
+   * Warning. The last verification is older than one and a half intervals plus an hour. Or damage has reached the
+   * latest state, and no new backup has been verified yet.
+   */
   | 'backup_unverified'
+  /** Notice. A target has damaged or missing files, but its latest state can be restored. */
   | 'backup_damaged'
+  /**
+   * Warning. The clock of a backup service differs from the cluster's by more than 10 s
+   * (`CLOCK_DIFFERENCE_ERROR_MS`).
+   */
   | 'backup_clock_wrong';
 
 /** The position of each kind among problems of the same severity. The type makes the table complete. */

@@ -34,7 +34,9 @@ export class Findings {
     expose(registry, 'ringkeep_node_damage_found_total', foundHelp, () => byLabel('kind', this.#counts), [
       'kind',
     ]);
-    const openHelp = 'Unresolved damage: replicas being replaced, ranges of lost keys, quarantined stores.';
+    const openHelp =
+      'Unresolved damage: replicas being replaced (mending), ranges of lost keys (lost), ' +
+      'quarantined stores (set_aside).';
     const counts = () => {
       const { mending, lost, setAside } = report();
       return Object.entries({ mending: mending.length, lost: lost.length, set_aside: setAside.length });

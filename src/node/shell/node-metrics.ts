@@ -42,10 +42,10 @@ const NODE_METRICS: MetricTable<NodeStats> = {
   leaders: ['leaders', 'Partitions led by this node.'],
   open_requests: ['openRequests', 'Requests awaiting a response.'],
   wal_bytes: ['walBytes', 'Bytes in all WAL segments.'],
-  wal_durable_lsn: ['durableLsn', 'Last fsynced WAL record.'],
+  wal_durable_lsn: ['durableLsn', 'Sequence number of the last fsynced WAL record.'],
   sessions: ['sessions', 'Open client and router sessions.'],
   dedup_sessions: ['dedupSessions', 'Deduplication sessions held in memory, over all replicas on this node.'],
-  peers: ['peers', 'Nodes subscribed to this one.'],
+  peers: ['peers', 'Other nodes that subscribe to this one for replication.'],
   disk_full: ['diskFull', '1 while writes are refused for lack of space.'],
   move_limit_bytes_per_second: [
     'moveLimit',
@@ -69,7 +69,10 @@ const NODE_METRICS: MetricTable<NodeStats> = {
     'expiryLatenessMs',
     'Longest delay in removing expired values among the partitions led by this node.',
   ],
-  transaction_commits_total: ['transactionCommits', 'Committed transactions whose home this node led.'],
+  transaction_commits_total: [
+    'transactionCommits',
+    'Committed transactions whose home this node led, without those that only read.',
+  ],
   transaction_locks: [
     'transactionLocks',
     'Parts of transactions that lock keys in partitions led by this node.',
@@ -101,22 +104,36 @@ const STORAGE_METRICS: MetricTable<StorageStats> = {
     'tableBytesWritten',
     'Table bytes written by flushes and compactions, with a precision of 1 MiB per level.',
   ],
-  value_log_bytes: ['valueLogBytes', 'Bytes in the files of the value log, with their garbage.'],
+  value_log_bytes: [
+    'valueLogBytes',
+    'Bytes in the files of the value log, which holds large values, with their garbage.',
+  ],
   value_log_written_bytes_total: [
     'valueLogBytesWritten',
     'Bytes written to the value log, also by garbage collection.',
   ],
   batches_total: ['batches', 'Batches written to the store.'],
   batch_bytes_total: ['batchBytes', 'Bytes of keys and values in batches written to the store.'],
-  slow_batches_total: ['slowBatches', `Batches that took over ${SLOW_BATCH_MS} ms.`],
+  slow_batches_total: [
+    'slowBatches',
+    `Batches that took over ${SLOW_BATCH_MS} ms. \`ringkeep status\` shows them as SLOW.`,
+  ],
   slow_batch_seconds_total: ['slowBatchMs', 'Total time spent on slow batches.'],
   table_bytes: ['tableBytes', 'Bytes in the tables of LevelDB.'],
-  level0_files: ['level0Files', 'Files in level 0. Writes slow down at 8 files and stop at 12.'],
+  level0_files: [
+    'level0Files',
+    'Files in level 0. Writes slow down at 8 files and stop at 12. `ringkeep status` shows it as LEVEL0.',
+  ],
   write_amplification: [
     'writeAmplification',
-    'Bytes written to the WAL, to tables and to the value log per byte written by clients.',
+    'Bytes written to the WAL, to tables and to the value log per byte written by clients, since the node ' +
+      'started. The log of LevelDB is not counted. `ringkeep status` shows it as WRITTEN.',
   ],
-  space_amplification: ['spaceAmplification', 'Bytes in all tables per byte in the deepest level.'],
+  space_amplification: [
+    'spaceAmplification',
+    'Bytes in all tables per byte in the deepest level; too high while data is being loaded. ' +
+      '`ringkeep status` shows it as SPACE.',
+  ],
   views: ['views', 'Open read views, scrubs and outgoing snapshots.'],
   oldest_view_age_seconds: ['oldestViewMs', 'Age of the oldest open view; 0 without views.'],
   view_memory_bytes: ['viewMemoryBytes', 'Memory that is retained only for open views.'],
@@ -168,7 +185,9 @@ export class NodeMetrics {
     });
     this.#lost = new Counter({
       name: 'ringkeep_node_leader_writes_lost_total',
-      help: 'Writes acknowledged at `leader` that a failover truncated on this node.',
+      help:
+        'Writes acknowledged at `leader` that a failover truncated on this node. ' +
+        'Each operation of a batch or coalesced request counts.',
       registers,
     });
     this.#scrubs = new Counter({
@@ -188,7 +207,8 @@ export class NodeMetrics {
     expose(
       this.registry,
       'ringkeep_node_copied_bytes_total',
-      'Bytes of snapshot rows and log entries that this node sent or received to fill replicas.',
+      'Bytes of snapshot rows and log entries that this node sent or received to fill replicas. ' +
+        '`direction` is sent or received, and `by` is snapshot or log.',
       () => {
         const current = stats();
         return [
@@ -203,7 +223,8 @@ export class NodeMetrics {
     expose(
       this.registry,
       'ringkeep_node_transaction_conflicts_total',
-      'Conflicts of transactions that this node reported to clients, by reason.',
+      'Conflicts of transactions that this node reported to clients, by reason. ' +
+        'A read-only attempt counts once for each partition in which it conflicts.',
       () => byLabel('reason', Object.entries(stats().transactionConflicts)),
       ['reason'],
     );
@@ -217,7 +238,7 @@ export class NodeMetrics {
     exposeHistograms(
       this.registry,
       'ringkeep_node_write_stage_duration_seconds',
-      'Time that successful writes spent in each stage on their leader.',
+      'Time that successful writes spent in each stage on their leader: queue, fsync, replication and apply.',
       'stage',
       () => Object.entries(latency.writeStages).map(([stage, histogram]) => [stage, histogram.toData()]),
     );

@@ -116,7 +116,7 @@ export class VitalsSampler {
     expose(
       registry,
       'ringkeep_node_replication_lag_entries',
-      'Committed log entries that a follower node lacks, in the worst partition led by this node.',
+      'Committed log entries that a follower node lacks, in the worst partition led by this node. Sampled each second.',
       byFollower(({ entries }) => entries),
       ['target'],
     );

@@ -1,6 +1,6 @@
 /**
- * Lists every call that a secure cluster serves, and who may make it. `npm run docs:rights` generates the
- * table in docs/operate/security.md from this file.
+ * Lists every call that a secure cluster serves, and who may make it. docs/reference/rights.md is generated
+ * from this file.
  * INVARIANT: a call that is not listed here is refused.
  */
 import type { PolicyRequestName } from '../../access/policy/index.ts';

@@ -47,7 +47,8 @@ import { runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
 import { userIdOf } from './guard.ts';
 import type { Slot } from './slots.ts';
 
-const STATUSES: Record<ErrorCode, Status> = {
+/** The gRPC status with which a unary call reports each error. */
+export const STATUSES: Record<ErrorCode, Status> = {
   INVALID_ARGUMENT: Status.INVALID_ARGUMENT,
   KEY_TOO_LARGE: Status.INVALID_ARGUMENT,
   VALUE_TOO_LARGE: Status.INVALID_ARGUMENT,

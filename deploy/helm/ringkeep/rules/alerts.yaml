@@ -1,8 +1,10 @@
-# Alerts on causes. They expect the job `ringkeep`, and a label `cluster` on its targets. See docs/operate/monitoring.md#alerts.
+# Alerts on causes. They expect the job `ringkeep`, and a label `cluster` on its targets.
+# The comment above each alert is its description in docs/reference/alerts.md.
 groups:
   - name: ringkeep-cluster
     rules:
-      # Only the controller serves the metrics of partitions. RingkeepNoController covers the time without one.
+      # A partition accepts no writes. Only the controller serves the metrics of partitions. RingkeepNoController covers
+      # the time without one.
       - alert: RingkeepQuorumLost
         expr: max by (cluster) (ringkeep_router_unavailable_partitions) > 0
         for: 30s
@@ -11,6 +13,7 @@ groups:
           summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} accept no writes."
           runbook_url: docs/RUNBOOKS.md#ringkeepquorumlost
 
+      # A partition is short of a replica.
       - alert: RingkeepUnderReplicated
         expr: max by (cluster) (ringkeep_router_under_replicated_partitions) > 0
         for: 1m
@@ -19,6 +22,7 @@ groups:
           summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} are short of a replica."
           runbook_url: docs/RUNBOOKS.md#ringkeepunderreplicated
 
+      # A transaction keeps keys locked because it cannot finish.
       - alert: RingkeepTransactionsWaiting
         expr: max by (cluster) (ringkeep_router_problems{kind="transactions_waiting"}) > 0
         for: 1m
@@ -27,7 +31,7 @@ groups:
           summary: "Transactions of cluster {{ $labels.cluster }} do not finish, so requests for their keys fail."
           runbook_url: docs/RUNBOOKS.md#ringkeeptransactionswaiting
 
-      # `up` exists for every target, so this alert also fires if all routers are down.
+      # No router is the controller. `up` exists for every target, so this alert also fires if all routers are down.
       - alert: RingkeepNoController
         expr: group by (cluster) (up{job="ringkeep"}) unless on (cluster) ringkeep_router_is_controller == 1
         for: 1m
@@ -36,6 +40,7 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has no controller, so failed leaders are not replaced."
           runbook_url: docs/RUNBOOKS.md#ringkeepnocontroller
 
+      # A router cannot reach etcd, or the router that it follows.
       - alert: RingkeepTopologyStoreUnreachable
         expr: ringkeep_router_store_reached == 0
         for: 1m
@@ -44,6 +49,7 @@ groups:
           summary: "Router {{ $labels.node }} of cluster {{ $labels.cluster }} cannot reach the topology store."
           runbook_url: docs/RUNBOOKS.md#ringkeeptopologystoreunreachable
 
+      # A node or router cannot be scraped.
       - alert: RingkeepProcessDown
         expr: up{job="ringkeep"} == 0
         for: 1m
@@ -52,7 +58,7 @@ groups:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is down, or cannot be scraped."
           runbook_url: docs/RUNBOOKS.md#ringkeepprocessdown
 
-      # Covers the problems of `ringkeep status` that have no alert of their own.
+      # `ringkeep status` does not say `healthy`. This covers the problems that have no alert of their own.
       - alert: RingkeepUnhealthy
         expr: max by (cluster) (ringkeep_router_health{state="healthy"}) == 0
         for: 30m
@@ -61,6 +67,7 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has not been healthy for 30 minutes."
           runbook_url: docs/RUNBOOKS.md#ringkeepunhealthy
 
+      # The job `ringkeep` has no targets.
       - alert: RingkeepTargetsMissing
         expr: absent(up{job="ringkeep"})
         for: 10m
@@ -71,6 +78,7 @@ groups:
 
   - name: ringkeep-storage
     rules:
+      # A node refuses writes for lack of space.
       - alert: RingkeepDiskFull
         expr: ringkeep_node_disk_full == 1
         for: 30s
@@ -79,7 +87,8 @@ groups:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} refuses writes because its disk is full."
           runbook_url: docs/RUNBOOKS.md#ringkeepdiskfull
 
-      # A node refuses writes below 192 MiB, which is more than a tenth of a small disk.
+      # A node has less than 10 % or 384 MiB free. A node refuses writes below 192 MiB, which is more than a tenth of a
+      # small disk.
       - alert: RingkeepDiskLow
         expr: |
           ringkeep_node_disk_free_bytes < ringkeep_node_disk_total_bytes / 10
@@ -91,7 +100,8 @@ groups:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has only {{ $value | humanize1024 }}B of free disk space."
           runbook_url: docs/RUNBOOKS.md#ringkeepdisklow
 
-      # An import makes the trend steep for a while, so a disk that is mostly empty does not count.
+      # A disk is over 60 % full, and the trend of six hours fills it within a day. An import makes the trend steep for
+      # a while, so a disk that is mostly empty does not count.
       - alert: RingkeepDiskFillingUp
         expr: |
           predict_linear(ringkeep_node_disk_free_bytes[6h], 24 * 3600) < 192 * 1024 * 1024
@@ -103,6 +113,7 @@ groups:
           summary: "The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} will be full within a day."
           runbook_url: docs/RUNBOOKS.md#ringkeepdiskfillingup
 
+      # A node's clock disagrees with the majority's.
       - alert: RingkeepClockDisagrees
         expr: ringkeep_node_clock_error_seconds != 0
         for: 5m
@@ -111,7 +122,7 @@ groups:
           summary: "The clock of node {{ $labels.node }} of cluster {{ $labels.cluster }} disagrees with the majority of the nodes."
           runbook_url: docs/RUNBOOKS.md#ringkeepclockdisagrees
 
-      # The cluster repairs most damage within minutes.
+      # A node has damaged replicas or lost key ranges. The cluster repairs most damage within minutes.
       - alert: RingkeepDamageUnrepaired
         expr: sum by (cluster, node) (ringkeep_node_damage_open{state=~"mending|lost"}) > 0
         for: 30m
@@ -120,8 +131,9 @@ groups:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has damaged data that has not been repaired."
           runbook_url: docs/RUNBOOKS.md#ringkeepdamageunrepaired
 
-      # The former leader counts the loss when it returns. After a long absence, or at a new address, its series starts
-      # above 0, which `increase` does not see. `last_over_time` keeps a failed scrape from making an old series look new.
+      # Writes acknowledged at the level `leader` were lost in the last hour. The former leader counts the loss when it
+      # returns. After a long absence, or at a new address, its series starts above 0, which `increase` does not see.
+      # `last_over_time` keeps a failed scrape from making an old series look new.
       - alert: RingkeepWritesLost
         expr: |
           sum by (cluster) (
@@ -139,6 +151,7 @@ groups:
 
   - name: ringkeep-certificates
     rules:
+      # A process's certificate or CA expires within 30 days.
       - alert: RingkeepCertificateExpiring
         expr: ringkeep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: { severity: warning }
@@ -146,6 +159,7 @@ groups:
           summary: "The certificate or CA of {{ $labels.node }} in cluster {{ $labels.cluster }} expires within 30 days."
           runbook_url: docs/RUNBOOKS.md#ringkeepcertificateexpiring
 
+      # A process's certificate or CA expires within 7 days.
       - alert: RingkeepCertificateAboutToExpire
         expr: ringkeep_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: critical }
@@ -156,6 +170,7 @@ groups:
   # These alerts concern only clusters that have or expect a backup service (`ringkeep backup run`).
   - name: ringkeep-backups
     rules:
+      # The archive of a backup service is more than a minute behind.
       - alert: RingkeepArchiveLagging
         expr: max by (cluster, target) (ringkeep_router_archive_lag_seconds) > 60
         for: 5m
@@ -164,6 +179,7 @@ groups:
           summary: "The archive of backup target {{ $labels.target }} of cluster {{ $labels.cluster }} is more than a minute behind."
           runbook_url: docs/RUNBOOKS.md#ringkeeparchivelagging
 
+      # A scheduled backup is late.
       - alert: RingkeepBackupLate
         expr: max by (cluster, target) (ringkeep_router_backup_overdue_seconds) > 0
         for: 5m
@@ -172,6 +188,7 @@ groups:
           summary: "The scheduled backup to target {{ $labels.target }} of cluster {{ $labels.cluster }} is late."
           runbook_url: docs/RUNBOOKS.md#ringkeepbackuplate
 
+      # A backup service cannot start, or an expected one has never reported.
       - alert: RingkeepBackupNotRunning
         expr: max by (cluster) (ringkeep_router_problems{kind="backup_not_running"}) > 0
         for: 15m
@@ -180,6 +197,7 @@ groups:
           summary: "The backup service of cluster {{ $labels.cluster }} cannot start, or has never reported."
           runbook_url: docs/RUNBOOKS.md#ringkeepbackupnotrunning
 
+      # A backup service keeps failing to archive, back up, prune, list or verify.
       - alert: RingkeepBackupTaskFailing
         expr: max by (cluster, target, task) (ringkeep_router_backup_task_failing) > 0
         for: 5m
@@ -188,6 +206,7 @@ groups:
           summary: "The task {{ $labels.task }} of the service for backup target {{ $labels.target }} of cluster {{ $labels.cluster }} keeps failing."
           runbook_url: docs/RUNBOOKS.md#ringkeepbackuptaskfailing
 
+      # A verification is late, or a damaged latest state has not been replaced.
       - alert: RingkeepBackupUnverified
         expr: max by (cluster) (ringkeep_router_problems{kind="backup_unverified"}) > 0
         for: 15m
@@ -196,6 +215,7 @@ groups:
           summary: "A verification of the backups of cluster {{ $labels.cluster }} is late, or their newest has not been replaced after damage."
           runbook_url: docs/RUNBOOKS.md#ringkeepbackupunverified
 
+      # A backup service has found further damaged or missing files in the last 6 hours.
       - alert: RingkeepBackupDamaged
         expr: |
           max by (cluster, target) (ringkeep_router_backup_damaged_files) > 0
@@ -207,6 +227,7 @@ groups:
           summary: "Damaged or missing files were found in backup target {{ $labels.target }} of cluster {{ $labels.cluster }} in the last 6 hours."
           runbook_url: docs/RUNBOOKS.md#ringkeepbackupdamaged
 
+      # The clock of a backup service differs from the cluster's by more than 10 s.
       - alert: RingkeepBackupClockWrong
         expr: max by (cluster) (ringkeep_router_problems{kind="backup_clock_wrong"}) > 0
         for: 15m
