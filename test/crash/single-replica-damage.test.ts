@@ -122,6 +122,7 @@ it('runs the examples of docs/operate/damage.md', { timeout: 400_000 }, async ()
         expect(await db.get(HIT)).toBeUndefined();
       },
     },
+    { begins: 'ringkeep scrub', runBy: 'test/netns/manual-examples.test.ts' },
     {
       begins: 'ringkeep chaos',
       async run(code) {

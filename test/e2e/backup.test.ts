@@ -1,4 +1,4 @@
-/** `ringkeep backup` as a process: the commands of docs/operate/backup.md as they are written, terminals, signals and throttling. */
+/** `ringkeep backup` as a process: the commands of the manual as they are written, terminals, signals and throttling. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -14,8 +14,13 @@ import { requirePackages } from '../support/programs.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { ROOT } from '../support/user-project.ts';
 
-const PAGE = readFileSync(join(ROOT, 'docs/operate/backup.md'), 'utf8');
-const EXAMPLE_TIME = '2027-01-31T14:05:00Z';
+const EXAMPLE_TIME = '2026-12-30T07:18:04.514Z';
+
+/** Returns the lines of a page's shell examples. */
+const commandsIn = (page: string): string[] =>
+  [...readFileSync(join(ROOT, page), 'utf8').matchAll(/```sh\n(.*?)```/gs)].flatMap(([, block]) =>
+    block!.trim().split(/\n */),
+  );
 
 /** A user who types whole command lines, with `ringkeep` on the PATH. */
 class Operator extends ShellUser {
@@ -53,7 +58,10 @@ class Operator extends ShellUser {
 }
 
 it('runs every command of the manual', async () => {
-  const lines = [...PAGE.matchAll(/```sh\n(.*?)```/gs)].flatMap(([, block]) => block!.trim().split(/\n */));
+  const lines = commandsIn('docs/operate/backup.md');
+  // The restores come while the service runs, before its target is pruned and retired.
+  const serviceAt = lines.findIndex((line) => line.startsWith('ringkeep backup run'));
+  lines.splice(serviceAt + 1, 0, ...commandsIn('docs/operate/restore.md'));
   const next = (): string => lines.shift()!;
   const cluster = await openCluster({ partitions: 6, replicationFactor: 1 });
   const db = cluster.connect();

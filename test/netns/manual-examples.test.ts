@@ -132,7 +132,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     ]);
   });
 
-  it('docs/operate/scaling.md', async () => {
+  it('docs/operate/scaling.md, the scrub of docs/operate/damage.md, and docs/reference/processes.md', async () => {
     const operator = new Operator();
     await operator.launchCluster();
     await followPage('docs/operate/scaling.md', [
@@ -148,20 +148,28 @@ describe('the examples of', { timeout: 400_000 }, () => {
           expect((await operator.json('status')).partitions[3].voters.sort()).toEqual(['n2', 'n3', 'n4']);
         },
       },
+    ]);
+    const runBy = 'test/crash/single-replica-damage.test.ts';
+    await followPage('docs/operate/damage.md', [
+      { begins: 'ringkeep damage\n', runBy },
+      { begins: 'ringkeep damage    ', runBy },
       {
         begins: 'ringkeep scrub',
         run: async (code) => expect(await operator.shell(code)).toContain('agree'),
       },
+      { begins: 'ringkeep chaos', runBy },
+    ]);
+    await followPage('docs/reference/processes.md', [
       {
         begins: '{"level":"warn"',
         async run(code) {
-          await operator.processes.get('n2')!.end('SIGKILL');
+          await operator.processes.get('n3')!.end('SIGKILL');
           const lines = () =>
             operator.processes
               .get('router')!
               .output()
               .match(/^\{.*"node_dead".*/gm)!;
-          const varying = { time: expect.any(String), instance: 'router', reason: expect.any(String) };
+          const varying = { time: expect.any(String), reason: expect.any(String) };
           await soon(() =>
             expect(lines().map((line) => JSON.parse(line))).toContainEqual({
               ...JSON.parse(code),
@@ -357,10 +365,6 @@ describe('the examples of', { timeout: 400_000 }, () => {
           );
           await secure.stop(...secure.processes.keys());
         },
-      },
-      {
-        begins: 'node scripts/measure-monitoring.mjs',
-        cannotRun: 'It is the method of a measurement, which takes minutes of an idle machine.',
       },
     ]);
 

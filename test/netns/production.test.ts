@@ -1,6 +1,6 @@
 /**
- * Follows docs/operate/production.md, with the commands as they are written there: sets a cluster up on three hosts, and runs
- * each runbook under load. The tests build on each other.
+ * Follows docs/operate/production.md and docs/operate/maintenance.md, with the commands as they are written there: sets a
+ * cluster up on three hosts, and changes it under load. The tests build on each other.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +14,9 @@ import { applyDiff } from '../support/manual-examples.ts';
 import { requireFault, requirePackages } from '../support/programs.ts';
 import { Hosts } from './hosts.ts';
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../docs/operate/production.md'), 'utf8');
+const PAGE = ['../../docs/operate/production.md', '../../docs/operate/maintenance.md']
+  .map((page) => readFileSync(join(import.meta.dirname, page), 'utf8'))
+  .join('\n');
 const [DB1, DB2, DB3, DB4, DB5] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4', '10.0.0.5'] as const;
 const BY_HAND = '10.0.0.6';
 const WRITE_PAUSE_MS = 50;
