@@ -7,7 +7,7 @@ import { ERROR_CODES } from '../../src/common/errors.ts';
 import { ALERTS, DASHBOARD, MONITORING, RULES } from '../support/monitoring-files.ts';
 
 const read = (path: string): string => readFileSync(join(MONITORING, path), 'utf8');
-const manual = read('../../docs/operate/monitoring.md');
+const manual = read('../../docs/reference/objectives.md');
 
 it('links every alert to its runbook, and has no other runbooks', () => {
   const headings = read('../../docs/RUNBOOKS.md').match(/(?<=^## ).*/gm)!;

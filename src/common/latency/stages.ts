@@ -1,6 +1,6 @@
 /** Names the stages in which a request spends its time, and the causes that can make it slow. */
 
-/** The stages of a request. docs/operate/latency.md describes them. */
+/** The stages of a request. docs/reference/latency.md describes them. */
 export const STAGES: readonly Stage[] = [
   'route',
   'network',

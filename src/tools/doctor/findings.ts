@@ -3,7 +3,7 @@
  * but never renamed or removed.
  */
 
-/** The stable name of a check. docs/operate/doctor.md describes each. */
+/** The stable name of a check. docs/reference/doctor.md describes each. */
 export type Check =
   | 'connection'
   | 'health'

@@ -1,4 +1,4 @@
-# The service level objectives, and multi-window, multi-burn-rate alerts for them. See docs/operate/monitoring.md#objectives.
+# The service level objectives, and multi-window, multi-burn-rate alerts for them. See docs/reference/objectives.md.
 #
 # Each objective (label `slo`) is measured twice (label `process`): at the routers, which see the requests that never
 # reach a node, and at the nodes, which see the clients in the mode `direct`. A routed request passes both, so the two

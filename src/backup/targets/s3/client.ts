@@ -118,7 +118,7 @@ function fromMetadata(sdk: Sdk): Provider {
   };
 }
 
-/** Returns the first source of credentials that is configured, in the order of docs/operate/backup-s3.md. */
+/** Returns the first source of credentials that is configured, in the order of docs/reference/backups.md. */
 async function chooseProvider(sdk: Sdk, options: S3Options, settings: ProviderOptions): Promise<Provider> {
   const { credentials } = options;
   if (credentials !== undefined) return async () => ({ ...credentials });
