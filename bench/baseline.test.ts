@@ -35,7 +35,7 @@ describe('readBaseline', () => {
     ['lines around it', `${BANNER}run 1 of 2\n${LINE}npm notice New version\n`],
     ['no field for a comparison, as older versions wrote it', changed({ comparison: undefined })],
     ['fields of a newer version', changed({ more: { text: '"}\\' } })],
-  ])('reads the same from a file with %s', (_, content) => {
+  ])('reads the same baseline from a file with %s', (_, content) => {
     expect(read(content)).toEqual(read(LINE));
     expect(DOCUMENT).toMatchObject(read(content).measured);
   });
@@ -58,7 +58,7 @@ describe('readBaseline', () => {
     ['is damaged: steps must be a list that is not empty', changed({ steps: [] })],
     ['is damaged: steps[0].rate must be a number', LINE.replace('[{"rate":50', '[{"rate":1e999')],
     ['is damaged: machine.cpu is missing', changed({ machine: {} })],
-  ])('says that a file %s', (cause, content) => {
+  ])('reports that a file %s', (cause, content) => {
     expect(() => read(content)).toThrow(`--compare-with: ${PATH} ${cause}`);
   });
 
@@ -70,7 +70,7 @@ describe('readBaseline', () => {
     expect(() => readBaseline(PATH)).toThrow('is larger than 256 MiB');
   });
 
-  it('keeps the text of a file text, on the page and in the terminal', () => {
+  it('escapes text from the file, on the page and in the terminal', () => {
     const text = `${HOSTILE}\u001b[2J\u009b\u202e`;
     const baseline = read(
       changed({

@@ -23,7 +23,7 @@ function file(name: string, text: string): string {
 }
 
 describe('readSettings', () => {
-  it('is workload A in a closed loop for ten seconds when nothing is said', () => {
+  it('defaults to workload A in a closed loop for ten seconds', () => {
     expect(read().settings).toMatchObject({
       workloadName: 'a',
       rate: null,
@@ -40,7 +40,7 @@ describe('readSettings', () => {
     });
   });
 
-  it('lets flags count more than -p, -p more than files, and these more than the preset', () => {
+  it('gives precedence to flags, then -p, then files, then the preset', () => {
     const path = file(
       'one',
       'recordcount=1\noperationcount=50\nreadallfields=true\nfieldlength=7\ncassandra.x=1\n',
@@ -67,7 +67,7 @@ describe('readSettings', () => {
     expect(read('-p', 'workload=e').settings.workloadName).toBe('e');
   });
 
-  it('takes a target as an open loop with a wide bound, and threadcount as that bound', () => {
+  it('turns a target rate into an open loop with a high in-flight limit, which threadcount overrides', () => {
     expect(read('--target', '500', '--processes', '2').settings).toMatchObject({
       rate: 500,
       inFlightMax: 8_192,
@@ -79,7 +79,7 @@ describe('readSettings', () => {
     });
   });
 
-  it('reads sweeps, kills, clusters to start and servers to ask', () => {
+  it('parses sweeps, kills, clusters to start and servers to sample', () => {
     expect(read('--sweep', '--target', '50').settings.sweep).toMatchObject({
       rates: [],
       from: 50,
@@ -119,7 +119,7 @@ describe('readSettings', () => {
     expect(workload.proportions).not.toHaveProperty('TRANSFER');
   });
 
-  it('refuses what makes no sense', () => {
+  it('rejects invalid settings', () => {
     const cases: readonly (readonly [readonly string[], RegExp])[] = [
       [['-p', 'recordcont=1'], /there is no parameter "recordcont"/],
       [['--workload', 'z'], /there is no workload "z"/],

@@ -32,7 +32,7 @@ function measureAll(errors: number | null = 0): RoundResult[] {
 }
 
 describe('createDocument', () => {
-  it('has the ratios as numbers by their names, with their spread, and all figures beside them', () => {
+  it('lists the ratios by name, with their spread and all measurements', () => {
     const document = createDocument({ measured: measureAll(), idle: [], failures: [] }, PACE, ENVIRONMENT);
     expect(document.rounds).toBe(3);
     expect(Object.keys(document.ratios)).toEqual([

@@ -4,7 +4,7 @@ import { putBody, rangeBody } from './etcd-requests.ts';
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 
 describe('putBody', () => {
-  it('is a frame of gRPC around a PutRequest of key and value', () => {
+  it('encodes a PutRequest with key and value in a gRPC frame', () => {
     // 0a 01 "k": field 1; 12 02 "vw": field 2.
     expect(hex(putBody(Buffer.from('k'), Buffer.from('vw')))).toBe('00000000070a016b12027677');
   });

@@ -21,7 +21,7 @@ describe('parseLog', () => {
     expect(parseLog(`${line(0, 1)}\tmore`)).toEqual(parseLog(line(0, 1)));
   });
 
-  it('refuses what is no log, or a line that is cut off', () => {
+  it('rejects input that is not a log, and a truncated line', () => {
     for (const text of ['finished in 2s', `${START}\t200`, `${START}\t200\t`, '1\tx\t2']) {
       expect(() => parseLog(text)).toThrow(/not a line of h2load's log/);
     }
@@ -29,7 +29,7 @@ describe('parseLog', () => {
 });
 
 describe('percentileOf', () => {
-  it('is the smallest value that so many percent do not exceed', () => {
+  it('returns the smallest value that the given percentage of values does not exceed', () => {
     const numbers = Array.from({ length: 200 }, (_, at) => at + 1);
     expect([50, 99, 99.5, 100].map((at) => percentileOf(numbers, at))).toEqual([100, 198, 199, 200]);
     expect(percentileOf([7], 1)).toBe(7);
@@ -48,7 +48,7 @@ describe('percentileOf', () => {
 describe('figuresOfLog', () => {
   const run = { warmUpMs: 100, durationMs: 1_000, confirmed: 1_000 };
 
-  it('leaves out what started in the warm-up, and counts in the throughput what ended in time', () => {
+  it('excludes requests that started in the warm-up, and counts only those that ended in time as throughput', () => {
     const log = [line(0, 90), line(99, 50), line(100, 10), line(600, 20), line(1_090, 30)];
     const figures = summarizeLog(parseLog(log.join('\n')), run);
     expect(figures).toEqual({
@@ -62,12 +62,12 @@ describe('figuresOfLog', () => {
     });
   });
 
-  it('takes no failed request for a quick one', () => {
+  it('does not count a failed request as a fast one', () => {
     const log = [line(0, 1), line(200, 10), line(300, 1, -1), line(400, 1, 503)];
     expect(summarizeLog(parseLog(log.join('\n')), run)).toMatchObject({ count: 1, errors: 2, p50: 10 });
   });
 
-  it('takes what the server does not confirm for failed, whatever HTTP says', () => {
+  it('counts requests that the server does not confirm as failed, regardless of the HTTP status', () => {
     const log = [line(0, 1), line(200, 10), line(300, 10), line(400, 10)];
     const figures = summarizeLog(parseLog(log.join('\n')), { ...run, confirmed: 2 });
     expect(figures).toMatchObject({ count: 1, errors: 2, throughput: 1 });

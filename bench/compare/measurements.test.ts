@@ -43,7 +43,7 @@ describe('ratioOver', () => {
     expect(computeRatio(PUT, puts([10, 10], [30, 10]), 2)).toMatchObject({ median: 2, met: true });
   });
 
-  it('leaves out rounds that lack a figure, and is none without any', () => {
+  it('skips rounds that lack a measurement, and gives no ratio if all do', () => {
     const all = puts([100, 100], [500, 100], [900, 0]);
     expect(computeRatio(PUT, all.slice(1), 3)).toMatchObject({ median: 5, byRound: [null, 5, null] });
     expect(computeRatio(PUT, [], 3)).toBeNull();
@@ -54,7 +54,7 @@ describe('ratioOver', () => {
     expect(result).toMatchObject({ median: 0, byRound: [0, 0, 3], met: false });
   });
 
-  it('takes the percentile that it names', () => {
+  it('uses the percentile that the ratio names', () => {
     const figures = [
       measured(1, 'ringkeep', 'put_1', { p50: 3, p99: 70 }),
       measured(1, 'etcd', 'put_1', { p50: 2, p99: 10 }),
@@ -64,7 +64,7 @@ describe('ratioOver', () => {
 });
 
 describe('isMet', () => {
-  it('wants throughputs at least, latencies at most as required', () => {
+  it('treats required throughputs as lower bounds and latencies as upper bounds', () => {
     expect([1.9, 2].map((value) => isMet(PUT, value))).toEqual([false, true]);
     expect([1.2, 1.3].map((value) => isMet(plan('put_p99_at_2000_vs_etcd'), value))).toEqual([true, false]);
     expect([0.4, 0.45].map((value) => isMet(plan('routed_vs_direct'), value))).toEqual([false, true]);
@@ -72,7 +72,7 @@ describe('isMet', () => {
 });
 
 describe('the plan', () => {
-  it('measures whatever a ratio is made of', () => {
+  it('includes every measurement that a ratio needs', () => {
     for (const { numerator: ours, denominator: theirs } of RATIOS) {
       for (const { system, name } of [ours, theirs]) {
         expect(MEASUREMENTS[system].map((one) => one.name)).toContain(name);
@@ -80,7 +80,7 @@ describe('the plan', () => {
     }
   });
 
-  it('measures what is chosen, in its own order, and starts no system for nothing', () => {
+  it('runs the selected measurements in a fixed order, and starts no unused system', () => {
     const { measurements, idle } = selectMeasurements('ringkeep', ['put_1', 'set_256', 'get_256']);
     expect([measurements.map(({ name }) => name), idle]).toEqual([['get_256', 'put_1'], false]);
     expect(systemsFor(SYSTEMS, ['put_256'])).toEqual(['etcd', 'ringkeep']);
@@ -102,14 +102,14 @@ describe('the plan', () => {
     expect(systemsFor(SYSTEMS, APPLICATION_NAMES)).toEqual(['etcd', 'ringkeep']);
   });
 
-  it('lets each round begin with another system, and all of them take part', () => {
+  it('starts each round with a different system, and includes all systems', () => {
     const orders = [1, 2, 3, 4].map((round) => rotateForRound(SYSTEMS, round));
     expect(orders.map(([first]) => first)).toEqual(['etcd', 'redis', 'ringkeep', 'etcd']);
     for (const order of orders) expect([...order].sort()).toEqual([...SYSTEMS]);
     expect(rotateForRound([], 1)).toEqual([]);
   });
 
-  it('stays below thirty minutes as it is by default', () => {
+  it('takes less than thirty minutes with the default settings', () => {
     const options = { rounds: 3, seconds: 8, warmUpSeconds: 5, records: 100_000 };
     const seconds = estimateSeconds(SYSTEMS, options);
     expect(seconds).toBeLessThan(30 * 60);

@@ -6,7 +6,7 @@ const HEAD =
 const CSV = `${HEAD}\n"SET","12500.00","6.910","0.112","4.887","9.1","33.151","60.0"\n"GET","25000.50","3.2","0.1","2.5","5","9.25","11"\n`;
 
 describe('parseBenchmarkCsv', () => {
-  it('finds the figures of a test by the names in the first line', () => {
+  it('finds the results of a test by the column names in the header', () => {
     expect(parseBenchmarkCsv(CSV, 'SET', 25_000)).toEqual({
       count: 25_000,
       errors: null,
@@ -22,7 +22,7 @@ describe('parseBenchmarkCsv', () => {
     });
   });
 
-  it('does not depend on what is printed around it, nor on the order of the columns', () => {
+  it('ignores surrounding output and the order of the columns', () => {
     const told = `WARNING: no CONFIG\n"test","p99_latency_ms","rps","p50_latency_ms","avg_latency_ms"\n"GET","4","3","2","1"\n`;
     expect(parseBenchmarkCsv(told, 'GET', 3)).toMatchObject({ mean: 1, p50: 2, throughput: 3, p99: 4 });
   });

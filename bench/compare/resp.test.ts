@@ -25,7 +25,7 @@ describe('RespParser', () => {
     );
   });
 
-  it('gives a reply as soon as it is whole, and not before', () => {
+  it('returns a reply as soon as it is complete, and not before', () => {
     const parser = new RespParser();
     expect(parser.push(Buffer.from('+OK\r'))).toEqual([]);
     expect(parser.push(Buffer.from('\n$3\r\nab'))).toEqual(['OK']);
@@ -33,7 +33,7 @@ describe('RespParser', () => {
     expect(parser.push(Buffer.from('\n:'))).toEqual(['abc']);
   });
 
-  it('refuses what it does not know', () => {
+  it('rejects unknown reply types', () => {
     expect(() => parse(['*1\r\n:1\r\n'])).toThrow(/begins with "\*"/);
   });
 });
@@ -46,7 +46,7 @@ describe('encodeCommand', () => {
 });
 
 describe('isWritten', () => {
-  it('takes a pair only if SET is done and a replica has it', () => {
+  it('accepts a pair of replies only if SET succeeded and a replica has the write', () => {
     expect(isWritten('OK', 1)).toBe(true);
     expect(isWritten('OK', 2)).toBe(true);
     expect(isWritten('OK', 0)).toBe(false);

@@ -26,7 +26,7 @@ function folder(name: string, programs: readonly string[], files: readonly strin
 const measurement = (name: string) => MEASUREMENTS.ringkeep.find((one) => one.name === name)!;
 
 describe('missingPrograms', () => {
-  it('looks for what can be run in all folders of the path', () => {
+  it('searches all directories of PATH for executables', () => {
     const path = [folder('one', ['etcd']), '', join(root, 'none'), folder('two', [], ['h2load'])];
     expect(missingPrograms(['etcd', 'h2load', 'redis'], path.join(delimiter))).toEqual(['h2load', 'redis']);
     expect(missingPrograms(['etcd'], '')).toEqual(['etcd']);
@@ -37,7 +37,7 @@ describe('missingPrograms', () => {
 describe('sortSystems', () => {
   const all = [etcdSystem, redisSystem, ringkeepSystem];
 
-  it('skips a peer that is not installed, saying what is missing and how to install it', () => {
+  it('skips a peer that is not installed, and names the missing program and how to install it', () => {
     const path = folder('partly', ['etcd', 'redis-server', 'redis-benchmark']);
     const { systems, skipped } = partitionByInstalled(all, path);
     expect(systems.map(({ name }) => name)).toEqual(['redis', 'ringkeep']);
@@ -48,7 +48,7 @@ describe('sortSystems', () => {
     ]);
   });
 
-  it('runs Ringkeep alone where no peer is', () => {
+  it('runs Ringkeep alone if no peer is installed', () => {
     const { systems, skipped } = partitionByInstalled(all, '');
     expect(systems).toEqual([ringkeepSystem]);
     expect(skipped.map(({ missing }) => missing)).toEqual([
@@ -59,7 +59,7 @@ describe('sortSystems', () => {
 });
 
 describe('h2loadShape', () => {
-  it('has as many streams in all as operations are in flight', () => {
+  it('opens as many streams in total as there are operations in flight', () => {
     expect(h2loadShape(measurement('put_256'))).toEqual({ connections: 8, streams: 32, rate: null });
     expect(h2loadShape(measurement('put_1024'))).toEqual({ connections: 32, streams: 32, rate: null });
     expect(h2loadShape(measurement('put_1'))).toEqual({ connections: 1, streams: 1, rate: null });
@@ -77,7 +77,7 @@ describe('h2loadShape', () => {
 });
 
 describe('answeredReads', () => {
-  it('reads the one metric of reads that ended well', () => {
+  it('reads the metric that counts successful reads', () => {
     const metric = (code: string, method: string, value: string) =>
       `grpc_server_handled_total{grpc_code="${code}",grpc_method="${method}",grpc_service="etcdserverpb.KV",grpc_type="unary"} ${value}`;
     const lines = [
@@ -147,7 +147,7 @@ describe('settingsOf', () => {
     expect(filled('routed_put_256_1kib')).toMatchObject({ recordCount: 500, table: 'usertable' });
   });
 
-  it('varies one thing in each of the further loads', () => {
+  it('varies one setting in each additional load', () => {
     expect(of('put_256').variant).toEqual({ clients: 1 });
     expect(of('if_version_256').variant).toMatchObject({ dependent: 'ifVersion' });
     expect(of('increment_256').variant).toMatchObject({ dependent: 'increment' });

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { casesOfCheck } from './checks.ts';
 import { BASE } from './dimensions.ts';
 
-describe('the ends of a check', () => {
+describe('the two settings that a check compares', () => {
   it.each([
     ['keys', 'records', [10_000, 5_000_000], 256],
     ['nodes', 'nodes', [3, 9], 256],

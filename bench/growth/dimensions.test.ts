@@ -19,7 +19,7 @@ describe('the points of a dimension', () => {
     }
   });
 
-  it('of values have fewer records where these would not fit, and the same load', () => {
+  it('use fewer records for values that would not fit, with the same load', () => {
     const points = pointsOf('values', 1, false);
     expect(points.map(({ valueBytes }) => valueBytes)).toEqual(points.map(({ x }) => x));
     expect(points[0]).toMatchObject({ x: 16, records: BASE.records });
@@ -27,12 +27,12 @@ describe('the points of a dimension', () => {
     expect(new Set(points.map(({ inFlight }) => inFlight)).size).toBe(1);
   });
 
-  it('of keys end with as many as are asked for', () => {
+  it('end at the requested number of keys', () => {
     expect(pointsOf('keys', 100_000, false).map(({ x }) => x)).toEqual([10_000, 30_000, 100_000]);
     expect(pointsOf('keys', 5_000_000, false).at(-1)!.x).toBe(5_000_000);
   });
 
-  it('are few and small in a try', () => {
+  it('are few and small in a trial run', () => {
     for (const dimension of DIMENSIONS) {
       const points = pointsOf(dimension, 5_000_000, true);
       expect(points).toHaveLength(2);

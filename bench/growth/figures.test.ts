@@ -20,7 +20,7 @@ const sample = (server: string, second: number, cpuPercent: number, rssAnonBytes
 });
 
 describe('the storage of the worst node', () => {
-  it('is the highest of each figure, as far as it is known', () => {
+  it('is the maximum of each known statistic', () => {
     const node = { writeAmplification: 4, spaceAmplification: null, slowBatches: 2, slowBatchMs: 900 };
     const other = { writeAmplification: null, spaceAmplification: 1.5, slowBatches: 5, slowBatchMs: 600 };
     expect(worstOf([node, other])).toEqual({
@@ -48,7 +48,7 @@ describe('the figures of a run', () => {
     expect(figures.p99Ms).toBeCloseTo(99, 0);
   });
 
-  it('are not known where nothing was seen, or nothing succeeded', () => {
+  it('are unknown if nothing was sampled or no operation succeeded', () => {
     expect(computeRunStats(run(1_000, []))).toMatchObject({ serverCpuUs: null, nodeRssAnonBytes: null });
     const nothing = computeRunStats(run(0, [sample('n1', 0, 50, null)]));
     expect(nothing).toMatchObject({ serverCpuUs: null, clientCpuUs: null, nodeRssAnonBytes: null });

@@ -10,17 +10,17 @@ function sample(server: string, second: number, mebibytes: number | null): Serve
 }
 
 describe('slopeOf', () => {
-  it('is that of the line through the points, whatever their order', () => {
+  it('returns the slope of the line through the points, in any order', () => {
     const points = [3, 0, 1, 2].map((x) => [x, 7 - 2 * x] as const);
     expect(slopeOf(points)).toBeCloseTo(-2);
   });
 
-  it('weighs noise down', () => {
+  it('averages out noise', () => {
     const points = Array.from({ length: 100 }, (_, x) => [x, 5 * x + (x % 2 === 0 ? 3 : -3)] as const);
     expect(slopeOf(points)!).toBeCloseTo(5, 1);
   });
 
-  it('is not known of too few points, or of one place', () => {
+  it('is unknown for too few points, or if all have the same x', () => {
     expect(slopeOf([])).toBeNull();
     expect(slopeOf([[1, 1]])).toBeNull();
     expect(slopeOf([1, 2, 3].map((y) => [1, y] as const))).toBeNull();
@@ -28,7 +28,7 @@ describe('slopeOf', () => {
 });
 
 describe('memoryOf', () => {
-  it('tells the maximum over all and the slope of the last half, per node and without the router', () => {
+  it('reports the overall maximum and the slope of the last half, per node and without the router', () => {
     const seconds = Array.from({ length: 20 }, (_, second) => second);
     const samples = seconds.flatMap((second) => [
       // Grows fast while caches fill, then 1 MiB a second.

@@ -8,7 +8,7 @@ function take(kind: ArrivalKind, count: number, part = 0, parts = 1): number[] {
 }
 
 describe('createArrivals', () => {
-  it('keeps a fixed pace without drift, the processes taking turns', () => {
+  it('keeps a fixed rate without drift, with the processes taking turns', () => {
     expect(take('fixed', 3)).toEqual([500, 501, 502]);
     expect(take('fixed', 1_000_001).at(-1)).toBe(1_000_500);
     const both = [...take('fixed', 3, 0, 2), ...take('fixed', 3, 1, 2)].sort((a, b) => a - b);
@@ -27,7 +27,7 @@ describe('createArrivals', () => {
     expect(gaps.every((gap) => gap >= 0)).toBe(true);
   });
 
-  it('shows the next arrival without taking it', () => {
+  it('returns the next arrival without consuming it', () => {
     const arrivals = createArrivals({ kind: 'fixed', rate: 10, from: 0, part: 0, parts: 1 }, createRandom(1));
     expect([arrivals.next, arrivals.next, arrivals.take(), arrivals.next]).toEqual([0, 0, 0, 100]);
   });

@@ -11,7 +11,7 @@ function gapsOf(times: readonly number[], partition = 0): readonly Gap[] {
 }
 
 describe('commonGaps', () => {
-  it('is exact: the gaps of several processes overlap where all of them had no success', () => {
+  it('returns exactly the periods in which no process had a success', () => {
     const times = fc.array(fc.integer({ min: 0, max: END }), { maxLength: 60 });
     fc.assert(
       fc.property(fc.array(times, { minLength: 1, maxLength: 4 }), (processes) => {
@@ -23,7 +23,7 @@ describe('commonGaps', () => {
 });
 
 describe('longestGapMs', () => {
-  it('counts the part of a gap that is in the run, of any partition', () => {
+  it('counts only the part of a gap that lies within the run, for any partition', () => {
     const gap = (partition: number, from: number, to: number) =>
       [partition, [{ partition, from, to }]] as const;
     const gaps = new Map([gap(0, 100, 600), gap(1, 900, 2_000)]);
@@ -51,7 +51,7 @@ describe('outageOf', () => {
     });
   });
 
-  it('says so if a partition had none to the end, and leaves out what nobody used', () => {
+  it('reports a partition that never recovered, and ignores unused partitions', () => {
     const gaps = commonGaps([[...gapsOf(without(3_000, END + 1), 0), ...gapsOf([], 1)]]);
     const outage = computeOutage(gaps, [0, 1], 3_005, run);
     expect(outage).toMatchObject({
@@ -62,7 +62,7 @@ describe('outageOf', () => {
     });
   });
 
-  it('is nothing where no gap is longer than what counts', () => {
+  it('reports no outage if no gap exceeds the threshold', () => {
     const gaps = commonGaps([gapsOf(without(3_000, 3_000 + GAP_MS_MIN - 10))]);
     expect(computeOutage(gaps, [0], 3_000, run)).toMatchObject({
       firstSuccess: null,

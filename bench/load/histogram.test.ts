@@ -19,7 +19,7 @@ function histogramOf(values: readonly number[]) {
 }
 
 describe('histograms', () => {
-  it('merge to what one histogram of all values would be, also through their text', () => {
+  it('merge into the histogram of all values, also after serialization', () => {
     const latencies = fc.array(fc.double({ min: 0, max: 60_000, noNaN: true }), { maxLength: 200 });
     fc.assert(
       fc.property(fc.array(latencies, { maxLength: 4 }), (parts) => {
@@ -49,7 +49,7 @@ describe('histograms', () => {
     expect(measuredLatencyOf(histogramOf([1, 2]))).toEqual(latencyOf(histogramOf([1, 2])));
   });
 
-  it('have a curve that rises, and a file that the plotter reads', () => {
+  it('produce a rising percentile curve, and a file that the plotter can read', () => {
     const histogram = histogramOf(Array.from({ length: 1_000 }, (_, n) => n / 10));
     const curve = curveOf(histogram);
     expect(curve[0]![0]).toBe(0);

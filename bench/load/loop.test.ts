@@ -82,7 +82,7 @@ async function simulate(
 const stalls: Service = (now) => ({ at: now >= 1_000 && now < 2_000 ? 2_000 : now + 1 });
 
 describe('an open loop', () => {
-  it('shows a stall in all operations that should have started in it', async () => {
+  it('shows a stall in all operations that were due to start during it', async () => {
     const { latencies, totals } = await simulate({}, 1_000, stalls);
     expect(totals).toMatchObject({ started: 3_000, succeeded: 3_000, failed: 0, abandoned: 0 });
     const { max, p50, p90 } = latencyOf(latencies);
@@ -93,7 +93,7 @@ describe('an open loop', () => {
     expect(p90).toBeLessThan(750);
   });
 
-  it('shows it as well when few may be in flight: the others wait with their times', async () => {
+  it('also shows a stall with a low in-flight limit, because queued operations keep their due times', async () => {
     const { latencies, totals, inFlightMost } = await simulate({ inFlightMax: 2 }, 1_000, stalls);
     expect(inFlightMost).toBe(2);
     expect(totals.started).toBe(totals.succeeded + totals.failed + totals.abandoned);
@@ -102,12 +102,12 @@ describe('an open loop', () => {
     expect(latencyOf(latencies).p90).toBeGreaterThan(600);
   });
 
-  it('a closed loop hides it: that is coordinated omission', async () => {
+  it('differs from a closed loop, which hides the stall (coordinated omission)', async () => {
     const { latencies } = await simulate({ inFlightMax: 1 }, null, stalls);
     expect(latencyOf(latencies).p99).toBeLessThan(3);
   });
 
-  it('reports what is waiting at the end, works it off, and counts what it cannot', async () => {
+  it('reports the backlog at the end, works it off, and counts the operations that remain', async () => {
     const slow: Service = (now) => ({ at: now + 10 });
     const drained = await simulate({ inFlightMax: 5, endAt: 1_000, drainUntil: 60_000 }, 1_000, slow);
     expect(drained.totals).toMatchObject({ started: 1_000, succeeded: 1_000, abandoned: 0 });
@@ -120,7 +120,7 @@ describe('an open loop', () => {
     expect(cut.totals.backlog).toBeGreaterThanOrEqual(cut.totals.abandoned);
   });
 
-  it('ends after as many operations as were asked for', async () => {
+  it('ends after the requested number of operations', async () => {
     const limits = {
       operationsMax: 77,
       endAt: Number.POSITIVE_INFINITY,
@@ -132,20 +132,20 @@ describe('an open loop', () => {
 });
 
 describe('a loop', () => {
-  it('keeps so many in flight and no more when it is closed', async () => {
+  it('keeps exactly the given number of operations in flight if it is closed', async () => {
     const { totals, inFlightMost } = await simulate({ inFlightMax: 4 }, null, (now) => ({ at: now + 10 }));
     expect(inFlightMost).toBe(4);
     expect(totals.started).toBeGreaterThan(1_000);
     expect(totals.succeeded).toBe(totals.started);
   });
 
-  it('measures nothing of its warm-up', async () => {
+  it('does not measure its warm-up', async () => {
     const { totals, intervals } = await simulate({ measureFrom: 2_000 }, 1_000, (now) => ({ at: now + 1 }));
     expect(totals.started).toBe(1_000);
     expect(intervals.map(({ second }) => second)).toEqual([0, 1]);
   });
 
-  it('counts failures by code and outcome, with latencies of their own', async () => {
+  it('counts failures by code and outcome, with separate latencies', async () => {
     const every5th: Service = (now, count) => ({ at: now + 2, fails: count % 5 === 0 });
     const { totals, intervals, latencies } = await simulate({}, 1_000, every5th);
     expect(totals).toMatchObject({ started: 3_000, succeeded: 2_400, failed: 600 });
@@ -158,7 +158,7 @@ describe('a loop', () => {
     expect(failed.totalCount).toBe(600);
   });
 
-  it('ends at a bug with the bug', async () => {
+  it('stops at an unexpected error and rethrows it', async () => {
     const recorder = new Recorder(0, () => {});
     const bug = new Error('a bug');
     const host = {

@@ -12,7 +12,10 @@ import {
   targetPerSlot,
 } from './target.ts';
 
-/** Runs one operation against a keyspace in memory; returns the code it has failed with, or what it has read. */
+/**
+ * Runs one operation against a keyspace in memory; returns the code it has failed with, or the value that it
+ * read.
+ */
 async function operate(
   kind: Kind,
   properties: Readonly<Record<string, string>>,
@@ -55,7 +58,7 @@ describe('createTarget', () => {
   const checked = { dataintegrity: 'true' };
   const keep = () => {};
 
-  it('fails a read of anything but the value of its key, or of nothing, with dataintegrity', async () => {
+  it('fails a read that returns a wrong or missing value, with dataintegrity', async () => {
     expect(await operate('READ', checked, keep)).toBe('read');
     expect(await operate('READ', checked, (stored, key) => stored.delete(key))).toBe('WRONG_VALUE');
     const spoil = (stored: Map<string, Uint8Array>, key: string) => stored.set(key, new Uint8Array(100));
@@ -64,7 +67,7 @@ describe('createTarget', () => {
     expect(await operate('READ-MODIFY-WRITE', checked, keep)).toBe('done');
   });
 
-  it('takes what it reads as it is without', async () => {
+  it('accepts any value without dataintegrity', async () => {
     expect(await operate('READ', {}, (stored, key) => stored.delete(key))).toBe('nothing');
     expect(await operate('READ', {}, (stored, key) => stored.set(key, new Uint8Array(1)))).toBe('read');
   });
@@ -73,7 +76,7 @@ describe('createTarget', () => {
 describe('createDependentTarget', () => {
   const sequence = { value: () => new Uint8Array(1) } as unknown as OperationGenerator;
 
-  it('puts on the version that it wrote last, fails if that is gone, and goes on afterwards', async () => {
+  it('puts on the version that it wrote last, fails if the version has changed, and then continues', async () => {
     let version = 7;
     const conditions: unknown[] = [];
     const put = async (_key: string, _value: unknown, options?: { ifVersion: number }) => {

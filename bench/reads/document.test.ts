@@ -75,7 +75,7 @@ const RESULTS = {
 describe('the document of reads', () => {
   const document = createDocument(RESULTS, PACE, ENVIRONMENT);
 
-  it('has every measurement, and what is of all rounds', () => {
+  it('contains every measurement and the summary of all rounds', () => {
     expect(document).toMatchObject({
       format: 1,
       version: '0.1.0',
@@ -91,7 +91,7 @@ describe('the document of reads', () => {
     expect(JSON.parse(JSON.stringify(document))).toEqual(document);
   });
 
-  it('is told as a table per condition, with what is required and what failed', () => {
+  it('is printed as one table per condition, with requirements and failures', () => {
     const text = formatDocument(document);
     expect(text).toMatch(/^quorum +1,000 +1 +6 \(5–7\) +9 +<50 +0$/m);
     expect(text).toMatch(/^linearizable +1,000 +1 +5 +9 +1,250 +3\nquorum /m);
@@ -104,13 +104,13 @@ describe('the document of reads', () => {
     expect(text).toContain('failed: quorum full in round 2: no <room>');
   });
 
-  it('is told in rows of one width while it is made', () => {
+  it('prints rows of equal width while the study runs', () => {
     const rows = [null, RESULTS.measured[0]!, PENDING].map(formatProgress);
     expect(new Set(rows.map(({ length }) => length)).size).toBe(1);
     expect(rows[2]).toMatch(/^ +pending +quorum /);
   });
 
-  it('says nothing of what was not measured', () => {
+  it('omits figures that were not measured', () => {
     const none = createDocument({ measured: [], pending: [], failures: [] }, PACE, ENVIRONMENT);
     expect(none).toMatchObject({ cells: [], pending: null, verdicts: [] });
     expect(formatDocument(none)).not.toMatch(/undefined|NaN|pending/);

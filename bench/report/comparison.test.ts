@@ -30,7 +30,7 @@ function between(measured: BenchmarkDocument, now: BenchmarkDocument): ReturnTyp
 }
 
 describe('compare', () => {
-  it('says what changed in a line, which ends the text', () => {
+  it('ends the text with a one-line summary of the change', () => {
     const now = document([step(null, 2_500, 0.5)]);
     const comparison = between(document([step(null, 1_000, 1)]), now);
     expect(
@@ -59,7 +59,7 @@ describe('compare', () => {
     ]);
   });
 
-  it('compares sweeps by their knees, and at the highest rate that both kept up with', () => {
+  it('compares sweeps by their knees, and at the highest rate that both sustained', () => {
     const comparison = between(sweep(250, 100, 200, 400, 250), sweep(400, 100, 200, 400, 800));
     expect(comparison).toMatchObject({ rates: { before: 200, now: 200 }, warnings: [] });
     expect(formatChanges(comparison)).toContain('knee from 250 ops/s to 400 ops/s (+60 %), p50 at 200 ops/s');
@@ -73,7 +73,7 @@ describe('compare', () => {
     expect(rates(wide, sweep(190, 90, 190, 380))).toEqual([200, 190]);
   });
 
-  it('warns of another load, settings, cluster and machine, but not of more runs or another seed', () => {
+  it('warns of a different load, settings, cluster or machine, but not of more runs or a different seed', () => {
     const before = document([step(null, 9, 1)]);
     expect(between(before, document([step(null, 9, 1, 1)], { runs: 2, seed: 7 })).warnings).toEqual([]);
     const now = document([step(9, 9, 1)], { ack: 'all', durationMs: 5_000, kill: { who: 'n1', second: 1 } });
@@ -87,7 +87,7 @@ describe('compare', () => {
     ]);
   });
 
-  it('draws any two kinds of benchmarks over each other', () => {
+  it('overlays the charts of any two kinds of benchmarks', () => {
     const kinds = [
       ...[
         document([step(null, 9, 1)]),

@@ -12,7 +12,7 @@ import { RunCollector } from './run-result.ts';
 import { formatDocument } from './table.ts';
 
 describe('RunCollector', () => {
-  it('adds up what several processes report: histograms, counts, failures, seconds', () => {
+  it('adds up the histograms, counts, failures and per-second statistics of several processes', () => {
     const { all, byKind, counts, failures, series, throughput, failed, startDelay } = runResult(100, 2);
     expect(counts).toMatchObject({ started: 14, succeeded: 12, failed: 2 });
     expect(all.totalCount).toBe(12);
@@ -30,7 +30,7 @@ describe('RunCollector', () => {
     expect(startDelay?.totalCount).toBe(2);
   });
 
-  it('divides by the time that was asked for, unless the operations ended earlier', () => {
+  it('divides by the requested duration, unless the operations ended earlier', () => {
     const elapsed = (durationMs: number | null, operations: number | null) => {
       const seen = { servers: [], events: [], failover: null };
       const run = { rate: null, measureFrom: 500, durationMs, operations };
@@ -46,7 +46,7 @@ describe('RunCollector', () => {
     ]).toEqual([...[9_000, 1_500, 1_500, 9_000, 100]]);
   });
 
-  it('keeps the figures of seconds that are long over', () => {
+  it('keeps the statistics of seconds that ended long ago', () => {
     const collector = new RunCollector();
     for (let second = 0; second < 60; second += 1) collector.add(interval(second));
     collector.add(interval(3));
@@ -57,7 +57,7 @@ describe('RunCollector', () => {
 });
 
 describe('createDocument', () => {
-  it('has the shape that is documented, without anything that JSON cannot hold', () => {
+  it('has the documented shape, and only values that JSON can represent', () => {
     const made = document([{ rate: null, runs: [runResult(null), runResult(null)] }]);
     expect(JSON.parse(JSON.stringify(made))).toEqual(made);
     expect(Object.keys(made)).toEqual([
@@ -99,7 +99,7 @@ describe('createDocument', () => {
     });
   });
 
-  it('warns when a client was the limit, unless it was to keep its core busy', () => {
+  it('warns when a client was the bottleneck, unless it was meant to saturate its core', () => {
     const steps = [{ rate: null, runs: [runResult(null, 2, 0.95)] }];
     expect(document(steps).warnings.join()).toContain('busy 95 %');
     expect(document(steps, { spin: true }).warnings.join()).not.toContain('busy');
@@ -139,7 +139,7 @@ describe('reports', () => {
     });
   }
 
-  it('begin with the answer, which tells of a kill that was not over at the end', () => {
+  it('begin with the result, which mentions an outage that lasted until the end', () => {
     const first = (name: keyof typeof documents) =>
       /<\/h1>\n<p class="answer">(.*)</.exec(renderBenchmark(documents[name]))?.[1];
     expect(first('several runs')).toBe(
@@ -151,7 +151,7 @@ describe('reports', () => {
     );
   });
 
-  it('have one mark for an event of all runs, and one line for a server', () => {
+  it('have one mark for an event that all runs share, and one line per server', () => {
     const page = renderBenchmark(documents['several runs']);
     const chart = (title: string) => page.split('<svg').find((svg) => svg.includes(`<title>${title}`))!;
     expect(chart('Throughput').match(/class="mark"/g)).toHaveLength(1);

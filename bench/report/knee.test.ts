@@ -27,24 +27,24 @@ function sweep(plan: SweepPlan, capacity: number, slowFrom = Number.POSITIVE_INF
 }
 
 describe('a sweep', () => {
-  it('raises the rate until the cluster falls behind, then looks between', () => {
+  it('raises the rate until the cluster falls behind, and then bisects', () => {
     const points = sweep(PLAN, 5_000);
     expect(points.map(({ rate }) => rate)).toEqual([1_000, 2_000, 4_000, 8_000, 5_657, 4_757]);
     expect(findKnee(points, PLAN)).toMatchObject({ rate: 4_757, achieved: 4_757 });
   });
 
-  it('stops as well where p99 is beyond its limit', () => {
+  it('also stops when p99 exceeds its limit', () => {
     const points = sweep({ ...PLAN, refinements: 0 }, 1e9, 3_000);
     expect(points.map(({ rate }) => rate)).toEqual([1_000, 2_000, 4_000]);
     expect(findKnee(points, PLAN)?.rate).toBe(2_000);
   });
 
-  it('measures a rate by what chance has made of it', () => {
+  it('judges a step by the rate that the random arrivals actually produced', () => {
     expect(isWithinLimits({ rate: 20, offered: 15, achieved: 15, p99Ms: 1 }, PLAN)).toBe(true);
     expect(isWithinLimits({ rate: 20, offered: 25, achieved: 20, p99Ms: 1 }, PLAN)).toBe(false);
   });
 
-  it('goes over given rates in their order', () => {
+  it('runs explicitly given rates in their order', () => {
     expect(sweep({ ...PLAN, rates: [100, 300], refinements: 2 }, 1e9).map(({ rate }) => rate)).toEqual([
       100, 300,
     ]);
@@ -56,7 +56,7 @@ describe('a sweep', () => {
     expect(findKnee(points, PLAN)).toBeNull();
   });
 
-  it('ends, with a knee that is within the limits and below all that are not', () => {
+  it('terminates with a knee that is within the limits and below every failing rate', () => {
     const capacity = fc.double({ min: 500, max: 1e6, noNaN: true });
     fc.assert(
       fc.property(capacity, fc.integer({ min: 0, max: 6 }), (limit, refinements) => {
@@ -73,7 +73,7 @@ describe('a sweep', () => {
     );
   });
 
-  it('is not misled by a rate that fared well above one that did not', () => {
+  it('is not misled by a passing rate above a failing one', () => {
     const points = [
       { rate: 1_000, offered: 1_000, achieved: 1_000, p99Ms: 10 },
       { rate: 2_000, offered: 2_000, achieved: 1_200, p99Ms: 10 },

@@ -5,7 +5,7 @@ const PACE = { settleSeconds: 0, seconds: 0.01 };
 const running = new AbortController().signal;
 
 describe('the CPU of idle servers', () => {
-  it('counts new threads whole, and loses nothing by those that have ended', () => {
+  it('counts all CPU time of new threads, and is not reduced by threads that have ended', () => {
     const times = (byThread: Record<string, number>) => new Map(Object.entries(byThread));
     expect(usedMs(times({ main: 10, ended: 500 }), times({ main: 10.25, fresh: 2 }))).toBe(2.25);
   });
@@ -15,12 +15,12 @@ describe('the CPU of idle servers', () => {
     expect(await measureIdle([{ pid: process.pid }], PACE, running)).toBeGreaterThanOrEqual(0);
   });
 
-  it('is not known if one of them cannot be seen', async () => {
+  it('is unknown if one server cannot be observed', async () => {
     expect(await measureIdle([{ pid: process.pid }, { pid: 2 ** 22 + 1 }], PACE, running)).toBeNull();
     expect(await measureIdle([{ pid: null }], PACE, running)).toBeNull();
   });
 
-  it('is not waited for when the study is stopped', async () => {
+  it('is not awaited when the study is stopped', async () => {
     await expect(measureIdle([], { ...PACE, seconds: 3_600 }, AbortSignal.abort())).rejects.toThrow();
   });
 });

@@ -5,14 +5,14 @@ import { readMetrics, readProc } from './sample.ts';
 import { readProcessStats } from './sampler.ts';
 
 describe('readProc', () => {
-  it('finds CPU and memory, whatever the program is called', () => {
+  it('reads CPU and memory regardless of the program name', () => {
     const stat = '42 (a ) b (c) S 1 42 42 0 -1 4194304 100 0 0 0 250 50 0 0 20 0 11 0 100 1000 10';
     const status = 'Name:\tnode\nVmRSS:\t    2048 kB\nRssAnon:\t    1024 kB\n';
     expect(readProc(stat, status)).toEqual({ cpuMs: 3_000, rssBytes: 2_097_152, rssAnonBytes: 1_048_576 });
     expect(readProc(stat, 'Name:\tzombie\n')).toBeNull();
   });
 
-  it.runIf(process.platform === 'linux')('reads this process, and none that is not there', () => {
+  it.runIf(process.platform === 'linux')('reads this process, and returns nothing for a missing one', () => {
     expect(readProcessStats(process.pid)!.rssBytes).toBeGreaterThan(1024 * 1024);
     expect(readProcessStats(2 ** 22 + 1)).toBeNull();
   });
@@ -34,7 +34,7 @@ describe('chooseVictim', () => {
     partitions: [{ partition: 0, leader: 'n1' }],
   } as unknown as StatusSummary;
 
-  it('is the leader of the hot partition, else who leads most of those alive, or the node named', () => {
+  it('picks the leader of the hot partition, the live node with the most leaderships, or the named node', () => {
     expect(chooseVictim(status, 'leader', 0)).toBe('n1');
     expect(chooseVictim(status, 'leader', null)).toBe('n2');
     expect(chooseVictim(status, 'n1', null)).toBe('n1');

@@ -13,12 +13,12 @@ it('judges the median: a time by its upper bound, a rate by its lower one', () =
   expect(evaluate('import', [100]).met).toBe(false);
 });
 
-it('gives ten times the records ten times as long, but not the start of an empty cluster', () => {
+it('allows ten times as long for ten times the records, except for starting an empty cluster', () => {
   expect(evaluate('grow', [140], 10 * RECORDS)).toMatchObject({ required: 150, met: true });
   expect(evaluate('up', [3], 10 * RECORDS).met).toBe(false);
 });
 
-it('never takes for met what was not measured', () => {
+it('never counts a missing measurement as met', () => {
   const results = resultsOf([], RECORDS);
   expect(results.filter(({ met }) => met)).toEqual([]);
   expect(formatResults(results)).toMatch(/up of a new cluster +s +not measured +2\.00 +1\.00 +not met/);

@@ -24,7 +24,7 @@ function draw(given: ChooserOptions, count: number, draws = DRAWS): number[] {
 }
 
 describe('createChooser', () => {
-  it('chooses only what is there, while more is expected', () => {
+  it('chooses only existing records while more inserts are expected', () => {
     for (const distribution of DISTRIBUTIONS) {
       for (const count of [1, 2, 700]) {
         const records = draw(options(distribution), count, 200);
@@ -63,7 +63,7 @@ describe('createChooser', () => {
     expect(half.length / DRAWS).toBeCloseTo(0.5, 1);
   });
 
-  it('goes round in order', () => {
+  it('cycles through the records in order', () => {
     expect(draw(options('sequential'), 3, 7)).toEqual([0, 1, 2, 0, 1, 2, 0]);
   });
 });

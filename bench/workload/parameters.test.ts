@@ -11,7 +11,7 @@ import {
 const COMMON =
   'recordcount=1000\noperationcount=1000\nworkload=site.ycsb.workloads.CoreWorkload\nreadallfields=true\n';
 
-/** What YCSB's files workloada to workloadf say besides. */
+/** The other properties in YCSB's files workloada to workloadf. */
 const FILES: Readonly<Record<string, string>> = {
   a: 'readproportion=0.5\nupdateproportion=0.5\nscanproportion=0\ninsertproportion=0\nrequestdistribution=zipfian',
   b: 'readproportion=0.95\nupdateproportion=0.05\nscanproportion=0\ninsertproportion=0\nrequestdistribution=zipfian',
@@ -22,7 +22,7 @@ const FILES: Readonly<Record<string, string>> = {
 };
 
 describe('readParameters', () => {
-  it('has every workload of YCSB as a preset: the same as its file, but for the counts', () => {
+  it('has a preset for every YCSB workload, which equals its file except for the counts', () => {
     expect(Object.keys(PRESETS)).toEqual(Object.keys(FILES));
     for (const [name, text] of Object.entries(FILES)) {
       const { known, other } = splitKnown(parseProperties(COMMON + text));
@@ -35,7 +35,7 @@ describe('readParameters', () => {
     }
   });
 
-  it('has the defaults of YCSB where it has any', () => {
+  it('uses the defaults of YCSB where they exist', () => {
     const { workload, ...pace } = readParameters({});
     expect(workload).toMatchObject({
       proportions: { READ: 0.95, UPDATE: 0.05, INSERT: 0, SCAN: 0, 'READ-MODIFY-WRITE': 0 },
@@ -49,7 +49,7 @@ describe('readParameters', () => {
     expect(pace).toEqual({ operationCount: null, maxExecutionTimeS: null, threadCount: null, target: null });
   });
 
-  it('refuses what it does not know and what is out of range, naming it', () => {
+  it('rejects unknown parameters and values out of range, and names them', () => {
     const cases = [
       [{ recordcont: '5' }, /no parameter "recordcont"; there are .*recordcount/],
       [{ readproportion: '2' }, /readproportion must be a number from 0 to 1/],
@@ -75,7 +75,7 @@ describe('parseProperties', () => {
 });
 
 describe('presetName', () => {
-  it('knows the names that workloads go by', () => {
+  it('accepts the alternative names of workloads', () => {
     expect(['a', 'workloadb', 'workloads/workloadF'].map(presetName)).toEqual(['a', 'b', 'f']);
     expect(presetName('site.ycsb.workloads.CoreWorkload')).toBeNull();
     expect(() => presetName('g')).toThrow(/no workload "g"; there are a, b, c, d, e, f/);

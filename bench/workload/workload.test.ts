@@ -20,7 +20,7 @@ function sequence(properties: Readonly<Record<string, string>>, seed = 1): Opera
 }
 
 describe('keyName', () => {
-  it('is that of YCSB', () => {
+  it('matches the key names of YCSB', () => {
     expect(keyName(0, 'hashed', 1)).toBe('user6284781860667377211');
     fc.assert(
       fc.property(fc.maxSafeNat(), (number) => {
@@ -34,7 +34,7 @@ describe('keyName', () => {
 });
 
 describe('Records', () => {
-  it('gives every process records of its own behind those that all have', () => {
+  it('gives every process its own records after the shared ones', () => {
     const shared = { recordCount: 10, insertOrder: 'ordered', zeroPadding: 1, parts: 3 } as const;
     const keys = [0, 1, 2].flatMap((part) => {
       const records = new Records({ ...shared, part });
@@ -43,7 +43,7 @@ describe('Records', () => {
     expect(keys.sort()).toEqual(['user10', 'user11', 'user12', 'user13', 'user14', 'user15']);
   });
 
-  it('counts a record once its insert and all before it have ended', () => {
+  it('counts a record once its insert and all earlier inserts have finished', () => {
     const records = new Records({ recordCount: 5, insertOrder: 'hashed', zeroPadding: 1, part: 0, parts: 1 });
     const [first, second] = [records.beginInsert(), records.beginInsert()];
     records.endInsert(second);
@@ -81,7 +81,7 @@ describe('Sequence', () => {
     expect(take(1)).not.toEqual(take(2));
   });
 
-  it('makes values of the length that is asked for, which do not compress', () => {
+  it('generates incompressible values of the requested length', () => {
     const value = sequence({ fieldcount: '3', fieldlength: '50' }).value('k');
     expect(value).toHaveLength(150);
     expect(new Set(value).size).toBeGreaterThan(50);
@@ -92,7 +92,7 @@ describe('Sequence', () => {
     expect(sequence({ fieldlength: '0' }).value('k')).toHaveLength(0);
   });
 
-  it('has one value per key with dataintegrity, whatever the seed and the part, and knows it again', () => {
+  it('generates and verifies one value per key with dataintegrity, regardless of seed and part', () => {
     const checked = { dataintegrity: 'true', fieldlength: '10' };
     const [one, other] = [sequence(checked, 1), sequence(checked, 99)];
     const keys = Array.from({ length: 1_000 }, (_, record) => one.records.key(record));

@@ -51,7 +51,7 @@ describe('Zipfian', () => {
     for (let n = 0; n < 1_000; n += 1) expect(Math.abs(exact.next(one) - near.next(other))).toBeLessThan(2);
   });
 
-  it('is the same after growing as if it had been made with all items', () => {
+  it('behaves the same after growing as if it had been created with all items', () => {
     const grown = new Zipfian(10);
     grown.next(createRandom(1), 500);
     const made = new Zipfian(500);
@@ -69,7 +69,7 @@ describe('Zipfian', () => {
 });
 
 describe('fnvHash', () => {
-  it('is that of YCSB, for every safe integer', () => {
+  it('matches the hash of YCSB for every safe integer', () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), (value, n) => {
         const { high, low } = fnvHash(value);
@@ -93,7 +93,7 @@ describe('ScrambledZipfian', () => {
       .map((share, item) => ({ share, item }))
       .sort((a, b) => b.share - a.share)
       .slice(0, 3);
-    // Of ten billion items, whose sum YCSB has worked out; what else falls on an item is little.
+    // YCSB precomputes the sum for ten billion items. Other items that hash to the same one add little.
     expect(popular[0]!.item).toBe(fnvModulo(0, items));
     expect(popular[0]!.share).toBeGreaterThan(0.9 / 26.469);
     expect(popular[0]!.share).toBeLessThan(1.15 / 26.469);

@@ -1,4 +1,6 @@
-/** What is seen of a cluster while it runs, and what is not claimed where it cannot be seen. */
+/**
+ * Tests what the monitor observes of a running cluster, and that it reports nothing that it cannot observe.
+ */
 import { expect, it } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
@@ -47,7 +49,7 @@ class Scripted implements ChaosCluster {
   }
 }
 
-it('tells when the router did not answer, from the first vain question to the last', async () => {
+it('reports when the router did not answer, from the first failed request to the last', async () => {
   const cluster = new Scripted(true, null);
   const monitor = new Monitor(cluster);
   await monitor.start();
@@ -66,14 +68,14 @@ it('tells when the router did not answer, from the first vain question to the la
   expect(to).toBeGreaterThan(from);
 });
 
-it('claims nothing of logs that nobody can read, and of memory that cannot be seen', async () => {
+it('reports nothing about unreadable logs or memory that it cannot measure', async () => {
   const monitor = new Monitor(new Scripted(false, null));
   await monitor.start();
   expect(await monitor.unplannedSinceLast()).toBeNull();
   expect(await monitor.stop()).toMatchObject({ residentMax: null, loggedLeaderAckLosses: null });
 });
 
-it('counts what processes have logged, and sees the memory of those of this machine', async () => {
+it('counts the log events of processes, and measures the memory of local ones', async () => {
   const lines: Record<string, unknown>[] = [{ event: 'leader_writes_lost', lost: 2 }];
   const journal: ProcessLog = {
     logLines: async () => lines,

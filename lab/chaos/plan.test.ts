@@ -1,4 +1,4 @@
-/** Which faults come, how often, and which never together. */
+/** Tests which faults a plan contains, how often, and which are never combined. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { matchesName, type PlannedKind, planRounds, type Round, SCENARIOS } from './plan.ts';
@@ -23,18 +23,18 @@ function take(count: number, seed: number, mixed: number, kinds = KINDS, togethe
 }
 
 describe('a plan', () => {
-  it('is the same for the same seed, and another for another', () => {
+  it('is the same for the same seed, and differs for a different seed', () => {
     expect(take(50, 7, 0.5)).toEqual(take(50, 7, 0.5));
     expect(take(50, 7, 0.5)).not.toEqual(take(50, 8, 0.5));
   });
 
-  it('has every kind as often as every other', () => {
+  it('contains every kind of fault equally often', () => {
     const rounds = take(KINDS.length * 20, 1, 0);
     for (const { kind } of KINDS) expect(rounds.filter(({ kinds }) => kinds[0] === kind)).toHaveLength(20);
     expect(rounds.every(({ kinds }) => kinds.length === 1)).toBe(true);
   });
 
-  it('never takes data from two at a time, nor has two that undo each other', () => {
+  it('never destroys data on two nodes at once, nor combines faults that undo each other', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
         for (const { kinds } of take(40, seed, 1)) {
@@ -49,26 +49,26 @@ describe('a plan', () => {
     );
   });
 
-  it('has several at once in about the part of the rounds that was asked for', () => {
+  it('has concurrent faults in about the requested share of rounds', () => {
     const several = take(400, 3, 0.5).filter(({ kinds }) => kinds.length > 1).length;
     expect(several).toBeGreaterThan(140);
     expect(several).toBeLessThan(260);
   });
 
-  it('has as many at once as it may', () => {
+  it('reaches the maximum number of concurrent faults', () => {
     const kinds = ['a', 'b', 'c', 'd', 'e', 'f'].map((kind) => ({ kind }));
     const most = (together?: number): number =>
       Math.max(...take(200, 3, 1, kinds, together).map((round) => round.kinds.length));
     expect([most(), most(2), most(5)]).toEqual([3, 2, 5]);
   });
 
-  it('puts nothing beside a kind that has to be alone', () => {
+  it('never combines an exclusive fault with another', () => {
     const rounds = take(200, 3, 1, [...KINDS, { kind: 'zone-cut', alone: true }]);
     const its = rounds.filter(({ kinds }) => kinds.includes('zone-cut'));
     expect(new Set(its.map(({ kinds }) => kinds.length))).toEqual(new Set([1]));
   });
 
-  it('goes on with one kind alone', () => {
+  it('works with a single kind of fault', () => {
     expect(take(3, 1, 1, [{ kind: 'kill' }]).map(({ kinds }) => kinds)).toEqual([
       ['kill'],
       ['kill'],
@@ -78,7 +78,7 @@ describe('a plan', () => {
 });
 
 describe('a name', () => {
-  it('means a kind, a family, a beginning, or everything', () => {
+  it('selects a kind, a family, a prefix, or all faults', () => {
     const fault = { kind: 'split-one', family: 'links' };
     for (const name of ['split-one', 'links', 'split-*', '*'])
       expect(matchesName(fault, name), name).toBe(true);
@@ -86,7 +86,7 @@ describe('a name', () => {
       expect(matchesName(fault, name), name).toBe(false);
   });
 
-  it('of a scenario is its own', () => {
+  it('of a scenario is unique', () => {
     expect(new Set(SCENARIOS.map(({ name }) => name)).size).toBe(SCENARIOS.length);
   });
 });

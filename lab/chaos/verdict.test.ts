@@ -1,4 +1,4 @@
-/** What is concluded from evidence: nothing is held that nothing could have broken. */
+/** Tests the verdict of a chaos run: a guarantee counts as held only if the run could have violated it. */
 import { describe, expect, it } from 'vitest';
 import type { ErrorCode } from '#src/common/errors.ts';
 import type { KeyReport } from '../check/key-check.ts';
@@ -89,23 +89,23 @@ function resultOf(rulings: readonly GuaranteeVerdict[], guarantee: string): stri
 }
 
 describe('a verdict', () => {
-  it('holds nothing of a run in which nothing happened', () => {
+  it('confirms no guarantee after a run in which nothing happened', () => {
     for (const { guarantee, result } of judgeGuarantees(NOTHING))
       expect(result, guarantee).toBe('not exercised');
   });
 
-  it('holds everything that was exercised', () => {
+  it('confirms every guarantee that was exercised', () => {
     for (const { guarantee, result, reason } of judgeGuarantees(EVERYTHING))
       expect(result, `${guarantee}: ${reason}`).toBe('held');
   });
 
-  it('holds nothing of faults that have not shown that they took effect', () => {
+  it('confirms nothing from faults without evidence that they took effect', () => {
     const faults = EVERYTHING.faults.map((each) => ({ ...each, confirmed: false }));
     for (const { guarantee, result } of judgeGuarantees({ ...EVERYTHING, faults }))
       expect(result, guarantee).toBe('not exercised');
   });
 
-  it('is broken by one breach, which it names with its key, exercised or not', () => {
+  it('fails a guarantee on one violation and names its key, even if the guarantee was not exercised', () => {
     for (const { guarantee } of judgeGuarantees(NOTHING)) {
       const breaches = [{ guarantee, key: 'k1', text: 'is gone' }];
       for (const evidence of [NOTHING, EVERYTHING]) {
@@ -117,7 +117,7 @@ describe('a verdict', () => {
     }
   });
 
-  it('does not take an undecided history for a linearizable one', () => {
+  it('does not treat an undecided history as linearizable', () => {
     const keys: KeyReport[] = [KEY, { ...KEY, key: 'l', result: 'unknown', unknown: 'time' }];
     const rulings = judgeGuarantees({ ...EVERYTHING, check: { result: 'unknown', operations: 100, keys } });
     expect(resultOf(rulings, 'G2')).toBe('not exercised');
@@ -142,7 +142,7 @@ describe('a verdict', () => {
       'G11',
       { transactions: { ...NOTHING.transactions, committed: 1, audits: 1, errors: { INTERNAL: 900 } } },
     ],
-  ] as const)('does not hold %s without what could have broken it', (guarantee, without) => {
+  ] as const)('does not confirm %s without an event that could have violated it', (guarantee, without) => {
     expect(resultOf(judgeGuarantees({ ...EVERYTHING, ...without } as Evidence), guarantee)).toBe(
       'not exercised',
     );
@@ -160,7 +160,7 @@ describe('a verdict', () => {
     );
   });
 
-  it('counts the flipped bits in keys that were found among the damages', () => {
+  it('counts detected bit flips in keys as damage', () => {
     const keys = [true, true, false].map((damaged) => fault('damage', 'disk', { destroys: true, damaged }));
     const rulings = judgeGuarantees({ ...EVERYTHING, faults: [...EVERYTHING.faults, ...keys] });
     expect(rulings.find(({ guarantee }) => guarantee === 'G8')?.reason).toContain(
@@ -168,7 +168,7 @@ describe('a verdict', () => {
     );
   });
 
-  it('claims nothing that only logs tell where nobody can read them', () => {
+  it('confirms nothing that depends on logs if they are unreadable', () => {
     const evidence = { ...EVERYTHING, loggedLeaderAckLosses: null };
     const rulings = judgeGuarantees(evidence);
     const of = (guarantee: string): GuaranteeVerdict =>
@@ -186,7 +186,7 @@ describe('a verdict', () => {
     });
   });
 
-  it('leaves out memory that cannot be seen, and replicas that could not be compared', () => {
+  it('omits memory that cannot be measured, and replicas that could not be compared', () => {
     const reasonOf = (evidence: Evidence, guarantee: string): string =>
       judgeGuarantees(evidence).find((ruling) => ruling.guarantee === guarantee)!.reason;
     expect(reasonOf(EVERYTHING, 'G9')).toContain('MiB');
@@ -198,7 +198,7 @@ describe('a verdict', () => {
   });
 });
 
-it('breaks the ruling on a secure cluster for a missed renewal, and for an operation that was turned away', () => {
+it('fails the ruling on a secure cluster for a missed renewal or a rejected operation', () => {
   const facts = { renewals: 2, takenUp: 8, missed: [] };
   const ended = (code: ErrorCode) => ({ key: 'k', output: { result: 'not_applied', code } }) as const;
   expect(judgeSecurity(facts, [ended('UNAVAILABLE')], { CONFLICT: 1 }).result).toBe('held');

@@ -24,7 +24,7 @@ describe('checkHistory', () => {
   const bad = [put('a', 1, [0, 1]), get('b', 2, [2, 3])];
   const good = [put('a', 1, [0, 1]), get('b', 1, [2, 3])];
 
-  it('judges every key for itself, illegal ones first', async () => {
+  it('checks every key separately, and lists illegal ones first', async () => {
     const report = await checkHistory([
       ...at('z', good),
       ...at('m', bad),
@@ -53,7 +53,7 @@ describe('checkHistory', () => {
     expect(await summary(shuffled.map(({ event }) => event))).toEqual(expected);
   });
 
-  it('is unknown if a key is, unless another one is illegal', async () => {
+  it('is unknown if one key is unknown, unless another key is illegal', async () => {
     expect(await checkHistory(good, { timeoutMs: 0 })).toMatchObject({ result: 'unknown' });
     expect(await checkHistory(at('a', good), { stepsMax: 1 })).toMatchObject({ result: 'unknown' });
     const both = await checkHistory([...at('a', good), ...at('b', bad)], { stepsMax: 1 });
@@ -61,7 +61,7 @@ describe('checkHistory', () => {
     expect(both.result).toBe('illegal');
   });
 
-  it('takes an empty history for legal', async () => {
+  it('accepts an empty history', async () => {
     expect(await checkHistory([])).toMatchObject({ result: 'ok', operations: 0, keys: [] });
   });
 });

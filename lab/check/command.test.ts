@@ -46,7 +46,7 @@ describe('check-history', () => {
   const legal = [put('a', 1, [0, 1_000]), get('b', 1, [2_000, 3_000], 7)];
   const stale = [...legal, put('a', 2, [4_000, 5_000]), get('b', 1, [6_000, 7_500]), open('c', 'put', 3, 1)];
 
-  it('ends with 0 for a linearizable history', async () => {
+  it('exits with 0 for a linearizable history', async () => {
     const { status, stdout } = await run(fileOf(legal));
     expect(status).toBe(0);
     expect(stdout).toMatch(
@@ -54,7 +54,7 @@ describe('check-history', () => {
     );
   });
 
-  it('ends with 1 for an illegal one, and prints the smallest illegal sub-history', async () => {
+  it('exits with 1 for an illegal history, and prints the smallest illegal sub-history', async () => {
     const { status, stdout } = await run(fileOf(stale));
     expect(status).toBe(1);
     expect(stdout).toContain('k: illegal, 5 operations');
@@ -74,7 +74,7 @@ describe('check-history', () => {
     expect((await run(fileOf(keys[0]!.illegal!.events))).status).toBe(1);
   });
 
-  it('writes a page', async () => {
+  it('writes an HTML page', async () => {
     const page = join(directory, 'page.html');
     expect((await run(fileOf(stale), '--html', page)).status).toBe(1);
     expect(readFileSync(page, 'utf8')).toMatch(/^<!doctype html>[\s\S]*✗ get[\s\S]*<\/html>\n$/);
@@ -104,19 +104,19 @@ describe('check-history', () => {
     expect(transactions!.anomalies).toMatchObject([{ kind: 'G2', cycle: ['read-write', 'read-write'] }]);
   });
 
-  it('ends with 2 if transactions and other operations share a key', async () => {
+  it('exits with 2 if transactions and other operations share a key', async () => {
     const { status, stderr } = await run(fileOf([...legal, transaction('a', [append('k', 1)])]));
     expect(status).toBe(2);
     expect(stderr).toContain('the key k appears both in transactions and in other operations');
   });
 
-  it('ends with 3 if it runs out of time', async () => {
+  it('exits with 3 if it runs out of time', async () => {
     const { status, stdout } = await run(fileOf(legal), '--timeout', '0.0000001');
     expect(status).toBe(3);
     expect(stdout).toContain('k: unknown, 2 operations, 0.0 ms: timeout before this key was checked');
   });
 
-  it('ends with 2 for what it cannot read, and says which line', async () => {
+  it('exits with 2 for unreadable input, and names the line', async () => {
     const path = join(directory, 'bad.jsonl');
     writeFileSync(path, `${toJson(legal[0])}\n{"op":"put"}\n`);
     const { status, stdout, stderr } = await run(path);

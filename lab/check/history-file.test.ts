@@ -30,7 +30,7 @@ async function read(bytes: Uint8Array, size = 7): Promise<AnyHistoryEvent[]> {
 }
 
 describe('readHistory', () => {
-  it('gives back what was written, however it is cut into chunks', async () => {
+  it('returns the written events, however the input is split into chunks', async () => {
     const kinds = ['get', 'put', 'delete', 'increment'] as const;
     const recipe = { operations: 30, clients: 3, values: 3, conditions: 0.3, unknown: 0.2, notApplied: 0.1 };
     const rest = { versions: 0.5, durationMax: 5, kinds };
@@ -44,7 +44,7 @@ describe('readHistory', () => {
     );
   });
 
-  it('takes CRLF, a byte order mark, a last line without its end, line separators within texts', async () => {
+  it('accepts CRLF, a byte order mark, an unterminated last line, and line separators within strings', async () => {
     const odd = toJson({ ...GOOD, client: 'ż\u2028' });
     const events = await read(Buffer.from(`\ufeff${odd}\r\n\r\n${toJson(READ)}`), 3);
     expect(events.map(({ client, op }) => [client, op])).toEqual([
@@ -59,7 +59,7 @@ describe('readHistory', () => {
     'UTF-16BE': (text) => Buffer.from(text, 'utf16le').swap16(),
   };
   it.each(Object.entries(ENCODINGS))(
-    'reads the same from %s, with any marks and line ends',
+    'reads the same events from %s, with any byte order marks and line endings',
     async (_, encode) => {
       const events = [{ ...GOOD, client: 'ż🙂\u0a0a\ufeff' }, READ];
       for (const start of ['', '\ufeff', '\r\n']) {
@@ -82,11 +82,11 @@ describe('readHistory', () => {
     await expect(read(file)).rejects.toThrow(cause);
   });
 
-  it('refuses a line without an end before it fills the memory', async () => {
+  it('rejects an endless line before it fills the memory', async () => {
     await expect(read(Buffer.alloc(65 << 20, 'x'), 1 << 20)).rejects.toThrow('line 1: it is longer than');
   });
 
-  it('skips remarks, and takes an operation that has not ended', async () => {
+  it('skips comments, and accepts an unfinished operation', async () => {
     const remark = '{"event":"split","time":12}\n';
     const open = { ...GOOD, return: undefined, output: undefined, keyspace: undefined };
     expect(await read(Buffer.from(remark + toJson(open)))).toEqual([
@@ -167,7 +167,7 @@ describe('parseEvent', () => {
     expect(() => parseEvent(toJson(fields), 12)).toThrow(what);
   });
 
-  it('takes what a watch told of another time to live, which has no value', () => {
+  it('accepts a watch event for a changed time to live, which has no value', () => {
     const told = { ...READ, op: 'watch', output: { result: 'ok', found: true, version: 3 } };
     expect(parseEvent(toJson(told), 1)).toMatchObject({ op: 'watch', output: { version: 3 } });
   });

@@ -249,12 +249,12 @@ const ILLEGAL: Readonly<Record<string, readonly [enough: number, events: History
 };
 
 describe('checkKey', () => {
-  it.each(Object.entries(LEGAL))('takes for legal: %s', (_, events) => {
+  it.each(Object.entries(LEGAL))('accepts as legal: %s', (_, events) => {
     expect(check(events)).toMatchObject({ result: 'ok', operations: events.length });
     expect(isLinearizable(events)).toBe(true);
   });
 
-  it.each(Object.entries(ILLEGAL))('takes for illegal: %s', (_, [enough, events]) => {
+  it.each(Object.entries(ILLEGAL))('rejects as illegal: %s', (_, [enough, events]) => {
     const { result, illegal } = check(events);
     expect(result).toBe('illegal');
     // A dozen is the most that can be tried in all orders.
@@ -277,13 +277,13 @@ describe('checkKey', () => {
     expect([resultOf(2_000, 5), resultOf(500, 6)]).toEqual(['illegal', 'illegal']);
   });
 
-  it('names the write that was said not to be applied, and is read', () => {
+  it('names a write that was reported as not applied, but is read', () => {
     const { illegal } = check(ILLEGAL['a dirty read: a value whose put was told not_applied']![1]);
     expect(illegal!.events.map(({ client, op }) => `${client} ${op}`)).toEqual(['b put', 'c get']);
     expect(illegal!.reason).toBe('get by c returned a value whose put was reported not_applied');
   });
 
-  it('gets stuck at the answer that does not fit', () => {
+  it('gets stuck at the reply that no order explains', () => {
     const { illegal } = check(ILLEGAL['a stale read']![1]);
     expect(illegal!.events.map(({ op }) => op)).toEqual(['put', 'put', 'get']);
     expect(illegal).toMatchObject({
@@ -293,7 +293,7 @@ describe('checkKey', () => {
     });
   });
 
-  it('holds no version against a counter that is salted and unsalted', () => {
+  it('does not check the versions of a counter that is salted and unsalted', () => {
     const add = (times: [number, number]) => ({
       ...lostIncrement('a', 1, times, { result: 'ok', durability: 'quorum' }),
       spread: true as const,

@@ -35,7 +35,7 @@ const isLegal = (history: readonly InterpretedEvent[]) =>
 
 describe('minimize', () => {
   describe.each(Object.entries(RECIPES))('(%s)', (_, recipe) => {
-    it('makes no legal history illegal, by whatever reduction', () => {
+    it('never reduces a legal history to an illegal one', () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {
         const random = createRandom(seed);
         const history = judge(makeHistory(random, recipe));
@@ -92,7 +92,7 @@ describe('minimize', () => {
     expect(isLinearizable(eventsOf(small))).toBe(false);
   });
 
-  it('lets one operation stand for everything before it, where writes cannot be dropped', () => {
+  it('replaces a prefix by one operation if writes cannot be dropped', () => {
     const recipe: Recipe = {
       ...RECIPES.counter!,
       operations: 500,

@@ -63,7 +63,7 @@ function explains(order: readonly number[], actions: readonly TimedAction[]): bo
 
 describe('search', () => {
   describe.each(Object.entries(RECIPES))('on small histories (%s)', (_, recipe) => {
-    it('agrees with trying every order, and proves what it calls legal', () => {
+    it('agrees with trying every order, and gives a valid order for every legal history', () => {
       const seen = { ok: 0, illegal: 0 };
       const hasSeenEnough = (): boolean => COUNT <= 100 || Math.min(seen.ok, seen.illegal) > COUNT / 20;
       // Damage rarely makes a history with expiry illegal, so some ranges of seeds need more histories.

@@ -42,7 +42,7 @@ describe('renderTimeline', () => {
     );
   });
 
-  it('gives operations of one client that overlap rows of their own', async () => {
+  it('draws overlapping operations of one client in separate rows', async () => {
     const page = await render([put('a', 1, [0, 50]), put('a', 2, [1, 60]), get('b', 3, [70, 80])]);
     const legal = await render(stale.slice(0, 2));
     expect(legal).toContain('Every key has an order');
@@ -52,7 +52,7 @@ describe('renderTimeline', () => {
 });
 
 describe('renderOperations', () => {
-  it('draws the operations on a key without an order, and says what is wrong and what is left out', () => {
+  it('draws the operations on a key without an order, and explains the violation and the omissions', () => {
     const events = [put('a', 1, [0, 10]), get('b', 2, [20, 30])];
     const shown = { keyspace: '', key: HOSTILE, reason: 'G1: it is gone', events, earlier: 7 };
     const part = renderOperations(shown);

@@ -6,7 +6,7 @@ import { checkHistory } from './check.ts';
 async function reasonOf(events: readonly HistoryEvent[]): Promise<string | null> {
   const { keys } = await checkHistory(events);
   const illegal = keys[0]!.illegal ?? null;
-  // What proves it proves it again.
+  // The counterexample is itself illegal.
   if (illegal !== null) expect((await checkHistory(illegal.events)).result).toBe('illegal');
   return illegal?.reason ?? null;
 }
@@ -18,8 +18,8 @@ const WRITES = [
   put('w', 'b', [40, 50], { version: 8 }),
 ];
 
-describe('what watches have told', () => {
-  it('may be every write, once and in order, also before its acknowledgement, or from some time on', async () => {
+describe('watch events', () => {
+  it('are legal if they show every write once and in order, even before its acknowledgement or from a later start', async () => {
     const all = [
       ...[watched('w/1', 'a', 3, 5), watched('w/1', null, 5, 31), watched('w/1', 'b', 8, 45)],
       ...[watched('v/1', null, 5, 60), watched('v/1', 'b', 8, 61)],
@@ -60,7 +60,7 @@ describe('what watches have told', () => {
       [watched('w/1', 'b', 8, 60), get('r', 'a', [61, 62], 3)],
       'r reached version 3 after w/1 received version 8',
     ],
-  ])('is not told %s', async (_, events, reason) => {
+  ])('are illegal if delivered %s', async (_, events, reason) => {
     expect(await reasonOf([...WRITES, ...events])).toBe(reason);
   });
 });

@@ -58,7 +58,7 @@ describe('drawChart', () => {
     expect(svg).toContain('time &amp; more');
   });
 
-  it('is well-formed whatever the points are, gaps and nothing at all included', () => {
+  it('is well-formed for any points, including gaps and no points', () => {
     const number = fc.oneof(fc.double(), fc.double({ min: -1e3, max: 1e6 }), fc.constantFrom(0, 1, 100));
     const line = fc.record({
       name: fc.string(),
@@ -81,7 +81,7 @@ describe('drawChart', () => {
     );
   });
 
-  it('writes no label of a mark over another or beyond the edge, and loses none', () => {
+  it('keeps the labels of marks apart and inside the chart, and drops none', () => {
     const mark = fc.record({
       x: fc.integer({ min: 0, max: 100 }),
       label: fc.stringMatching(/^[a-z]{1,40}$/),
@@ -109,7 +109,7 @@ describe('drawChart', () => {
     );
   });
 
-  it('names lines that are alike once', () => {
+  it('lists similar lines once in the legend', () => {
     const line = { name: 'before', colour: 1, points: [] };
     expect(drawChart(chart([line, line])).match(/>before</g)).toHaveLength(1);
   });
@@ -154,7 +154,7 @@ describe('createScale', () => {
 });
 
 describe('formatNumber', () => {
-  it('has digits according to the size', () => {
+  it('chooses the number of digits by magnitude', () => {
     expect([12_345.6, 12.34, 1.234, 0.01234, Number.NaN].map(formatNumber)).toEqual([
       ...['12,346', '12.3', '1.23', '0.0123', '–'],
     ]);

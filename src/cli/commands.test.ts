@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { COMMANDS, rowsFor } from './commands.ts';
 import { buildProgram } from './main.ts';
 
-it.each(COMMANDS)('the row of $names names what it adds', async ({ names, load }) => {
+it.each(COMMANDS)('the row of $names lists the commands that it adds', async ({ names, load }) => {
   const program = new Command();
   await (await load())(program, () => {});
   const added = program.commands.flatMap((command) => [command.name(), ...command.aliases()]);
@@ -31,7 +31,7 @@ it('lists the commands in the help under the headings of their rows', async () =
   expect(help).toMatch(/^Read and write data:\n {2}put /m);
 });
 
-it('loads one row for a command and for its help, and all where all are named', () => {
+it('loads one row for a command or its help, and all rows to list all commands', () => {
   for (const args of [['up'], ['help', 'up']]) expect(rowsFor(args)).toEqual([COMMANDS[0]]);
   for (const args of [[], ['--help'], ['help'], ['gte'], ['completion', 'zsh']])
     expect(rowsFor(args)).toBe(COMMANDS);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { buildProgram } from './main.ts';
 
-/** Returns what is said of a call that is refused. No command is run. */
+/** Returns the error message for a refused command line. No command is run. */
 async function refusal(call: string): Promise<string> {
   const argv = ['node', 'ringkeep', ...call.split(' ')];
   const program = await buildProgram(argv, () => {});
@@ -33,7 +33,7 @@ it.each([
 });
 
 it.each(['get k --frobnicate', 'put -k', 'put k', 'get --json', 'expire k -5s', 'ack -x', 'status -x'])(
-  '`%s` gets no call that would fail too',
+  '`%s` gets no suggestion that would also fail',
   async (call) => expect(await refusal(call)).not.toContain('ringkeep'),
 );
 
@@ -42,6 +42,6 @@ it('still suggests the option that was meant', async () => {
   expect(await refusal('scan --jsno')).toMatch(/Did you mean --json.*ringkeep scan -- --jsno/s);
 });
 
-it('has the call in the message of --json', async () => {
+it('includes the suggestion in the message of --json', async () => {
   expect(JSON.parse(await refusal('get -k --json')).error.message).toMatch(/ringkeep get --json -- -k$/);
 });

@@ -21,7 +21,7 @@ describe('crc32c', () => {
     );
   });
 
-  test('is that of the library at every length, short or long', () => {
+  test('matches the library at every length, short or long', () => {
     fc.assert(
       fc.property(
         fc.uint8Array({ minLength: 300, maxLength: 300 }),

@@ -15,7 +15,7 @@ describe('RingkeepError', () => {
     expect(error.message).toBe('OVERLOADED: too much');
   });
 
-  it('is not_applied, without a cause, unless it says otherwise', () => {
+  it('defaults to the outcome not_applied and no cause', () => {
     const error = new RingkeepError('CLOSED', 'over');
     expect(error.outcome).toBe('not_applied');
     expect(error.retryAfterMs).toBeUndefined();
@@ -24,7 +24,7 @@ describe('RingkeepError', () => {
 });
 
 describe('assert', () => {
-  it('throws an AssertionError on a broken invariant, and lets a kept one pass', () => {
+  it('throws an AssertionError if the condition is false, and passes otherwise', () => {
     expect(() => assert(1 > 2, 'one is less than two')).toThrow(AssertionError);
     expect(() => assert(1 > 2, 'one is less than two')).toThrow('assertion failed: one is less than two');
     expect(() => assert(2 > 1, 'two is more than one')).not.toThrow();

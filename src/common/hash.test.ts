@@ -45,7 +45,7 @@ describe('key to partition', () => {
     );
   });
 
-  it('reads bytes that are not text, and a view into a larger buffer, the same', () => {
+  it('hashes binary keys, and views into a larger buffer, consistently', () => {
     const whole = Uint8Array.from([9, 255, 0, 254, 9]);
     expect(hashKey(whole.subarray(1, 4))).toBe(hashKey(Uint8Array.from([255, 0, 254])));
   });

@@ -25,7 +25,7 @@ describe('createRandom', () => {
     expect(() => random.integer(0)).toThrow('random.integer');
   });
 
-  it('is even: 16 buckets of 64,000 draws are each within 5% of their share', () => {
+  it('is uniform: 16 buckets of 64,000 draws are each within 5% of their share', () => {
     const random = createRandom(99);
     const buckets = new Array<number>(16).fill(0);
     for (let i = 0; i < 64_000; i += 1) buckets[random.integer(16)]! += 1;

@@ -11,12 +11,12 @@ describe('lessLoaded', () => {
       () => random.next(),
     );
 
-  it('has no choice of none, and one of one', () => {
+  it('returns nothing for no candidates, and the only one of one', () => {
     expect(choose([])).toBeUndefined();
     expect(choose([7])).toBe(0);
   });
 
-  it('never takes the most loaded of all, and all others', () => {
+  it('never picks the most loaded candidate, and picks each of the others', () => {
     const taken = new Set(Array.from({ length: 200 }, () => choose([3, 9, 1])));
     expect([...taken].sort()).toEqual([0, 2]);
   });

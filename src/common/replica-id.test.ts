@@ -3,11 +3,11 @@ import { makeReplicaId, mayCreateReplica, parseReplicaId } from './replica-id.ts
 
 const run = { node: 'rack1.n1', incarnation: 'abc', boot: 3 };
 
-it('round-trips the run an id was made for, dots in the node id included', () => {
+it('round-trips the start id for which a replica id was made, also with dots in the node id', () => {
   expect(parseReplicaId(makeReplicaId(run, 'ff00'))).toEqual(run);
 });
 
-it('lets only that very run create the replica', () => {
+it('lets only that process start create the replica', () => {
   const id = makeReplicaId(run, 'ff00');
   expect(mayCreateReplica(id, run)).toBe(true);
   expect(mayCreateReplica(id, { ...run, boot: 4 })).toBe(false);

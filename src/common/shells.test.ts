@@ -24,7 +24,7 @@ async function serve(healthy = true): Promise<HttpServer> {
 }
 
 describe('the HTTP port', () => {
-  it('gives metrics with the labels of the process', async () => {
+  it('serves metrics with the labels of the process', async () => {
     const server = await serve();
     const response = await fetch(`http://${server.address}/metrics?x=1`);
     expect(response.status).toBe(200);
@@ -33,14 +33,14 @@ describe('the HTTP port', () => {
     expect(text).toContain('process_resident_memory_bytes');
   });
 
-  it('tells health by status and as JSON', async () => {
+  it('reports health by status code and as JSON', async () => {
     const good = await fetch(`http://${(await serve(true)).address}/healthz`);
     expect([good.status, await good.json()]).toEqual([200, { healthy: true, partitions: 48 }]);
     const bad = await fetch(`http://${(await serve(false)).address}/healthz`);
     expect([bad.status, await bad.json()]).toEqual([503, { healthy: false, partitions: 48 }]);
   });
 
-  it('answers nothing else', async () => {
+  it('serves no other route', async () => {
     const server = await serve();
     expect((await fetch(`http://${server.address}/`)).status).toBe(404);
     const posted = await fetch(`http://${server.address}/metrics`, {
@@ -50,7 +50,7 @@ describe('the HTTP port', () => {
     expect(posted.status).toBe(405);
   });
 
-  it('refuses a taken port and the open network', async () => {
+  it('refuses a port in use, and an address that is open to the network', async () => {
     const server = await serve();
     const registry = createRegistry({ process: 'node', node: 'n2' });
     const options = { insecure: false, registry, health: () => ({ healthy: true }) };
@@ -62,7 +62,7 @@ describe('the HTTP port', () => {
     });
   });
 
-  it('stops with connections open, twice', async () => {
+  it('stops with open connections, and can be stopped twice', async () => {
     const server = await serve();
     await (await fetch(`http://${server.address}/healthz`)).text();
     await Promise.all([server.stop(), server.stop()]);
@@ -71,7 +71,7 @@ describe('the HTTP port', () => {
 });
 
 describe('labels', () => {
-  it('let so many values through and turn the rest into one', () => {
+  it('keep a limited number of values, and merge the rest into one', () => {
     const label = boundedLabel(2);
     expect(['a', 'b', 'a', 'c', 'd', 'b'].map(label)).toEqual(['a', 'b', 'a', OTHER_LABEL, OTHER_LABEL, 'b']);
   });
@@ -133,7 +133,7 @@ describe('the log', () => {
     expectTypeOf({ partition: 1, instance: 'n1' }).not.toExtend<LogFields>();
   });
 
-  it('writes operating errors with code and outcome, others with a stack, and their causes', () => {
+  it('writes operational errors with code and outcome, other errors with a stack, and their causes', () => {
     const { log, parsed } = lines();
     const cause = new TypeError('inner');
     log.error('write_failed', {
@@ -146,7 +146,7 @@ describe('the log', () => {
     });
   });
 
-  it('takes its level from RINGKEEP_LOG, when that is one', () => {
+  it('takes its level from RINGKEEP_LOG if that is valid', () => {
     expect(levelFromEnvironment({ RINGKEEP_LOG: 'debug' })).toBe('debug');
     expect(levelFromEnvironment({ RINGKEEP_LOG: 'loud' })).toBe('info');
     expect(levelFromEnvironment({})).toBe('info');

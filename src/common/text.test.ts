@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { keyJson, keyText, toJson } from './text.ts';
 
 describe('toJson', () => {
-  it('is JSON.stringify for everything that JSON has', () => {
+  it('matches JSON.stringify for all JSON values', () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(toJson(value)).toBe(JSON.stringify(value));
@@ -19,7 +19,7 @@ describe('toJson', () => {
 });
 
 describe('keyText', () => {
-  it('is the text of a key, and another one for every other key', () => {
+  it('returns the text of a key, and distinct texts for distinct keys', () => {
     expect(keyText(Buffer.from('ключ'))).toBe('ключ');
     expect(keyText(Uint8Array.of(0xff))).toBe('0xff');
     expect(keyText(Buffer.from('0xff'))).toBe('0x30786666');

@@ -4,7 +4,7 @@ import { xxh64 } from './hash.ts';
 import { KEY_BYTES_MAX } from './limits.ts';
 import { hashBytes } from './native-hash.ts';
 
-it('gives what the native library gives, at every length and offset', () => {
+it('xxh64 matches the native library at every length and offset', () => {
   const keys = fc.uint8Array({ minLength: KEY_BYTES_MAX, maxLength: KEY_BYTES_MAX });
   fc.assert(
     fc.property(keys, (key) => {

@@ -8,7 +8,7 @@ Level  Files Size(MB) Time(sec) Read(MB) Write(MB)
 const MEBIBYTE = 1024 * 1024;
 
 describe('the statistics of LevelDB', () => {
-  it('are added up over the levels; the deepest one that has files is told by itself', () => {
+  it('are summed over the levels, and the deepest level with files is reported separately', () => {
     const text = `${HEAD}  0        3       12         1        0       112
   1        5       38         2      190       181
   3       60      470         9     1500      1499

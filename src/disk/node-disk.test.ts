@@ -49,7 +49,7 @@ describe('lockDirectory', () => {
     await (await lockDirectory(root)).release();
   });
 
-  test('keeps other processes out and goes with its process, however that dies', async () => {
+  test('excludes other processes, and is released however its process dies', async () => {
     const holder = await lockElsewhere();
     expect(await refusal()).toBe('DIRECTORY_IN_USE');
     const gone = once(holder, 'exit');
@@ -58,7 +58,7 @@ describe('lockDirectory', () => {
     await (await lockDirectory(root)).release();
   });
 
-  test('makes an absent directory', async () => {
+  test('creates a missing directory', async () => {
     rmSync(root, { recursive: true });
     const lock = await lockDirectory(root);
     await lock.release();
@@ -67,7 +67,7 @@ describe('lockDirectory', () => {
 });
 
 describe('makeDirectories', () => {
-  test('makes what is missing, with the mode, and takes what is there, links included', () => {
+  test('creates missing directories with the mode, and accepts existing ones, including links', () => {
     makeDirectories(join(root, 'a/b/c'), 0o700);
     expect(statSync(join(root, 'a/b')).mode & 0o777).toBe(0o700);
     makeDirectories(join(root, 'a/b/c'));
@@ -87,11 +87,14 @@ describe('makeDirectories', () => {
   });
 
   // Node's own recursive mkdir never returns from here.
-  test.skipIf(!existsSync('/proc/self'))('ends where mkdir says ENOENT though the parent is there', () => {
-    expect(() => makeDirectories('/proc/ringkeep')).toThrow(/^ENOENT/);
-    expect(() => new NodeDisk('/proc').makeDirectorySync('ringkeep/below')).toThrow(/ENOENT/);
-    expect(() => makeDataDirectory('/proc/ringkeep')).toThrow(/INVALID_ARGUMENT.*\/proc\/ringkeep.*ENOENT/);
-  });
+  test.skipIf(!existsSync('/proc/self'))(
+    'terminates if mkdir fails with ENOENT although the parent exists',
+    () => {
+      expect(() => makeDirectories('/proc/ringkeep')).toThrow(/^ENOENT/);
+      expect(() => new NodeDisk('/proc').makeDirectorySync('ringkeep/below')).toThrow(/ENOENT/);
+      expect(() => makeDataDirectory('/proc/ringkeep')).toThrow(/INVALID_ARGUMENT.*\/proc\/ringkeep.*ENOENT/);
+    },
+  );
 });
 
 describe('NodeDisk', () => {
@@ -100,18 +103,18 @@ describe('NodeDisk', () => {
   });
 });
 
-describe('the unit of free space, where transfers are best at 1 MiB', () => {
+describe('the unit of free space, if the preferred I/O size is 1 MiB', () => {
   const bsize = 1024 * 1024;
 
   test('is frsize', () => {
     expect(blockBytes(root, { bsize, frsize: 512 })).toBe(512);
   });
 
-  test('is asked of Linux if Node does not tell it', () => {
+  test('is queried from Linux if Node does not report it', () => {
     expect(blockBytes(root, { bsize })).toBe(process.platform === 'linux' ? statfsSync(root).bsize : bsize);
   });
 
-  test('is bsize if nobody tells it', () => {
+  test('is bsize if neither reports it', () => {
     expect(blockBytes(join(root, 'absent'), { bsize })).toBe(bsize);
   });
 });

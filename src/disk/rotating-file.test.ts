@@ -12,7 +12,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 describe('RotatingFile', () => {
-  it('keeps as many full files as it is told, the newest first', () => {
+  it('keeps the configured number of full files, the newest first', () => {
     const file = new RotatingFile(join(directory, 'a'), 1, 3);
     for (const piece of '123456') expect(file.write(Buffer.from(piece))).toBe(true);
     file.close();
@@ -25,7 +25,7 @@ describe('RotatingFile', () => {
     ]);
   });
 
-  it('keeps the newest pieces, whole, in two files of bounded size', () => {
+  it('keeps the newest writes, unsplit, in two files of bounded size', () => {
     const path = join(directory, 'n1.log');
     const file = new RotatingFile(path, 100);
     for (let n = 0; n < 1_000; n++) file.write(Buffer.from(`line ${String(n).padStart(4, '0')}\n`));
@@ -45,7 +45,7 @@ describe('RotatingFile', () => {
     expect(lines.length).toBeGreaterThan(10);
   });
 
-  it('goes on in the file of an earlier run', () => {
+  it('appends to the file of an earlier run', () => {
     const path = join(directory, 'n1.log');
     for (const text of ['first\n', 'second\n']) {
       const file = new RotatingFile(path, 100);
@@ -55,7 +55,7 @@ describe('RotatingFile', () => {
     expect(readFileSync(path, 'utf8')).toBe('first\nsecond\n');
   });
 
-  it('loses lines, and nothing else, when the file cannot be written', () => {
+  it('only drops lines when the file cannot be written', () => {
     const gone = join(directory, 'gone');
     const file = new RotatingFile(join(gone, 'n1.log'), 100);
     expect(() => file.write(Buffer.from('lost\n'))).not.toThrow();

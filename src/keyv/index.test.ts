@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { connect, RingkeepError } from '../client/index.ts';
 import { KeyvRingkeep, type KeyvRingkeepOptions } from './index.ts';
 
-/** A port of which nobody answers: it needs privileges and belongs to no service here. */
+/** No server listens on this port: it needs privileges, and no service here uses it. */
 const db = () => connect('ringkeep://127.0.0.1:1', { requestTimeoutMs: 50 });
 const clients: ReturnType<typeof db>[] = [];
 
@@ -17,7 +17,7 @@ afterEach(() => {
   for (const client of clients.splice(0)) client.destroy();
 });
 
-/** Every call of a Keyv, with what it comes to where nothing was found or done. */
+/** Every method of a Keyv, with its result if nothing was found or done. */
 const CALLS: readonly (readonly [string, (keyv: Keyv) => Promise<unknown>, unknown])[] = [
   ['get', (keyv) => keyv.get('a'), undefined],
   ['getMany', (keyv) => keyv.getMany(['a', 'b']), [undefined, undefined]],
@@ -31,7 +31,7 @@ const CALLS: readonly (readonly [string, (keyv: Keyv) => Promise<unknown>, unkno
   ['clear', (keyv) => keyv.clear(), undefined],
 ];
 
-describe('a Keyv whose cluster is away', () => {
+describe('a Keyv whose cluster is down', () => {
   it.each(CALLS)('emits one error for %s, and finds or does nothing', async (_name, call, result) => {
     const keyv = new Keyv({ store: unreachableStore() });
     const codes: string[] = [];
@@ -40,12 +40,12 @@ describe('a Keyv whose cluster is away', () => {
     expect(codes).toEqual(['UNAVAILABLE']);
   });
 
-  it.each(CALLS)('rejects %s if store and Keyv are to throw', async (_name, call) => {
+  it.each(CALLS)('rejects %s if the store and the Keyv are configured to throw', async (_name, call) => {
     const keyv = new Keyv({ store: unreachableStore({ throwOnErrors: true }), throwOnErrors: true });
     await expect(call(keyv)).rejects.toBeInstanceOf(RingkeepError);
   });
 
-  it('has no iterator that ends as if that were all', async () => {
+  it('does not end an iteration as if it were complete', async () => {
     const keyv = new Keyv({ store: unreachableStore() });
     await expect(keyv.iterator?.({}).next()).rejects.toBeInstanceOf(RingkeepError);
   });
@@ -57,12 +57,12 @@ describe('a store', () => {
     expect(store.opts).toBeTypeOf('object');
   });
 
-  it('refuses options and namespaces that it cannot take', () => {
+  it('refuses invalid options and namespaces', () => {
     expect(() => unreachableStore({ ttl: 1 } as KeyvRingkeepOptions)).toThrow('there is no option "ttl"');
     expect(() => new Keyv({ store: unreachableStore(), namespace: 'n'.repeat(60) })).toThrow('has 65 bytes');
   });
 
-  it('leaves a client to its owner, and closes one of its own', async () => {
+  it('does not close a client that it was given, and closes one that it created', async () => {
     const shared = unreachableStore();
     await shared.disconnect();
     const own = new KeyvRingkeep('ringkeep://127.0.0.1:1', { throwOnErrors: true });

@@ -18,7 +18,7 @@ function isWithin(key: Buffer, { gt, gte, lt, lte }: Bounds): boolean {
 }
 
 describe('stored keys', () => {
-  it('have the order of the keys, are never empty, and lead back to them', () => {
+  it('preserve the order of the keys, are never empty, and decode to them', () => {
     fc.assert(
       fc.property(layouts, keys, keys, (layout, one, other) => {
         const stored = storedKey(layout, one);
@@ -29,7 +29,7 @@ describe('stored keys', () => {
     );
   });
 
-  it('have one hash tag, whatever braces the keys have, unless the database is spread', () => {
+  it('share one hash tag regardless of braces in the keys, unless the database is spread', () => {
     fc.assert(
       fc.property(keys, (key) => {
         expect(hashTag(storedKey(layoutOf('a', false), key)).toString()).toBe('a');
@@ -39,21 +39,21 @@ describe('stored keys', () => {
     expect(hashTag(storedKey(spread, Buffer.from('!{b}!c'))).toString()).toBe('b');
   });
 
-  it('of a range are those that its bounds ask for, and only they', () => {
+  it('of a range are exactly those within its bounds', () => {
     fc.assert(
       fc.property(layouts, bounds, keys, (layout, asked, key) => {
         const { from, to, prefix } = storedRange(layout, asked);
         const stored = storedKey(layout, key);
         const isTold = stored.compare(from) >= 0 && (to.length === 0 || stored.compare(to) < 0);
         expect(isTold).toBe(isWithin(key, asked));
-        // What the range says of all its keys decides which partitions are asked.
+        // The common prefix of the range determines which partitions are queried.
         if (isTold) expect(stored.subarray(0, prefix.length)).toEqual(Buffer.from(prefix));
       }),
       { numRuns: 2_000 },
     );
   });
 
-  it('begin at what is sought, in either direction, and end if that is outside of the range', () => {
+  it('start at the target of a seek, in either direction, and end if it is outside the range', () => {
     fc.assert(
       fc.property(layouts, bounds, keys, keys, fc.boolean(), (layout, asked, target, key, reverse) => {
         const { from, to } = rangeAfterSeek(layout, storedRange(layout, asked), target, reverse);
@@ -67,7 +67,7 @@ describe('stored keys', () => {
   });
 });
 
-it('refuses keys that are too long, and takes bounds of any length', () => {
+it('refuses keys that are too long, and accepts bounds of any length', () => {
   const layout = layoutOf('a', false);
   const longest = Buffer.alloc(KEY_BYTES_MAX - 3, 0x61);
   expect(storedKey(layout, longest)).toHaveLength(KEY_BYTES_MAX);
@@ -77,7 +77,7 @@ it('refuses keys that are too long, and takes bounds of any length', () => {
   expect(isEmpty({ from, to, prefix: layout.prefix })).toBe(true);
 });
 
-it('takes names that fit into a keyspace and a hash tag', () => {
+it('accepts names that fit into a keyspace and a hash tag', () => {
   for (const name of [undefined, '', 'a{b', 'a}', 'x'.repeat(49), '\ud800'])
     expect(() => layoutOf(name, false)).toThrow('INVALID_ARGUMENT');
   expect(layoutOf('ü'.repeat(24), true).keyspace.length).toBeLessThanOrEqual(64);

@@ -12,7 +12,7 @@ function openRead(): { readonly read: Promise<void>; readonly end: () => void } 
   return { read, end };
 }
 
-it('a write waits for the reads of its keys that were called before, and for those of the whole database', async () => {
+it('a write waits for earlier reads of its keys, and of the whole database', async () => {
   const gate = new WriteGate();
   expect(gate.pendingReads([key('a')])).toBeNull();
 
@@ -35,7 +35,7 @@ it('a write waits for the reads of its keys that were called before, and for tho
   expect(gate.pendingReads()).toBeNull();
 });
 
-it('a read that failed holds nothing back', async () => {
+it('a failed read blocks no write', async () => {
   const gate = new WriteGate();
   const failed = gate.trackRead(Promise.reject(new Error('unreachable')), key('a'));
   await gate.pendingReads([key('a')]);

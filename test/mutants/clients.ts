@@ -63,7 +63,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [
       { in: 'HomeCounters.fold', read: 'partitions.length', to: 'Math.max(1, salted.finalValues.size)' },
     ],
-    test: 'goes on at the next leader, which finds a closed sub-counter',
+    test: 'continues at the next leader, which finds a closed sub-counter',
   },
   {
     name: 'a deposed leader reports not applied for what it had appended',

@@ -39,13 +39,13 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'a session read does not wait for what the session has seen',
     breaks: ['session'],
     edits: [{ in: 'LocalReads.tryCompleteSession', read: 'decidedIndex', to: 'Infinity' }],
-    test: 'waits for what it has not decided, and is sent elsewhere',
+    test: 'waits for undecided entries, and is redirected if they do not arrive',
   },
   {
     name: 'a session is not told that its early write is lost',
     breaks: ['session'],
     edits: [{ in: 'LocalReads.checkMark', call: 'epochs.epochAt', to: 'epoch' }],
-    test: 'is told that a write is lost if another one is in its place',
+    test: 'reports a lost write if another entry has its index, or none can have it',
   },
   {
     name: 'a leader echoes clocks that came after it had asked a quorum',
@@ -79,7 +79,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'a copy is installed under any token',
     breaks: ['G2', 12],
     edits: [{ in: 'HeldCopies.install', read: 'held.token', to: 'copyRequest.token' }],
-    test: 'is not installed by an order that was overtaken',
+    test: 'is not installed by an outdated or duplicate command',
   },
   {
     name: 'a get names the last decided entry, although its value was read earlier',

@@ -1,4 +1,4 @@
-/** When every replica counts as whole. */
+/** Tests when a chaos run considers a cluster fully recovered. */
 import { describe, expect, it } from 'vitest';
 import type { PartitionRecord, Topology } from '#src/common/topology.ts';
 import type { ReplicaReport } from '#src/wire/protocol/messages.ts';
@@ -42,24 +42,24 @@ function findProblem(more: Partial<PartitionRecord>, commits: Record<string, num
 describe('a cluster', () => {
   const level = { 'n1.a': 5_000, 'n2.a': 4_500 };
 
-  it('is whole when every partition is led by a process that runs and its voters are level', () => {
+  it('is healthy when every partition has a running leader and its voters have caught up', () => {
     expect(findProblem({}, level)).toBeNull();
     expect(findProblem({}, null)).toBeNull();
   });
 
-  it('is not, while a partition has no leader that runs', () => {
+  it('is not healthy while a partition has no running leader', () => {
     expect(findProblem({ established: false }, level)).toContain('no leader');
     expect(findProblem({ leader: null }, level)).toContain('no leader');
     expect(findProblem({}, level, new Map([['n1', 5]]))).toContain('no leader');
   });
 
-  it('is not, while voters change or lack', () => {
+  it('is not healthy while voters are changing or missing', () => {
     expect(findProblem({ voters: RECORD.voters.slice(1) }, level)).toContain('being reconfigured');
     expect(findProblem({ previousVoters: RECORD.voters }, level)).toContain('being reconfigured');
     expect(findProblem({ learners: [{ id: 'n3.a', node: 'n3' }] }, level)).toContain('being reconfigured');
   });
 
-  it('is not, while a voter is behind, or one of them tells nothing', () => {
+  it('is not healthy while a voter lags or does not report', () => {
     expect(findProblem({}, { 'n1.a': 5_000, 'n2.a': 3_000 })).toContain('n2 is behind');
     expect(findProblem({}, { 'n1.a': 5_000 })).toContain('n2 is behind');
     expect(findProblem({}, { 'n2.a': 5_000 })).toContain('is behind');

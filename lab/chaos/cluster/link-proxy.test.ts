@@ -1,4 +1,4 @@
-/** Each thing that a flow can do takes effect on real sockets, and is undone. */
+/** Tests on real sockets that each network fault of the proxy takes effect and can be undone. */
 import { once } from 'node:events';
 import { createServer, connect as dial, type Server, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -81,7 +81,7 @@ afterEach(() => {
 });
 
 describe('a flow', () => {
-  it('that is cut delivers nothing, and after the heal all of it in order', async () => {
+  it('delivers nothing while it is cut, and all data in order after it is healed', async () => {
     echo.there.set({ cut: true });
     const before = echo.received;
     for (const part of ['two', 'three', 'four']) caller.socket.write(part);
@@ -92,7 +92,7 @@ describe('a flow', () => {
     expect(echo.there.queuedBytes).toBe(0);
   });
 
-  it('is cut one way only', async () => {
+  it('can be cut in one direction only', async () => {
     echo.back.set({ cut: true });
     caller.socket.write('two');
     await eventually('it to be heard', () => (echo.received === 6 ? true : null));
@@ -101,7 +101,7 @@ describe('a flow', () => {
     await caller.hears('onetwo');
   });
 
-  it('that is cut keeps new connections waiting, and ends from the other side', async () => {
+  it('delays new connections, and a close from the other side, while it is cut', async () => {
     echo.there.set({ cut: true });
     echo.back.set({ cut: true });
     const late = new Caller(echo.port);
@@ -117,7 +117,7 @@ describe('a flow', () => {
     late.socket.destroy();
   });
 
-  it('takes its time, and keeps the order under jitter', async () => {
+  it('adds latency, and keeps the order under jitter', async () => {
     echo.there.set({ delayMs: 150, jitterMs: 100 });
     const start = performance.now();
     for (let part = 0; part < 20; part += 1) {
@@ -136,7 +136,7 @@ describe('a flow', () => {
     expect(performance.now() - start).toBeGreaterThan(400);
   });
 
-  it('that is deaf fills the buffers of the sender, and holds a bounded part', async () => {
+  it('fills the buffers of the sender while it is deaf, and buffers a bounded amount itself', async () => {
     echo.there.set({ readsPaused: true });
     const chunk = Buffer.alloc(1024 * 1024, 'x');
     for (let sent = 0; sent < 32; sent += 1) caller.socket.write(chunk);
@@ -147,7 +147,7 @@ describe('a flow', () => {
     await eventually('all of it', () => (echo.received === 32 * 1024 * 1024 + 3 ? true : null));
   });
 
-  it('that is cut holds a bounded part', async () => {
+  it('buffers a bounded amount while it is cut', async () => {
     echo.there.set({ cut: true });
     caller.socket.write(Buffer.alloc(8 * 1024 * 1024, 'x'));
     await eventually('it to be held', () => (echo.there.queuedBytes > 0 ? true : null));
@@ -167,7 +167,7 @@ describe('a proxy', () => {
     next.socket.destroy();
   });
 
-  it('leaves connections half open: one side notices nothing until they are mended', async () => {
+  it('leaves connections half open, so that one side notices nothing until they are healed', async () => {
     expect(echo.proxy.makeHalfOpen()).toBe(1);
     await eventually('the end of one side', () => (echo.sockets.size === 0 ? true : null));
     caller.socket.write('lost');
@@ -178,13 +178,13 @@ describe('a proxy', () => {
     await eventually('the end', () => (caller.ended ? true : null));
   });
 
-  it('passes the end of either side on', async () => {
+  it('forwards a close from either side', async () => {
     for (const socket of echo.sockets) socket.end();
     await once(caller.socket, 'end');
     await eventually('the end', () => (echo.proxy.connections === 0 ? true : null));
   });
 
-  it('refuses what its target refuses, and forgets it', async () => {
+  it('refuses a connection that its target refuses, and keeps no state for it', async () => {
     echo.stop();
     const proxy = new LinkProxy({ host: '127.0.0.1', port: echo.port }, echo.there, echo.back);
     const port = await freePort();

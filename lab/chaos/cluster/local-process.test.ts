@@ -1,4 +1,7 @@
-/** Which processes are those that a cluster tells of, and that no others are ever signalled. */
+/**
+ * Tests how local processes are matched to those that a cluster reports, and that no other process is
+ * signalled.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -48,7 +51,7 @@ it.each([
   expect(isRingkeep(args, kind, id)).toBe(expected);
 });
 
-it('reads when a process began, whatever its name is', () => {
+it('reads the start time of a process regardless of its name', () => {
   const after = Array.from({ length: 30 }, (_, at) => (at === 19 ? '8393891' : 'S')).join(' ');
   expect(parseStartTicks(`7 (node) ${after}`)).toBe(8_393_891);
   expect(parseStartTicks(`7 (a) R 1 (b)) ${after}`)).toBe(8_393_891);
@@ -75,7 +78,7 @@ it('knows the addresses of this machine', async () => {
     if (own.family === 'IPv4') expect(await isLocalAddress(`${own.address}:1`), hostname()).toBe(true);
 });
 
-it.runIf(LINUX)('takes a process for the one that is told only if everything fits', async () => {
+it.runIf(LINUX)('identifies a process as the reported one only if all its properties match', async () => {
   const { pid, port } = await listener('/opt/bin/ringkeep.js', 'node', '--id', 'n1');
   const told = { kind: 'node', id: 'n1', pid, addresses: [`127.0.0.1:${port}`] } as const;
   expect(await findProcess(told)).toEqual({ process: readProcess(pid) });
@@ -97,7 +100,7 @@ it.runIf(LINUX)('takes a process for the one that is told only if everything fit
   expect(await missing({ addresses: [`127.0.0.1:${foreign}`] })).toContain('does not listen');
 });
 
-it.runIf(LINUX)('signals a process only while it is the same one', async () => {
+it.runIf(LINUX)('signals a process only while its pid has not been reused', async () => {
   const { child, pid } = await listener('/opt/bin/ringkeep.js', 'node', '--id', 'n1');
   const found = readProcess(pid)!;
   // As if the pid had been given to another process since.
@@ -123,7 +126,7 @@ it.runIf(LINUX)('signals a process only while it is the same one', async () => {
 });
 
 it.runIf(LINUX)(
-  'a guard continues what is stopped when it is let go, and leaves a pid of others alone',
+  'a guard resumes stopped processes when it is released, and leaves other pids alone',
   async () => {
     const stopped = readProcess((await listener('first')).pid)!;
     const reused = readProcess((await listener('second')).pid)!;
@@ -144,7 +147,7 @@ it.runIf(LINUX)(
   },
 );
 
-it.runIf(LINUX)('a guard that has ended lets nothing be stopped any more', async () => {
+it.runIf(LINUX)('no process can be stopped after the guard has exited', async () => {
   const found = readProcess((await listener('first')).pid)!;
   const guard = new ResumeWatchdog();
   await guard.watch(found);

@@ -11,7 +11,7 @@ function adding(argument: string): (launch: Launch) => Launch {
   return (launch) => ({ ...launch, args: [...launch.args, argument] });
 }
 
-it('what surrounds a process holds for its next lives, beside each other, and ends in any order', async () => {
+it('changes to the environment of a process survive restarts, combine, and can be undone in any order', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'ringkeep-process-test-'));
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const process = new ClusterProcess('n1', '127.0.0.1:1', directory, []);
@@ -28,7 +28,7 @@ it('what surrounds a process holds for its next lives, beside each other, and en
   one();
   const three = process.wrapLaunch(adding('three'));
   expect(await life()).toBe('two three');
-  // What has ended once has ended, and takes nothing else with it.
+  // Undoing a change twice does not affect the other changes.
   one();
   two();
   expect(await life()).toBe('three');

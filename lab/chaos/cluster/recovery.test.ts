@@ -4,7 +4,10 @@ import type { ClusterProcess } from './process.ts';
 import type { ProcessCluster } from './process-cluster.ts';
 import { ManagedRecovery } from './recovery.ts';
 
-/** A cluster whose scrubs find nothing any more, while `n1` is still removing `clearing` ranges of what it had. */
+/**
+ * A cluster whose scrubs find nothing any more, while `n1` is still removing `clearing` ranges of its old
+ * data.
+ */
 function fakeCluster(clearing: () => number): {
   cluster: ProcessCluster;
   n1: ClusterProcess;
@@ -28,7 +31,7 @@ function fakeCluster(clearing: () => number): {
 }
 
 // Seed 2103 of `chaos --scenario all --mixed 75 --together 5`: the replicas were replaced, and then the node met the damage.
-it('a damaged node may end until it has removed what it had, also after the scrub finds nothing more', async () => {
+it('a damaged node may exit until it has removed its old data, even after the scrub finds no more damage', async () => {
   let looks = 0;
   const { cluster, n1 } = fakeCluster(() => {
     looks += 1;

@@ -1,4 +1,4 @@
-/** Which faults are possible where. */
+/** Tests which faults are possible on which kind of cluster. */
 import { describe, expect, it } from 'vitest';
 import type { ExternalCluster } from '../cluster/external-cluster.ts';
 import { DRIVERS, EXTERNAL_DRIVERS } from './drivers.ts';
@@ -31,26 +31,26 @@ const away = (name: string): Process => ({
 });
 const CLIENTS = ['flood', 'slow-reader', 'half-open-clients'];
 
-describe('faults of a cluster that runs already', () => {
-  it('are among those of an own cluster, with the same family', () => {
+describe('faults on an existing cluster', () => {
+  it('are a subset of the faults on a cluster that chaos starts, with the same families', () => {
     for (const { kind, family } of EXTERNAL_DRIVERS)
       expect(DRIVERS.find((driver) => driver.kind === kind)).toMatchObject({ kind, family });
     expect(EXTERNAL_DRIVERS.filter(({ planned }) => planned).map(({ kind }) => kind)).toEqual(['terminate']);
   });
 
-  it('take no data and make no links', () => {
+  it('destroy no data and need no link proxies', () => {
     expect(EXTERNAL_DRIVERS.filter(({ destroys }) => destroys === true)).toEqual([]);
     expect(new Set(EXTERNAL_DRIVERS.map(({ family }) => family))).toEqual(new Set(['process', 'clients']));
   });
 
-  it('are those of clients where every process is elsewhere, and say so', () => {
+  it('are limited to client faults if all processes are remote, with an explanation', () => {
     const cluster = clusterOf(away('r1'), [away('n1'), away('n2')]);
     expect(possible(cluster)).toEqual(CLIENTS);
     const pause = EXTERNAL_DRIVERS.find(({ kind }) => kind === 'pause')!;
     expect(pause.unsupportedReason(cluster)).toBe('n1 is on another machine; n2 is on another machine');
   });
 
-  it('hit processes where one of them is here', () => {
+  it('include process faults if a process is local', () => {
     const nodes = [away('n1'), here('n2')];
     expect(possible(clusterOf(away('r1'), nodes))).toEqual(['kill', 'terminate', 'pause', ...CLIENTS]);
     expect(possible(clusterOf(here('r1'), nodes))).toEqual([
@@ -62,7 +62,7 @@ describe('faults of a cluster that runs already', () => {
     ]);
   });
 
-  it('leave the router alone where there are several', () => {
+  it('leave the router alone if there are several', () => {
     const cluster = clusterOf(here('r1'), [away('n1')], ['127.0.0.1:7400', '127.0.0.1:7401']);
     expect(possible(cluster)).toEqual(CLIENTS);
   });

@@ -38,7 +38,7 @@ const PROVIDER = {
 };
 
 describe('a change', () => {
-  it('adds rights to the grant of the same keys, and takes them from it', () => {
+  it('adds rights to an existing grant on the same keys, and removes them from it', () => {
     const allowed: PolicyChange[] = [
       ROLE,
       { order: 'allow', ...SCOPE, rights: ['write'] },
@@ -59,7 +59,7 @@ describe('a change', () => {
     ).toThrow(/no such grant/);
   });
 
-  it('leaves nothing behind that a name would inherit', () => {
+  it('leaves nothing behind that a later user or role of the same name would inherit', () => {
     const all: PolicyChange[] = [
       ROLE,
       PROVIDER,
@@ -105,7 +105,7 @@ describe('a change', () => {
     expect(() => policyAfter(...changes)).toThrow(cause);
   });
 
-  it('drops tokens that have run out, and the oldest login of too many', () => {
+  it('drops expired tokens, and the oldest login if there are too many', () => {
     const logins = Array.from({ length: LOGINS_MAX + 1 }, (_, n) => token(`login${n}`, { isLogin: true }));
     const ids = policyAfter(token('kept'), token('gone', { expiresAt: NOW - 1 }), ...logins).tokens.map(
       ({ id }) => id,
@@ -114,7 +114,7 @@ describe('a change', () => {
   });
 });
 
-describe('an order', () => {
+describe('an access command', () => {
   it.each<[RegExp, unknown]>([
     [/order must be one of/, null],
     [/order must be one of/, { order: 'addToken' }],
@@ -142,7 +142,7 @@ describe('an order', () => {
     expect(() => parsePolicyRequest(JSON.stringify(order))).toThrow(cause);
   });
 
-  it('is taken as it is written', () => {
+  it('is accepted as written', () => {
     expect(parsePolicyRequest(JSON.stringify(PROVIDER))).toEqual(PROVIDER);
   });
 });

@@ -5,7 +5,7 @@ import type { HotReply } from '../../wire/protocol/index.ts';
 import { formatHotJson, toHotFigures } from './hot-figures.ts';
 import { mergeHot } from './hot-totals.ts';
 
-/** What a node tells: keys of partition 1 with reads and writes. */
+/** Builds a node's reply: keys of partition 1 with their reads and writes. */
 function hotReply(keys: Readonly<Record<string, readonly [number, number]>>): HotReply {
   const list = Object.entries(keys).map(([key, [reads, writes]]) => ({
     keyspace: '',
@@ -29,7 +29,7 @@ function hotReply(keys: Readonly<Record<string, readonly [number, number]>>): Ho
   };
 }
 
-it('adds up what nodes tell of the same key and partition', () => {
+it('adds up the counts that nodes report for the same key and partition', () => {
   const merged = mergeHot(
     [
       { node: 'n10', reply: hotReply({ a: [5, 1], b: [10, 0] }), problem: '' },
@@ -60,7 +60,7 @@ it('keeps keys of different keyspaces apart', () => {
   expect(merged.keys.map(({ keyspace }) => keyspace)).toEqual(['', 'x']);
 });
 
-it('asks each node for more keys than it tells, and leaves out who does not answer', async () => {
+it('asks each node for more keys than it reports, and skips nodes that do not answer', async () => {
   const limits: number[] = [];
   const merged = await collectHotKeys(['n1', 'n2'], 0, String, async (node, limit) => {
     limits.push(limit);
@@ -74,7 +74,7 @@ it('asks each node for more keys than it tells, and leaves out who does not answ
   ]);
 });
 
-it('has each salted key once, whatever nodes say of it', () => {
+it('lists each salted key once, even if several nodes report it', () => {
   const salted = (key: Buffer, partition: number) => ({
     keyspace: '',
     key,
@@ -100,7 +100,7 @@ it('has each salted key once, whatever nodes say of it', () => {
   ]);
 });
 
-it('is shown with shares, and keys that are no text as bytes', () => {
+it('shows shares, and shows binary keys as bytes', () => {
   const reply = mergeHot([{ node: 'n1', reply: hotReply({ a: [3, 0], b: [0, 1] }), problem: '' }], 9);
   const figures = toHotFigures(reply);
   expect(figures.keys.map(({ share }) => share)).toEqual([0.75, 0.25]);

@@ -3,7 +3,7 @@ import { hotText } from './hot.ts';
 
 const RATES = { reads: 120.4, writes: 2.25, share: 0.5 };
 
-it('shows keys, partitions and nodes, and who is missing', () => {
+it('shows keys, partitions and nodes, and the nodes that did not answer', () => {
   const text = hotText({
     seconds: 14.4,
     reads: 240,
@@ -31,14 +31,14 @@ it('shows keys, partitions and nodes, and who is missing', () => {
   ]);
 });
 
-it('says that there is nothing', () => {
+it('says so if there are no hot keys', () => {
   const none = { seconds: 3, reads: 0, writes: 0, keys: [], partitions: [], nodes: [], salts: [] };
   expect(hotText(none)).toBe(
     '0.0 reads and 0.0 writes per second, over about the last 3 s.\nNo key has been requested.',
   );
 });
 
-it('shows what is salted, also when nothing has been asked for', () => {
+it('shows salted keys even if there were no requests', () => {
   const salted = {
     keyspace: 'pages',
     key: Buffer.from('front'),

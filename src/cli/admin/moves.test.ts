@@ -34,7 +34,7 @@ const LEFT = {
   sender: 'n1',
 };
 
-/** A router that answers what the test says, and remembers what it was asked for. */
+/** A fake router that replies with `answer` and records the requests. */
 async function router(answer: (request: MovesRequest) => MovesReply) {
   const asked: string[] = [];
   const refuse = async (): Promise<never> => {
@@ -58,7 +58,7 @@ async function router(answer: (request: MovesRequest) => MovesReply) {
 }
 
 describe('askMoves', () => {
-  it('says plainly that the router is from before moves', async () => {
+  it('explains that the router is too old to support moves', async () => {
     // As an older one: it does not know the call.
     const server = await listen({});
     cleanups.push(() => server.stop(0));
@@ -71,7 +71,7 @@ describe('askMoves', () => {
 });
 
 describe('rebalance --leader-zone', () => {
-  it('says plainly that the router has passed over it', async () => {
+  it('explains that the router has ignored the option', async () => {
     const { flags } = await router(() => IDLE);
     const program = new Command();
     addRebalanceCommand(program, () => {});
@@ -83,8 +83,8 @@ describe('rebalance --leader-zone', () => {
   });
 });
 
-describe('a node that is drained', () => {
-  it('begins the moves by itself, plan after plan, and ends when there is none', async () => {
+describe('draining a node', () => {
+  it('starts one plan of moves after another, and ends when no moves remain', async () => {
     let plans = 2;
     const { asked, flags } = await router(({ order }) => {
       if (order !== 'MOVES_RUN' || plans === 0) return IDLE;
@@ -96,7 +96,7 @@ describe('a node that is drained', () => {
     expect(asked).toEqual(['MOVES_RUN', 'MOVES_RUN', 'MOVES_RUN', 'MOVES_PREVIEW']);
   });
 
-  it('does not wait for moves that somebody has aborted, and says what is left', async () => {
+  it('does not wait for aborted moves, and reports the remaining replicas', async () => {
     const { flags } = await router(({ order }) => {
       if (order === 'MOVES_RUN') return { ...IDLE, state: 'running', plan: 'p1', moves: [LEFT] };
       if (order === 'MOVES_PREVIEW') return { ...IDLE, state: 'preview', moves: [LEFT] };
@@ -109,7 +109,7 @@ describe('a node that is drained', () => {
     );
   });
 
-  it('says what has nowhere to go', async () => {
+  it('reports replicas that no other node can take', async () => {
     const stuck = [0, 1].map((partition) => ({ partition, node: 'n4' }));
     const { flags } = await router(() => ({ ...IDLE, stuck }));
     const end = await drainNode(flags, 'n4');
@@ -120,7 +120,7 @@ describe('a node that is drained', () => {
 });
 
 describe('moveAll', () => {
-  it('claims nothing of an earlier plan where there is nothing to do', async () => {
+  it('does not report the results of an earlier plan if there is nothing to do', async () => {
     const { flags } = await router(() => IDLE);
     expect(await moveAll(flags)).toMatchObject({ state: 'none', plan: '', total: 0 });
   });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { formatSalted } from './salt.ts';
 
-it('says where the copies are, and why there are fewer than asked for', () => {
+it('lists the key copies, and explains why there are fewer than requested', () => {
   const one = { partition: 7, node: 'n2' };
   const two = { partition: 9, node: null };
   expect(formatSalted('k', { partition: 5, copies: [one, two] }, 2)).toBe(

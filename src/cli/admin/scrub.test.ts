@@ -15,7 +15,7 @@ function statusOf(...states: ScrubState[]): number {
 }
 
 describe('the exit status of scrub', () => {
-  it('is 0 only if all agree, 1 as soon as anything was found, and else 3', () => {
+  it('is 0 if all replicas agree, 1 if any damage was found, and 3 otherwise', () => {
     expect(statusOf('SCRUB_AGREED', 'SCRUB_AGREED')).toBe(0);
     for (const found of ['SCRUB_DAMAGED', 'SCRUB_DIFFERS', 'SCRUB_NO_QUORUM'] as const) {
       expect(statusOf('SCRUB_AGREED', found)).toBe(1);
@@ -25,14 +25,14 @@ describe('the exit status of scrub', () => {
       expect(statusOf('SCRUB_AGREED', open)).toBe(3);
   });
 
-  it('is 1 also for what was repaired since', () => {
+  it('is 1 even if the damage has since been repaired', () => {
     const repaired = scrub(0, 'SCRUB_DAMAGED', { damaged: [N2], repaired: true });
     expect(scrubExitStatus(summarizeScrubs([repaired]))).toBe(1);
   });
 });
 
-describe('what scrub waits for', () => {
-  it('is the repair of what the others can replace', () => {
+describe('waiting after a scrub', () => {
+  it('covers the repair of replicas that the other replicas can replace', () => {
     const found = scrub(0, 'SCRUB_DAMAGED', { damaged: [N2] });
     expect(isFinished(scrub(0, 'SCRUB_RUNNING'), false)).toBe(false);
     expect(isFinished(scrub(0, 'SCRUB_AGREED'), true)).toBe(true);
@@ -46,7 +46,7 @@ describe('what scrub waits for', () => {
 });
 
 describe('the text of scrub', () => {
-  it('has a line for every partition that is not fine, and a summary', () => {
+  it('has a line for every partition with a problem, and a summary', () => {
     const text = scrubText(
       summarizeScrubs([
         scrub(3, 'SCRUB_DIFFERS', { differing: [N3], reason: 'no answer from n2; 2 of 3 compared' }),
@@ -63,7 +63,7 @@ describe('the text of scrub', () => {
     ]);
   });
 
-  it('is one line if all is fine', () => {
+  it('is one line if there are no problems', () => {
     expect(scrubText(summarizeScrubs([scrub(0, 'SCRUB_AGREED')]))).toBe(
       '1 partition: 1 agreed; 1,000 rows, 2.0 KiB compared',
     );

@@ -88,7 +88,7 @@ const REPLY: StatusReply = {
 };
 
 describe('showStatus', () => {
-  it('names nodes by id, in order, with what they lead and why they are thought dead', () => {
+  it('lists nodes by id, with their leaderships and the reason why they are considered dead', () => {
     const { nodes } = summarizeStatus(REPLY);
     expect(nodes.map(({ id, alive, leads, votes }) => ({ id, alive, leads, votes }))).toEqual([
       { id: 'n2', alive: true, leads: 1, votes: 2 },
@@ -98,7 +98,7 @@ describe('showStatus', () => {
     expect(nodes[1]).toMatchObject({ reason: 'silent for 900 ms', diskBytes: 0 });
   });
 
-  it('gives each partition its leader and the commit index that this leader told', () => {
+  it('shows the leader of each partition and the commit index that it reported', () => {
     expect(summarizeStatus(REPLY).partitions).toEqual([
       {
         partition: 0,
@@ -125,7 +125,7 @@ describe('showStatus', () => {
     ]);
   });
 
-  it('adds what a node says of its own storage, and nothing where it was not told', () => {
+  it('adds the storage statistics of nodes that reported them', () => {
     const own: StatusReply = { topology: null, nodes: [], replicas: [], json: '{}' };
     const json = JSON.stringify({ replicas: 1, storage: STORAGE });
     expect(storageIn({ ...own, json })).toEqual(STORAGE);
@@ -137,7 +137,7 @@ describe('showStatus', () => {
     ]);
   });
 
-  it('tells the default levels, quorum where a topology has none', () => {
+  it('shows the default acknowledgement levels, and quorum if the topology has none', () => {
     expect(summarizeStatus(REPLY).acks).toEqual({ cluster: 'quorum', keyspaces: [] });
     const keyspaces = [{ keyspace: 'orders', ack: 'ACK_ALL' as const }];
     const topology = { ...REPLY.topology!, acks: { cluster: 'ACK_LEADER' as const, keyspaces } };
@@ -147,7 +147,7 @@ describe('showStatus', () => {
     });
   });
 
-  it('shows an empty cluster before there is one', () => {
+  it('shows an empty cluster before the cluster is formed', () => {
     const empty = summarizeStatus({ topology: null, nodes: [], replicas: [], json: '' });
     const acks = { cluster: 'quorum', keyspaces: [] };
     const nothing = {
@@ -176,7 +176,7 @@ describe('showStatus', () => {
 });
 
 describe('wrong addresses', () => {
-  it('are shown as the router tells them, and none of a router that knows of no such thing', () => {
+  it('are shown as the router reports them, and omitted for a router that does not report them', () => {
     const addressTroubles = [{ node: 'n2', address: 'n2:1', trouble: 'this is node "n3"' }];
     const json = JSON.stringify({ waitingFor: '', unavailable: [], addressTroubles });
     expect(summarizeStatus({ ...REPLY, json }).addressTroubles).toEqual(addressTroubles);
@@ -188,7 +188,7 @@ describe('protocols', () => {
   const told = (protocol: number, protocols: readonly { node: string; protocol: number }[]) =>
     summarizeStatus({ ...REPLY, json: JSON.stringify({ waitingFor: '', protocol, protocols }) });
 
-  it('are shown of every process that has said its own', () => {
+  it('are shown for every process that has reported its version', () => {
     const status = told(2, [{ node: 'n2', protocol: 1 }]);
     expect(status.protocol).toBe(2);
     expect(status.nodes.map(({ id, protocol }) => [id, protocol])).toEqual([
@@ -198,7 +198,7 @@ describe('protocols', () => {
     expect(protocolText(status)).toBe('Highest protocol of each process: router 2, n2 1, n10 not known.');
   });
 
-  it('are one sentence once an upgrade is through, and not known of a router that says nothing', () => {
+  it('take one sentence after a completed upgrade, and are unknown for a router that reports none', () => {
     const both = ['n2', 'n10'].map((node) => ({ node, protocol: 2 }));
     expect(protocolText(told(2, both))).toBe('All processes speak protocol 2.');
     expect(protocolText(told(1, both))).toBe('Highest protocol of each process: router 1, n2 2, n10 2.');
@@ -225,7 +225,7 @@ describe('routers', () => {
     protocol: 4,
   });
 
-  it('are one entry of an earlier build, at the address that was asked, and no table', () => {
+  it('are one entry with the queried address, and no table, for an earlier build', () => {
     expect(routersIn(of({}), 'r2:2')).toEqual([
       { ...record('r2', 'embedded', true), address: 'r2:2', answers: true, version: null, storeTrouble: '' },
     ]);
@@ -233,14 +233,14 @@ describe('routers', () => {
     expect(statusText(summarizeStatus(of({})), false)).not.toMatch(/ROUTER|topology|controller/);
   });
 
-  it('are two where the one that was asked follows an earlier build', () => {
+  it('are two entries if the queried router follows a controller of an earlier build', () => {
     expect(routersIn(of({ store: 'ringkeep://old:1', version: '1.0.0' }), 'r2:2')).toMatchObject([
       { address: 'old:1', controller: true, store: 'embedded', pid: null, answers: false },
       { id: 'r2', address: 'r2:2', controller: false, version: '1.0.0' },
     ]);
   });
 
-  it('are a table with etcd, beside the zones of nodes and after the trouble of one', () => {
+  it('are a table if etcd is used, shown with the zones of nodes and after a store error', () => {
     const routers = [record('r1', 'etcd://e:1', true), record('r2', 'etcd://e:1')];
     const text = statusText(
       summarizeStatus(of({ routers, store: 'etcd://e:1', storeTrouble: 'refused' })),
@@ -252,7 +252,7 @@ describe('routers', () => {
     expect(text).toMatch(/^NODE +ADDRESS +ZONE .*\nn2 +n2:1 +a /m);
   });
 
-  describe('without a controller', () => {
+  describe('without a controller, the output', () => {
     const store = 'etcd://e:1';
     const figures = {
       routers: [record('r2', store)],
@@ -262,7 +262,7 @@ describe('routers', () => {
     };
     const headless = { ...of(figures), nodes: [], replicas: [] };
 
-    it('say so first, and show as unknown what nobody has told', () => {
+    it('says so first, and shows unreported values as unknown', () => {
       const status = summarizeStatus(headless);
       expect(status).toMatchObject({ controller: null, store, storeTrouble: 'refused' });
       expect([status.nodes[0]?.diskBytes, status.partitions[0]?.commitIndex]).toEqual([null, null]);
@@ -275,7 +275,7 @@ describe('routers', () => {
       expect(text).not.toContain('0 B');
     });
 
-    it('take the figures from the nodes', () => {
+    it('takes the statistics from the nodes', () => {
       const word = { ...REPLY, json: JSON.stringify({ protocol: 5, version: '1.0.0', pid: 9 }) };
       const nodes = new Map([
         ['n2', word],
@@ -327,7 +327,7 @@ describe('health', () => {
 });
 
 describe('storageCells', () => {
-  it('shows ratios, files and waiting times, and a dash for what is not known', () => {
+  it('shows ratios, files and waiting times, and a dash for unknown values', () => {
     expect(storageCells(STORAGE)).toEqual(['4.0x', '1.3x', '3', '2 in 1.2 s']);
     const fresh = { ...STORAGE, writeAmplification: null, spaceAmplification: null, slowBatches: 0 };
     expect(storageCells(fresh)).toEqual(['-', '-', '3', '0']);

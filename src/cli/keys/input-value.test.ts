@@ -14,7 +14,7 @@ describe('encodeInput', () => {
     return decodeValue(encoded.codec, encoded.bytes);
   };
 
-  it('takes JSON for JSON, other text for text, and the rest for bytes', () => {
+  it('encodes JSON as JSON, other text as text, and anything else as bytes', () => {
     expect(stored('{"a":1}', 'auto')).toEqual({ a: 1 });
     expect(stored('42\n', 'auto')).toBe(42);
     expect(stored('hello', 'auto')).toBe('hello');
@@ -23,7 +23,7 @@ describe('encodeInput', () => {
     expect(stored(Uint8Array.of(0xff, 0xfe), 'auto')).toEqual(Uint8Array.of(0xff, 0xfe));
   });
 
-  it('takes JSON as Windows saves it, and leaves other bytes alone', () => {
+  it('accepts JSON as Windows saves it, and leaves other bytes unchanged', () => {
     const text = '{"port":8080,"ü":"€"}\r\n';
     const wide = (mark: string) => Buffer.from(mark + text, 'utf16le');
     for (const bytes of [Buffer.from(`\ufeff${text}`), wide('\ufeff'), wide('\ufeff').swap16(), wide('')])
@@ -38,7 +38,7 @@ describe('encodeInput', () => {
       expect(encodeInput(bytes, 'auto').bytes).toEqual(bytes);
   });
 
-  it('packs whole numbers exactly, and refuses those that msgpack has no room for', () => {
+  it('packs integers exactly, and refuses those that are too large for msgpack', () => {
     expect(stored('[1234567890123456789,-9007199254740993,"1e999",1.5,0e9]', 'msgpack')).toEqual([
       1234567890123456789n,
       -9007199254740993n,
@@ -50,7 +50,7 @@ describe('encodeInput', () => {
       expect(() => stored(number, 'msgpack')).toThrow(`the number ${number} does not fit`);
   });
 
-  it('takes the codec that is named, and refuses what it cannot hold', () => {
+  it('uses the named codec, and refuses input that it cannot encode', () => {
     expect(stored('42', 'string')).toBe('42');
     expect(stored('42', 'bytes')).toEqual(Buffer.from('42'));
     expect(stored('{"a":[1]}', 'msgpack')).toEqual({ a: [1] });
@@ -62,7 +62,7 @@ describe('encodeInput', () => {
 });
 
 describe('a line of export', () => {
-  it('is stored JSON as it was written, on one line', () => {
+  it('contains stored JSON as it was written, on one line', () => {
     const text = '{ "id": "a",\r\n "big": 12345678901234567890, "x": 1.0, "id": "b" }';
     expect(valueLine(row(Buffer.from(text), CODEC_TAGS.json))).toBe(text.replace('\r\n', ' '));
   });
@@ -84,7 +84,7 @@ describe('a line of export', () => {
     expect(valueLine(row(Uint8Array.of(255), 0))).toBe('{"$base64":"/w=="}');
   });
 
-  it('carries key and version when asked for', () => {
+  it('includes key and version on request', () => {
     const line = rowLine(row(Buffer.from('v'), CODEC_TAGS.string, 'ключ"'));
     expect(JSON.parse(line)).toMatchObject({ key: 'ключ"', value: 'v', version: 7 });
   });

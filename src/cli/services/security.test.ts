@@ -26,23 +26,23 @@ async function start(): Promise<string> {
 }
 
 describe('startClosed', () => {
-  it('closes the directory of a secure process, and what that makes while it starts', async () => {
+  it('restricts the permissions of the directory of a secure process, and of files created during its start', async () => {
     expect(await startWithPrivateFiles(start, { security, dataDirectory })).toBe('started');
     expect([modeOf('.'), modeOf('file')]).toEqual(['700', '600']);
   });
 
-  it('closes nothing of an open process', async () => {
+  it('does not restrict permissions for an open process', async () => {
     await startWithPrivateFiles(start, { security: undefined, dataDirectory });
     expect([modeOf('.'), modeOf('file')]).toEqual(['755', '644']);
   });
 
-  it('leaves a directory as it is in which the start is refused', async () => {
+  it('leaves the directory unchanged if the start is refused', async () => {
     const refuse = () => Promise.reject(new Error('not its own'));
     await expect(startWithPrivateFiles(refuse, { security, dataDirectory })).rejects.toThrow('not its own');
     expect(modeOf('.')).toBe('755');
   });
 
-  it('starts a process that has no directory, or has made none', async () => {
+  it('starts a process that has no directory or creates none', async () => {
     expect(await startWithPrivateFiles(start, { security })).toBe('started');
     expect(await startWithPrivateFiles(start, { security, dataDirectory: join(dataDirectory, 'no') })).toBe(
       'started',

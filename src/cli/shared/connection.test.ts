@@ -6,7 +6,7 @@ import { type LoginCredentials, secureEndpoint } from './endpoint.ts';
 const URL = 'ringkeep://127.0.0.1:7500';
 
 describe('unreachable', () => {
-  it('tells what is wrong at the address, however deep it is, and what to do', () => {
+  it('reports the innermost cause of a connection failure, and what to do', () => {
     const node = new RingkeepError('UNAVAILABLE', '127.0.0.1:7500 is a node, not a router');
     const waited = new RingkeepError('UNAVAILABLE', node.message, 'not_applied', { cause: node });
     for (const error of [node, waited]) {
@@ -19,7 +19,7 @@ describe('unreachable', () => {
     }
   });
 
-  it('leaves errors alone that say that somebody answered', () => {
+  it('leaves errors unchanged that show that a server answered', () => {
     const error = new RingkeepError('WRONG_CLUSTER', 'it belongs to another cluster');
     expect(unreachableError(URL, error)).toBe(error);
   });

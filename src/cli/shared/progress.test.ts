@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { progressText } from './progress.ts';
 
-it('tells the time left by what this run has read', () => {
+it('estimates the remaining time from the bytes that this run has read', () => {
   const now = { count: 30_000, of: 'records', bytes: 500, total: 1_000 } as const;
   const first = { ...now, count: 0, bytes: 400 };
   expect(progressText(now, 10, first)).toBe(
@@ -10,7 +10,7 @@ it('tells the time left by what this run has read', () => {
   expect(progressText({ ...now, total: null }, 10, first)).toBe('500 B, 30,000 records, 3,000/s');
 });
 
-it('leaves out of the rate what an earlier run has done, and never passes a total that was guessed too low', () => {
+it('excludes the work of an earlier run from the rate, and never exceeds an underestimated total', () => {
   const first = { count: 2_000, of: 'keys', total: null } as const;
   const text = (count: number, total: number | null) => progressText({ ...first, count, total }, 2, first);
   expect(text(3_000, null)).toBe('3,000 keys, 500/s');

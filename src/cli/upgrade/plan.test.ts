@@ -164,7 +164,7 @@ function upgraded(survey: ClusterSurvey, ...ids: string[]): ClusterSurvey {
 const texts = ({ waits }: { waits: readonly { text: string }[] }) => waits.map(({ text }) => text);
 
 describe('the order', () => {
-  it('is nodes zone by zone, routers that stand by, the controller, and then etcd', () => {
+  it('is nodes zone by zone, standby routers, the controller, and then etcd', () => {
     let survey = set({ routers: TWO })(
       cluster(['n1 n2 n3', 'n10 n1 n3'], { n1: 'b', n2: 'a', n3: 'c', n10: 'a' }),
     );
@@ -185,7 +185,7 @@ describe('the order', () => {
     ]);
   });
 
-  it('takes an earlier version for one to replace, and refuses to plan for a later one', () => {
+  it('replaces an earlier version, and refuses to plan if a process has a later one', () => {
     expect(planUpgrade(withSelfReport('n1', { version: '0.9.0' })(cluster()), TARGET).next?.id).toBe('n1');
     expect(planUpgrade(withSelfReport('n1', { version: '0.10.0-rc.1' })(cluster()), TARGET).next?.id).toBe(
       'n1',
@@ -200,7 +200,7 @@ describe('the order', () => {
     ['1.0.0-rc.10', '1.0.0-rc.2', 'waiting'],
     ['1.0.0-rc.1', '1.0.0-rc.2', 'ready'],
     ['1.0.0+b-2', '1.0.0', 'ready'],
-  ])('goes from %s to %s only if that is no way back', (running, version, state) => {
+  ])('goes from %s to %s only if that is not a downgrade', (running, version, state) => {
     expect(
       planUpgrade(withSelfReport('n1', { version: running })(cluster()), { ...TARGET, version }).state,
     ).toBe(state);
@@ -213,7 +213,7 @@ describe('the order', () => {
       expect(planUpgrade(change(all), TARGET).state).toBe('waiting');
   });
 
-  it('names an old node that is away and keeps the protocol gate down', () => {
+  it('names an old node that is down and holds back the protocol gate', () => {
     const upgraded = inTopology(() => ({ protocolGate: 4 }))(cluster(undefined, { n0: '' }));
     const nodes = new Map([...upgraded.nodes].map(([id, word]) => [id, { ...word, version: NEW }]));
     const routers = upgraded.routers.map((one) => ({ ...one, version: NEW }));
@@ -224,7 +224,7 @@ describe('the order', () => {
     );
   });
 
-  it('leaves out a node that is away without replicas, and one that was forgotten', () => {
+  it('skips a down node without replicas, and a forgotten node', () => {
     const survey = down('n0')(cluster(undefined, { n0: '' }));
     expect(planUpgrade(survey, TARGET)).toMatchObject({
       next: { id: 'n1' },
@@ -242,7 +242,7 @@ describe('the order', () => {
   });
 });
 
-describe('what is waited for', () => {
+describe('the conditions that block a step', () => {
   const quorum = (partitions: string) => `without n1, ${partitions} would have no quorum`;
   const both = quorum('partitions 0, 1');
   const behind = ['n3 has not caught up in partition 0', quorum('partition 0')];
@@ -299,14 +299,14 @@ describe('what is waited for', () => {
 });
 
 describe('one named node', () => {
-  it('may stop while its quorums hold, where the plan waits for the whole', () => {
+  it('may stop while its quorums hold, although the full plan would wait for all replicas', () => {
     const survey = down('n5')(cluster(['n1 n2 n3 n4 n5']));
     expect(checkStop(survey, 'n2', TARGET).mayStop).toBe(true);
     expect(texts(planUpgrade(survey, TARGET))).toEqual(['n5 is down (silent)']);
     expect(checkStop(down('n4')(survey), 'n2', TARGET).mayStop).toBe(false);
   });
 
-  it('may stop if it is down, or the one that is behind', () => {
+  it('may stop if it is down, or is the lagging node', () => {
     expect(checkStop(down('n1')(down('n2')(cluster())), 'n1', TARGET).mayStop).toBe(true);
     expect(checkStop(reports('n3', { commitIndex: 0 })(cluster()), 'n3', TARGET).mayStop).toBe(true);
   });
@@ -326,11 +326,11 @@ describe('routers', () => {
     [{ answers: false }, ['r2 does not answer at r2:2', none]],
     [{ storeTrouble: 'refused' }, [`r2 cannot reach ${ETCD}: refused`, none]],
     [{ store: 'ringkeep://r1:1' }, [none]],
-  ])('the controller needs another one that can take over: %o', (fields, expected) => {
+  ])('the controller may stop only if another router can take over: %o', (fields, expected) => {
     expect(texts(checkStop(withRouters([TWO[0]!, router('r2', fields)]), 'r1', TARGET))).toEqual(expected);
   });
 
-  it('waits for a second one wherever there is a sign of it, unless it is told not to', () => {
+  it('the plan waits for a second router if there is any sign of one, unless told not to', () => {
     const embedded = [router('r1', { controller: true, store: 'embedded' })];
     const told = inTopology(() => ({ routers: [{ ...embedded[0]!, pid: 1, protocol: 5 }] }));
     const signs = [
@@ -347,7 +347,7 @@ describe('routers', () => {
     }
   });
 
-  it('lets one that stands by go during a failover, and not the controller', () => {
+  it('a standby router may stop during a failover, but the controller may not', () => {
     const survey = firstRecord({ established: false })(withRouters(TWO));
     expect(['r2', 'r1'].map((id) => checkStop(survey, id, TARGET).mayStop)).toEqual([true, false]);
   });
@@ -373,14 +373,14 @@ describe('warnings', () => {
       upgraded(inTopology(() => ({ acks: { cluster: 'ACK_ALL', keyspaces: [] } }))(cluster()), 'router'),
       /ACK_NOT_REACHED/,
     ],
-  ])('do not hold the plan up: %#', (survey, warning) => {
+  ])('do not block the plan: %#', (survey, warning) => {
     expect(planUpgrade(survey, TARGET)).toMatchObject({
       state: 'ready',
       warnings: [expect.stringMatching(warning)],
     });
   });
 
-  it('do not let both of two voters go', () => {
+  it('do not allow both of two voters to stop', () => {
     expect(checkStop(down('n2')(cluster(['n1 n2'])), 'n1', TARGET).mayStop).toBe(false);
   });
 });

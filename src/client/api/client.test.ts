@@ -1,6 +1,6 @@
 /**
- * The client's API over the in-memory wire: what callers see when nothing goes wrong, and what is refused
- * early.
+ * Tests the client's API over the in-memory transport: successful calls, and arguments that are refused
+ * before sending.
  */
 import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
@@ -21,7 +21,7 @@ function setUp(options: Partial<ConnectOptions> = {}) {
 }
 
 describe('client', () => {
-  it('writes, reads with its version, deletes, and reads nothing then', async () => {
+  it('writes a key, reads it with its version, deletes it, and then finds nothing', async () => {
     const { db } = setUp();
     const receipt = await db.put('user:1', { name: 'Ada' });
     expect(receipt).toMatchObject({ epoch: 1, version: 1, durability: 'quorum', duplicate: false });
@@ -66,7 +66,7 @@ describe('client', () => {
     expect(await sameBytes.get('1')).toBe('in a keyspace');
   });
 
-  it('asks for the acknowledgement that the write, the keyspace or the client says', async () => {
+  it('requests the acknowledgement level of the write, the keyspace or the client', async () => {
     const { db, router } = setUp({ ack: 'all' });
     await db.put('k', 1);
     await db.keyspace('space', { ack: 'leader' }).put('k', 1);
@@ -75,7 +75,7 @@ describe('client', () => {
     expect(acks).toEqual(['ACK_ALL', 'ACK_LEADER', 'ACK_QUORUM']);
   });
 
-  it('leaves the level to the cluster if nobody says one, and learns which writes wait for every voter', async () => {
+  it('leaves the level to the cluster if none is given, and learns which writes wait for every voter', async () => {
     const { db, model, router } = setUp();
     model.defaultAck = 'ACK_ALL';
     const orders = db.keyspace('orders');
@@ -98,7 +98,7 @@ describe('client', () => {
     ]);
   });
 
-  it('gives a result for every entry of putMany and never rejects for one', async () => {
+  it('returns a result for every entry of putMany, and does not reject if one fails', async () => {
     const { db } = setUp();
     const results = await db.putMany([
       ['a', 1],
@@ -115,7 +115,7 @@ describe('client', () => {
     expect(await db.getMany(['d', 'missing', 'a'])).toEqual([4, undefined, 1]);
   });
 
-  it('carries more entries than the server gives credit for, or than may be open', async () => {
+  it('sends more entries than the credit of the server or the limit of open requests', async () => {
     const { db, model } = setUp({ operationsMax: 2_000 });
     const entries = Array.from({ length: 5_000 }, (_, index) => [`key:${index}`, index] as const);
     const results = await db.putMany(entries);
@@ -124,7 +124,7 @@ describe('client', () => {
     expect(await db.getMany(entries.map(([key]) => key))).toEqual(entries.map(([, value]) => value));
   });
 
-  it('refuses what is too large or malformed before anything is sent', async () => {
+  it('refuses oversized or malformed arguments before sending anything', async () => {
     const { db, router } = setUp();
     const codes = await Promise.all([
       errorOf(db.put('x'.repeat(4_097), 1)),
@@ -157,7 +157,7 @@ describe('client', () => {
     expect(router.requests).toEqual([]);
   });
 
-  it("takes the cluster's limit of values once it is known", async () => {
+  it("applies the cluster's limit on values once it is known", async () => {
     const { db, router } = setUp();
     router.valueBytesMax = 100;
     const bytes = db.keyspace('b', { codec: 'bytes' });
@@ -167,7 +167,7 @@ describe('client', () => {
     expect(await bytes.get('k')).toEqual(new Uint8Array(100));
   });
 
-  it('counts', async () => {
+  it('increments counters', async () => {
     const { db } = setUp();
     expect(await db.increment('n')).toMatchObject({ value: 1, durability: 'quorum' });
     expect(await db.increment('n', 41)).toMatchObject({ value: 42, exact: 42n });
@@ -209,7 +209,7 @@ describe('client', () => {
     expect(codeOf(() => createClient(transport, null as never))).toMatch(/URL/);
   });
 
-  it('records what was asked and answered, in the order of the answers', async () => {
+  it('records requests and replies in the history, in the order of the replies', async () => {
     const events: HistoryEvent[] = [];
     const { db } = setUp({ recorder: (event) => events.push(event) });
     await db.put('k', 7);
@@ -234,7 +234,7 @@ describe('client', () => {
       expect(events[i]!.call).toBeGreaterThanOrEqual(events[i - 1]!.return!);
   });
 
-  it('records a put as its readers get it, whatever the caller does to the value', async () => {
+  it('records the value of a put as readers get it, even if the caller changes the value later', async () => {
     const events: HistoryEvent[] = [];
     const { db } = setUp({ recorder: (event) => events.push(event) });
     const value = { list: ['a'], none: undefined };
@@ -247,7 +247,7 @@ describe('client', () => {
     expect(events[1]!.output).toEqual({ result: 'ok', found: true, value: read!.value, version: 1 });
   });
 
-  it('tells of connections by typed events', async () => {
+  it('emits typed events about connections', async () => {
     const { db, router } = setUp();
     const told: string[] = [];
     db.on('connect', ({ address, role }) => told.push(`connect ${role} ${address}`));

@@ -6,7 +6,7 @@ const basic = (text: string): string => `Basic ${Buffer.from(text).toString('bas
 
 afterEach(() => void vi.unstubAllEnvs());
 
-it('takes options before the URL, and that before the environment, which plain text does not look at', async () => {
+it('prefers options to the URL, and the URL to the environment, which plaintext connections ignore', async () => {
   vi.stubEnv('RINGKEEP_USERNAME', 'eve');
   vi.stubEnv('RINGKEEP_PASSWORD', 'pässword');
   expect(await sent('ringkeeps://h:1')).toBe(basic('eve:pässword'));
@@ -35,7 +35,7 @@ it.each<[string, AccessOptions, RegExp]>([
   expect(() => credentialsOf(url, options)).toThrow(cause);
 });
 
-it('asks a function again that has brought no token', async () => {
+it('calls a token function again after it has returned no token', async () => {
   const token = () => Promise.reject(new Error('the provider is away'));
   await expect(sent('ringkeeps://h:1', { token })).rejects.toMatchObject({
     code: 'UNAVAILABLE',

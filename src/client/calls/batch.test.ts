@@ -31,7 +31,7 @@ const ORDER: BatchOperation[] = [
 ];
 
 describe('a batch', () => {
-  it('goes as one request, and tells what each operation came to', async () => {
+  it('is sent as one request, and returns the result of each operation', async () => {
     const items = [
       { conditionFailed: false, version: 9, counter: 2n ** 60n },
       { conditionFailed: false, version: 9, counter: 0 },
@@ -88,7 +88,7 @@ describe('a batch', () => {
     ]);
   });
 
-  it('has the version of the batch where nothing depended on what was there', async () => {
+  it('returns the version of the batch if no operation depended on stored data', async () => {
     const { db } = setUp();
     const { results } = await db.batch([
       { type: 'put', key: '{t}a', value: 1 },
@@ -100,7 +100,7 @@ describe('a batch', () => {
     ]);
   });
 
-  it('is INTERNAL if what it is told are not its results, and stands in the history when it is repeated', async () => {
+  it('fails with INTERNAL if the results do not match its operations, and is recorded in the history when repeated', async () => {
     const item = { conditionFailed: false, version: 9, counter: 0 };
     const foreign = setUp({ items: [item] });
     expect((await errorOf(foreign.db.batch(ORDER))).code).toBe('INTERNAL');
@@ -113,7 +113,7 @@ describe('a batch', () => {
     ]);
   });
 
-  it('takes keys of one hash tag only, and says what tags are', async () => {
+  it('accepts keys of one hash tag only, and explains hash tags in the error', async () => {
     const { db, requests } = setUp();
     const put = (key: string): BatchOperation => ({ type: 'put', key, value: 1 });
     const apart = await errorOf(db.batch([put('user:1'), put('user:2')]));
@@ -126,7 +126,7 @@ describe('a batch', () => {
     expect(requests).toHaveLength(2);
   });
 
-  it('is refused before it is sent if it makes no sense', async () => {
+  it('is refused before it is sent if it is invalid', async () => {
     const { db, requests } = setUp();
     const put: BatchOperation = { type: 'put', key: 'k', value: 1 };
     const bad: unknown[] = [
@@ -159,7 +159,7 @@ describe('a batch', () => {
     await db.batch([put], early);
   });
 
-  it('has as many operations and bytes as the limits say, and not one more', async () => {
+  it('may have exactly as many operations and bytes as the limits allow', async () => {
     const { db, requests } = setUp();
     const bytes = db.keyspace('raw', { codec: 'bytes' });
     const many = (count: number): BatchOperation[] =>
@@ -181,7 +181,7 @@ describe('a batch', () => {
 });
 
 describe('an idempotency key', () => {
-  it('goes with every kind of write, and tells that a result is repeated', async () => {
+  it('is sent with every kind of write, and the receipt marks a repeated result', async () => {
     const { db, requests, events } = setUp({ repeated: true });
     const options = { idempotencyKey: Buffer.from([0, 255]) };
     const receipts = [
@@ -193,11 +193,11 @@ describe('an idempotency key', () => {
     ];
     expect(receipts.every(({ repeated, version }) => repeated && version === 9)).toBe(true);
     expect(requests.every(({ idempotencyKey }) => options.idempotencyKey.equals(idempotencyKey!))).toBe(true);
-    // Who looks at the history sees one write, the first one.
+    // The history shows one write, the first.
     expect(events.map(({ output }) => output)).toEqual(receipts.map(() => ({ result: 'not_applied' })));
   });
 
-  it('is refused if it is empty, too long or no text, with reads, and where many writes would share it', async () => {
+  it('is refused if it is empty, too long or not a string, on reads, and if several writes would share it', async () => {
     const { db, requests } = setUp();
     const put = (idempotencyKey: unknown) => db.put('k', 1, { idempotencyKey } as never);
     await put('x'.repeat(IDEMPOTENCY_KEY_BYTES_MAX));

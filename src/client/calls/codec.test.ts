@@ -20,7 +20,7 @@ function codeOf(run: () => unknown): string {
 const REFUSED = 'INVALID_ARGUMENT not_applied';
 
 describe('codecs', () => {
-  it('bring JSON values back, through json and msgpack', () => {
+  it('round-trip JSON values through json and msgpack', () => {
     fc.assert(
       fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
         const expected = JSON.parse(JSON.stringify(value)) as unknown;
@@ -40,7 +40,7 @@ describe('codecs', () => {
     expect(unpacked.admin).toBeUndefined();
   });
 
-  it('bring text and bytes back', () => {
+  it('round-trip text and bytes', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary' }), fc.uint8Array(), (text, bytes) => {
         expect(roundTrip('string', text)).toBe(text);
@@ -54,7 +54,7 @@ describe('codecs', () => {
     expect(roundTrip('string', '\ufefftext')).toBe('\ufefftext');
   });
 
-  it('bring what only msgpack carries back', () => {
+  it('round-trip values that only msgpack supports', () => {
     const value = {
       big: 2n ** 60n,
       small: 7,
@@ -65,7 +65,7 @@ describe('codecs', () => {
     expect(roundTrip('msgpack', value)).toEqual({ ...value, deep: [Buffer.from([1, 2])] });
   });
 
-  it('share no memory with the value, nor with what is packed next', () => {
+  it('share no memory with the value, nor with the next encoded value', () => {
     const bytes = new Uint8Array([1, 2, 3]);
     const encoded = encodeValue('bytes', bytes);
     bytes[0] = 9;
@@ -83,7 +83,7 @@ describe('codecs', () => {
     expect(decodeValue(0, new Uint8Array([5]))).toEqual(new Uint8Array([5]));
   });
 
-  it('refuse what they cannot carry', () => {
+  it('refuse values that they cannot encode', () => {
     const circular: Record<string, unknown> = {};
     circular.self = circular;
     expect(codeOf(() => encodeValue('json', circular))).toBe(REFUSED);
@@ -96,7 +96,7 @@ describe('codecs', () => {
     }
   });
 
-  it('refuse, with its place, what msgpack would read back as something else', () => {
+  it('refuse values that msgpack would decode differently, and give their path', () => {
     class Account {
       readonly x = 1;
     }
@@ -128,7 +128,7 @@ describe('codecs', () => {
     expect(codeOf(() => encodeValue('msgpack', circular))).toBe(REFUSED);
   });
 
-  it('bring back through msgpack what is plain, in whatever realm it was made', () => {
+  it('round-trip plain objects from any realm through msgpack', () => {
     const foreign = runInNewContext('({ a: [1, { b: "c" }], n: null })') as unknown;
     expect(roundTrip('msgpack', foreign)).toEqual({ a: [1, { b: 'c' }], n: null });
     const bare = Object.assign(Object.create(null) as object, { a: 1, constructor: 'x', toString: 'y' });
@@ -139,7 +139,7 @@ describe('codecs', () => {
     expect(kept).toStrictEqual({ none: undefined, list: [undefined, '\u{1f600}'] });
   });
 
-  it('refuse bytes that are not what their tag says, and tags of a later version', () => {
+  it('refuse bytes that do not match their tag, and tags of a later version', () => {
     expect(codeOf(() => decodeValue(CODEC_TAGS.json, Buffer.from('{')))).toBe(REFUSED);
     expect(codeOf(() => decodeValue(CODEC_TAGS.string, new Uint8Array([0xff])))).toBe(REFUSED);
     expect(codeOf(() => decodeValue(CODEC_TAGS.msgpack, new Uint8Array([0x92, 0x01])))).toBe(REFUSED);

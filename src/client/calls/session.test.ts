@@ -21,7 +21,7 @@ function value(partition: number, seenIndex: number): Value {
 }
 
 describe('a session', () => {
-  it('asks for the newest of what it has written and read, by partition', () => {
+  it('requires the highest index that it has written or read in each partition', () => {
     const session = new Session();
     session.recordWrite(receipt(2, 10, 1, 'quorum'));
     session.recordWrite(receipt(2, 7, 1, 'all'));
@@ -31,7 +31,7 @@ describe('a session', () => {
     expect(session.buildGet(4).sessionIndex).toBe(0);
   });
 
-  it('asks for early writes by their epoch, until it was shown a state with them', () => {
+  it('requires early-acknowledged writes by their epoch, until it has read a state that includes them', () => {
     const session = new Session();
     session.recordWrite(receipt(1, 10, 4, 'leader'));
     session.recordWrite(receipt(1, 12, 4, 'leader'));
@@ -58,7 +58,7 @@ describe('a session', () => {
     expect(session.buildGet(1)).toMatchObject({ sessionIndex: 32, early: [] });
   });
 
-  it('says when it was told of more than it can ask for', () => {
+  it('reports when it has more early writes than a request can carry', () => {
     const session = new Session();
     for (let epoch = 1; epoch <= SESSION_MARKS_MAX; epoch++)
       session.recordWrite(receipt(1, epoch, epoch, 'leader'));
@@ -70,7 +70,7 @@ describe('a session', () => {
     expect(session.hasUntrackedWrites(1)).toBe(false);
   });
 
-  it('asks for a write that is in effect though not acknowledged, and no more for what is not there', () => {
+  it('requires a write that took effect without acknowledgement, and stops requiring a lost one', () => {
     const session = new Session();
     session.recordCommit(1, 12);
     session.recordWrite(receipt(1, 20, 4, 'leader'));
@@ -79,7 +79,7 @@ describe('a session', () => {
     expect(session.buildGet(1)).toMatchObject({ sessionIndex: 0, early: [{ index: 20, epoch: 4 }] });
   });
 
-  it('goes on elsewhere by its token', () => {
+  it('can be resumed elsewhere from its token', () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(4_095), fc.nat(2 ** 40), fc.nat(99), fc.constantFrom('leader', 'quorum'))),
@@ -96,7 +96,7 @@ describe('a session', () => {
     );
   });
 
-  it('has a token of some ten characters for each partition', () => {
+  it('has a token of about ten characters per partition', () => {
     const session = new Session();
     for (let partition = 0; partition < 256; partition += 1)
       session.recordWrite(receipt(partition, 1_000_000 + partition, 1, 'quorum'));
@@ -104,7 +104,7 @@ describe('a session', () => {
     expect(session.token.length / 256).toBeLessThan(16);
   });
 
-  it('is not made of anything else', () => {
+  it('cannot be created from an invalid token', () => {
     const texts = ['', 'x', '!!', 'AAAA', Buffer.from([0x92, 2, 0x90]).toString('base64url')];
     for (const text of texts) expect(() => Session.from(text), text).toThrow(RingkeepError);
     fc.assert(

@@ -5,7 +5,7 @@ import { checkSignal } from './signals.ts';
 import { checkKeyspaceName } from './specs.ts';
 
 describe('names and keys', () => {
-  it('are refused when they hold a lone surrogate, for all of those would become the same bytes', () => {
+  it('are refused if they contain a lone surrogate, because all such strings would encode to the same bytes', () => {
     for (const text of ['\ud800', 'a\ud801b', '\udc00', '\udc00\ud800']) {
       expect(() => checkKeyspaceName(text)).toThrow(/INVALID_ARGUMENT.*keyspace is not well-formed text/);
       expect(() => encodeKey(text)).toThrow(/INVALID_ARGUMENT.*key is not well-formed text/);
@@ -17,7 +17,7 @@ describe('names and keys', () => {
   });
 });
 
-it('a signal may end any number of operations without a warning of Node.js', async () => {
+it('one signal can abort any number of operations without a Node.js warning', async () => {
   const warnings: Error[] = [];
   const warned = (warning: Error): void => void warnings.push(warning);
   process.on('warning', warned);

@@ -11,7 +11,7 @@ function viewOf(leader: string | null, epoch = 5): TopologyView {
 }
 
 describe('TopologyView', () => {
-  it('knows where the leader is, and nothing of partitions without one', () => {
+  it('returns the leader of a partition, and nothing if it has none', () => {
     expect(viewOf('n2').leaderOf(0)).toEqual({ node: 'n2', address: 'n2.test:1' });
     expect(viewOf(null).leaderOf(0)).toBeNull();
     expect(viewOf('n2').leaderOf(1)).toBeNull();
@@ -40,7 +40,7 @@ describe('TopologyView', () => {
     expect(view.addresses()).toEqual(['n1.test:1', 'n2.test:1']);
   });
 
-  it('takes newer records only, whatever order they come in', () => {
+  it('keeps the newest record, in whatever order records arrive', () => {
     const view = viewOf('n2', 5);
     expect(view.apply(topologyOf([], [partitionRecord(0, 4, 'n1', 99)], false))).toEqual([]);
     expect(view.leaderOf(0)?.node).toBe('n2');

@@ -39,7 +39,7 @@ describe('sequence windows', () => {
     expect(quick.sequences!.clientId).toHaveLength(0);
   });
 
-  it('hand sequences on in order, and keep no writes that have ended while they waited', () => {
+  it('assign sequence numbers in order, and drop writes that ended while they waited', () => {
     const windows = new SequenceWindows(ACK_ALL_CLIENT_ID);
     const held = Array.from({ length: SESSION_SEQUENCES_MAX / 2 }, () => write());
     for (const operation of held) expect(windows.admit(operation)).toBe(true);

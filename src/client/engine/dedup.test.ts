@@ -8,7 +8,7 @@ function write(fields: Partial<WriteDedupState> = {}): WriteDedupState {
 }
 
 describe('PartitionSequences', () => {
-  it('keeps the low water at the smallest unfinished sequence, and the window bounded', () => {
+  it('keeps the low-water mark at the smallest unfinished sequence, and the window bounded', () => {
     const step = fc.oneof(
       { weight: 3, arbitrary: fc.constant('acquire' as const) },
       { weight: 2, arbitrary: fc.nat(1_000_000) },
@@ -34,7 +34,7 @@ describe('PartitionSequences', () => {
     );
   });
 
-  it('gives out no more than half the window unfinished, and no more than the window in all', () => {
+  it('allows at most half a window of unfinished sequences, within one window', () => {
     const sequences = new PartitionSequences();
     for (let i = 1; i <= SESSION_SEQUENCES_MAX / 2; i += 1) expect(sequences.acquire()).toBe(i);
     expect(sequences.acquire()).toBe(0);

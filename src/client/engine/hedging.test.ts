@@ -3,7 +3,7 @@ import { Hedging, isSlow } from './hedging.ts';
 import type { Operation } from './operation.ts';
 
 describe('hedges', () => {
-  it('wait for several times what answers usually take, within bounds', () => {
+  it('wait for a multiple of the usual latency, within bounds', () => {
     const hedging = new Hedging();
     expect(hedging.delayMs).toBe(10);
     const answered = (ms: number): number => {
@@ -19,13 +19,13 @@ describe('hedges', () => {
     expect(answered(0.1)).toBe(10);
   });
 
-  it('go by the median: some reads that wait for long do not put them off', () => {
+  it('use the median latency, so that a few slow reads do not delay them', () => {
     const hedging = new Hedging();
     for (let at = 0; at < 3_000; at++) hedging.recordLatency(at % 10 < 3 ? 900 : 4);
     expect(hedging.delayMs).toBeLessThan(30);
   });
 
-  it('are at most a burst and a tenth of the reads', () => {
+  it('are limited to a burst plus a tenth of the reads', () => {
     const hedging = new Hedging();
     let burst = 0;
     while (hedging.tryWithdraw()) burst += 1;
@@ -40,7 +40,7 @@ describe('hedges', () => {
   });
 });
 
-it('does not hedge a read before its reply can have crossed a distant link', () => {
+it('are not sent before the reply can have crossed a distant link', () => {
   const pipeline = { roundTripMs: 100, transfers: { isCongested: () => false } };
   const read = {
     state: 'sent',

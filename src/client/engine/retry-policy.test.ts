@@ -13,7 +13,7 @@ import {
 const random = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
 describe('retryClass', () => {
-  it('never repeats what a repetition cannot cure', () => {
+  it('never retries errors that a retry cannot fix', () => {
     const never: ErrorCode[] = [
       'INVALID_ARGUMENT',
       'KEY_TOO_LARGE',
@@ -32,7 +32,7 @@ describe('retryClass', () => {
     expect(never.map(retryClass)).toEqual(never.map(() => 'never'));
   });
 
-  it('repeats what passes by itself, and knows a class for every code', () => {
+  it('retries transient errors, and has a class for every code', () => {
     const later: ErrorCode[] = [
       'UNAVAILABLE',
       'NO_QUORUM',
@@ -70,7 +70,7 @@ describe('backoffDelayMs', () => {
 });
 
 describe('attemptTimeMs', () => {
-  it('is never longer than what is left and never shorter than the minimum if there is that much', () => {
+  it('never exceeds the remaining time, and is at least the minimum if that much time remains', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 300_000 }), fc.boolean(), (remainingMs, whole) => {
         const time = attemptTimeMs(RETRY_DEFAULTS, remainingMs, whole);
@@ -83,7 +83,7 @@ describe('attemptTimeMs', () => {
 });
 
 describe('RetryBudget', () => {
-  it('never lets more retries be due than burst, rate and first attempts allow', () => {
+  it('never allows more retries than the burst, the rate and the first attempts permit', () => {
     const options: RetryOptions = {
       ...RETRY_DEFAULTS,
       budgetBurst: 10,

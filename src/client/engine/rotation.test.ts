@@ -15,7 +15,7 @@ describe('Rotation', () => {
     expect(rotation.candidate(ROTATION_DEFAULTS.backoffMs)).toBe('b');
   });
 
-  it('pauses for half of a growing bound to all of it, until something works', () => {
+  it('pauses between half and all of a growing bound, until a connection succeeds', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 60 }),

@@ -1,7 +1,7 @@
 /**
- * What subscribers of the SDK's channels are told, in which context, and what they can add. The subscriber
- * that the released manual gave for OpenTelemetry runs here as it was written there, with a tracer that
- * takes notes.
+ * Tests the events that the SDK publishes on its diagnostics channels, their async context, and the data that
+ * subscribers can add. The OpenTelemetry subscriber from the released manual runs here unchanged, with a
+ * recording tracer.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { type Channel, channel, tracingChannel } from 'node:diagnostics_channel';
@@ -62,7 +62,7 @@ function setUp(refusals = 0) {
 }
 
 describe('the trace of an operation', () => {
-  it('has its events in order, on one object that says what was asked for and how it went', async () => {
+  it('publishes its events in order, on one object that describes the request and its result', async () => {
     const { db } = setUp();
     await db.ready();
     const seen = collect();
@@ -88,7 +88,7 @@ describe('the trace of an operation', () => {
     expect(seen[3]![1]).toEqual({ ...asked, partition, attempts: 2, address: 'r:1', outcome: 'ok' });
   });
 
-  it('tells reads, batches and what the defaults leave open apart', async () => {
+  it('distinguishes reads, batches and options that are left to the defaults', async () => {
     const { db } = setUp();
     const seen = collect();
     await db.get('k');
@@ -104,7 +104,7 @@ describe('the trace of an operation', () => {
     ]);
   });
 
-  it('has the error of a failed one, before it ends, and the caller gets the same', async () => {
+  it('publishes the error of a failed operation before its end, and the caller gets the same error', async () => {
     const { db, router } = setUp();
     router.script = (request, session) => session.reply(refusal(request, 'VALUE_TOO_LARGE'));
     const seen = collect();
@@ -114,7 +114,7 @@ describe('the trace of an operation', () => {
     expect(seen[4]![1]).toMatchObject({ outcome: 'not_applied', error: { code: 'VALUE_TOO_LARGE' } });
   });
 
-  it('is told of a call that the client itself refuses', async () => {
+  it('includes a call that the client itself refuses', async () => {
     const { db } = setUp();
     await db.close();
     const seen = collect();
@@ -125,7 +125,7 @@ describe('the trace of an operation', () => {
     ]);
   });
 
-  it('has neither keys nor values in it, on any channel', async () => {
+  it('contains neither keys nor values, on any channel', async () => {
     const { db, router } = setUp(1);
     const seen: unknown[] = [];
     for (const name of EVENTS) listen(operations[name], (operation) => seen.push(operation));
@@ -142,7 +142,7 @@ describe('the trace of an operation', () => {
 });
 
 describe('a trace parent', () => {
-  it('that a subscriber has set goes with every request of the operation, and with no other', async () => {
+  it('that a subscriber has set is sent with every request of that operation only', async () => {
     const { db, router } = setUp(2);
     await db.get('before');
     const before = router.requests.length;
@@ -156,7 +156,7 @@ describe('a trace parent', () => {
       expect(traceParent).toBe(operation === 'put' ? PARENT : '');
   });
 
-  it('goes with the request beside one that takes long', async () => {
+  it('is also sent with a hedged request', async () => {
     const { db, router } = setUp();
     const { script } = router;
     await db.get('k', { read: 'stale' });
@@ -174,7 +174,7 @@ describe('a trace parent', () => {
     expect(router.requests.slice(slow).map(({ traceParent }) => traceParent)).toEqual([PARENT, PARENT]);
   });
 
-  it('of another form is not sent', async () => {
+  it('in an invalid format is not sent', async () => {
     const { db, router } = setUp();
     const bad = ['00-0af7', PARENT.toUpperCase(), `${PARENT} `, 7, null, undefined];
     for (const parent of bad) {
@@ -232,7 +232,7 @@ describe('coalesced calls', () => {
 });
 
 describe('the context of events', () => {
-  it('is that of the caller, also of attempts and retries, with what is bound to `start`', async () => {
+  it('is that of the caller, also for attempts and retries, including stores bound to `start`', async () => {
     const { db } = setUp(4);
     const caller = new AsyncLocalStorage<string>();
     const span = new AsyncLocalStorage<string>();
@@ -262,7 +262,7 @@ describe('the context of events', () => {
     expect([...seen.values()].map((texts) => [...texts].sort())).toEqual(expected);
   });
 
-  it('of a connection is that in which its client was made, whoever has needed it first', async () => {
+  it('of a connection is the context in which its client was created, whichever call opened it', async () => {
     const place = new AsyncLocalStorage<string>();
     const { db, router } = place.run('made here', () => setUp());
     const seen: [string, string | undefined][] = [];
@@ -285,7 +285,7 @@ describe('the context of events', () => {
 });
 
 describe('attempts and retries', () => {
-  it('are told to who asks for these alone, with why and what they belong to', async () => {
+  it('are published to a subscriber of only these channels, with their reason and their operation', async () => {
     const { db } = setUp(2);
     const seen: unknown[] = [];
     listen<AttemptTrace>('ringkeep:attempt', ({ operation, address, isHedge }) =>
@@ -307,7 +307,7 @@ describe('attempts and retries', () => {
 });
 
 describe('a subscriber', () => {
-  it('may use the client itself, and holds up nothing', async () => {
+  it('may use the client itself, and blocks nothing', async () => {
     const { db, router } = setUp();
     const more: Promise<unknown>[] = [];
     let left = 20;
@@ -323,7 +323,7 @@ describe('a subscriber', () => {
     expect(router.requests.flatMap(({ key, gets }) => gets?.keys ?? [key])).toHaveLength(30);
   });
 
-  it('may give an operation up that is about to be tried again, and nothing is sent any more', async () => {
+  it('may abort an operation that is about to be retried, and no further request is sent', async () => {
     const { db, router } = setUp();
     const aborting = new AbortController();
     listen('ringkeep:retry', () => aborting.abort());

@@ -1,6 +1,7 @@
 /**
- * Scans, counts and read views against a model of partitions that answers in small pieces and often not at all: what they tell is what is there, in the
- * order of the keys' bytes either way, also while it changes.
+ * Tests scans, counts and read views against a model of partitions that returns small pages and often fails
+ * to reply. They must return the stored keys in byte order, in either direction, also during concurrent
+ * writes.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -69,7 +70,7 @@ async function all<T>(rows: AsyncIterable<T>): Promise<T[]> {
 }
 
 describe('a scan', () => {
-  it('tells what is in its range, in order, and so do keys and counts', async () => {
+  it('returns the entries of its range in order, and keys and counts agree with it', async () => {
     const check = async (course: Scenario, bounds: Bounds): Promise<void> => {
       const model = modelFor(course, 0);
       const db = clientOf(model);
@@ -88,7 +89,7 @@ describe('a scan', () => {
     await fc.assert(fc.asyncProperty(SCENARIOS, BOUNDS, check), { numRuns: 200 });
   });
 
-  it('meets what is there all the time once, while everything else changes', async () => {
+  it('returns exactly once each key that exists throughout, while other keys change', async () => {
     const check = async (course: Scenario): Promise<void> => {
       const model = modelFor(course, 30);
       const db = clientOf(model);
@@ -96,7 +97,7 @@ describe('a scan', () => {
       const first = model.logs.map(({ length }) => length);
       const rows = await all(db.scan(prefix, { reverse }));
       db.destroy();
-      // What each partition held at every moment of the scan.
+      // The contents of each partition at every moment of the scan.
       const states = model.logs.map((log, partition) =>
         Array.from(
           { length: log.length - first[partition]! + 1 },
@@ -133,7 +134,7 @@ function orderProblem(rows: readonly ScannedKey[], reverse: boolean): string {
 }
 
 describe('a read view', () => {
-  it('shows one moment of a hash tag, however it is read and whatever is written', async () => {
+  it('shows one moment of a hash tag, however it is read and despite later writes', async () => {
     const check = async (course: Scenario): Promise<void> => {
       const model = modelFor(course, 40);
       const db = clientOf(model);

@@ -18,7 +18,7 @@ function feedOf(answers: Changes[]): WatchFeed {
   return new WatchFeed(0, options, { index: 0, skip: 0, cursor: null });
 }
 
-it('what was written before a question counts as told only once the end of the log has come', async () => {
+it('treats the writes before a request as delivered only once it has reached the end of the log', async () => {
   const feed = feedOf([
     { changes: [], index: 3, more: true },
     { changes: [], index: 7, more: false },

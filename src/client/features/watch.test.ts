@@ -1,6 +1,7 @@
 /**
- * Watches against a model of partitions that is written to all the time, answers in small pieces and often not at all. Whatever a loop is told, also over
- * several watches that go on where others were, is what the model has written: of each key every change once, in order.
+ * Tests watches against a model of partitions that takes constant writes, replies in small pieces and often
+ * fails to reply. A loop must receive every change of each key once and in order, also across watches that
+ * resume from a token.
  */
 
 import fc from 'fast-check';
@@ -55,7 +56,7 @@ function modelFor({ seed, before, writes, trouble }: Scenario): {
   return { model, db, random };
 }
 
-/** Writes what is left, some turns after each other, and one last entry in each partition. */
+/** Performs the remaining writes, a few turns apart, and then one last write in each partition. */
 async function writeAll(model: RangeModel, random: Random): Promise<void> {
   while (model.writes > 0) {
     for (let turns = random.integer(12); turns > 0; turns -= 1) await new Promise(setImmediate);
@@ -94,7 +95,10 @@ async function takeAll(
   return told;
 }
 
-/** What is wrong with what was told of a key; empty: nothing. `since`: whatever was written behind that entry must be told. */
+/**
+ * Describes what is wrong with the changes delivered for a key, or returns an empty string. Every write after
+ * the entry `since` must be delivered.
+ */
 function problemOf(model: RangeModel, key: string, told: readonly Change[], since: number | null): string {
   const log = model.logs[partitionOf(Buffer.from(key), PARTITIONS)]!;
   const written = log.flatMap((entry, at) =>
@@ -143,7 +147,7 @@ function problems(
 }
 
 describe('a watch', () => {
-  it('with a snapshot comes to what is there, whatever is written while it is told', async () => {
+  it('with an initial scan converges to the stored state despite concurrent writes', async () => {
     const check = async (scenario: Scenario): Promise<void> => {
       const { model, db, random } = modelFor(scenario);
       const [told] = await Promise.all([takeAll(db, scenario, { snapshot: true }), writeAll(model, random)]);
@@ -160,7 +164,7 @@ describe('a watch', () => {
     await fc.assert(fc.asyncProperty(SCENARIOS, check), { numRuns: 100 });
   });
 
-  it('has no token before it is settled everywhere where it begins', async () => {
+  it('has no token until its start position is known in every partition', async () => {
     const model = new RangeModel(createRandom(1), KEYS, 0, PARTITIONS);
     const held: (() => void)[] = [];
     const watch = clientOf(model, (request, session) => {
@@ -176,7 +180,7 @@ describe('a watch', () => {
     expect(watch.token).not.toBe('');
   });
 
-  it('tells every change behind its beginning once', async () => {
+  it('delivers every change after its start exactly once', async () => {
     const check = async (scenario: Scenario): Promise<void> => {
       const { model, db, random } = modelFor(scenario);
       let since: number[] = [];
@@ -191,7 +195,7 @@ describe('a watch', () => {
     await fc.assert(fc.asyncProperty(SCENARIOS, check), { numRuns: 100 });
   });
 
-  it('stands in the history with every change that it hands out', async () => {
+  it('records every delivered change in the history', async () => {
     const model = new RangeModel(createRandom(1), KEYS, 0, PARTITIONS);
     const events: HistoryEvent[] = [];
     const db = clientOf(model, model.script, { recorder: (event) => events.push(event) });
@@ -217,18 +221,18 @@ describe('a watch', () => {
   });
 });
 
-describe('a watch that cannot begin', () => {
+describe('a watch that cannot start', () => {
   const first = (watch: Watch) => watch[Symbol.asyncIterator]().next();
   const codeOf = async (watch: Watch) => (await errorOf(first(watch))).code;
   const modelOf = () => new RangeModel(createRandom(1), KEYS, 0, PARTITIONS);
 
-  it('throws where no cluster answers, unless it was ended', async () => {
+  it('throws if no cluster answers, unless it was ended', async () => {
     const db = clientFor(new ScriptedNetwork().transport, 'nowhere:1', { requestTimeoutMs: 50 });
     expect(await codeOf(db.watch())).toBe('UNAVAILABLE');
     expect(await first(db.watch('', { signal: AbortSignal.abort() }))).toMatchObject({ done: true });
   });
 
-  it('is not one that knows its start and lacks a partition', async () => {
+  it('differs from one that knows its start position and cannot reach a partition', async () => {
     const model = modelOf();
     const db = clientOf(model, (request, session) => {
       if (request.watch?.partition !== 0) model.script(request, session);
@@ -236,14 +240,14 @@ describe('a watch that cannot begin', () => {
     await expect(db.watch('', { snapshot: true }).ready()).resolves.toBeUndefined();
   });
 
-  it('throws for what is no token, and with a closed client', async () => {
+  it('throws for an invalid token, and with a closed client', async () => {
     const db = clientOf(modelOf());
     expect(await codeOf(db.watch('', { from: 'nonsense' }))).toBe('INVALID_ARGUMENT');
     await db.close();
     expect(await codeOf(db.watch())).toBe('CLOSED');
   });
 
-  it('throws where its position is not kept, or a cluster that is connected does not answer', async () => {
+  it('throws if its position is no longer in the log, or a connected cluster does not answer', async () => {
     const earlier = clientOf(modelOf()).watch();
     await earlier.ready();
     const from = earlier.token;

@@ -1,4 +1,4 @@
-/** Small requests and log entries that concern large values: what they make a node hold is bounded (G9). */
+/** Tests that the memory stays bounded (G9) when small requests and log entries refer to large values. */
 import { describe, expect, it, vi } from 'vitest';
 import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
 import { keysOf, putItem, TransactionBench } from '../../../test/support/fixtures/transaction-bench.ts';

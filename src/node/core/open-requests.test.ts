@@ -37,7 +37,7 @@ describe('open requests', () => {
     expect(fill(1)).toBe(70);
   });
 
-  it('are answered once, and an id used again gets nothing of its past', () => {
+  it('are answered once, and a reused id gets no reply of the earlier request', () => {
     const requests = new OpenRequests(10, 1_000);
     const first = handle(1, 7);
     expect(requests.open(first)).toBe(true);

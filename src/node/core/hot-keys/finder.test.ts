@@ -28,7 +28,7 @@ function run(
   return from + steps * 10;
 }
 
-it('tells rates that stay as they are while the load does, and halve with each half-life after it', () => {
+it('reports steady rates under steady load, which halve with each half-life afterwards', () => {
   const hot = new HotKeyFinder(1);
   hot.tick(1_000);
   let now = run(hot, 1_000, 5, () => hot.record(7, rawRequest(GET)));
@@ -50,7 +50,7 @@ it('tells rates that stay as they are while the load does, and halve with each h
   expect(rest.reads + rest.writes).toBeLessThan(25);
 });
 
-it('counts every key of a batch, and each keyspace by itself; scans are of no key', () => {
+it('counts every key of a batch, counts keyspaces separately, and attributes scans to no key', () => {
   const hot = new HotKeyFinder(1);
   hot.tick(1);
   const items = ['a', 'b'].map((name) => ({
@@ -92,7 +92,7 @@ it('keeps exact cumulative counts by partition while the rates fade', () => {
   expect(hot.partitionCounts()[0]).toEqual([1, 1_751, 0]);
 });
 
-it('looks at a sample where there are many, and tells the same rates', () => {
+it('samples requests under high load, and reports the same rates', () => {
   const hot = new HotKeyFinder(3);
   hot.tick(1);
   const others = Array.from({ length: 9 }, (_, at) => rawRequest({ ...GET, key: Buffer.from(`other${at}`) }));
@@ -116,7 +116,7 @@ it('looks at a sample where there are many, and tells the same rates', () => {
   expect(hot.report(10).partitions.map(({ reads }) => Math.round(reads))).toEqual([10_000, 10_000]);
 });
 
-it('forgets partitions that are asked for no more', () => {
+it('forgets partitions that get no more requests', () => {
   const hot = new HotKeyFinder(1);
   hot.tick(1);
   hot.record(5, rawRequest(GET));

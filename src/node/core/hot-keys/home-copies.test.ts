@@ -1,4 +1,7 @@
-/** Copies of a hot key in another partition: who answers, what waits for them, and who may not install any. */
+/**
+ * Tests copies of a hot key in other partitions: which leaders serve them, which writes wait for them, and
+ * which leaders may not install them.
+ */
 import { describe, expect, it } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { partitionOf } from '../../../common/hash.ts';
@@ -56,7 +59,7 @@ class Bench extends CoreBench {
     return reply?.failure?.code ?? reply?.receipt?.salts?.partitions.join(' ') ?? 'none';
   }
 
-  /** What a linearizable get is told, at the home or, with `saltIn`, at a copy. */
+  /** Returns the reply to a linearizable get at the home partition or, with `saltIn`, at a copy. */
   read(node: string, saltIn = 0): string {
     const id = this.ask(node, HOT, { operation: 'get', get: LINEARIZABLE_GET, saltIn });
     this.advance(20);
@@ -99,7 +102,7 @@ function salted(): Bench {
 }
 
 describe('a copy', () => {
-  it('answers linearizable gets at the leader of its partition, and the home names it', () => {
+  it('serves linearizable gets at the leader of its partition, and the home leader lists it', () => {
     const bench = salted();
     expect(bench.read('b', 2)).toBe('one');
     const id = bench.ask('a', HOT, { operation: 'get', get: LINEARIZABLE_GET });
@@ -107,13 +110,13 @@ describe('a copy', () => {
     expect(bench.reply('a', id)?.value?.salts).toEqual({ partitions: [1] });
   });
 
-  it('of what is absent says so', () => {
+  it('of an absent key reports the key as absent', () => {
     const bench = new Bench();
     expect(bench.salt(1)).toBe('1');
     expect(bench.read('b', 2)).toBe('absent');
   });
 
-  it('is gone while its key is written, and comes back with the new value', () => {
+  it('is dropped while its key is written, and reinstalled with the new value', () => {
     const bench = salted();
     const id = bench.write('a', HOT, 'two');
     bench.pump();
@@ -123,7 +126,7 @@ describe('a copy', () => {
     expect(bench.read('b', 2)).toBe('two');
   });
 
-  it('is gone with the leadership that held it, and installed with the next one', () => {
+  it('is dropped when its holder stops leading, and installed at the next leader', () => {
     const bench = salted();
     bench.lead('c', 2, bench.nodes, 1);
     expect(bench.read('c', 2)).toBe('NOT_LEADER');
@@ -132,7 +135,7 @@ describe('a copy', () => {
     expect(bench.read('c', 2)).toBe('one');
   });
 
-  it('is not installed by an order that was overtaken, or comes again', () => {
+  it('is not installed by an outdated or duplicate command', () => {
     const bench = salted();
     const install = bench.copyOrders.findLast(({ copyOrder }) => copyOrder?.kind === 'COPY_INSTALL')!;
     bench.write('a', HOT, 'two');
@@ -141,7 +144,7 @@ describe('a copy', () => {
     expect(bench.read('b', 2)).toBe('NOT_LEADER');
   });
 
-  it('takes no orders of a home that has another leader by now', () => {
+  it('ignores commands from a former home leader', () => {
     const bench = salted();
     bench.lead('c', 2, [bench.node('b'), bench.node('c')]);
     bench.write('c', HOT, 'two');
@@ -154,7 +157,7 @@ describe('a copy', () => {
     expect(bench.read('b', 2)).toBe('two');
   });
 
-  it('is not installed by a home that does not know that it is deposed', () => {
+  it('is not installed by a home leader that does not know that it is deposed', () => {
     const bench = salted();
     const [a, b, c] = bench.trio;
     bench.cutLinks.add('a c');
@@ -162,14 +165,14 @@ describe('a copy', () => {
     const id = bench.write('c', HOT, 'two');
     bench.advance(200);
     expect(bench.told('c', id)).toBe('quorum');
-    // The next leader there has heard of nobody's copies.
+    // The next leader of that partition knows of no copies.
     bench.lead('a', 2, [a, b], 1);
     bench.advance(2_000);
     expect(bench.node('a').driver.leadership?.leader.epoch).toBe(1);
     expect(bench.read('a', 2)).toBe('NOT_LEADER');
   });
 
-  it('is not installed where the key is not salted any more, though that was prepared', () => {
+  it('is not installed if the key was unsalted after the installation was prepared', () => {
     const bench = new ThreePartitionBench();
     bench.write('a', HOT, 'one');
     bench.advance(100);
@@ -184,7 +187,7 @@ describe('a copy', () => {
     expect([bench.read('b', 2), bench.read('c', 3)]).not.toContain('one');
   });
 
-  it('tells how often it was read, also when it is dropped before it is asked', () => {
+  it('reports its read count, even if it is dropped before it is polled', () => {
     const bench = salted();
     let answered = 0;
     for (let turn = 0; turn < 10; turn += 1) {
@@ -198,7 +201,7 @@ describe('a copy', () => {
     expect(bench.copyReads).toBe(answered);
   });
 
-  it('is not there for a node that does not lead its partition, nor for another key', () => {
+  it('is not served by a node that does not lead its partition, nor for another key', () => {
     const bench = salted();
     expect(bench.read('c', 2)).toBe('NOT_LEADER');
     const id = bench.ask('b', OTHER, { operation: 'get', get: LINEARIZABLE_GET, saltIn: 2 });
@@ -214,7 +217,7 @@ describe('a copy', () => {
     expect(bench.node('a').replica.machine.salts.size).toBe(0);
   });
 
-  it('is read at no other level, and nothing else is asked of it', () => {
+  it('serves no other read level and no other operation', () => {
     const bench = salted();
     for (const fields of [
       { operation: 'get', get: { ...LINEARIZABLE_GET, level: 'READ_STALE' } },
@@ -228,7 +231,7 @@ describe('a copy', () => {
 });
 
 describe('a write of a salted key', () => {
-  it('waits for a holder that is cut off, while others go on, until another one is established there', () => {
+  it('waits for a cut-off holder until its successor is established, while other writes proceed', () => {
     const bench = salted();
     bench.cut.add('b');
     const id = bench.write('a', HOT, 'two');
@@ -240,11 +243,11 @@ describe('a write of a salted key', () => {
     bench.advance(100);
     expect(bench.told('a', id)).toBe('quorum');
     expect(bench.read('a')).toBe('two');
-    // The old holder still has it, and nobody who confirms it.
+    // The old holder still has the copy, but no quorum confirms its leadership.
     expect(bench.read('b', 2)).not.toBe('one');
   });
 
-  it('does not wait for ever for holders that are far away, and their copies come back', () => {
+  it('does not wait forever for distant holders, and their copies are reinstalled', () => {
     const bench = salted();
     bench.latencyMs = 70;
     const id = bench.write('a', HOT, 'two');
@@ -255,7 +258,7 @@ describe('a write of a salted key', () => {
     expect(bench.read('b', 2)).toBe('two');
   });
 
-  it('has had no effect if its time runs out meanwhile', () => {
+  it('has no effect if it times out while it waits', () => {
     const bench = salted();
     bench.cut.add('b');
     const id = bench.write('a', HOT, 'two', 1_000);
@@ -266,7 +269,7 @@ describe('a write of a salted key', () => {
     expect(bench.read('a')).toBe('one');
   });
 
-  it('does not wait for a copy that nobody has ever installed', () => {
+  it('does not wait for a copy that was never installed', () => {
     const bench = new Bench();
     bench.write('a', HOT, 'one');
     bench.advance(100);
@@ -277,7 +280,7 @@ describe('a write of a salted key', () => {
     expect(bench.told('a', id)).toBe('quorum');
   });
 
-  it('is not appended once another leader is to come', () => {
+  it('is not appended once a change of leader has begun', () => {
     const bench = salted();
     bench.write('a', HOT, 'two');
     const { log } = bench.node('a').replica;
@@ -289,7 +292,7 @@ describe('a write of a salted key', () => {
     expect(bench.node('a').replies.at(-1)?.failure?.code).toBe('NOT_LEADER');
   });
 
-  it('is sent away when too many wait, and when it has waited for longer than a failover takes', () => {
+  it('is rejected if too many writes wait, or after it has waited longer than a failover takes', () => {
     const bench = salted();
     bench.cut.add('b');
     const ids = Array.from({ length: 300 }, () => bench.write('a', HOT, 'x'));
@@ -301,7 +304,7 @@ describe('a write of a salted key', () => {
     expect(bench.node('a').driver.leadership?.salting.keyCopies.waitingCount).toBe(0);
   });
 
-  it('is one with its retries, though both have waited', () => {
+  it('is deduplicated with its retries, even if both have waited', () => {
     const bench = salted();
     bench.cut.add('b');
     const put = { value: Buffer.from('two'), codec: 1, ttlMs: 0 };
@@ -356,7 +359,7 @@ describe('a write of a salted key', () => {
     expect(bench.read('b', 2)).toBe('two');
   });
 
-  it('is not let go by who has led the partition of a copy before, and does not know that another one does', () => {
+  it('is not released by a former holder that does not know that it is deposed', () => {
     const bench = salted();
     bench.relays = false;
     const [a, , c] = bench.trio;
@@ -377,7 +380,7 @@ describe('a write of a salted key', () => {
     expect(bench.read('c', 2)).toBe('two');
   });
 
-  it('reaches a holder by another voter where the way between the two nodes is cut', () => {
+  it('reaches a holder through another voter if the direct link is cut', () => {
     const bench = salted();
     bench.cutLinks.add('a b');
     for (const value of ['two', 'three']) {
@@ -406,7 +409,7 @@ describe('a write of a salted key', () => {
     expect(bench.read('b', 2)).toBe('one');
   });
 
-  it('is not let go by a leader between the one that was known and the one that has the copy', () => {
+  it('is not released by an intermediate leader between the known holder and the one that has the copy', () => {
     const bench = salted();
     bench.relays = false;
     const [a, b, c] = bench.trio;
@@ -431,7 +434,7 @@ describe('a write of a salted key', () => {
     expect(bench.told('a', id)).toBe('quorum');
   });
 
-  it('does not wait for long for the end of its value', () => {
+  it('does not wait long for its value to expire', () => {
     const bench = salted();
     const put = { value: Buffer.from('brief'), codec: 1, ttlMs: 400 };
     bench.put('a', { sequence: 88, key: Buffer.from(HOT), put });
@@ -455,7 +458,7 @@ describe('a key', () => {
     expect(bench.salt(1)).toBe('UNAVAILABLE');
   });
 
-  it('stays salted over restarts and changes of leaders', () => {
+  it('stays salted across restarts and changes of leader', () => {
     const bench = salted();
     bench.node('a').restart();
     bench.lead('c', 2, [bench.node('b'), bench.node('c')]);
@@ -466,7 +469,7 @@ describe('a key', () => {
     ]);
   });
 
-  it('is salted for a replica that was filled by a snapshot as well', () => {
+  it('is also salted on a replica that was filled from a snapshot', () => {
     const bench = salted();
     const [a, , c] = bench.trio;
     bench.cut.add('c');
@@ -481,7 +484,7 @@ describe('a key', () => {
     expect(c.replica.machine.salts.size).toBe(1);
   });
 
-  it('keeps its copies when nobody waits for another set any more', () => {
+  it('keeps its copies if a request for another set is abandoned', () => {
     const bench = salted();
     bench.cut.add('b');
     const id = bench.ask('a', HOT, { operation: 'salt', salt: { copies: 0 }, timeLeftMs: 500 });
@@ -494,7 +497,7 @@ describe('a key', () => {
     expect(bench.read('b', 2)).toBe('one');
   });
 
-  it('is ordered by the last one who orders', () => {
+  it('is salted as the last command says', () => {
     const bench = salted();
     bench.cut.add('b');
     const salt = { copies: 0 };
@@ -506,14 +509,14 @@ describe('a key', () => {
     expect(bench.reply('a', second!)?.receipt?.salts?.partitions).toEqual([]);
   });
 
-  it('keeps what it has when it is salted again, and is told of it', () => {
+  it('keeps its copies when it is salted again, and the reply lists them', () => {
     const bench = salted();
     const { lastIndex } = bench.node('a').replica.log;
     expect(bench.salt(1)).toBe('1');
     expect(bench.node('a').replica.log.lastIndex).toBe(lastIndex);
   });
 
-  it('gets no copies by itself for ten minutes after somebody did not want any', () => {
+  it('is not salted automatically for ten minutes after it was unsalted by hand', () => {
     const bench = salted();
     expect(bench.salt(0)).toBe('');
     const salts = bench.node('a').driver.leadership!.salting.keyCopies;
@@ -527,7 +530,7 @@ describe('a key', () => {
     expect(salts.setOf(name)).toEqual({ partitions: [1], automatic: true, counter: null });
   });
 
-  it('is salted by who leads it only', () => {
+  it('is salted only by the leader of its partition', () => {
     const bench = new Bench();
     expect(bench.salt(1, 'c')).toBe('NOT_LEADER');
   });

@@ -1,4 +1,7 @@
-/** Salted counters: what their parts count, who is refused, how they are summed, and what is left of them when they are unsalted. */
+/**
+ * Tests salted counters: how their parts count and are summed, which requests are refused, and what remains
+ * after unsalting.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   CounterBench,
@@ -22,7 +25,7 @@ describe('a salted counter', () => {
     expect([bench.subs('b', 1), bench.subs('c', 2)]).toEqual([['open 1'], ['open 1']]);
   });
 
-  it('tells whoever increments it without a result where else that can be done, and no value', () => {
+  it('answers an increment without a result with the locations of its sub-counters, and no value', () => {
     const bench = saltedCounter();
     const [id, plain] = [bench.add('a'), bench.add('b', 1, bench.set())];
     bench.advance(100);
@@ -33,7 +36,7 @@ describe('a salted counter', () => {
     expect(bench.reply('b', plain)?.receipt).toMatchObject({ counter: 0, items: [], partition: 1 });
   });
 
-  it('tells since when its parts are there, also with what a write of before has come to', () => {
+  it('reports since when its parts exist, also in the result of an earlier write', () => {
     const bench = saltedCounter();
     const [now, before] = [bench.add('a'), bench.addWithSequence('a', 0, 0, 1, { delta: 5 })];
     bench.advance(100);
@@ -47,13 +50,13 @@ describe('a salted counter', () => {
     for (const told of [salts, old.salts]) expect([index - 1, index]).toContain(told!.index);
   });
 
-  it('begins at 0 where there was none, and can be read', () => {
+  it('starts at 0 if the key was absent, and can be read', () => {
     const bench = new CounterBench();
     expect(bench.salt()).toBe('1 2');
     expect(bench.read()).toBe('0');
   });
 
-  it('takes nothing else, and says so', () => {
+  it('refuses other writes, and says why', () => {
     const bench = saltedCounter();
     const condition = { kind: 'CONDITION_EXISTS' as const, version: 0 };
     const key = Buffer.from(HITS);
@@ -76,7 +79,7 @@ describe('a salted counter', () => {
     expect(bench.read()).toBe('5');
   });
 
-  it('answers retries of what it has taken before', () => {
+  it('answers retries of writes from before it was salted', () => {
     const bench = new CounterBench();
     const first = bench.request('a', { operation: 'increment', increment: { delta: 1, ttlMs: 0 } });
     bench.advance(100);
@@ -87,7 +90,7 @@ describe('a salted counter', () => {
     expect(bench.replySummary('a', first)).toBe('quorum');
   });
 
-  it('is summed for quorum, session and stale reads by the leader, where followers send them', () => {
+  it('is summed by the leader for quorum, session and stale reads, which followers redirect there', () => {
     const bench = saltedCounter();
     bench.add('b', 1, bench.set());
     bench.advance(100);
@@ -114,7 +117,7 @@ describe('a salted counter', () => {
     expect(Object.fromEntries(shown)).toEqual({ [HITS]: '6', [OTHER]: '7' });
   });
 
-  it('of mixed deltas is not read linearizably, and says how it can be', () => {
+  it('with mixed deltas refuses linearizable reads, and names the alternative', () => {
     const bench = saltedCounter(0);
     const id = bench.add('b', 1, bench.set(), { delta: -40 });
     bench.advance(100);
@@ -124,7 +127,7 @@ describe('a salted counter', () => {
     expect(bench.read('a', SESSION_GET)).toBe('-35');
   });
 
-  it('is not read by a leader that is deposed, nor without the leaders of its parts', () => {
+  it('is not read by a deposed leader, nor without the leaders of its parts', () => {
     const bench = saltedCounter();
     bench.cut.add('c');
     const id = bench.request('a', { operation: 'get', get: LINEARIZABLE_GET, timeLeftMs: 1_000 });
@@ -142,7 +145,7 @@ describe('a salted counter', () => {
     expect(bench.read('b', LINEARIZABLE_GET, 300)).toBe('5');
   });
 
-  it('says so when its sum does not fit', () => {
+  it('reports an overflow of its sum', () => {
     const bench = saltedCounter(0);
     const most = 2n ** 63n - 1n;
     bench.add('b', 1, bench.set(), { delta: most });
@@ -161,7 +164,7 @@ describe('a salted counter', () => {
     expect(bench.read('a')).toBe(String(most - 1n));
   });
 
-  it('is spread anew when it is salted again', () => {
+  it('is redistributed when it is salted again', () => {
     const bench = saltedCounter();
     const before = bench.set();
     expect(bench.salt()).toBe('1 2');
@@ -177,7 +180,7 @@ describe('a salted counter', () => {
     expect(bench.read()).toBe('6');
   });
 
-  it('has no copies besides, and a key with copies no sub-counters', () => {
+  it('cannot also have copies, and a key with copies cannot have sub-counters', () => {
     const bench = saltedCounter();
     const copies = bench.request('a', { operation: 'salt', salt: { copies: 2 } });
     const copied = bench.request('a', { operation: 'salt', salt: { copies: 2 } }, OTHER);
@@ -191,7 +194,7 @@ describe('a salted counter', () => {
 });
 
 describe('salting a counter', () => {
-  it('is refused for what is no counter, or goes after a while', () => {
+  it('is refused for a value that is not a counter or has a time to live', () => {
     const bench = new CounterBench();
     const put = { value: Buffer.from('x'), codec: 1, ttlMs: 0 };
     bench.request('a', { operation: 'put', put, sequence: 30 });
@@ -213,14 +216,14 @@ describe('salting a counter', () => {
     expect(bench.read()).toBe('0');
   });
 
-  it('is refused where somebody speaks an earlier protocol', () => {
+  it('is refused if a node speaks an earlier protocol', () => {
     for (const protocols of [{ b: 2, c: 2 }, { c: 2 }]) {
       const bench = new CounterBench(protocols);
       expect(bench.salt(2, 1, 'a', 4_000)).toBe('UNAVAILABLE not_applied');
     }
   });
 
-  it('holds writes back only while the counter is read, and none for parts that are cut off', () => {
+  it('delays writes only while the counter is read, and not for unreachable parts', () => {
     const bench = new CounterBench();
     bench.cut.add('c');
     const id = bench.request('a', { operation: 'salt', salt: { copies: 2, counter: true, delta: 1 } });
@@ -246,7 +249,7 @@ describe('salting a counter', () => {
     expect(bench.read()).toBe('2');
   });
 
-  it('that a leader had begun is nothing to the next one, and what it opened is cleared away', () => {
+  it('is abandoned if the leader changes before it is logged, and its sub-counters are removed', () => {
     const bench = new CounterBench();
     bench.cut.add('c');
     bench.salt();
@@ -259,7 +262,7 @@ describe('salting a counter', () => {
     expect(bench.subs('b', 1)).toEqual(['closed 0']);
   });
 
-  it('goes on at the next leader once it is in the log', () => {
+  it('continues at the next leader once it is in the log', () => {
     const bench = saltedCounter();
     bench.add('b', 1, bench.set());
     bench.node('a').restart();
@@ -274,7 +277,7 @@ describe('salting a counter', () => {
 });
 
 describe('unsalting a counter', () => {
-  it('adds what its sub-counters have come to, once, and closes them for good', () => {
+  it('adds the totals of its sub-counters once, and closes them permanently', () => {
     const bench = saltedCounter();
     const set = bench.set();
     const before = bench.add('b', 1, set);
@@ -300,7 +303,7 @@ describe('unsalting a counter', () => {
     expect(bench.reply('a', id)?.receipt?.counter).toBe(9);
   });
 
-  it('goes on at the next leader, which finds a closed sub-counter', () => {
+  it('continues at the next leader, which finds a closed sub-counter', () => {
     const bench = saltedCounter();
     bench.relays = false;
     const set = bench.set();
@@ -319,7 +322,7 @@ describe('unsalting a counter', () => {
     expect(bench.read('c')).toBe('6');
   });
 
-  it('is waited for by no increment, and reads go on meanwhile', () => {
+  it('blocks neither increments nor reads', () => {
     const bench = saltedCounter();
     bench.cut.add('c');
     bench.salt(0);
@@ -332,7 +335,7 @@ describe('unsalting a counter', () => {
     expect(bench.read()).toBe('6');
   });
 
-  it('takes effect once, though its entry were appended twice', () => {
+  it('takes effect once, even if its entry is appended twice', () => {
     const bench = saltedCounter();
     const { leader } = bench.node('a').driver.leadership!;
     const fold = { kind: 'fold', salted: Buffer.from(`\0${HITS}`), id: bench.set(), sum: 10n } as const;
@@ -344,7 +347,7 @@ describe('unsalting a counter', () => {
 });
 
 describe('a sub-counter', () => {
-  it('is not opened again by an order that comes late, nor counts for a set that was never there', () => {
+  it('is not reopened by a late command, and does not count for a set that never existed', () => {
     const bench = saltedCounter();
     const set = bench.set();
     bench.salt(0);
@@ -358,7 +361,7 @@ describe('a sub-counter', () => {
     expect(bench.subs(node, partition)).toEqual(['closed 0']);
   });
 
-  it('is asked for nothing but increments without a result', () => {
+  it('accepts only increments without a result', () => {
     const bench = saltedCounter();
     const saltSet = bench.set();
     const increment = { delta: 1, ttlMs: 0, unread: true };
@@ -377,20 +380,20 @@ describe('a sub-counter', () => {
     expect(bench.replySummary('a', home)).toBe('INVALID_ARGUMENT not_applied');
   });
 
-  it('is not told by a leader that is deposed and does not know it', () => {
+  it('is not reported by a leader that does not know that it is deposed', () => {
     const bench = saltedCounter();
     bench.cutLinks.add('b c');
     bench.lead('c', 2, [bench.node('a'), bench.node('c')], 1, [bench.node('c')]);
     const id = bench.add('c', 1, bench.set());
     bench.advance(100);
     expect(bench.replySummary('c', id)).toBe('quorum');
-    // The order goes to another voter in the end, who leads by now.
+    // The command finally goes to another voter, which is the leader by now.
     const get = bench.request('a', { operation: 'get', get: LINEARIZABLE_GET });
     bench.advance(600);
     expect(bench.replySummary('a', get)).toBe('6');
   });
 
-  it('is there for the next leader of its partition', () => {
+  it('survives a change of leader in its partition', () => {
     const bench = saltedCounter();
     bench.add('b', 1, bench.set());
     bench.advance(100);

@@ -1,4 +1,4 @@
-/** Which keys a node salts and unsalts by itself, and how long it makes sure first. */
+/** Tests which keys a node salts and unsalts automatically, and how long it waits first. */
 import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../../common/hash.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
@@ -93,8 +93,8 @@ class Lab {
   }
 }
 
-describe('a key is salted by itself', () => {
-  it('once it has been hot for some seconds, with copies for what is read', () => {
+describe('automatic salting', () => {
+  it('gives copies to a key that has been hot with reads for several seconds', () => {
     const lab = new Lab();
     lab.run(3, { reads: 2_500 });
     expect(lab.adapted).toEqual([]);
@@ -102,7 +102,7 @@ describe('a key is salted by itself', () => {
     expect(lab.adapted[0]).toBe(3);
   });
 
-  it('not below the bound, not as a small part of all, not if it is written much, not for other levels', () => {
+  it('skips keys below the threshold, with a small share, with many writes, or read at other levels', () => {
     for (const load of [
       { reads: BOUND * 0.7 },
       { reads: 1_500, others: 9_000 },
@@ -116,13 +116,13 @@ describe('a key is salted by itself', () => {
     }
   });
 
-  it('not if routers make few requests of many gets', () => {
+  it('skips a key if routers merge its many gets into few requests', () => {
     const lab = new Lab();
     lab.run(8, { reads: 200, shared: 30 });
     expect(lab.adapted).toEqual([]);
   });
 
-  it('not where another node leads it, and not if that is switched off', () => {
+  it('skips keys that another node leads, and does nothing if it is disabled', () => {
     const other = new Lab();
     other.leads = false;
     const off = new Lab(0);
@@ -133,7 +133,7 @@ describe('a key is salted by itself', () => {
   });
 });
 
-describe('a key that was salted by itself', () => {
+describe('an automatically salted key', () => {
   function salted(automatic = true): Lab {
     const lab = new Lab();
     lab.salted = { partitions: [1, 2], automatic };
@@ -148,7 +148,7 @@ describe('a key that was salted by itself', () => {
     expect(lab.adapted).toEqual([0]);
   });
 
-  it('stays while its copies are read, or while it is between the bounds', () => {
+  it('stays salted while its copies are read, or while its rate is between the thresholds', () => {
     const read = salted();
     read.copyReads = 2_000;
     read.run(40, { reads: 10 });
@@ -164,13 +164,13 @@ describe('a key that was salted by itself', () => {
     expect(lab.adapted).toEqual([0]);
   });
 
-  it('is not touched if somebody has salted it', () => {
+  it('is left alone once it has been salted by hand', () => {
     const lab = salted(false);
     lab.run(40, {});
     expect(lab.adapted).toEqual([]);
   });
 
-  it('is spread anew when leaders have come together on one node', () => {
+  it('is redistributed when its holders end up on one node', () => {
     const lab = salted(false);
     lab.leaders = ['n1', 'n1', 'n3', 'n4'];
     lab.run(32, { reads: 10 });

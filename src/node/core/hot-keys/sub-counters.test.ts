@@ -1,4 +1,4 @@
-/** What is told of a salted counter by those who are behind, where its sum does not fit, and what becomes of parts that nobody needs. */
+/** Tests salted counters on lagging replicas, sums that overflow, and the removal of unused sub-counters. */
 import { describe, expect, it } from 'vitest';
 import {
   CounterBench,
@@ -12,7 +12,7 @@ import { LINEARIZABLE_GET, QUORUM_GET } from '../../../wire/protocol/reads.ts';
 const INT64_MAX = 2n ** 63n - 1n;
 
 describe('a voter that has not heard of sub-counters', () => {
-  it('tells nobody what the home alone has, though nothing was added there since', () => {
+  it('never returns only the home part of the sum, although no later write changed that part', () => {
     const bench = new CounterBench();
     bench.add('a', 0, 0, { delta: 5 });
     bench.lead('c', 2, [bench.node('a'), bench.node('c')], 1);
@@ -31,7 +31,7 @@ describe('a voter that has not heard of sub-counters', () => {
 });
 
 describe('a sub-counter', () => {
-  it('counts only what its set says, whatever a client declares', () => {
+  it('counts only the deltas that its set allows, regardless of the declaration of a client', () => {
     const bench = saltedCounter();
     const set = bench.set();
     const [wrong, other] = [bench.add('b', 1, set, { delta: 7 }), bench.add('b', 1, set - 1, { delta: 7 })];
@@ -45,7 +45,7 @@ describe('a sub-counter', () => {
     expect(bench.read()).toBe('6');
   });
 
-  it('that is closed is found, although its home was read by nobody', () => {
+  it('that is closed is found, although its home partition was never read', () => {
     const bench = saltedCounter();
     const set = bench.set();
     const close = { kind: 'COUNTER_CLOSE' as const, home: 0, number: 9_000, set, delta: 1 };
@@ -59,7 +59,7 @@ describe('a sub-counter', () => {
     expect(bench.read()).toBe('5');
   });
 
-  it('of a home that was deposed before it could say that it has added it is cleared away', () => {
+  it('is removed if its home leader was deposed after adding it, before it could say so', () => {
     const bench = saltedCounter();
     bench.add('b', 1, bench.set());
     bench.advance(100);
@@ -74,8 +74,8 @@ describe('a sub-counter', () => {
   });
 });
 
-describe('what is cleared away', () => {
-  it('is nothing that a leader does not know of who was deposed', () => {
+describe('the cleanup of sub-counters', () => {
+  it('does not remove those that a deposed leader does not know of', () => {
     const bench = new CounterBench();
     const [, b, c] = bench.trio;
     bench.lead('c', 2, bench.nodes, 1);
@@ -93,7 +93,7 @@ describe('what is cleared away', () => {
     expect(bench.set('b')).not.toBe(0);
   });
 
-  it('is nothing that is in use', () => {
+  it('does not remove those in use', () => {
     const bench = saltedCounter();
     bench.advance(301_000);
     expect(bench.counterOrders.some(({ counterOrder }) => counterOrder!.kind === 'COUNTER_ASK')).toBe(true);
@@ -101,8 +101,8 @@ describe('what is cleared away', () => {
   });
 });
 
-describe('a sum that does not fit', () => {
-  it('can be brought down, though all increments were to be equal', () => {
+describe('a sum that overflows', () => {
+  it('can be reduced, although all increments were declared equal', () => {
     const bench = new CounterBench();
     bench.request('a', { operation: 'increment', increment: { delta: INT64_MAX, ttlMs: 0 }, sequence: 30 });
     bench.advance(100);
@@ -112,7 +112,7 @@ describe('a sum that does not fit', () => {
     bench.advance(100);
     expect(bench.read()).toBe('COUNTER_OVERFLOW not_applied');
     expect(bench.salt(0)).toBe('COUNTER_OVERFLOW not_applied');
-    // The parts are closed, and nobody is sent there any more.
+    // The parts are closed, and no client is sent to them any more.
     const [late, home] = [bench.add('b', 1, set), bench.add('a', 0, 0, { delta: -10 })];
     bench.advance(100);
     expect([bench.replySummary('b', late), bench.replySummary('a', home)]).toEqual(['closed', 'quorum']);
@@ -124,8 +124,8 @@ describe('a sum that does not fit', () => {
   });
 });
 
-describe('whoever waits for a counter', () => {
-  it('is not told that it stays salted where it may be unsalted yet', () => {
+describe('a request that waits for a counter', () => {
+  it('is not told that the counter stays salted if it may still be unsalted', () => {
     const bench = saltedCounter();
     bench.cut.add('c');
     const id = bench.request('a', { operation: 'salt', salt: { copies: 0 }, timeLeftMs: 500 });
@@ -139,7 +139,7 @@ describe('whoever waits for a counter', () => {
     expect(bench.set()).toBe(0);
   });
 
-  it('is not told that it is unsalted by a leader that is deposed', () => {
+  it('is not told by a deposed leader that the counter is unsalted', () => {
     const bench = new CounterBench();
     bench.cutLinks.add('a b').add('a c');
     bench.lead('b', 2, [bench.node('b'), bench.node('c')], 0, [bench.node('b'), bench.node('c')]);
@@ -148,7 +148,7 @@ describe('whoever waits for a counter', () => {
     expect(bench.replySummary('a', id)).not.toBe('quorum');
   });
 
-  it('is sent away when too many wait, or a part does not answer for as long as a failover takes', () => {
+  it('is rejected if too many wait, or if a part does not answer for as long as a failover takes', () => {
     const bench = saltedCounter();
     bench.cut.add('c');
     const ids = Array.from({ length: 1_025 }, () =>

@@ -12,7 +12,7 @@ it('counts exactly while there is room', () => {
   ]);
 });
 
-it('gives the place of the least one to a new key, with its count as the error', () => {
+it('replaces the least frequent key with a new key, whose error is the old count', () => {
   const sketch = new TopKeys(2);
   sketch.add('a', 5, 0);
   sketch.add('b', 3, 0);
@@ -30,7 +30,7 @@ it('gives the place of the least one to a new key, with its count as the error',
   ]);
 });
 
-it('halves all, and goes on with the order that it had', () => {
+it('halves all counts, and keeps their order', () => {
   const sketch = new TopKeys(2);
   sketch.add('a', 8, 0);
   sketch.add('b', 0, 4);
@@ -46,7 +46,7 @@ it('halves all, and goes on with the order that it had', () => {
 
 // Against exact counts, which are halved with it.
 it.each([1, 2, 3, 4, 5])(
-  'tells no more than there was, at most the error less, and leaves no heavy key out (seed %i)',
+  'never overcounts, undercounts by at most the error, and omits no heavy key (seed %i)',
   (seed) => {
     const random = createRandom(seed);
     const capacity = 1 + random.integer(40);

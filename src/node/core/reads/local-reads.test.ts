@@ -1,4 +1,4 @@
-/** Session reads at a leader: what they wait for, and what is lost. */
+/** Tests what session reads wait for, and how they report lost writes. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { GetOperation, SessionMark } from '../../../wire/protocol/messages.ts';
@@ -18,7 +18,7 @@ function write(): void {
   bench.advance(100);
 }
 
-/** Returns what a session read is told: `value`, a code, or `none`. */
+/** Returns the reply to a session read: `value`, a code, or `none`. */
 function read(sessionIndex: number, early: SessionMark[] = [], node = 'a', userId = 0): () => string {
   const get: GetOperation = { level: 'READ_SESSION', sessionIndex, early, maxStalenessMs: 0 };
   sequence += 1;
@@ -29,21 +29,21 @@ function read(sessionIndex: number, early: SessionMark[] = [], node = 'a', userI
   };
 }
 
-/** What it is told within a few milliseconds. */
+/** Returns the reply that arrives within a few milliseconds. */
 function soon(told: () => string): string {
   bench.advance(5);
   return told();
 }
 
 describe('a session read at the leader', () => {
-  it('is answered when what the session has seen is decided', () => {
+  it('is answered once the index that the session has seen is decided', () => {
     write();
     const { log, machine } = bench.node('a').replica;
     expect(soon(read(machine.decidedIndex))).toBe('value');
     expect(soon(read(0, [{ index: log.lastIndex, epoch: 1 }]))).toBe('value');
   });
 
-  it('is told that a write is lost if another one is in its place, or nothing can be', () => {
+  it('reports a lost write if another entry has its index, or none can have it', () => {
     write();
     const { log } = bench.node('a').replica;
     expect(soon(read(0, [{ index: log.lastIndex, epoch: 7 }]))).toBe('WRITE_LOST');
@@ -56,7 +56,7 @@ describe('a session read at the leader', () => {
 });
 
 describe('a session read at a follower', () => {
-  it('waits for what it has not decided, and is sent elsewhere when that does not come', () => {
+  it('waits for undecided entries, and is redirected if they do not arrive', () => {
     write();
     const { log } = bench.node('b').replica;
     const waiting = read(log.lastIndex + 1, [], 'b');
@@ -77,7 +77,7 @@ describe('a session read at a follower', () => {
     expect([soon(ofGreedy.at(-1)!), soon(ofOther)]).toEqual(['UNAVAILABLE', 'none']);
   });
 
-  it('does not wait beside too many others', () => {
+  it('does not wait if too many other reads are waiting', () => {
     write();
     const { log } = bench.node('b').replica;
     const reads = Array.from({ length: 1_025 }, () => read(log.lastIndex + 1, [], 'b'));
@@ -87,7 +87,7 @@ describe('a session read at a follower', () => {
   });
 });
 
-it('tells a new session nothing from a replica that is being filled', () => {
+it('is not served to a new session by a replica that is being filled', () => {
   const { replica } = bench.node('c');
   expect(soon(read(0, [], 'c'))).toBe('value');
   replica.record = { ...replica.record!, learners: [{ id: replica.meta.replica, node: 'c' }] };

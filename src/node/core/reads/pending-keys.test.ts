@@ -44,7 +44,7 @@ describe('the keys of undecided entries', () => {
     expect(pending.lastIndexOf(key('a'), 0)).toBe(2);
   });
 
-  it('are forgotten with what is truncated, also when as many other entries have come since', () => {
+  it('are forgotten when their entries are truncated, even if as many new entries have followed', () => {
     const { log, remove, pending } = makeLog();
     remove(1, 'a');
     remove(1, 'b');

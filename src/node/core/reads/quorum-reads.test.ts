@@ -1,9 +1,12 @@
-/** Quorum reads while the voters are being changed: whose answers count. */
+/** Tests which answers count for a quorum read while the voters are being changed. */
 import { expect, it } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { QUORUM_GET } from '../../../wire/protocol/reads.ts';
 
-/** A cluster of three with a value, and how to read it at the follower `a`: what it is told, `none` before. */
+/**
+ * Returns a cluster of three with a value, and a function that reads it at the follower `a`. The reply is
+ * `none` until it arrives.
+ */
 function withValue(): { bench: CoreBench; read: () => () => string } {
   const bench = new CoreBench(['a', 'b', 'c']);
   bench.lead('b', 1);
@@ -20,7 +23,7 @@ function withValue(): { bench: CoreBench; read: () => () => string } {
   return { bench, read };
 }
 
-/** The promise of a leader to come with other voters, which nobody else hears of. */
+/** Delivers to `nodes` only the promise of a future leader with other voters. */
 function promise(bench: CoreBench, nodes: readonly BenchNode[], voters: readonly string[]): void {
   for (const { core, replicaName } of nodes) {
     core.seal({
@@ -59,7 +62,7 @@ it('count one other voter of the same configuration, whatever the third has prom
   expect(told()).toBe('value');
 });
 
-it('are sent away at once when their own voter promises another configuration meanwhile', () => {
+it('are rejected at once if their own voter promises another configuration meanwhile', () => {
   const { bench, read } = withValue();
   for (const id of ['b', 'c']) bench.cut.add(id);
   const told = read();

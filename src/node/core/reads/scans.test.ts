@@ -1,4 +1,4 @@
-/** Pages and read views at a leader, in moments that a simulation meets by chance only. */
+/** Tests pages and read views at a leader, in races that the simulation meets only by chance. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -42,7 +42,7 @@ function formatReply(reply: Reply | undefined): string {
 }
 
 describe('a page', () => {
-  it('is refused if keys were salted while it was read, and its reader leads no more', () => {
+  it('is refused if keys were salted while it was read, and its reader is no longer the leader', () => {
     const bench = leaderBench();
     const node = bench.node('a');
     const answer = requestScan(bench, {});
@@ -61,7 +61,7 @@ describe('a page', () => {
 });
 
 describe('a read view', () => {
-  it('is there while it is used, and gone a minute later', () => {
+  it('stays open while it is used, and closes after an idle minute', () => {
     const bench = leaderBench();
     const opened = requestScan(bench, { viewUse: 'VIEW_OPEN' });
     bench.pump();
@@ -109,7 +109,7 @@ describe('a read view', () => {
     expect([openAfterCloseBy(2), openAfterCloseBy(1)]).toEqual([1, 0]);
   });
 
-  it('is refused beyond their number, also if they are opened at once', () => {
+  it('is refused beyond the limit on views, also if they are opened concurrently', () => {
     const bench = leaderBench();
     const answers = Array.from({ length: READ_VIEWS_MAX + 10 }, () =>
       requestScan(bench, { viewUse: 'VIEW_OPEN' }),

@@ -1,4 +1,4 @@
-/** Gets of one key that wait for the same moment: how often the store is read for them, and what they are told. */
+/** Tests gets of one key that wait for the same index: how often they read the store, and their replies. */
 import { beforeEach, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { GetOperation } from '../../../wire/protocol/messages.ts';
@@ -11,7 +11,7 @@ beforeEach(() => {
   bench.advance(500);
 });
 
-/** Asks for the key of a sequence; returns what it is told: a value, a code, or `none`. */
+/** Gets the key of a sequence, and returns the reply: a value, a code, or `none`. */
 function get(sequence: number, node = 'a', level: GetOperation = LINEARIZABLE_GET): () => string {
   const id = bench.put(node, { sequence, operation: 'get', put: null, get: level });
   return () => {
@@ -29,7 +29,7 @@ function shared(node = 'a'): number {
   return bench.node(node).core.stats().sharedReads;
 }
 
-it('read the store once for each key, and all are told', () => {
+it('concurrent gets read the store once per key, and all get a reply', () => {
   put(1, 'first');
   bench.advance(200);
   const told = [...Array.from({ length: 10 }, () => get(1)), get(2), get(2)];
@@ -38,7 +38,7 @@ it('read the store once for each key, and all are told', () => {
   expect(shared()).toBe(10);
 });
 
-it('do so at every level, also on a follower', () => {
+it('concurrent gets share a read at every level, also on a follower', () => {
   put(1, 'first');
   bench.advance(200);
   const stale: GetOperation = { ...LINEARIZABLE_GET, level: 'READ_STALE' };
@@ -48,8 +48,8 @@ it('do so at every level, also on a follower', () => {
   expect(shared('b')).toBe(3);
 });
 
-// What is shared is the moment, not what was read before.
-it('that come later see what was written in between', () => {
+// Only gets that wait for the same index share a read. Nothing is cached.
+it('later gets see the writes in between', () => {
   put(1, 'first');
   bench.advance(200);
   const before = [get(1), get(1)];
@@ -62,7 +62,7 @@ it('that come later see what was written in between', () => {
   expect(shared()).toBe(2);
 });
 
-it('are told that the replica is gone, if it is damaged before they are read', () => {
+it('waiting gets get an error if the replica is damaged before they are served', () => {
   put(1, 'first');
   bench.advance(200);
   const told = get(1, 'b', { ...LINEARIZABLE_GET, level: 'READ_STALE' });

@@ -1,4 +1,4 @@
-/** Watches at a leader, in moments that a simulation meets by chance only. */
+/** Tests watches at a leader, in races that the simulation meets only by chance. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -27,7 +27,7 @@ function benchWithWrites(times: number): CoreBench {
     bench.put('a', { sequence, key: Buffer.from('n'), operation: 'increment', increment });
     bench.put('a', { sequence: sequence + 1, key: Buffer.from('k') }, Buffer.from(`v${sequence}`));
   }
-  // What all have applied leaves the memory.
+  // Entries that all replicas have applied are evicted from memory.
   bench.advance(3_000);
   return bench;
 }
@@ -48,19 +48,19 @@ function formatReply(reply: Reply | undefined): string {
 }
 
 describe('a watch', () => {
-  it('is told what is behind it in the log although it may not wait', () => {
+  it('receives the changes that are already in the log, even if it may not wait', () => {
     const bench = benchWithWrites(2);
     expect(bench.node('a').replica.log.firstInMemory).toBeGreaterThan(5);
     expect(watch(bench, {})()).toBe('n=1 k=v1 n=2 k=v3');
   });
 
-  it('gets on through entries that are none of its business, also without patience', () => {
+  it('advances past entries outside its range, even if it may not wait', () => {
     const bench = benchWithWrites(3);
     const answer = watch(bench, { from: Buffer.from('x'), to: Buffer.from('y') });
     expect(answer()).toBe(`up to ${bench.node('a').replica.machine.decidedIndex}`);
   });
 
-  it('is told of another time to live without the value, which is not kept once more for it', () => {
+  it('receives a changed time to live without the value, which is not stored again for it', () => {
     const bench = benchWithWrites(1);
     const touch = { sequence: 51, key: Buffer.from('k'), operation: 'touch' as const, put: null };
     bench.put('a', { ...touch, touch: { ttlMs: 60_000 } });
@@ -107,7 +107,7 @@ describe('a watch', () => {
     expect([ask({ bytesMax: 1 }), ask({}), ask({ after: decidedIndex })]).toEqual([true, false, false]);
   });
 
-  it('is told nothing of entries whose outcomes go while it reads the log', () => {
+  it('receives nothing for entries whose outcome rows are trimmed while it reads the log', () => {
     const bench = benchWithWrites(3);
     const node = bench.node('a');
     node.walReads = false;
@@ -121,7 +121,7 @@ describe('a watch', () => {
   });
 });
 
-describe('a watch of keys that nobody writes', () => {
+describe('a watch of keys without writes', () => {
   /** Starts a long poll, and then writes another key. */
   function afterOtherWrite(
     bench: CoreBench,

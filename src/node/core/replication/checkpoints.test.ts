@@ -41,7 +41,7 @@ describe('checkpoints', () => {
     expect(node.cuts).toEqual([20_010]);
   });
 
-  it('come once more when a replay has ended that the last one has missed', () => {
+  it('are repeated after a replay that the last checkpoint did not cover', () => {
     const machine = { checkpoint() {}, decidedIndex: 1, checkpointIndex: 1, dedup: { requests: 0, size: 0 } };
     const replica = { usable: true, isReplaying: true, machine };
     const node = nodeWithWal(64_000, [replica]);
@@ -52,13 +52,13 @@ describe('checkpoints', () => {
     expect(node.cuts).toEqual([100_000, 100_004]);
   });
 
-  it('come after the stated growth since what the last one left, however much it dropped', () => {
+  it('come after the configured growth since the last checkpoint, however much that one dropped', () => {
     const node = nodeWithWal(64);
     for (let round = 0; round < 5; round += 1) {
       node.grow(300);
       node.grow(319);
       node.grow(320);
-      // The cut takes effect later: the WAL is back at what is kept for followers.
+      // The cut takes effect later, and the WAL shrinks to the size that is retained for followers.
       node.grow(256);
     }
     expect(node.cuts).toEqual([300, 320, 320, 320, 320]);

@@ -1,4 +1,7 @@
-/** Which level a write is acknowledged at that names none: looked up by the leader, in what it was last pushed. */
+/**
+ * Tests the acknowledgement level of a write that names none. The leader takes it from the last topology that
+ * it received.
+ */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import type { AckDefaults, AckLevel } from '../../../common/topology.ts';
@@ -39,7 +42,7 @@ const INCREMENT = { operation: 'increment', put: null, increment: { delta: 1, tt
 const ABSENT = { condition: { kind: 'CONDITION_ABSENT', version: 0 } } as const;
 
 describe('a write that names no level', () => {
-  it('is acknowledged at quorum as long as nobody has set anything', () => {
+  it('is acknowledged at quorum if no default is set', () => {
     expect(write({})).toBe('quorum');
     expect(write({ keyspace: 'orders' })).toBe('quorum');
   });
