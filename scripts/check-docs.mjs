@@ -155,10 +155,13 @@ function checkCommandLines(file, text) {
 }
 
 const UNITS = { ms: 1, s: 1_000, minutes: 60_000, days: 86_400_000, B: 1, KiB: 1024, MiB: 1024 ** 2 };
-const limits = read('src/common/limits.ts');
+/** The documented limits come first. The pages about internals also name tuning values, which stay with their code. */
+const limits = ['src/common/limits.ts', ...files.filter((file) => /^src\/.*(?<!\.test)\.ts$/.test(file))]
+  .map(read)
+  .join('\n');
 
 function limitOf(name) {
-  const expression = new RegExp(`^export const ${name} = ([\\d_* ]+);`, 'm').exec(limits)?.[1];
+  const expression = new RegExp(`^(?:export )?const ${name} = ([\\d_* ]+);`, 'm').exec(limits)?.[1];
   return expression?.split('*').reduce((product, factor) => product * Number(factor.replaceAll('_', '')), 1);
 }
 
@@ -169,7 +172,7 @@ function checkLimits(file, text) {
       /([\d,.]+)(?: (ms|s|minutes|days|B|KiB|MiB))? \(`([A-Z][A-Z_]+)`\)/g,
     )) {
       const value = limitOf(name);
-      if (value === undefined) say(file, number, `limits.ts has no ${name}`);
+      if (value === undefined) say(file, number, `there is no constant ${name}`);
       else if (value !== Number(amount.replaceAll(',', '')) * (UNITS[unit] ?? 1)) {
         say(file, number, `${name} is ${value}, not ${amount} ${unit ?? ''}`);
       }

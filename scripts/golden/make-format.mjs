@@ -16,7 +16,7 @@
  * The value log has live values, renewed ones and garbage.
  */
 import { connect } from '../../dist/client/index.js';
-import { PROTOCOL_MAX } from '../../dist/common/limits.js';
+import { PROTOCOL_MAX } from '../../dist/common/protocol-versions.js';
 import { FORMAT_VERSION } from '../../dist/node/meta/format.js';
 import { GoldenCluster, ROOT } from './cluster.mjs';
 import { entries, putBasics, putLarge, putLargeValues, putTablesAndTail, renew, SMALL } from './contents.mjs';

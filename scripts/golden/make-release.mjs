@@ -14,14 +14,15 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { createServer } from 'node:net';
 import os from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { TRANSACTION_PROTOCOL, TTL_MS_MAX } from '../../dist/common/limits.js';
+import { TTL_MS_MAX } from '../../dist/common/limits.js';
+import { TRANSACTION_PROTOCOL } from '../../dist/common/protocol-versions.js';
 import { GoldenCluster, NODES, ROOT } from './cluster.mjs';
 import {
   entries,
@@ -52,7 +53,11 @@ const checkout = resolve(place);
 os.hostname = () => 'golden-host';
 syncBuiltinESMExports();
 const { connect } = await import(pathToFileURL(join(checkout, 'dist/package/client.js')).href);
-const { PROTOCOL_MAX: protocol } = await import(pathToFileURL(join(checkout, 'dist/common/limits.js')).href);
+// Earlier releases define their protocol versions among the limits.
+const versionsFile = ['protocol-versions.js', 'limits.js']
+  .map((name) => join(checkout, 'dist/common', name))
+  .find(existsSync);
+const { PROTOCOL_MAX: protocol } = await import(pathToFileURL(versionsFile).href);
 const hasTransactions = protocol >= TRANSACTION_PROTOCOL;
 const cluster = new GoldenCluster(`${commit}-${kind}`, {
   checkout,

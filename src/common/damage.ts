@@ -3,6 +3,13 @@
  * `ringkeep status` and `ringkeep damage` display.
  */
 
+/**
+ * Maximum number of key ranges that a replica records as lost to damage. It is limited because the list is
+ * written to the WAL again whenever the replica promises a new epoch. Further ranges are merged with their
+ * neighbours.
+ */
+export const LOST_RANGES_MAX = 64;
+
 /** The kinds of data that can be found damaged. They are also the label values of the damage metric. */
 export const DAMAGE_KINDS = ['table', 'manifest', 'store', 'wal', 'format', 'topology', 'replica'] as const;
 

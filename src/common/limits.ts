@@ -1,66 +1,8 @@
 /**
- * Defines the shared limits and defaults. Values that a test or an operator may want to change are passed in
- * option objects, which use these constants as defaults. The rest are protocol constants.
+ * Defines the limits, defaults and thresholds that users can meet, with their reasons. Tuning values stay with the
+ * code that uses them, and protocol-versions.ts has the protocol numbers.
  */
 
-/**
- * The range of protocol versions that this build supports, inclusive. wire/protocol/versions.ts lists what
- * each version adds.
- */
-export const PROTOCOL_MIN = 1;
-export const PROTOCOL_MAX = 8;
-/** The first protocol version that supports on-demand scrubs. */
-export const SCRUB_PROTOCOL = 2;
-/** The first protocol version that supports salted keys. */
-export const SALT_PROTOCOL = 3;
-/** The first protocol version that supports range scans, read views and watches. */
-export const RANGE_PROTOCOL = 4;
-/**
- * The first protocol version that supports coalesced puts and gets, the frame transport in addition to gRPC,
- * and quiescent replicas.
- */
-export const COALESCING_PROTOCOL = 5;
-export const FRAMES_PROTOCOL = 5;
-export const QUIESCENCE_PROTOCOL = 5;
-/**
- * The last protocol version whose log entries a leader may always append. Entries of later versions must be
- * enabled by the cluster's protocol gate, the highest version that all nodes support. If the topology
- * specifies no gate, the gate has this value.
- */
-export const UNGATED_PROTOCOL = 5;
-/**
- * The first protocol version in which writes treat expired keys as absent. Leaders use this behaviour only
- * once the cluster's protocol gate (the version that all nodes support) has reached it.
- */
-export const EXPIRY_PROTOCOL = 6;
-/** The first protocol version in which a client marks its probe batches (`BatchOperation.probe`). */
-export const MARKED_PROBE_PROTOCOL = 6;
-/** The first protocol version in which a node can list keyspaces for a user who may not read all keys. */
-export const KEYSPACE_LIST_PROTOCOL = 6;
-/**
- * The first protocol version in which idle deduplication sessions move from memory to the store. Leaders
- * archive sessions only once the cluster's protocol gate has reached it.
- */
-export const SESSION_ARCHIVE_PROTOCOL = 6;
-/** The first protocol version with the slow-request log. */
-export const SLOW_LOG_PROTOCOL = 6;
-/** The first protocol version in which processes report samples of their counters. */
-export const SAMPLE_PROTOCOL = 6;
-/** The first protocol version in which routers report cluster events. */
-export const EVENTS_PROTOCOL = 6;
-/**
- * The first protocol version with transactions and cluster snapshots. Leaders accept transactions only once
- * the cluster's protocol gate has reached it.
- */
-export const TRANSACTION_PROTOCOL = 7;
-/** The first protocol version in which nodes send rows and log entries to a backup. */
-export const BACKUP_PROTOCOL = 7;
-/** The first protocol version whose servers refuse revoked certificates. Earlier ones ignore the list. */
-export const REVOCATION_PROTOCOL = 7;
-/** The first protocol version in which a partition's log index can jump, as `ringkeep recover` requires. */
-export const RECOVERY_PROTOCOL = 7;
-/** The first protocol version in which nodes compare their clocks. */
-export const CLOCK_PROTOCOL = 8;
 /**
  * How far a log index jumps beyond the highest one that is known. No partition gets this far unobserved: it
  * takes a year at 35,000 writes a second.
@@ -73,8 +15,6 @@ export const INDEX_JUMP_GAP = 2 ** 40;
 export const RESTORE_VERSION_MARGIN = INDEX_JUMP_GAP / 2;
 /** The highest index from which a log may jump. The dedup table stores twice an index as a safe integer. */
 export const INDEX_JUMP_FROM_MAX = 2 ** 51;
-/** The number of lost data directories that a partition's record remembers: those of several recoveries. */
-export const LOST_INCARNATIONS_MAX = 16;
 /** How long the SDK waits for an index jump by default. A survivor may first have to replay and sync its store. */
 export const RECOVERY_TIMEOUT_MS = 120_000;
 /**
@@ -100,12 +40,6 @@ export const COPIES_HELD_BYTES_MAX = 32 * 1024 * 1024;
  */
 export const SALT_HINTS_MAX = 1_024;
 export const SALT_HINT_MS = 3_000;
-/**
- * A hot counter is split into sub-counters in other partitions. This is how long the row of a closed
- * sub-counter is kept after its value was added back to the main counter. During this time, a delayed request
- * cannot reopen the sub-counter. Requests are assumed never to be delayed for longer.
- */
-export const SUB_COUNTER_RETENTION_MS = 24 * 3_600_000;
 /**
  * Maximum number of salted keys (hot keys whose load is spread over other partitions) per partition. It is
  * small because the list of these keys is written with every store batch of the partition.
@@ -146,23 +80,6 @@ export const BATCH_DEPENDENT_MAX = 128;
 export const COALESCED_OPERATIONS_MAX = 128;
 export const COALESCED_BYTES_TARGET = 128 * 1024;
 export const COALESCED_REPLY_BYTES_TARGET = 512 * 1024;
-/**
- * Maximum number of span links in a request that serves several sampled calls. The spans of further calls
- * still link to the span that is the request's parent.
- */
-export const TRACE_LINKS_MAX = 32;
-/**
- * Maximum lengths of a request's `traceParent` and `traceLinks`. Longer ones count as absent, because V8 keeps
- * a whole string alive for as long as a queued span or a slow-request entry holds an id that was cut from it.
- */
-export const TRACE_PARENT_LENGTH_MAX = 256;
-export const TRACE_LINKS_LENGTH_MAX = 2_048;
-/** Maximum number of sampled, unacknowledged log entries whose trace context a replica remembers. */
-export const ENTRY_TRACES_MAX = 512;
-/** How long a stopping process waits for the collector to accept its last spans, in ms. */
-export const TRACE_FLUSH_MS = 1_000;
-/** Minimum interval between two log lines about the same kind of problem with the export of spans, in ms. */
-export const TRACE_WARNING_INTERVAL_MS = 60_000;
 /** Maximum length of an idempotency key in bytes, inclusive, and how long the key is kept with its result. */
 export const IDEMPOTENCY_KEY_BYTES_MAX = 64;
 export const IDEMPOTENCY_MS = 24 * 3_600_000;
@@ -197,21 +114,6 @@ export const LEASE_TTL_MS = 5_000;
 export const LEASE_TTL_MS_MIN = 1_000;
 export const LEASE_TTL_MS_MAX = 300_000;
 /**
- * Maximum number of expired keys that one log entry deletes, and maximum total bytes of their rows in the
- * expiry index. Replicas must read these keys' values to apply the entry, so a larger entry would delay the
- * writes that follow it. A leader normally appends one such entry per check for expired keys, and more only
- * if a backlog has built up.
- */
-export const EXPIRY_KEYS_MAX = 256;
-export const EXPIRY_BYTES_MAX = 64 * 1024;
-/**
- * Maximum bytes of the expiry index that a leader reads in one check for expired keys, however fast writes
- * add to that index. This is a quarter of a node's limit on unapplied entries.
- */
-export const EXPIRY_ROUND_BYTES_MAX = 8 * 1024 * 1024;
-/** How often a leader checks for expired keys, unless it has a backlog of keys to delete. */
-export const EXPIRY_INTERVAL_MS = 100;
-/**
  * Maximum number of unconfirmed writes that a client's read session remembers per partition, at most one per
  * epoch. Such a write was acknowledged at durability `leader`, so a failover can still lose it, and the
  * session has not yet learned that it is committed.
@@ -229,11 +131,6 @@ export const STALENESS_MS_MAX = 4_294_967_295;
 export const SCAN_BYTES_MAX = 1024 * 1024;
 /** Maximum number of rows in a scan page, because a page is decoded in one synchronous step. */
 export const SCAN_ROWS_MAX = 16_384;
-/**
- * Maximum number of keyspaces that a node looks up for one page of a keyspace listing. Each lookup is a
- * separate read of the store, and the page holds a store view open until the last one has finished.
- */
-export const KEYSPACE_PAGE_LOOKUPS_MAX = 128;
 /**
  * Maximum number of read views that a node keeps open, and how long an unused one is kept. The store cannot
  * free the data that an open view shows.
@@ -253,12 +150,11 @@ export const VIEW_MEMORY_BYTES_MAX = 192 * 1024 * 1024;
  */
 export const VIEW_DISK_BYTES = 1024 * 1024 * 1024;
 /**
- * Limits on watch requests per node: how many may wait for changes, how many may read the WAL at a time, and
- * how long one may wait. The limit on waiting requests is half of the watch requests that a router may have
- * open at a node. Further watch requests are answered at once, and their clients poll again.
+ * Maximum number of watch requests that wait for changes on a node. It is half of the watch requests that a router
+ * may have open at a node. Further watch requests are answered at once, and their clients poll again.
  */
 export const WATCHES_WAITING_MAX = 1_024;
-export const WATCH_READS_MAX = 8;
+/** The longest that one watch request waits for changes. */
 export const WATCH_WAIT_MS_MAX = 60_000;
 /**
  * The longest that a watch request waits once the log has grown by entries that do not concern it. The empty
@@ -282,12 +178,6 @@ export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
  * before it is sent, because the transport would close the stream.
  */
 export const ITEM_BYTES_MAX = MESSAGE_BYTES_MAX - 4096;
-/** A sender that packs several requests or replies into one message stops adding them at about this size. */
-export const MESSAGE_BYTES_TARGET = 256 * 1024;
-/**
- * Maximum number of entries in one append message, so that a follower can process it without a long pause.
- */
-export const APPEND_ENTRIES_MAX = 2048;
 
 /**
  * Default and maximum number of partitions of a new cluster; the minimum is 1. The default is based on
@@ -301,7 +191,7 @@ export const REPLICATION_FACTOR_MAX = 7;
 /**
  * Range of the configurable bandwidth for replica moves, in bytes per second per node and direction. At the
  * minimum, with MOVES_PER_NODE_MAX concurrent moves, each move waits four seconds for a snapshot chunk
- * (SNAPSHOT_CHUNK_BYTES). The maximum exceeds the speed of any disk or network, so it means unlimited.
+ * of 256 KiB. The maximum exceeds the speed of any disk or network, so it means unlimited.
  */
 export const MOVE_BYTES_PER_SECOND_MIN = 1024 * 1024;
 export const MOVE_BYTES_PER_SECOND_MAX = 16 * 1024 ** 3;
@@ -345,28 +235,11 @@ export const CLIENT_OPERATION_BYTES_MAX = 64 * 1024 * 1024;
  */
 export const STREAM_IN_FLIGHT_MAX = 2048;
 /**
- * The server stops reading a stream's requests while more than this many bytes of replies are waiting for the
- * client to read them.
- */
-export const STREAM_REPLY_BYTES_MAX = 4 * 1024 * 1024;
-/**
- * A server shares its request capacity fairly among its connections (wire/server/fair-shares.ts). These are
- * the period over which each connection's open requests are averaged, and the weight of a router's connection
- * relative to a client's.
- */
-export const SHARE_PERIOD_MS = 125;
-export const ROUTER_SHARE_WEIGHT = 8;
-/**
  * A user may hold up to this many times as much of a server's requests, unary calls or waiting watches as
  * remains free (common/user-shares.ts). A single user can thus use 7/8 of each limit, and n busy users get
  * 7/(7n + 1) each.
  */
 export const USER_SHARE_FACTOR = 7;
-/**
- * Requests wait while their connection exceeds its fair share of the server's capacity. The server stops
- * reading a stream once this many bytes of the stream's requests are waiting.
- */
-export const STREAM_WAITING_BYTES_MAX = 4 * 1024 * 1024;
 /**
  * Maximum bytes of requests, across all streams of a server, that wait because their connections exceed their
  * fair share of the server's capacity. Beyond this limit, requests are refused with OVERLOADED.
@@ -442,27 +315,6 @@ export const SESSION_BYTES_MAX = 64 * 1024 * 1024;
 export const SESSION_ARCHIVE_THRESHOLD = 0.75;
 
 /**
- * Interval between a node's heartbeats to the controller. A quiescent (idle) node uses SLOW_TICK_MS instead.
- */
-export const HEARTBEAT_MS = 100;
-/**
- * Interval between a node's ticks, which is the granularity of its timers. A quiescent (idle) node uses
- * SLOW_TICK_MS instead.
- */
-export const TICK_MS = 20;
-/**
- * Interval between the wake-ups of a quiescent (idle) process, for both ticks and heartbeats. It is well
- * below SUSPECT_FLOOR_MS, so that the controller does not suspect an idle node of having failed.
- */
-export const SLOW_TICK_MS = 250;
-/** A leader sends an empty append to a follower that has been silent for this long. */
-export const APPEND_IDLE_MS = 150;
-/**
- * Interval at which all leaders on a node send an empty append, as a heartbeat, to the followers that are
- * fully caught up. It is half of LEADER_ACK_LEASE_MS.
- */
-export const IDLE_HEARTBEAT_MS = 500;
-/**
  * A node is ready (`GET /readyz`) only if each of its followers has the entries that were committed this long ago. It
  * spans several idle heartbeats, so that a late one does not change the verdict.
  */
@@ -478,17 +330,6 @@ export const LEADER_ACK_LEASE_MS = 1_000;
  */
 export const QUORUM_LOST_MS = 2_000;
 /**
- * Maximum unacknowledged bytes sent to one follower of one partition. When a node returns, many partitions
- * catch up at once. Together they should fit into PEER_SEND_BYTES_MAX, beyond which messages are dropped and
- * resent.
- */
-export const APPEND_IN_FLIGHT_BYTES_MAX = 2 * 1024 * 1024;
-/**
- * Bytes of applied entries that a node keeps in memory for followers, shared by all its replicas. Older
- * entries are read from the WAL.
- */
-export const LOG_CACHE_BYTES = 32 * 1024 * 1024;
-/**
  * WAL bytes retained per partition for followers that return after an absence. A follower that is further
  * behind gets a snapshot.
  */
@@ -499,96 +340,26 @@ export const WAL_RETENTION_BYTES = 256 * 1024 * 1024;
  */
 export const WAL_ARCHIVE_RETENTION_BYTES = 4 * 1024 * 1024 * 1024;
 /**
- * A learner that lacks less than this much of the log is sent the log entries, even if a snapshot would be
- * smaller.
- */
-export const LOG_COPY_BYTES_MIN = 4 * 1024 * 1024;
-/**
  * Additional WAL bytes that a node retains for a replica transfer, from the moment the snapshot is opened
  * until the receiving replica has caught up from the log. With transfers and writes at 16 MiB/s each, this is
  * enough for replicas of 4 GiB. Above half of the limit, writes to the partition are throttled. Above the
  * limit, the receiver needs a new snapshot.
  */
 export const WAL_TRANSFER_RETENTION_BYTES = 4 * 1024 ** 3;
-/**
- * Size of one WAL segment file. It is kept small because recovery after a crash copies the last segment to a
- * new file.
- */
-export const WAL_SEGMENT_BYTES = 8 * 1024 * 1024;
-/**
- * Maximum bytes of old but still needed entries that one checkpoint copies to the end of the WAL, so that the
- * oldest segments can be deleted. This is an eighth of the WAL's growth between two checkpoints. A checkpoint
- * that copies only one partition may use the higher, per-partition limit, because a partition's entries are
- * copied all at once or not at all. That limit is slightly above the bytes of unapplied entries that a leader
- * accepts.
- */
-export const WAL_REWRITE_BYTES = 8 * 1024 * 1024;
-export const WAL_REWRITE_PARTITION_BYTES = 40 * 1024 * 1024;
-/**
- * The number of bytes by which a WAL segment file is preallocated at a time. It is small enough that a batch
- * of records plus the preallocated zeroes is written synchronously, without a worker thread.
- */
-export const WAL_PREALLOCATE_BYTES = 128 * 1024;
-/**
- * WAL growth between two checkpoints. A checkpoint saves the deduplication tables, syncs the store, and then
- * deletes the WAL segments that are no longer needed.
- */
-export const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 /** Interval between a partition's scrubs, which compare its replicas by hash. */
 export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
-/**
- * Maximum number of key ranges that a replica records as lost to damage. It is limited because the list is
- * written to the WAL again whenever the replica promises a new epoch. Further ranges are merged with their
- * neighbours.
- */
-export const LOST_RANGES_MAX = 64;
 /**
  * Combined read rate of all scrubs of a node. It allows about 160 GiB to be scrubbed every SCRUB_INTERVAL_MS.
  */
 export const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024;
-/**
- * Minimum and maximum size of one store read by a scrub. Within these bounds, a read covers the bytes that
- * the scrub's rate limit allows per timer tick. The maximum is low because hashing runs on the event loop.
- */
-export const SCRUB_CHUNK_BYTES_MIN = 64 * 1024;
-export const SCRUB_CHUNK_BYTES_MAX = 256 * 1024;
-/**
- * Maximum number of partitions whose scrubs a node runs at a time as their leader. Each scrub holds a store
- * view open on every voter of its partition.
- */
-export const SCRUB_ROUNDS_MAX = 4;
-/**
- * How often a scrubbing replica reports progress, and how long the leader waits without a report before it
- * gives up on that replica.
- */
-export const SCRUB_PROGRESS_MS = 2_000;
-export const SCRUB_PROGRESS_TIMEOUT_MS = 10_000;
-/**
- * Number of keys that a node tracks to find the hottest ones, followed by the maximum and default number of
- * keys and partitions in a hot-key report.
- */
-export const HOT_KEYS_MAX = 1_024;
+/** The maximum and default number of keys and partitions in a hot-key report. */
 export const HOT_REPORTED_MAX = 1_000;
 export const HOT_REPORTED_DEFAULT = 10;
 /**
  * Number of manually requested scrubs whose status a process remembers. Beyond it, the oldest is forgotten.
  */
 export const MANUAL_SCRUBS_MAX = 64;
-/**
- * Size of a snapshot chunk, and the rate at which a node sends snapshots to replace lost replicas. If the
- * bandwidth configured for replica moves is higher, that bandwidth applies instead.
- */
-export const SNAPSHOT_CHUNK_BYTES = 256 * 1024;
-export const SNAPSHOT_BYTES_PER_SECOND = 64 * 1024 * 1024;
 
-/**
- * Settings of the phi accrual failure detector: the phi threshold, and the shortest silence after which a
- * node can be suspected. That minimum keeps a brief event-loop stall from looking like a failure.
- */
-export const PHI_THRESHOLD = 8;
-export const SUSPECT_FLOOR_MS = 700;
-/** How long a newly started controller waits for a node's first contact. */
-export const FIRST_CONTACT_MS = 3_000;
 /**
  * After losing the connection to its controller, a node waits this long before it accepts a controller that
  * uses a different topology store. This is enough time for the original router to restart.
@@ -617,74 +388,17 @@ export const CONNECT_TIMEOUT_MS = 3_000;
 export const HELLO_TIMEOUT_MS = 5_000;
 /** Highest configurable connect timeout. It is a sanity limit. */
 export const CONNECT_TIMEOUT_MS_MAX = 60_000;
-/**
- * Interval and timeout of keepalives: HTTP/2 pings, or their equivalent on the frame transport. The timeout
- * is two intervals, because one late reply may be an event-loop stall, whereas two indicate a dead process.
- */
-export const KEEPALIVE_MS = 500;
-export const KEEPALIVE_TIMEOUT_MS = 1_000;
-/**
- * From this many bytes of requests whose arrival no reply has confirmed, a stream counts as uploading, and its
- * attempts do not time out. Fewer bytes cross a link of 256 kbit/s well within the shortest attempt.
- */
-export const UPLOAD_BYTES_MIN = 8 * 1024;
-/**
- * How often a router tells a client that a late request or its reply is still crossing the link to a node. It
- * is less than half of the shortest attempt of a client.
- */
-export const PROGRESS_NOTICE_MS = 200;
-/**
- * Interval of keepalives from servers to clients. It is long because its only purpose is to free the streams
- * of clients that have vanished.
- */
-export const SERVER_KEEPALIVE_MS = 5_000;
-/**
- * A client's HTTP/2 receive window, per stream and per connection. Servers keep a window of 64 KiB, so bulk
- * data is pulled by the receiver rather than pushed to a server.
- */
-export const CLIENT_WINDOW_BYTES = 8 * 1024 * 1024;
-/** Initial and maximum delay between reconnection attempts, before jitter. */
-export const RECONNECT_MS_MIN = 100;
-export const RECONNECT_MS_MAX = 1_000;
-/**
- * A server logs a warning when it has failed to connect to another server for this long. That is longer than
- * a failover or the election of a controller takes, and allows processes to start in any order.
- */
-export const OUTAGE_WARNING_MS = 5_000;
-/** Replaces OUTAGE_WARNING_MS if the other server has announced its stop, to leave time for a restart. */
-export const ANNOUNCED_OUTAGE_WARNING_MS = 60_000;
 /** Maximum number of streams per connection, and of long-lived streams per server. */
 export const CONNECTION_STREAMS_MAX = 256;
 export const SERVER_STREAMS_MAX = 1_024;
 /** Maximum number of unary calls that one server handles at a time. */
 export const UNARY_IN_FLIGHT_MAX = 1_024;
 /**
- * Maximum unsent bytes on one stream before further sends are refused: for request streams, for replication
- * streams, and for topology and control streams.
- */
-export const STREAM_SEND_BYTES_MAX = 64 * 1024 * 1024;
-export const PEER_SEND_BYTES_MAX = 64 * 1024 * 1024;
-export const PUSH_SEND_BYTES_MAX = 32 * 1024 * 1024;
-/**
  * Maximum unsent reply bytes across all request streams and unary calls of one server. Near this limit,
  * replies that carry values are replaced by OVERLOADED errors.
  */
 export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
-/**
- * Limits on the reply bytes of one stream, as multiples of STREAM_REPLY_BYTES_MAX. New reads wait once the
- * unsent replies plus the replies expected for open reads exceed STREAM_REPLY_BUDGET_FACTOR times that size.
- * Replies that carry values are replaced by OVERLOADED errors once the unsent bytes exceed
- * STREAM_REPLY_OVERRUN times that size. For the stream of a router, which carries many clients, both limits
- * are multiplied by ROUTER_REPLY_FACTOR.
- */
-export const STREAM_REPLY_BUDGET_FACTOR = 2;
-export const STREAM_REPLY_OVERRUN = 4;
-export const ROUTER_REPLY_FACTOR = 3;
-/**
- * Number of items, such as requests or replies, that a sender packs into one message, and the maximum that a
- * receiver accepts.
- */
-export const MESSAGE_ITEMS_TARGET = 2_048;
+/** Maximum number of items, such as requests or replies, that a receiver accepts in one message. */
 export const MESSAGE_ITEMS_MAX = 16_384;
 
 /**
@@ -776,11 +490,6 @@ export const INDEX_FIELDS_MAX = 8;
  */
 export const DOCUMENT_ENTRIES_MAX = 500;
 export const DOCUMENT_ENTRY_BYTES_MAX = 64 * 1024;
-/**
- * The number of documents or entries that a lookup, a build or a verification reads at a time. It bounds their
- * memory, and the number of documents whose writers one transaction of a build can delay.
- */
-export const INDEX_BATCH_KEYS = 64;
 /** The number of problems that a verification lists. It only counts the others, so that its memory is bounded. */
 export const INDEX_PROBLEMS_LISTED_MAX = 100;
 
@@ -791,25 +500,10 @@ export const SLOW_REQUEST_MS = 100;
 /** The number of entries in a process's slow-request log, and the number that is reported by default. */
 export const SLOW_REQUESTS_KEPT = 256;
 export const SLOW_REQUESTS_REPORTED_DEFAULT = 20;
-/** The rate limit of log lines about slow requests, so that logging does not add to an overload. */
-export const SLOW_LINES_PER_SECOND = 1;
-export const SLOW_LINES_BURST = 10;
 
-/**
- * How long a router waits for the sample of another process, and for that of a node which the controller
- * considers dead. Samples are taken every second, so one process that hangs must not hold them up for longer.
- */
-export const SAMPLE_PROCESS_TIMEOUT_MS = 1_000;
-export const SAMPLE_DEAD_NODE_TIMEOUT_MS = 250;
 /** The number of cluster events that a router keeps, and the number that is reported by default. */
 export const EVENTS_KEPT = 1_000;
 export const EVENTS_REPORTED_DEFAULT = 100;
-/**
- * How long a connection for polling calls stays open after its last call, and how many idle ones are kept for
- * each address. A console page makes a few calls at once, every few seconds.
- */
-export const POLLING_IDLE_MS = 15_000;
-export const POLLING_CHANNELS_MAX = 4;
 
 /** A disk that is predicted to be full within this time makes the cluster `degraded`. */
 export const DISK_FULL_WARNING_MS = 24 * 3_600_000;
@@ -897,8 +591,6 @@ export const PROVIDER_KEYS_LENGTH_MAX = 120 * 1024;
 export const CERTIFICATE_URGENT_MS = 7 * 24 * 3_600_000;
 /** Health checks report a token at most this long before it expires. */
 export const TOKEN_WARNING_MS = 7 * 24 * 3_600_000;
-/** The first protocol version in which backup commands report to the cluster. */
-export const BACKUP_REPORT_PROTOCOL = 7;
 /** Backup targets that the cluster's record lists. A further one replaces the oldest that has no service. */
 export const BACKUP_TARGETS_MAX = 8;
 /** Backup targets with a service. Each reads the whole log, and the slowest determines how much of it is kept. */
@@ -907,8 +599,6 @@ export const BACKUP_SERVICES_MAX = 4;
 export const BACKUP_TEXT_LENGTH_MAX = 1_024;
 /** A backup report may be this far ahead of the controller's clock. A later time would hide a late backup. */
 export const BACKUP_CLOCK_AHEAD_MS_MAX = 3_600_000;
-/** The progress of an archive is written to the topology store this rarely, because etcd keeps every write. */
-export const BACKUP_STORE_INTERVAL_MS = 10 * 60_000;
 /** A new controller waits this long for a backup service's report before it judges by the stored progress. */
 export const BACKUP_REPORT_GRACE_MS = 30_000;
 /** An archive that is this far behind makes the cluster `degraded`. It is normally at most 10 s behind. */
@@ -962,22 +652,9 @@ export const PLAYGROUND_LOGIN_MS = 12 * 3_600_000;
 export const PLAYGROUND_FAULT_MS = { min: 1_000, default: 8_000, max: 60_000 } as const;
 /** Maximum number of requests that a gateway has relayed to `up`, and that `up` has not answered. */
 export const PLAYGROUND_REQUESTS_MAX = 64;
-/** The time for which a gateway waits for an answer of `up`. A login may wait for slow nodes. */
-export const PLAYGROUND_REPLY_MS = 30_000;
-/** A gateway relays only this many characters of a token to `up`, whose own token is shorter. */
-export const PLAYGROUND_TOKEN_LENGTH_MAX = 128;
 
 /** How long a request to a backup target is retried after its first error. It outlasts the restart of a server. */
 export const TARGET_RETRY_MS = 60_000;
-/** The longest pause between two attempts of a request to a backup target. */
-export const TARGET_BACKOFF_MS_MAX = 5_000;
-/** Maximum number of files that one call to a backup target deletes or inspects at a time. */
-export const TARGET_CONCURRENCY = 16;
-/**
- * A temporary file of this age in a backup directory is removed. No write takes that long, and the clocks of
- * machines that share the directory differ by less.
- */
-export const TARGET_TEMPORARY_AGE_MS = 24 * 3_600_000;
 /**
  * An S3 request is repeated if its connection is silent for this time. The whole request has no limit, so that a
  * slow link can still carry a large file.
@@ -1076,8 +753,6 @@ export const GROUP_LAG_COUNTED_MAX = 10_000;
 
 /** The uncompressed size at which a backup ends a file of rows or changes. It bounds the memory of every command. */
 export const BACKUP_FILE_BYTES = 2 * 1024 * 1024;
-/** The number of partitions that are copied or restored at a time. */
-export const BACKUP_PARTITIONS_AT_A_TIME = 4;
 /** A partition is copied in full once it has this many layers, because a restore reads all of them side by side. */
 export const BACKUP_LAYERS_MAX = 30;
 /** How long a backup or restore retries one request. It outlasts a failover and the restart of a router. */
@@ -1090,8 +765,6 @@ export const BACKUP_IDLE_INTERVAL_MS = 30_000;
 export const BACKUP_STOP_MS = 9_000;
 /** An unfinished backup can be resumed for this long after its last progress. `prune` removes it after twice that. */
 export const BACKUP_RESUME_MS = 12 * 3_600_000;
-/** A restore sorts this many bytes of changes in memory, and the rest in a temporary file. */
-export const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 /** The minimum length of an encryption key, which is text. */
 export const BACKUP_KEY_CHARACTERS_MIN = 16;
 
@@ -1104,11 +777,6 @@ export const CLOCK_DIFFERENCE_WARNING_MS = 500;
  * that both agree with the majority can differ by this much.
  */
 export const LOG_AHEAD_MS_MIN = 1_000;
-/**
- * The fraction by which log time runs slow while it is further ahead. It exceeds the drift of any working clock, so the
- * lead always shrinks.
- */
-export const LOG_TIME_SLEW = 0.001;
 /** While log time is ahead, an idle leader appends an entry at this interval, so that a restart loses no more of it. */
 export const LOG_AHEAD_TICK_MS = 5_000;
 
@@ -1118,11 +786,6 @@ export const LOG_AHEAD_TICK_MS = 5_000;
 export const CLOCK_DIFFERENCE_ERROR_MS = 10_000;
 /** A higher median fsync time gets a warning, because every write waits for one. An SSD needs a few ms at most. */
 export const FSYNC_WARNING_MS = 10;
-/** A node's fsync times are judged once it has led this many writes. The first ones include its start. */
-export const FSYNC_WRITES_MIN = 20;
-/** The fsync test of a disk ends after this time or this many writes, so that it does not slow a running node. */
-export const FSYNC_TEST_MS = 1_000;
-export const FSYNC_TEST_WRITES = 100;
 /** Less free space gets a warning, because the WAL and the disk reserve need about this much without any data. */
 export const DISK_FREE_WARNING_BYTES = 1024 * 1024 * 1024;
 /** A lower limit on open files is an error, because LevelDB alone keeps up to 512 open. */
@@ -1131,8 +794,6 @@ export const OPEN_FILES_MIN = 1_024;
 export const OPEN_FILES_WARNING = 16_384;
 /** Without a backup service, an older last backup gets a warning. A daily job may be late by a day. */
 export const BACKUP_AGE_WARNING_MS = 2 * 86_400_000;
-/** The longest wait for a port or a program of this machine to answer. */
-export const HOST_PROBE_TIMEOUT_MS = 2_000;
 
 // ---------------------------------------------------------------- deployments
 
@@ -1147,10 +808,3 @@ export const DEPLOY_STOP_WAIT_SECONDS = 30;
 
 /** Stored values of at least this size are kept in the value log. For smaller ones, the extra work outweighs the gain. */
 export const VALUE_LOG_BYTES_MIN = 1_024;
-/** The protocol gate at which nodes begin to use the value log. From then on, going back needs preparation anyway. */
-export const VALUE_LOG_PROTOCOL = 7;
-/**
- * The protocol gate from which a renewal leaves its large value where it is, and from which transactions and batches
- * remove the expiry rows of the values that they replace.
- */
-export const RENEWAL_PROTOCOL = 8;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { SLOW_TICK_MS } from './limits.ts';
 import { onSlowTick, Ticker } from './slow-tick.ts';
+import { SLOW_TICK_MS } from './ticks.ts';
 
 // Pulses fall on multiples of the wall clock.
 beforeEach(() => void vi.useFakeTimers({ now: 0 }));

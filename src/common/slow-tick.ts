@@ -4,7 +4,7 @@
  * that messages arrive while their receivers are awake. The timer does not keep the process alive, and stops
  * when its last listener is removed.
  */
-import { SLOW_TICK_MS } from './limits.ts';
+import { SLOW_TICK_MS } from './ticks.ts';
 
 const listeners = new Set<() => void>();
 let timer: NodeJS.Timeout | undefined;

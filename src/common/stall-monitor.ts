@@ -5,8 +5,8 @@
  */
 import { type PerformanceEntry, PerformanceObserver, performance } from 'node:perf_hooks';
 import { type CauseTimes, emptyCauses, RecentIntervals } from './latency/index.ts';
-import { TICK_MS } from './limits.ts';
 import { nextSlowTickAt, onSlowTick } from './slow-tick.ts';
+import { TICK_MS } from './ticks.ts';
 
 /** A timer that is late by less than this is not a stall. */
 const STALL_MIN_MS = 10;

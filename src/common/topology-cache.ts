@@ -6,7 +6,7 @@
  * epoch and a higher revision.
  */
 
-import { UNGATED_PROTOCOL } from './limits.ts';
+import { UNGATED_PROTOCOL } from './protocol-versions.ts';
 import {
   ACK_DEFAULTS,
   type AckLevel,

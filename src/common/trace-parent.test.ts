@@ -1,6 +1,11 @@
 import { expect, it } from 'vitest';
-import { TRACE_LINKS_MAX } from './limits.ts';
-import { combineTraceParents, isSampled, parseTraceLinks, parseTraceParent } from './trace-parent.ts';
+import {
+  combineTraceParents,
+  isSampled,
+  parseTraceLinks,
+  parseTraceParent,
+  TRACE_LINKS_MAX,
+} from './trace-parent.ts';
 
 const traceId = '0af7651916cd43dd8448eb211c80319c';
 const spanId = 'b7ad6b7169203331';

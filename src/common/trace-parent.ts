@@ -3,7 +3,18 @@
  * trace is sampled: `00-TRACE_ID-SPAN_ID-FLAGS`. A malformed or over-long value is treated like an absent one.
  * Source: w3.org/TR/trace-context, "traceparent Header".
  */
-import { TRACE_LINKS_LENGTH_MAX, TRACE_LINKS_MAX, TRACE_PARENT_LENGTH_MAX } from './limits.ts';
+
+/**
+ * Maximum number of span links in a request that serves several sampled calls. The spans of further calls
+ * still link to the span that is the request's parent.
+ */
+export const TRACE_LINKS_MAX = 32;
+/**
+ * Maximum lengths of a request's `traceParent` and `traceLinks`. Longer ones count as absent, because V8 keeps
+ * a whole string alive for as long as a queued span or a slow-request entry holds an id that was cut from it.
+ */
+const TRACE_PARENT_LENGTH_MAX = 256;
+const TRACE_LINKS_LENGTH_MAX = 2_048;
 
 /** Identifies a span. The ids are lowercase hexadecimal, with 32 and 16 digits. */
 export interface SpanIds {

@@ -11,8 +11,15 @@ import { formatHotJson, toHotFigures } from '../admin/reports/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogFields } from '../common/log.ts';
+import {
+  PROTOCOL_MAX,
+  RENEWAL_PROTOCOL,
+  UNGATED_PROTOCOL,
+  VALUE_LOG_PROTOCOL,
+} from '../common/protocol-versions.ts';
 import { onSlowTick } from '../common/slow-tick.ts';
 import { StallMonitor } from '../common/stall-monitor.ts';
+import { SLOW_TICK_MS } from '../common/ticks.ts';
 import { makeTopologyChange, type StoredAccess, type Topology } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
 import { DiskError } from '../disk/disk.ts';
@@ -140,10 +147,9 @@ class NodeShell {
       await this.#directory.open(unrepairable, {
         shouldDeferClear: () => this.#shouldDeferRemovals(),
         onDamage: (damage) => this.#onDamage(damage),
-        maySeparate: (row) =>
-          holdsLargeValue(row) && this.#mayStoreUse(limits.VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT),
-        mayStoreHeads: () => this.#mayStoreUse(limits.RENEWAL_PROTOCOL, RENEWAL_FORMAT),
-        inlinesValues: this.#protocolMax < limits.VALUE_LOG_PROTOCOL,
+        maySeparate: (row) => holdsLargeValue(row) && this.#mayStoreUse(VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT),
+        mayStoreHeads: () => this.#mayStoreUse(RENEWAL_PROTOCOL, RENEWAL_FORMAT),
+        inlinesValues: this.#protocolMax < VALUE_LOG_PROTOCOL,
       });
       this.#createRunner();
       await this.#recover();
@@ -211,7 +217,7 @@ class NodeShell {
   }
 
   get #protocolMax(): number {
-    return this.options.protocolMax ?? limits.PROTOCOL_MAX;
+    return this.options.protocolMax ?? PROTOCOL_MAX;
   }
 
   // ---------------------------------------------------------------- start
@@ -482,7 +488,7 @@ class NodeShell {
   }
 
   #runEvery(periodMs: number, run: () => void): void {
-    this.#stopTimers.push(onSlowTick(() => this.#isPaused || run(), periodMs / limits.SLOW_TICK_MS));
+    this.#stopTimers.push(onSlowTick(() => this.#isPaused || run(), periodMs / SLOW_TICK_MS));
   }
 
   get #isPaused(): boolean {
@@ -626,7 +632,7 @@ class NodeShell {
     }
     if (topology !== null && this.#runner.core.isAdmittedBy(topology)) this.#recordAdmission();
     this.#runner.run((core) => {
-      if ((topology?.protocolGate ?? 0) > limits.UNGATED_PROTOCOL) this.#formatUpgrader.onGateRaised();
+      if ((topology?.protocolGate ?? 0) > UNGATED_PROTOCOL) this.#formatUpgrader.onGateRaised();
       if (topology !== null) core.onTopology(topology);
       for (const seal of message.seals) core.seal(seal);
       for (const prepare of message.prepares) core.prepare(prepare);

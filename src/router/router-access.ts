@@ -3,7 +3,7 @@
  * through the controller and then pushed to all nodes and routers.
  */
 import { RingkeepError } from '../common/errors.ts';
-import { REVOCATION_PROTOCOL } from '../common/limits.ts';
+import { REVOCATION_PROTOCOL } from '../common/protocol-versions.ts';
 import type { NodeRecord, StoredAccess } from '../common/topology.ts';
 import { AccessService, type ClusterGuard } from '../wire/auth/index.ts';
 import type { AdminHandler, Peer } from '../wire/protocol/index.ts';

@@ -6,7 +6,6 @@
 import type { TokenFacts } from '../admin/health/index.ts';
 import type { RouterHealthStats } from '../admin/model/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
-import { SAMPLE_PROCESS_TIMEOUT_MS } from '../common/limits.ts';
 import type { NodeRecord, RouterRecord, Topology } from '../common/topology.ts';
 import type { HostReport } from '../disk/host-report.ts';
 import type {
@@ -33,6 +32,7 @@ import {
   collectTransactions,
   type NodeProtocol,
   RecordsTag,
+  SAMPLE_PROCESS_TIMEOUT_MS,
   settleTransaction,
   type TransactionSources,
 } from './shell/index.ts';

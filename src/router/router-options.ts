@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import type { Log, LogLevel } from '../common/log.ts';
+import { PROTOCOL_MAX } from '../common/protocol-versions.ts';
 import { ACK_DEFAULTS, type AckLevel, type Topology } from '../common/topology.ts';
 import type { Tracer } from '../common/tracer.ts';
 import type { SecurityOptions } from '../wire/auth/index.ts';
@@ -122,7 +123,7 @@ function bootstrapOf(options: RouterOptions): BootstrapOptions {
  * @throws RingkeepError INVALID_ARGUMENT, INSECURE_LISTEN
  */
 export function settingsOf(options: RouterOptions): RouterSettings {
-  const { listen = LISTEN_DEFAULT, protocolMax = limits.PROTOCOL_MAX } = options;
+  const { listen = LISTEN_DEFAULT, protocolMax = PROTOCOL_MAX } = options;
   const bootstrap = bootstrapOf(options);
   const location = options.topology === undefined ? undefined : parseLocation(options.topology);
   const isEmbedded = location === undefined || location.kind === 'embedded';

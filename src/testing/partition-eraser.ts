@@ -6,7 +6,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { keyAfter, NO_BYTES, toLatin1 } from '../common/bytes.ts';
-import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES, MESSAGE_BYTES_TARGET } from '../common/limits.ts';
+import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES } from '../common/limits.ts';
 import {
   type Command,
   expiryRow,
@@ -20,6 +20,7 @@ import {
   TABLE_VALUES,
 } from '../node/core/index.ts';
 import type { Page, PageRange } from '../node/store/index.ts';
+import { MESSAGE_BYTES_TARGET } from '../wire/dial/index.ts';
 import type { ServingPartition } from './cluster-monitor.ts';
 
 const PAGE = { rowsMax: BATCH_OPERATIONS_MAX, bytesMax: 4 * MESSAGE_BYTES_TARGET };

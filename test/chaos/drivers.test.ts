@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import type { GeneralGuarantee } from '../../lab/chaos/verdict.ts';
-import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { forceFloodRefusal } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { requireFault } from '../support/programs.ts';

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { Transport } from '../../src/client/engine/dialer.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { COALESCING_PROTOCOL } from '../../src/common/limits.ts';
 import { silentLog } from '../../src/common/log.ts';
+import { COALESCING_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { startNode } from '../../src/node/node.ts';
 import { startRouter } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';

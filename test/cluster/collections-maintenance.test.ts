@@ -1,7 +1,8 @@
 /** Adding, dropping and verifying the indexes of collections, also beside writers and through a failover. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { INDEX_BATCH_KEYS } from '../../src/client/collections/batches.ts';
 import type { Collection, CollectionOptions, RingkeepClient, RingkeepError } from '../../src/client/index.ts';
-import { INDEX_BATCH_KEYS, INDEX_PROBLEMS_LISTED_MAX } from '../../src/common/limits.ts';
+import { INDEX_PROBLEMS_LISTED_MAX } from '../../src/common/limits.ts';
 import { eventually, type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
 

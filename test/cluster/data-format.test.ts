@@ -6,7 +6,7 @@ import {
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
   VALUE_LOG_PROTOCOL,
-} from '../../src/common/limits.ts';
+} from '../../src/common/protocol-versions.ts';
 import { StoreFiles } from '../../src/disk/tables/index.ts';
 import { ValueLog } from '../../src/node/store/values/value-log.ts';
 import {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
-import { TRANSACTION_PROTOCOL } from '../../src/common/limits.ts';
+import { TRANSACTION_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import type { LocalNode } from '../../src/testing/node.ts';
 import { PROGRAM } from '../../src/tools/up/child.ts';
 import { temporaryFolder } from '../support/backup-command.ts';

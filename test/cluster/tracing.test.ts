@@ -9,7 +9,7 @@ import {
 } from '@opentelemetry/sdk-trace-base';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type OperationTrace } from '../../src/client/index.ts';
-import { TRACE_LINKS_MAX } from '../../src/common/limits.ts';
+import { TRACE_LINKS_MAX } from '../../src/common/trace-parent.ts';
 import { type SpanDetails, type SpanIdentity, Tracer } from '../../src/common/tracer.ts';
 import { type InstrumentOptions, instrument } from '../../src/telemetry/sdk/index.ts';
 import { InProcessCluster, soon } from '../support/in-process-cluster.ts';

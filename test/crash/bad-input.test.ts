@@ -9,7 +9,7 @@ import { expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { crc32c } from '../../src/common/crc32c.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { FORMAT_VERSION } from '../../src/node/meta/format.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';

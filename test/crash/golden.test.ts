@@ -12,7 +12,7 @@ import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import { partitionOf } from '../../src/common/hash.ts';
-import { PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
 import {
   appliedMarkTrailer,

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { EARLIER_PROTOCOLS, UPGRADE_FAULTS } from '../../lab/chaos/faults/upgrades.ts';
 import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import { connect } from '../../src/client/index.ts';
-import { PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { runCommand } from '../support/command.ts';
 import { makeValues } from '../support/damage.ts';

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
-import { VALUE_LOG_PROTOCOL } from '../../src/common/limits.ts';
+import { VALUE_LOG_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits } from '../support/damage.ts';
 import {

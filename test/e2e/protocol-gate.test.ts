@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ScrubSummary } from '../../src/cli/admin/scrub.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
-import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { runCommand } from '../support/command.ts';
 import { valueFilesOf } from '../support/in-process-cluster.ts';
 import {

@@ -2,7 +2,11 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { COALESCING_PROTOCOL, SAMPLE_PROTOCOL, TRANSACTION_PROTOCOL } from '../../src/common/limits.ts';
+import {
+  COALESCING_PROTOCOL,
+  SAMPLE_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+} from '../../src/common/protocol-versions.ts';
 import { ConcurrencyControl } from '../../src/node/core/transactions/concurrency-control.ts';
 import { temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';

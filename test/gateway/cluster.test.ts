@@ -1,7 +1,7 @@
 /** The operations that describe a cluster: status, partitions, events, live figures, slow requests and hot keys. */
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect, it } from 'vitest';
-import { EVENTS_PROTOCOL } from '../../src/common/limits.ts';
+import { EVENTS_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import type { ClusterEvent, LiveFrame, StatusResponse } from '../../src/gateway/routes/cluster-types.ts';
 import { issue } from '../../src/tools/certs/index.ts';
 import { openCluster } from '../support/cluster.ts';

@@ -1,11 +1,8 @@
 /** How a gateway relays the playground's operations. test/e2e/up-gateway.test.ts runs them against a real `up`. */
 import { expect, it, vi } from 'vitest';
-import {
-  PLAYGROUND_RATE,
-  PLAYGROUND_REQUESTS_MAX,
-  PLAYGROUND_TOKEN_LENGTH_MAX,
-} from '../../src/common/limits.ts';
+import { PLAYGROUND_RATE, PLAYGROUND_REQUESTS_MAX } from '../../src/common/limits.ts';
 import type { PlaygroundRequest } from '../../src/gateway/index.ts';
+import { PLAYGROUND_TOKEN_LENGTH_MAX } from '../../src/gateway/routes/playground.ts';
 import { openGateway } from '../support/gateway.ts';
 import { freePort } from '../support/processes.ts';
 

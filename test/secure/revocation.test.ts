@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { planSettings, readSettings } from '../../src/backup/settings.ts';
-import { PROTOCOL_MAX } from '../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { readTopology } from '../../src/node/meta/index.ts';
 import { issue } from '../../src/tools/certs/index.ts';

@@ -4,17 +4,9 @@
  */
 
 import { partitionOf } from '../../src/common/hash.ts';
-import {
-  COALESCING_PROTOCOL,
-  HEARTBEAT_MS,
-  MESSAGE_BYTES_TARGET,
-  PROTOCOL_MAX,
-  SESSION_ARCHIVE_THRESHOLD,
-  SESSION_SEQUENCES_MAX,
-  SESSIONS_MAX,
-  SLOW_TICK_MS,
-  SUSPECT_FLOOR_MS,
-} from '../../src/common/limits.ts';
+import { SESSION_ARCHIVE_THRESHOLD, SESSION_SEQUENCES_MAX, SESSIONS_MAX } from '../../src/common/limits.ts';
+import { COALESCING_PROTOCOL, PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
+import { HEARTBEAT_MS, SLOW_TICK_MS } from '../../src/common/ticks.ts';
 import {
   MOVE_SETTINGS,
   type MoveSettings,
@@ -24,7 +16,9 @@ import {
 import type { NodeCoreOptions } from '../../src/node/core/host/options.ts';
 import { DedupTable } from '../../src/node/core/state/dedup-table.ts';
 import type { StoreEntry } from '../../src/router/controller/index.ts';
+import { SUSPECT_FLOOR_MS } from '../../src/router/controller/state/failure-detector.ts';
 import type { StoreState } from '../../src/router/store/topology-store.ts';
+import { MESSAGE_BYTES_TARGET } from '../../src/wire/dial/outbox.ts';
 import { ClientChecks } from './checks/client-checks.ts';
 import { watchCopies } from './checks/copy-checks.ts';
 import { ElectionChecks } from './checks/election-checks.ts';

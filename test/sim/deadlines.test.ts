@@ -4,6 +4,8 @@
  */
 import { describe, expect, it } from 'vitest';
 import * as limits from '../../src/common/limits.ts';
+import { APPEND_ENTRIES_MAX, CHECKPOINT_BYTES, LOG_CACHE_BYTES } from '../../src/node/shell/options.ts';
+import { MESSAGE_BYTES_TARGET } from '../../src/wire/dial/outbox.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { SimBench, summarizeReply } from '../support/fixtures/sim-bench.ts';
 import type { OperationSpec } from './checks/client-checks.ts';
@@ -18,11 +20,11 @@ const WRITE_MS_MAX = { routed: 2_000, direct: 3_000 };
 const PRODUCTION = {
   hasProductionTimeouts: true,
   core: {
-    appendEntriesMax: limits.APPEND_ENTRIES_MAX,
-    appendBytesTarget: limits.MESSAGE_BYTES_TARGET,
-    checkpointBytes: limits.CHECKPOINT_BYTES,
+    appendEntriesMax: APPEND_ENTRIES_MAX,
+    appendBytesTarget: MESSAGE_BYTES_TARGET,
+    checkpointBytes: CHECKPOINT_BYTES,
     walRetentionBytes: limits.WAL_RETENTION_BYTES,
-    logCacheBytes: limits.LOG_CACHE_BYTES,
+    logCacheBytes: LOG_CACHE_BYTES,
     scrubIntervalMs: limits.SCRUB_INTERVAL_MS,
   },
 };

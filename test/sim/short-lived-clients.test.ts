@@ -6,6 +6,14 @@
 import { expect, it } from 'vitest';
 import { rawRequest } from '../../lab/chaos/workload/raw-request.ts';
 import * as limits from '../../src/common/limits.ts';
+import {
+  APPEND_ENTRIES_MAX,
+  CHECKPOINT_BYTES,
+  LOG_CACHE_BYTES,
+  SNAPSHOT_BYTES_PER_SECOND,
+  SNAPSHOT_CHUNK_BYTES,
+} from '../../src/node/shell/options.ts';
+import { MESSAGE_BYTES_TARGET } from '../../src/wire/dial/outbox.ts';
 import type { Reply } from '../../src/wire/protocol/index.ts';
 import { SimBench } from '../support/fixtures/sim-bench.ts';
 
@@ -24,19 +32,19 @@ const RESENT = new Set(['SESSION_TIME', 'NOT_LEADER', 'LEADER_CHANGED', 'UNAVAIL
 const OVERRIDES = {
   hasProductionTimeouts: true,
   segmentBytes: 256 * 1024,
-  moves: { bytesPerSecond: limits.SNAPSHOT_BYTES_PER_SECOND, automatic: false },
+  moves: { bytesPerSecond: SNAPSHOT_BYTES_PER_SECOND, automatic: false },
   core: {
     sessionWindowMs: limits.SESSION_WINDOW_MS,
     residentSessionsMax: limits.SESSIONS_MAX * limits.SESSION_ARCHIVE_THRESHOLD,
-    checkpointBytes: limits.CHECKPOINT_BYTES,
+    checkpointBytes: CHECKPOINT_BYTES,
     // Far less than in production, so that the move needs a snapshot and the simulated disks stay small.
     walRetentionBytes: 1024 * 1024,
     walHeldBytes: limits.WAL_TRANSFER_RETENTION_BYTES,
-    logCacheBytes: limits.LOG_CACHE_BYTES,
-    appendEntriesMax: limits.APPEND_ENTRIES_MAX,
-    appendBytesTarget: limits.MESSAGE_BYTES_TARGET,
-    snapshotChunkBytes: limits.SNAPSHOT_CHUNK_BYTES,
-    snapshotBytesPerSecond: limits.SNAPSHOT_BYTES_PER_SECOND,
+    logCacheBytes: LOG_CACHE_BYTES,
+    appendEntriesMax: APPEND_ENTRIES_MAX,
+    appendBytesTarget: MESSAGE_BYTES_TARGET,
+    snapshotChunkBytes: SNAPSHOT_CHUNK_BYTES,
+    snapshotBytesPerSecond: SNAPSHOT_BYTES_PER_SECOND,
     scrubIntervalMs: 12 * MINUTE_MS,
   },
 };

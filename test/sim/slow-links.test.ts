@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import * as limits from '../../src/common/limits.ts';
+import { CHECKPOINT_BYTES, LOG_CACHE_BYTES } from '../../src/node/shell/options.ts';
 import type { OperationSpec } from './checks/client-checks.ts';
 import { DEFAULT_READ, SINGLE_KEY, type WorkloadClient } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
@@ -24,9 +25,9 @@ const SHAPE = {
 const OVERRIDES = {
   hasProductionTimeouts: true,
   core: {
-    checkpointBytes: limits.CHECKPOINT_BYTES,
+    checkpointBytes: CHECKPOINT_BYTES,
     walRetentionBytes: limits.WAL_RETENTION_BYTES,
-    logCacheBytes: limits.LOG_CACHE_BYTES,
+    logCacheBytes: LOG_CACHE_BYTES,
     scrubIntervalMs: limits.SCRUB_INTERVAL_MS,
   },
 };

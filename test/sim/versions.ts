@@ -9,7 +9,7 @@ import {
   RENEWAL_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
-} from '../../src/common/limits.ts';
+} from '../../src/common/protocol-versions.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { NodeRecord } from '../../src/common/topology.ts';
 import { type Entry, isTransactionCommand, keyCommands } from '../../src/node/core/state/entry.ts';

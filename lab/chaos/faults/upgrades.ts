@@ -7,7 +7,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '#src/common/limits.ts';
+import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '#src/common/protocol-versions.ts';
 import { type ClusterProcess, eventually, type ProcessCluster, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import { ALWAYS_SUPPORTED, type FaultDriver, pick } from './fault.ts';
 

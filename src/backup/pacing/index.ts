@@ -1,7 +1,9 @@
 /** Limits the speed of backups and restores, and runs their partitions side by side. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
-import { BACKUP_PARTITIONS_AT_A_TIME } from '../../common/limits.ts';
+
+/** The number of partitions that are copied or restored at a time. */
+const BACKUP_PARTITIONS_AT_A_TIME = 4;
 
 /** Waits for `ms`, or until `signal` aborts. */
 export async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {

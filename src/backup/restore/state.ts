@@ -5,7 +5,6 @@
  * over the image gives the state at the cut.
  * INVARIANT: a damaged or missing file is either thrown or listed in `losses`. It is never skipped silently.
  */
-import { BACKUP_SORT_BYTES } from '../../common/limits.ts';
 import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
 import {
   byName,
@@ -22,6 +21,9 @@ import { ChangeSorter, sourceOf } from './change-sorter.ts';
 import { Frontier } from './frontier.ts';
 import { notRestorable, type RestorePoint } from './point.ts';
 import type { Selection } from './selection.ts';
+
+/** A restore sorts this many bytes of changes in memory, and the rest in a temporary file. */
+const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 
 /** What a salvage could not read. */
 export interface Loss {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { describeTargetContract, openForTest } from '../../../test/contract/backup-target.ts';
-import { TARGET_TEMPORARY_AGE_MS } from '../../common/limits.ts';
+import { TARGET_TEMPORARY_AGE_MS } from './directory.ts';
 
 const BYTE = Buffer.from('x');
 

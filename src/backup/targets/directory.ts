@@ -7,7 +7,6 @@
 import { randomUUID } from 'node:crypto';
 import * as fs from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { TARGET_TEMPORARY_AGE_MS } from '../../common/limits.ts';
 import { makeDirectories } from '../../disk/directories.ts';
 import { assertFolder, assertName, isValidName, sortByName } from './names.ts';
 import type { TargetOptions } from './options.ts';
@@ -15,6 +14,12 @@ import { explainDenial, giveTo, makeFolderFor, type Owner, ownerToKeep } from '.
 import { forEachConcurrently, type Problem, Requests } from './requests.ts';
 import { codeOf, ignoring } from './system-errors.ts';
 import type { BeforeRetry, ListedFile, Target } from './target.ts';
+
+/**
+ * A temporary file of this age in a backup directory is removed. No write takes that long, and the clocks of
+ * machines that share the directory differ by less.
+ */
+export const TARGET_TEMPORARY_AGE_MS = 24 * 3_600_000;
 
 const TEMPORARY_FOLDER = '.tmp';
 const TEMPORARY_NAME = /^ringkeep-[\da-f-]{36}$/;

@@ -2,10 +2,15 @@
 import { setMaxListeners } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { AssertionError, type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { TARGET_BACKOFF_MS_MAX, TARGET_CONCURRENCY, TARGET_RETRY_MS } from '../../common/limits.ts';
+import { TARGET_RETRY_MS } from '../../common/limits.ts';
 import { escapeText } from '../../common/text.ts';
 import type { TargetOptions } from './options.ts';
 import type { BeforeRetry } from './target.ts';
+
+/** The longest pause between two attempts of a request to a backup target. */
+const TARGET_BACKOFF_MS_MAX = 5_000;
+/** Maximum number of files that one call to a backup target deletes or inspects at a time. */
+const TARGET_CONCURRENCY = 16;
 
 const FIRST_BACKOFF_MS = 50;
 

@@ -3,7 +3,8 @@ import type { Command } from 'commander';
 import { ClusterReader, type Repository, readSettings } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { BACKUP_PROTOCOL, BACKUP_REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { BACKUP_REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { BACKUP_PROTOCOL } from '../../common/protocol-versions.ts';
 import { type ClusterOptions, withClient, withCluster } from '../shared/index.ts';
 import { rateOption, type TargetFlags, type TargetWarnings, withTarget, writingBackups } from './options.ts';
 

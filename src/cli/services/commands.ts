@@ -10,13 +10,12 @@ import { RingkeepError } from '../../common/errors.ts';
 import {
   CONTROLLER_LEASE_SECONDS,
   PARTITIONS_MAX,
-  PROTOCOL_MAX,
-  PROTOCOL_MIN,
   REPLICATION_FACTOR_MAX,
   STREAM_IN_FLIGHT_MAX,
   VALUE_BYTES_CEILING,
 } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../common/protocol-versions.ts';
 import type { Tracer } from '../../common/tracer.ts';
 import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';

@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { PROTOCOL_MAX } from '../../common/limits.ts';
+import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import { VERSION } from '../../common/version.ts';
 import {
   type ClusterOptions,

@@ -1,7 +1,12 @@
 /** Divides long scans into batches that are small enough for one transaction each. */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { INDEX_BATCH_KEYS } from '../../common/limits.ts';
+
+/**
+ * The number of documents or entries that a lookup, a build or a verification reads at a time. It bounds their
+ * memory, and the number of documents whose writers one transaction of a build can delay.
+ */
+export const INDEX_BATCH_KEYS = 64;
 
 /** Yields the items of `source` in non-empty batches. */
 export async function* batchesOf<T>(source: AsyncIterable<T>): AsyncGenerator<T[], void, undefined> {

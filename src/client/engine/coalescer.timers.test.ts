@@ -10,7 +10,8 @@ import {
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import type { HistoryEvent } from '../../common/history.ts';
-import { COALESCED_OPERATIONS_MAX, COALESCING_PROTOCOL } from '../../common/limits.ts';
+import { COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
+import { COALESCING_PROTOCOL } from '../../common/protocol-versions.ts';
 import { countCalls, type Reply, type Request } from '../../wire/protocol/index.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 import { createSpec, throwUnexpectedReply } from '../calls/index.ts';

@@ -12,7 +12,7 @@ import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time
 import { clientFor, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { SALT_PROTOCOL } from '../../common/limits.ts';
+import { SALT_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { Receipt, Reply, Request, Salts } from '../../wire/protocol/messages.ts';
 import type { RingkeepClient } from '../api/client.ts';
 

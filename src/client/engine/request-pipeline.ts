@@ -13,7 +13,7 @@
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { COALESCING_PROTOCOL } from '../../common/limits.ts';
+import { COALESCING_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
   type Reply,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SLOW_LINES_BURST, SLOW_REQUESTS_KEPT } from '../limits.ts';
+import { SLOW_REQUESTS_KEPT } from '../limits.ts';
 import { type LogFields, silentLog } from '../log.ts';
 import {
   describeCauses,
@@ -14,6 +14,7 @@ import {
   type SlowRequest,
   SlowRequestLog,
 } from './index.ts';
+import { SLOW_LINES_BURST } from './slow-log.ts';
 
 describe('a histogram', () => {
   it('counts a duration in the first bucket whose bound it does not exceed', () => {

@@ -4,9 +4,13 @@
  * INVARIANT: an entry holds no key, value or keyspace name.
  * INVARIANT: memory and the rate of log lines are bounded, however many requests are slow.
  */
-import { SLOW_LINES_BURST, SLOW_LINES_PER_SECOND, SLOW_REQUESTS_KEPT } from '../limits.ts';
+import { SLOW_REQUESTS_KEPT } from '../limits.ts';
 import type { Log } from '../log.ts';
 import { type Cause, STAGES, type Stage, type StageTimes } from './stages.ts';
+
+/** The rate limit of log lines about slow requests, so that logging does not add to an overload. */
+const SLOW_LINES_PER_SECOND = 1;
+export const SLOW_LINES_BURST = 10;
 
 /**
  * Requests with the same stage, main cause, processes and result share one entry if they end within this many

@@ -2,14 +2,12 @@
  * Describes the playground's operations, and relays them to the `ringkeep up` that started this gateway.
  * INVARIANT: the gateway does not know the token of `up`, and carries out no action itself.
  */
-import {
-  PLAYGROUND_FAULT_MS,
-  PLAYGROUND_LOAD_MS,
-  PLAYGROUND_RATE,
-  PLAYGROUND_TOKEN_LENGTH_MAX,
-} from '../../common/limits.ts';
+import { PLAYGROUND_FAULT_MS, PLAYGROUND_LOAD_MS, PLAYGROUND_RATE } from '../../common/limits.ts';
 import { type Call, defineOperation, type Operation, Problem, type Schema, schema } from '../http/index.ts';
 import type { LoadSettings, PlaygroundAction } from './playground-types.ts';
+
+/** A gateway relays only this many characters of a token to `up`, whose own token is shorter. */
+export const PLAYGROUND_TOKEN_LENGTH_MAX = 128;
 
 const LOAD = schema.object('PlaygroundLoad', {
   phase: schema.choice(

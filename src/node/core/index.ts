@@ -13,7 +13,7 @@ export {
 export { Salting } from './hot-keys/index.ts';
 export { GENERATIONS_PER_BOOT, NodeCore } from './node-core.ts';
 export { initialMeta } from './replica-set.ts';
-export { Leader, type LeaderRole, Replica } from './replication/index.ts';
+export { ENTRY_TRACES_MAX, Leader, type LeaderRole, Replica } from './replication/index.ts';
 export {
   ALL_KEYS,
   addRowChecksum,

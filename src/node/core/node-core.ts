@@ -5,13 +5,9 @@
  * INVARIANT: every output of the node is decided by the core; the shell makes no decisions.
  */
 import { assert, RingkeepError } from '../../common/errors.ts';
-import {
-  IDLE_HEARTBEAT_MS,
-  OVERLOADED_RETRY_AFTER_MS,
-  STORE_READS_MAX,
-  WAL_READS_MAX,
-} from '../../common/limits.ts';
+import { OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX, WAL_READS_MAX } from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
+import { IDLE_HEARTBEAT_MS } from '../../common/ticks.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
 import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
 import {

@@ -1,7 +1,7 @@
 /** A node at rest: when it may rest, what it still does, and what wakes it. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
-import { IDLE_HEARTBEAT_MS, SLOW_TICK_MS } from '../../common/limits.ts';
+import { IDLE_HEARTBEAT_MS, SLOW_TICK_MS } from '../../common/ticks.ts';
 import { LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
 
 /** A partition that `a` leads, with one write that everybody has applied. */

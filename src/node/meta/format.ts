@@ -16,7 +16,7 @@
 import { crc32c } from '../../common/crc32c.ts';
 import { LOG_END_LOST } from '../../common/damage.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { RENEWAL_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/limits.ts';
+import { RENEWAL_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/protocol-versions.ts';
 import { type Disk, DiskError, TEST_FILE_PREFIX } from '../../disk/disk.ts';
 import { LOCK_NAME } from '../../disk/node-disk.ts';
 

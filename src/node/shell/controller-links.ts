@@ -8,8 +8,8 @@
  */
 
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { HEARTBEAT_MS, TICK_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { HEARTBEAT_MS, TICK_MS } from '../../common/ticks.ts';
 import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
 import {
   type ConnectionSignals,

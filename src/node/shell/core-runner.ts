@@ -8,8 +8,8 @@
 import { performance } from 'node:perf_hooks';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert, FailStop } from '../../common/errors.ts';
-import { TICK_MS } from '../../common/limits.ts';
 import { Ticker } from '../../common/slow-tick.ts';
+import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
 import type {
   EndSink,

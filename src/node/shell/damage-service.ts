@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { DamageReport } from '../../common/damage.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { TICK_MS } from '../../common/limits.ts';
+import { TICK_MS } from '../../common/ticks.ts';
 import { type CoreEvent, describeLostRanges } from '../core/index.ts';
 import { type Findings, isSoleVoter, OUTCOME_MESSAGES } from '../damage/index.ts';
 import type { CoreRunner } from './core-runner.ts';

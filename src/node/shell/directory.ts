@@ -9,8 +9,9 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { NO_BYTES } from '../../common/bytes.ts';
 import type { Finding } from '../../common/damage.ts';
-import { DISK_RESERVE_BYTES, PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
+import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { Disk } from '../../disk/disk.ts';
 import {

@@ -2,9 +2,10 @@
  * Records a follower's span of each sampled log entry: from the arrival of the append that carries the entry
  * until the follower acknowledges it, which is after its fsync. It only observes the replication messages.
  */
-import { ENTRY_TRACES_MAX } from '../../common/limits.ts';
+
 import type { SpanIdentity, Tracer } from '../../common/tracer.ts';
 import type { PeerMessage } from '../../wire/protocol/index.ts';
+import { ENTRY_TRACES_MAX } from '../core/index.ts';
 
 /** The sampled entries of one partition that have arrived from the leader of `epoch` and are not acknowledged. */
 interface PendingEntries {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import { createLog } from '../../common/log.ts';
 import {
   EXPIRY_PROTOCOL,
   PROTOCOL_MAX,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
-} from '../../common/limits.ts';
-import { createLog } from '../../common/log.ts';
+} from '../../common/protocol-versions.ts';
 import { DiskError } from '../../disk/disk.ts';
 import { encodeEntry, NO_CONDITION } from '../core/state/index.ts';
 import type { WalAppend } from '../wal/index.ts';

@@ -8,8 +8,8 @@
  * INVARIANT: the format is lowered only after the removal of every newer entry and state is durable.
  */
 
-import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/protocol-versions.ts';
 import { DiskError } from '../../disk/disk.ts';
 import { isTransactionEntry, protocolOfEntry } from '../core/index.ts';
 import { type Format, formatOfProtocol, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';

@@ -9,9 +9,31 @@ import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
 import type { Tracer } from '../../common/tracer.ts';
 import type { SecurityOptions } from '../../wire/auth/index.ts';
+import { MESSAGE_BYTES_TARGET } from '../../wire/dial/index.ts';
 import type { NodeCoreOptions } from '../core/index.ts';
 import type { Format } from '../meta/index.ts';
 import type { NodeTestHooks } from './test-hooks.ts';
+
+/**
+ * Maximum number of entries in one append message, so that a follower can process it without a long pause.
+ */
+export const APPEND_ENTRIES_MAX = 2048;
+/**
+ * Bytes of applied entries that a node keeps in memory for followers, shared by all its replicas. Older
+ * entries are read from the WAL.
+ */
+export const LOG_CACHE_BYTES = 32 * 1024 * 1024;
+/**
+ * WAL growth between two checkpoints. A checkpoint saves the deduplication tables, syncs the store, and then
+ * deletes the WAL segments that are no longer needed.
+ */
+export const CHECKPOINT_BYTES = 64 * 1024 * 1024;
+/**
+ * Size of a snapshot chunk, and the rate at which a node sends snapshots to replace lost replicas. If the
+ * bandwidth configured for replica moves is higher, that bandwidth applies instead.
+ */
+export const SNAPSHOT_CHUNK_BYTES = 256 * 1024;
+export const SNAPSHOT_BYTES_PER_SECOND = 64 * 1024 * 1024;
 
 /** The options for starting a node. Addresses are HOST:PORT, and port 0 selects a free port. */
 export interface NodeOptions {
@@ -86,7 +108,7 @@ export function coreOptions(options: NodeOptions, format: Format): NodeCoreOptio
     run: format.runs.at(-1)!,
     valueBytesMax: options.valueBytesMax ?? limits.VALUE_BYTES_MAX,
     random: createRandom(options.hooks?.seed() ?? randomBytes(6).readUIntBE(0, 6)).next,
-    checkpointBytes: options.checkpointBytes ?? limits.CHECKPOINT_BYTES,
+    checkpointBytes: options.checkpointBytes ?? CHECKPOINT_BYTES,
     walRetentionBytes: options.walRetentionBytes ?? limits.WAL_RETENTION_BYTES,
     walHeldBytes: limits.WAL_TRANSFER_RETENTION_BYTES,
     walArchiveBytes: options.walArchiveBytes ?? limits.WAL_ARCHIVE_RETENTION_BYTES,
@@ -96,11 +118,11 @@ export function coreOptions(options: NodeOptions, format: Format): NodeCoreOptio
     residentSessionsMax:
       options.residentSessionsMax ?? limits.SESSIONS_MAX * limits.SESSION_ARCHIVE_THRESHOLD,
     idempotencyMs: options.idempotencyMs ?? limits.IDEMPOTENCY_MS,
-    logCacheBytes: limits.LOG_CACHE_BYTES,
-    appendEntriesMax: limits.APPEND_ENTRIES_MAX,
-    appendBytesTarget: limits.MESSAGE_BYTES_TARGET,
-    snapshotChunkBytes: limits.SNAPSHOT_CHUNK_BYTES,
-    snapshotBytesPerSecond: limits.SNAPSHOT_BYTES_PER_SECOND,
+    logCacheBytes: LOG_CACHE_BYTES,
+    appendEntriesMax: APPEND_ENTRIES_MAX,
+    appendBytesTarget: MESSAGE_BYTES_TARGET,
+    snapshotChunkBytes: SNAPSHOT_CHUNK_BYTES,
+    snapshotBytesPerSecond: SNAPSHOT_BYTES_PER_SECOND,
     scrubIntervalMs: options.scrubIntervalMs ?? limits.SCRUB_INTERVAL_MS,
     saltReadsPerSecond: options.saltReadsPerSecond ?? limits.SALT_READS_PER_SECOND,
     scrubBytesPerSecond: options.scrubBytesPerSecond ?? limits.SCRUB_BYTES_PER_SECOND,

@@ -7,7 +7,8 @@ import { hotLimit } from '../../admin/reports/index.ts';
 import type { LocalSample, PartitionLag } from '../../admin/samples/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import { SETTLE_MS_MAX, TICK_MS } from '../../common/limits.ts';
+import { SETTLE_MS_MAX } from '../../common/limits.ts';
+import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
 import {
   type AdminHandler,

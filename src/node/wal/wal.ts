@@ -9,12 +9,6 @@
  * - inspection by operators: `dump`
  */
 import { randomBytes } from 'node:crypto';
-import {
-  WAL_PREALLOCATE_BYTES,
-  WAL_REWRITE_BYTES,
-  WAL_REWRITE_PARTITION_BYTES,
-  WAL_SEGMENT_BYTES,
-} from '../../common/limits.ts';
 import { type Disk, DiskError } from '../../disk/disk.ts';
 import type { RecoveredReplica, Wal, WalEntry, WalListener } from './contract.ts';
 import { decodeEntryAt } from './reader.ts';
@@ -22,6 +16,26 @@ import { segmentSeed } from './record.ts';
 import { type RecoveredWal, type RecoveryHooks, recover } from './recovery.ts';
 import { segmentName } from './segment.ts';
 import { WalWriter, type WriterOptions } from './writer.ts';
+
+/**
+ * Size of one WAL segment file. It is kept small because recovery after a crash copies the last segment to a
+ * new file.
+ */
+const WAL_SEGMENT_BYTES = 8 * 1024 * 1024;
+/**
+ * Maximum bytes of old but still needed entries that one checkpoint copies to the end of the WAL, so that the
+ * oldest segments can be deleted. This is an eighth of the WAL's growth between two checkpoints. A checkpoint
+ * that copies only one partition may use the higher, per-partition limit, because a partition's entries are
+ * copied all at once or not at all. That limit is slightly above the bytes of unapplied entries that a leader
+ * accepts.
+ */
+const WAL_REWRITE_BYTES = 8 * 1024 * 1024;
+const WAL_REWRITE_PARTITION_BYTES = 40 * 1024 * 1024;
+/**
+ * The number of bytes by which a WAL segment file is preallocated at a time. It is small enough that a batch
+ * of records plus the preallocated zeroes is written synchronously, without a worker thread.
+ */
+const WAL_PREALLOCATE_BYTES = 128 * 1024;
 
 /**
  * The default WAL options. `reserveBytes` is the size of a file that is deleted to free space when the disk

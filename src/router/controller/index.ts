@@ -19,5 +19,5 @@ export type {
   StoreEntry,
   StoreKey,
 } from './state/index.ts';
-export { CONTROLLER_EVENTS } from './state/index.ts';
+export { CONTROLLER_EVENTS, FIRST_CONTACT_MS } from './state/index.ts';
 export type { ControllerStatus } from './status.ts';

@@ -6,7 +6,8 @@
  * reads fail with the outcome `not_applied`.
  */
 import type { ErrorCode } from '../../common/errors.ts';
-import { PROGRESS_NOTICE_MS, PROTOCOL_MAX, VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import { goesToLeader, nearest, SLOW_FOR_MS } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
 import { makeHello, nodeOfView, type Reply, viewOfRequest } from '../../wire/protocol/index.ts';
@@ -30,6 +31,12 @@ import type { RequestCounters } from './request-counters.ts';
 import { type PipelineEvents, RequestPipeline } from './request-pipeline.ts';
 import { type Route, Routing } from './routing.ts';
 import { SaltedReads } from './salted-reads.ts';
+
+/**
+ * How often a router tells a client that a late request or its reply is still crossing the link to a node. It
+ * is less than half of the shortest attempt of a client.
+ */
+export const PROGRESS_NOTICE_MS = 200;
 
 /**
  * Extra time in ms that the router waits for a sent request after its deadline, because the node's own error

@@ -6,13 +6,8 @@
  */
 import { every, systemClock } from '../../common/clock.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import {
-  CLIENT_ID_BYTES,
-  PROGRESS_NOTICE_MS,
-  REQUEST_TIMEOUT_MS,
-  REQUEST_TIMEOUT_MS_MAX,
-  TICK_MS,
-} from '../../common/limits.ts';
+import { CLIENT_ID_BYTES, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
 import { fitsShare, NO_USER, UserUsage } from '../../common/user-shares.ts';
 import {
@@ -27,7 +22,7 @@ import {
   type RequestSink,
   requestMemoryBytes,
 } from '../../wire/protocol/index.ts';
-import { Dispatcher } from './dispatcher.ts';
+import { Dispatcher, PROGRESS_NOTICE_MS } from './dispatcher.ts';
 import {
   type ForwardedRequest,
   type ForwardOwner,

@@ -12,8 +12,8 @@
 
 import type { Clock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { COALESCING_PROTOCOL, PROTOCOL_MAX, TRANSACTION_PROTOCOL } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { COALESCING_PROTOCOL, PROTOCOL_MAX, TRANSACTION_PROTOCOL } from '../../common/protocol-versions.ts';
 import { type NodeRecord, STOP_ANNOUNCED } from '../../common/topology.ts';
 import { UserUsage } from '../../common/user-shares.ts';
 import { type ConnectionSignals, keepConnected, Outage, type Reconnecting } from '../../wire/dial/index.ts';

@@ -9,8 +9,8 @@
  */
 import type { Clock } from '../../common/clock.ts';
 import type { RingkeepError } from '../../common/errors.ts';
-import { PROTOCOL_MAX } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import {
   type AddressCheck,
   type Connector,

@@ -6,10 +6,16 @@
 import { hotLimit, mergeHot } from '../../admin/reports/index.ts';
 import { assembleSample, type LocalSample, type ProcessResult } from '../../admin/samples/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { SAMPLE_DEAD_NODE_TIMEOUT_MS, SAMPLE_PROCESS_TIMEOUT_MS } from '../../common/limits.ts';
 import type { NodeRecord, Topology } from '../../common/topology.ts';
 import type { SampleCall, SampleReply } from '../../wire/protocol/index.ts';
 import { hotKeysPerNode } from './cluster-hot-keys.ts';
+
+/**
+ * How long a router waits for the sample of another process, and for that of a node which the controller
+ * considers dead. Samples are taken every second, so one process that hangs must not hold them up for longer.
+ */
+export const SAMPLE_PROCESS_TIMEOUT_MS = 1_000;
+export const SAMPLE_DEAD_NODE_TIMEOUT_MS = 250;
 
 type Process = Pick<NodeRecord, 'id' | 'address'>;
 

@@ -7,11 +7,7 @@
 
 import { findSettleRefusal, hotLimit } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import {
-  SAMPLE_DEAD_NODE_TIMEOUT_MS,
-  SAMPLE_PROCESS_TIMEOUT_MS,
-  SETTLE_MS_MAX,
-} from '../../common/limits.ts';
+import { SETTLE_MS_MAX } from '../../common/limits.ts';
 import type { NodeRecord, Topology } from '../../common/topology.ts';
 import {
   checkTransactionId,
@@ -24,6 +20,7 @@ import {
   type TransactionsReply,
 } from '../../wire/protocol/index.ts';
 import { hotKeysPerNode } from './cluster-hot-keys.ts';
+import { SAMPLE_DEAD_NODE_TIMEOUT_MS, SAMPLE_PROCESS_TIMEOUT_MS } from './cluster-sample.ts';
 import { addTotals, TransactionSurvey } from './transaction-survey.ts';
 
 /** What the router provides for calls about transactions. */

@@ -4,7 +4,7 @@
  */
 export { AddressChecks, type AddressProblem } from './address-checks.ts';
 export { collectHotKeys } from './cluster-hot-keys.ts';
-export { collectSample } from './cluster-sample.ts';
+export { collectSample, SAMPLE_PROCESS_TIMEOUT_MS } from './cluster-sample.ts';
 export { ClusterScrubs } from './cluster-scrubs.ts';
 export { collectSlowRequests } from './cluster-slow-requests.ts';
 export { collectTransactions, settleTransaction, type TransactionSources } from './cluster-transactions.ts';

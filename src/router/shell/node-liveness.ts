@@ -3,7 +3,7 @@
  * The controller election uses these times to prefer routers that reach many nodes, and a new controller need
  * not wait for nodes already known to be silent. It does no I/O, and times are ms on the monotonic clock.
  */
-import { FIRST_CONTACT_MS } from '../../common/limits.ts';
+import { FIRST_CONTACT_MS } from '../controller/index.ts';
 
 /** A node counts as reachable for this many ms after its last message. */
 const REACHABLE_MS = 1_500;

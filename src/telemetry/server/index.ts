@@ -4,11 +4,15 @@
  * INVARIANT: no tracing problem stops the process or keeps it from starting. Problems are logged as warnings,
  * except during the last export, because a clean shutdown logs no alarm.
  */
-import { TRACE_FLUSH_MS, TRACE_WARNING_INTERVAL_MS } from '../../common/limits.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Tracer } from '../../common/tracer.ts';
 import { openOtlpExport, type SpanExport } from './otlp-export.ts';
 import { readTracingSettings } from './settings.ts';
+
+/** How long a stopping process waits for the collector to accept its last spans, in ms. */
+const TRACE_FLUSH_MS = 1_000;
+/** Minimum interval between two log lines about the same kind of problem with the export of spans, in ms. */
+const TRACE_WARNING_INTERVAL_MS = 60_000;
 
 const HEADER_ERRORS = /^ERR_(INVALID_HTTP_TOKEN|INVALID_CHAR|HTTP_INVALID_HEADER_VALUE)$/;
 

@@ -4,7 +4,6 @@ import { promisify } from 'node:util';
 import { isRouterStatus } from '../../cli/admin/format-routers.ts';
 import { statusAt } from '../../cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { HOST_PROBE_TIMEOUT_MS } from '../../common/limits.ts';
 import { openFilesLimit } from '../../disk/host-report.ts';
 import {
   type Address,
@@ -16,6 +15,9 @@ import {
 import { tryListen } from '../../wire/server/index.ts';
 import { probeDirectory } from './disk-probe.ts';
 import type { DirectoryFacts, HostFacts, PortFacts } from './host-checks.ts';
+
+/** The longest wait for a port or a program of this machine to answer. */
+const HOST_PROBE_TIMEOUT_MS = 2_000;
 
 /** Another program may answer with any amount of data. Ringkeep's marks come much earlier. */
 const PAGE_LENGTH_MAX = 65_536;

@@ -2,11 +2,14 @@
 
 import { plural } from '../../common/format.ts';
 import { percentileMs } from '../../common/latency/index.ts';
-import { FSYNC_WARNING_MS, FSYNC_WRITES_MIN } from '../../common/limits.ts';
+import { FSYNC_WARNING_MS } from '../../common/limits.ts';
 import type { HostReport } from '../../disk/host-report.ts';
 import { type ClockReading, judgeClocks } from './clock-checks.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';
 import { judgeFileSystem, judgeOpenFiles, SLOW_DISK_ACTION } from './host-checks.ts';
+
+/** A node's fsync times are judged once it has led this many writes. The first ones include its start. */
+const FSYNC_WRITES_MIN = 20;
 
 /** The error code and the message of a failed request. */
 export interface Failure {

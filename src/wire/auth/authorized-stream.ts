@@ -8,7 +8,8 @@
 import { createHash } from 'node:crypto';
 import type { Rights } from '../../access/policy/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { CLIENT_ID_BYTES, KEYSPACE_BYTES_MAX, MARKED_PROBE_PROTOCOL } from '../../common/limits.ts';
+import { CLIENT_ID_BYTES, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
+import { MARKED_PROBE_PROTOCOL } from '../../common/protocol-versions.ts';
 import {
   countCalls,
   type Peer,

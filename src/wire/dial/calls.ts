@@ -9,7 +9,6 @@
 import { connect, type Socket } from 'node:net';
 import { status as Status, type StatusObject } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
-import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import type { Inbound, Rpcs } from '../protocol/index.ts';
 import { parseAddress } from './address.ts';
@@ -24,6 +23,7 @@ import {
   writeFrame,
 } from './frames.ts';
 import { socketLookup } from './host-lookup.ts';
+import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, SERVER_KEEPALIVE_MS } from './intervals.ts';
 import type { Route } from './route.ts';
 import { connectTls, handshakeFailure } from './tls.ts';
 

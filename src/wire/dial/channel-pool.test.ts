@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { InProcessCluster } from '../../../test/support/in-process-cluster.ts';
-import { POLLING_CHANNELS_MAX } from '../../common/limits.ts';
 import { makeHello } from '../protocol/index.ts';
+import { POLLING_CHANNELS_MAX } from './channel-pool.ts';
 import { grpcConnector } from './connections.ts';
 
 /** A router behind a proxy that counts connections. It resets a `doomed` one when a request arrives on it. */

@@ -5,10 +5,16 @@
  * INVARIANT: an idle channel does not keep the process alive.
  */
 import type { RingkeepError } from '../../common/errors.ts';
-import { POLLING_CHANNELS_MAX, POLLING_IDLE_MS } from '../../common/limits.ts';
 import type { Method } from '../codecs/index.ts';
 import { Channel } from './channel.ts';
 import type { Route } from './route.ts';
+
+/**
+ * How long a connection for polling calls stays open after its last call, and how many idle ones are kept for
+ * each address. A console page makes a few calls at once, every few seconds.
+ */
+const POLLING_IDLE_MS = 15_000;
+export const POLLING_CHANNELS_MAX = 4;
 
 interface IdleChannel {
   /** Identifies the route, apart from its credentials, which are the same for the whole pool. */

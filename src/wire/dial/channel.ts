@@ -14,22 +14,21 @@ import {
   type StatusObject,
 } from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import {
-  CLIENT_WINDOW_BYTES,
-  HELLO_TIMEOUT_MS,
-  KEEPALIVE_MS,
-  KEEPALIVE_TIMEOUT_MS,
-  MESSAGE_BYTES_MAX,
-  RECONNECT_MS_MAX,
-  RECONNECT_MS_MIN,
-} from '../../common/limits.ts';
+import { HELLO_TIMEOUT_MS, MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { failureCodec, type Method } from '../codecs/index.ts';
 import { fromFailure } from '../protocol/index.ts';
 import { CloseAwareCredentials } from './close-aware-credentials.ts';
 import { grpcTarget } from './grpc-target.ts';
+import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, RECONNECT_MS_MAX, RECONNECT_MS_MIN } from './intervals.ts';
 import type { Route } from './route.ts';
 import { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';
 import { connectTls, handshakeFailure } from './tls.ts';
+
+/**
+ * A client's HTTP/2 receive window, per stream and per connection. Servers keep a window of 64 KiB, so bulk
+ * data is pulled by the receiver rather than pushed to a server.
+ */
+const CLIENT_WINDOW_BYTES = 8 * 1024 * 1024;
 
 /** Name of the gRPC trailer that carries the details of an error, encoded as a protobuf `Failure` message. */
 export const FAILURE_TRAILER = 'ringkeep-failure-bin';

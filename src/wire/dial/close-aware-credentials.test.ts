@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { dialsAfterRefusal } from '../../../test/support/refusing-port.ts';
-import { RECONNECT_MS_MIN } from '../../common/limits.ts';
 import { makeHello } from '../protocol/index.ts';
 import { grpcConnector } from './connections.ts';
+import { RECONNECT_MS_MIN } from './intervals.ts';
 
 it('does not come back to a port after the call that was refused there', async () => {
   const call = (address: string) => grpcConnector.adminStatus(address, makeHello({ role: 'client' }), 3_000);

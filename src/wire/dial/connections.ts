@@ -8,12 +8,8 @@
  * INVARIANT: the access policy is neither sent nor accepted over a plain-text connection.
  */
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import {
-  CONNECT_TIMEOUT_MS,
-  FRAMES_PROTOCOL,
-  PUSH_SEND_BYTES_MAX,
-  STREAM_SEND_BYTES_MAX,
-} from '../../common/limits.ts';
+import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { FRAMES_PROTOCOL } from '../../common/protocol-versions.ts';
 import { stripAccess } from '../../common/topology.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import {
@@ -35,7 +31,9 @@ import {
   type NodeMessage,
   type NodePart,
   type OpenOptions,
+  PUSH_SEND_BYTES_MAX,
   type Request,
+  STREAM_SEND_BYTES_MAX,
   sizeOfNodePart,
   sizeOfRequest,
   type Welcome,

@@ -16,8 +16,9 @@
  */
 import type { Socket } from 'node:net';
 import { RingkeepError } from '../../common/errors.ts';
-import { MESSAGE_BYTES_MAX, SLOW_TICK_MS } from '../../common/limits.ts';
+import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
+import { SLOW_TICK_MS } from '../../common/ticks.ts';
 
 /** The preface that opens a framed connection, by stream method. */
 export const PREFACES = {

@@ -3,9 +3,9 @@ import dns from 'node:dns';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { RECONNECT_MS_MAX } from '../../common/limits.ts';
 import { makeHello } from '../protocol/index.ts';
 import { Channel } from './channel.ts';
+import { RECONNECT_MS_MAX } from './intervals.ts';
 import { routeOf } from './route.ts';
 
 const HOST = 'cached.invalid';

@@ -1,9 +1,9 @@
 /** Makes gRPC channels resolve host names through host-lookup.ts, instead of the resolver of grpc-js. */
 import { isIP } from 'node:net';
 import { experimental, Metadata, status as Status } from '@grpc/grpc-js';
-import { RECONNECT_MS_MAX } from '../../common/limits.ts';
 import { formatAddress, parseAddress } from './address.ts';
 import { hostLookup } from './host-lookup.ts';
+import { RECONNECT_MS_MAX } from './intervals.ts';
 
 const SCHEME = 'ringkeep-dns';
 

@@ -21,8 +21,9 @@ export {
   writeFrame,
 } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
+export { KEEPALIVE_MS, SERVER_KEEPALIVE_MS } from './intervals.ts';
 export { Outage } from './outage.ts';
-export { Outbox, type OutboxOptions } from './outbox.ts';
+export { MESSAGE_BYTES_TARGET, Outbox, type OutboxOptions } from './outbox.ts';
 export { connectFailure, presentedIdentity } from './port-probes.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
 export { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';

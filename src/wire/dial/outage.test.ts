@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
-import { ANNOUNCED_OUTAGE_WARNING_MS as LONG_MS, OUTAGE_WARNING_MS as MS } from '../../common/limits.ts';
-import { Outage } from './outage.ts';
+import { ANNOUNCED_OUTAGE_WARNING_MS as LONG_MS, OUTAGE_WARNING_MS as MS, Outage } from './outage.ts';
 
 const REFUSED = new RingkeepError('UNAVAILABLE', 'connect ECONNREFUSED');
 const STOPPING = new RingkeepError('SHUTTING_DOWN', 'the process is stopping');

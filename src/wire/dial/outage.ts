@@ -3,8 +3,15 @@
  * the other process has announced its stop, the warning comes later.
  */
 import type { RingkeepError } from '../../common/errors.ts';
-import { ANNOUNCED_OUTAGE_WARNING_MS, OUTAGE_WARNING_MS } from '../../common/limits.ts';
 import type { NodeRecord } from '../../common/topology.ts';
+
+/**
+ * A server logs a warning when it has failed to connect to another server for this long. That is longer than
+ * a failover or the election of a controller takes, and allows processes to start in any order.
+ */
+export const OUTAGE_WARNING_MS = 5_000;
+/** Replaces OUTAGE_WARNING_MS if the other server has announced its stop, to leave time for a restart. */
+export const ANNOUNCED_OUTAGE_WARNING_MS = 60_000;
 
 /** Follows the failures of one connection that is reopened whenever it ends. */
 export class Outage {

@@ -11,7 +11,12 @@
  * refuses items beyond `bytesMax`.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { ITEM_BYTES_MAX, MESSAGE_BYTES_TARGET, MESSAGE_ITEMS_TARGET } from '../../common/limits.ts';
+import { ITEM_BYTES_MAX } from '../../common/limits.ts';
+
+/** A sender that packs several requests or replies into one message stops adding them at about this size. */
+export const MESSAGE_BYTES_TARGET = 256 * 1024;
+/** Number of items, such as requests or replies, that a sender packs into one message. */
+const MESSAGE_ITEMS_TARGET = 2_048;
 
 export interface OutboxOptions<T> {
   /** Upper estimate of an item's encoded bytes. */

@@ -5,7 +5,7 @@
  * INVARIANT: at most one connection is open at a time. After `stop()`, no connection and no timer remains.
  */
 import { type Clock, systemClock } from '../../common/clock.ts';
-import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from '../../common/limits.ts';
+import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from './intervals.ts';
 
 export interface Backoff {
   /**

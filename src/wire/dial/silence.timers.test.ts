@@ -1,6 +1,7 @@
 import { Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, SLOW_TICK_MS } from '../../common/limits.ts';
+import { SLOW_TICK_MS } from '../../common/ticks.ts';
+import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS } from './intervals.ts';
 import { destroyWhenSilent } from './silence.ts';
 
 const TIMEOUT_MS = KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS;

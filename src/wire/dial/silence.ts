@@ -4,8 +4,9 @@
  * timeout would close a connection in the middle of a transfer.
  */
 import type { Socket } from 'node:net';
-import { REQUEST_TIMEOUT_MS_MAX, SLOW_TICK_MS } from '../../common/limits.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
+import { SLOW_TICK_MS } from '../../common/ticks.ts';
 
 /** The ping timeout for grpc-js, which cannot be disabled. No transfer that is still wanted takes longer. */
 export const GRPC_PING_TIMEOUT_MS = REQUEST_TIMEOUT_MS_MAX;

@@ -12,7 +12,7 @@ import {
   SCRUB_PROTOCOL,
   SLOW_LOG_PROTOCOL,
   TRANSACTION_PROTOCOL,
-} from '../../common/limits.ts';
+} from '../../common/protocol-versions.ts';
 import type { Hello, Rpcs } from './messages.ts';
 
 /** The options of one admin call, all of which are optional. */

@@ -25,6 +25,14 @@ import type {
   Welcome,
 } from './messages.ts';
 
+/**
+ * Maximum unsent bytes on one stream before further sends are refused: for request streams, for replication
+ * streams, and for topology and control streams.
+ */
+export const STREAM_SEND_BYTES_MAX = 64 * 1024 * 1024;
+export const PEER_SEND_BYTES_MAX = 64 * 1024 * 1024;
+export const PUSH_SEND_BYTES_MAX = 32 * 1024 * 1024;
+
 // ------------------------------------------------------------ connections that this process opens
 
 /** The handler for the end of an outgoing connection. */

@@ -9,9 +9,9 @@ import {
   BATCH_DEPENDENT_MAX,
   BATCH_OPERATIONS_MAX,
   TRANSACTION_KEY_BYTES_MAX,
-  TRANSACTION_PROTOCOL,
   TRANSACTION_READS_MAX,
 } from '../../common/limits.ts';
+import { TRANSACTION_PROTOCOL } from '../../common/protocol-versions.ts';
 import { batchBytes, dependsOnValue } from './batch-items.ts';
 import type { TransactionConflict, TransactionItem, TransactionRead } from './messages.ts';
 

@@ -6,10 +6,15 @@
  * proxies accept megabytes at once. They count as moving until a reply proves that they have arrived. That is
  * safe because the stream's keepalive ends the stream when the server stops receiving.
  */
-import { UPLOAD_BYTES_MIN } from '../../common/limits.ts';
 import type { RequestStream } from './contract.ts';
 import type { Request } from './messages.ts';
 import { requestMemoryBytes } from './sizes.ts';
+
+/**
+ * From this many bytes of requests whose arrival no reply has confirmed, a stream counts as uploading, and its
+ * attempts do not time out. Fewer bytes cross a link of 256 kbit/s well within the shortest attempt.
+ */
+const UPLOAD_BYTES_MIN = 8 * 1024;
 
 /** A partly received message counts as still arriving for this many ms after its latest bytes. */
 const ARRIVAL_GAP_MS_MAX = 500;

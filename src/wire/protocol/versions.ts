@@ -34,7 +34,7 @@
  *         which earlier versions ignore
  *         Also BackupTargetReport.state and BackupsRequest.start_failure, which earlier versions ignore
  *
- * A new version gets a constant in limits.ts, and its predecessor remains available through `--protocol-max`
+ * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/operate/upgrades.md).
  * INVARIANT: no Scrub message without a hash is sent to a version 1 leader, which treats every Scrub message
  * for the running scrub as a replica's hash. The equal empty hashes of two damaged replicas would otherwise
@@ -49,7 +49,7 @@ import {
   SALT_PROTOCOL,
   SCRUB_PROTOCOL,
   TRANSACTION_PROTOCOL,
-} from '../../common/limits.ts';
+} from '../../common/protocol-versions.ts';
 import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 
 const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'counterOrder', 'counterReply']);

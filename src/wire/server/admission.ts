@@ -19,13 +19,7 @@
  * cancellations and flow-control messages always get through.
  */
 import { assert, RingkeepError } from '../../common/errors.ts';
-import {
-  ITEM_BYTES_MAX,
-  ROUTER_REPLY_FACTOR,
-  ROUTER_SHARE_WEIGHT,
-  STREAM_REPLY_BUDGET_FACTOR,
-  STREAM_REPLY_OVERRUN,
-} from '../../common/limits.ts';
+import { ITEM_BYTES_MAX } from '../../common/limits.ts';
 import {
   type Credit,
   countCalls,
@@ -37,8 +31,19 @@ import {
   usesReplyBudget,
 } from '../protocol/index.ts';
 import { overloaded, type StreamLimits } from './bounds.ts';
-import { FairShares, type Share, type StartedRequest, unitsOf } from './fair-shares.ts';
+import { FairShares, ROUTER_SHARE_WEIGHT, type Share, type StartedRequest, unitsOf } from './fair-shares.ts';
 import { ReplyBudget } from './reply-budget.ts';
+
+/**
+ * Limits on the reply bytes of one stream, as multiples of STREAM_REPLY_BYTES_MAX. New reads wait once the
+ * unsent replies plus the replies expected for open reads exceed STREAM_REPLY_BUDGET_FACTOR times that size.
+ * Replies that carry values are replaced by OVERLOADED errors once the unsent bytes exceed
+ * STREAM_REPLY_OVERRUN times that size. For the stream of a router, which carries many clients, both limits
+ * are multiplied by ROUTER_REPLY_FACTOR.
+ */
+const STREAM_REPLY_BUDGET_FACTOR = 2;
+const STREAM_REPLY_OVERRUN = 4;
+const ROUTER_REPLY_FACTOR = 3;
 
 /**
  * The server has a limit on the total bytes of unsent replies. One stream's unsent replies may occupy this

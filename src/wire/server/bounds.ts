@@ -4,13 +4,25 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import * as limits from '../../common/limits.ts';
+import { PEER_SEND_BYTES_MAX, PUSH_SEND_BYTES_MAX } from '../protocol/index.ts';
+
+/**
+ * The server stops reading a stream's requests while more than this many bytes of replies are waiting for the
+ * client to read them.
+ */
+const STREAM_REPLY_BYTES_MAX = 4 * 1024 * 1024;
+/**
+ * Requests wait while their connection exceeds its fair share of the server's capacity. The server stops
+ * reading a stream once this many bytes of the stream's requests are waiting.
+ */
+const STREAM_WAITING_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The limits that apply unless a server's options override them. */
 export const DEFAULT_LIMITS = {
   /** Maximum number of requests on one stream that have no final reply yet. */
   inFlightMax: limits.STREAM_IN_FLIGHT_MAX,
   /** Limit on one stream's unsent reply bytes, beyond which the server stops reading the stream. */
-  replyBytesMax: limits.STREAM_REPLY_BYTES_MAX,
+  replyBytesMax: STREAM_REPLY_BYTES_MAX,
   /**
    * Limit on the unsent reply bytes of all streams and unary calls, beyond which replies with values are
    * refused.
@@ -20,15 +32,15 @@ export const DEFAULT_LIMITS = {
    * Limit on one stream's queued request bytes, beyond which the server stops reading the stream. The next
    * field, `serverWaitingBytesMax`, limits the total of all streams.
    */
-  waitingBytesMax: limits.STREAM_WAITING_BYTES_MAX,
+  waitingBytesMax: STREAM_WAITING_BYTES_MAX,
   serverWaitingBytesMax: limits.SERVER_WAITING_BYTES_MAX,
   /**
    * Limit on the unsent bytes of replication messages for one peer node, beyond which further messages are
    * refused. The next field, `pushBytesMax`, is the same limit for the stream to a topology watcher, and for
    * the controller's stream to a node.
    */
-  peerBytesMax: limits.PEER_SEND_BYTES_MAX,
-  pushBytesMax: limits.PUSH_SEND_BYTES_MAX,
+  peerBytesMax: PEER_SEND_BYTES_MAX,
+  pushBytesMax: PUSH_SEND_BYTES_MAX,
   streamsMax: limits.SERVER_STREAMS_MAX,
   unaryMax: limits.UNARY_IN_FLIGHT_MAX,
   helloTimeoutMs: limits.HELLO_TIMEOUT_MS,

@@ -11,6 +11,14 @@
 import { assert } from '../../common/errors.ts';
 
 /**
+ * A server shares its request capacity fairly among its connections (wire/server/fair-shares.ts). These are
+ * the period over which each connection's open requests are averaged, and the weight of a router's connection
+ * relative to a client's.
+ */
+export const SHARE_PERIOD_MS = 125;
+export const ROUTER_SHARE_WEIGHT = 8;
+
+/**
  * Heavy connections, those with far more unanswered work than the median, are throttled. Together they may
  * always have at least this many work units in progress, where a small request is one unit. A connection with
  * no more than this many unanswered units is never heavy.

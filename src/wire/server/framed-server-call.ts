@@ -7,9 +7,16 @@
  */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import { KEEPALIVE_MS, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
 import { type Method, methods } from '../codecs/index.ts';
-import { FrameReader, Keepalive, PREFACES, type StreamName, writeFrame } from '../dial/index.ts';
+import {
+  FrameReader,
+  KEEPALIVE_MS,
+  Keepalive,
+  PREFACES,
+  SERVER_KEEPALIVE_MS,
+  type StreamName,
+  writeFrame,
+} from '../dial/index.ts';
 import { PieceWriter } from './piece-writer.ts';
 import { peerOf } from './port.ts';
 import type { Call, Gate } from './streams.ts';

@@ -11,9 +11,10 @@ import {
   until,
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
-import { MESSAGE_BYTES_MAX, SERVER_KEEPALIVE_MS } from '../../common/limits.ts';
+import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { methods } from '../codecs/index.ts';
 import { encodeFrame, PREFACES, parseAddress } from '../dial/index.ts';
+import { SERVER_KEEPALIVE_MS } from '../dial/intervals.ts';
 import { makeHello, type Request } from '../protocol/index.ts';
 
 const cleanups: (() => unknown)[] = [];

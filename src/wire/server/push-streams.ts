@@ -8,7 +8,7 @@
  * is disconnected instead, and reconnects to get the full topology.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { PROTOCOL_MAX } from '../../common/limits.ts';
+import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import { stripAccess, type Topology } from '../../common/topology.ts';
 import {
   type AttachSink,

@@ -12,7 +12,7 @@ import {
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../common/limits.ts';
+import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import type { KeyValueHandler } from '../protocol/contract.ts';
 import type { Hello } from '../protocol/messages.ts';
 import type { StreamLimits } from './bounds.ts';

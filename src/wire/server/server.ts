@@ -17,6 +17,7 @@ import {
 } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
 import * as limits from '../../common/limits.ts';
+import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import { services } from '../codecs/index.ts';
 import {
   type Address,
@@ -24,6 +25,7 @@ import {
   destroyWhenSilent,
   formatAddress,
   GRPC_PING_TIMEOUT_MS,
+  SERVER_KEEPALIVE_MS,
   type StreamName,
 } from '../dial/index.ts';
 import type {
@@ -36,6 +38,7 @@ import type {
 import { ServerLoad } from './admission.ts';
 import { DEFAULT_LIMITS, type StreamLimits } from './bounds.ts';
 import type { ServerContext } from './context.ts';
+import { SHARE_PERIOD_MS } from './fair-shares.ts';
 import { FramedServerCall } from './framed-server-call.ts';
 import { type Guard, isMemberConnection } from './guard.ts';
 import { Port } from './port.ts';
@@ -94,7 +97,7 @@ const SERVER_OPTIONS: ChannelOptions = {
   'grpc.max_send_message_length': limits.MESSAGE_BYTES_MAX,
   'grpc.max_receive_message_length': limits.MESSAGE_BYTES_MAX,
   'grpc.max_concurrent_streams': limits.CONNECTION_STREAMS_MAX,
-  'grpc.keepalive_time_ms': limits.SERVER_KEEPALIVE_MS,
+  'grpc.keepalive_time_ms': SERVER_KEEPALIVE_MS,
   'grpc.keepalive_timeout_ms': GRPC_PING_TIMEOUT_MS,
   'grpc.default_compression_algorithm': 0,
 };
@@ -158,14 +161,13 @@ class ListeningServer implements WireServer {
       guard,
       alpn: 'h2',
       acceptsFrames: (name) =>
-        name in this.#streamHandlers &&
-        (options.identity().protocolMax ?? limits.PROTOCOL_MAX) >= limits.FRAMES_PROTOCOL,
+        name in this.#streamHandlers && (options.identity().protocolMax ?? PROTOCOL_MAX) >= FRAMES_PROTOCOL,
       onFrames: (name, socket) => {
         const call = new FramedServerCall(name, socket);
         this.#streamHandlers[name]!(call, call);
       },
       onOther: (socket) => {
-        destroyWhenSilent(socket, 2 * limits.SERVER_KEEPALIVE_MS, true);
+        destroyWhenSilent(socket, 2 * SERVER_KEEPALIVE_MS, true);
         this.#injector.injectConnection(socket);
       },
     });
@@ -179,7 +181,7 @@ class ListeningServer implements WireServer {
       if (!shares.isIdle) return;
       clearInterval(this.#shareTimer);
       this.#shareTimer = undefined;
-    }, limits.SHARE_PERIOD_MS);
+    }, SHARE_PERIOD_MS);
   }
 
   get address(): string {

@@ -13,7 +13,8 @@
 import { randomBytes } from 'node:crypto';
 import { type handleUnaryCall, Metadata, type ServerUnaryCall, status as Status } from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { PROTOCOL_MIN, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { PROTOCOL_MIN } from '../../common/protocol-versions.ts';
 import { stripAccess } from '../../common/topology.ts';
 import { failureCodec, type Method, methods } from '../codecs/index.ts';
 import { FAILURE_TRAILER } from '../dial/index.ts';

@@ -6,8 +6,8 @@
  * INVARIANT: the log only grows, unless an operator recovers the partition; a request id takes effect at most once (docs/internals/protocol.md, invariant 11).
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
-import { SUB_COUNTER_RETENTION_MS } from '../../../src/common/limits.ts';
 import { CODEC_COUNTER } from '../../../src/common/text.ts';
+import { SUB_COUNTER_RETENTION_MS } from '../../../src/node/core/state/apply-salts.ts';
 import type { DedupTable } from '../../../src/node/core/state/dedup-table.ts';
 import {
   type Command,

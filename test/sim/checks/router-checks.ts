@@ -3,7 +3,7 @@
  * comes in, every send to a node, every answer. The proxy's own figures are compared with these, never believed.
  * INVARIANT: it changes nothing but `traceParent`, the mark by which a request is known on both sides.
  */
-import { PROGRESS_NOTICE_MS } from '../../../src/common/limits.ts';
+import { PROGRESS_NOTICE_MS } from '../../../src/router/proxy/dispatcher.ts';
 import type {
   Connector,
   KeyValueHandler,

@@ -6,8 +6,9 @@
  */
 
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { HEARTBEAT_MS, PROTOCOL_MAX, TICK_MS } from '../../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
+import { HEARTBEAT_MS, TICK_MS } from '../../../src/common/ticks.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import { DiskError } from '../../../src/disk/disk.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';

@@ -7,7 +7,8 @@
 
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
-import { COALESCED_OPERATIONS_MAX, PROTOCOL_MAX } from '../../../src/common/limits.ts';
+import { COALESCED_OPERATIONS_MAX } from '../../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
 import type {
   AckLevel,
   NodeRecord,

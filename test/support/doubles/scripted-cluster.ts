@@ -4,8 +4,8 @@
  * missing from an established leader's log, and no entry is truncated at or below a commit index.
  */
 import { assert } from '../../../src/common/errors.ts';
-import { SLOW_TICK_MS } from '../../../src/common/limits.ts';
 import { createRandom } from '../../../src/common/random.ts';
+import { SLOW_TICK_MS } from '../../../src/common/ticks.ts';
 import { type AckLevel, type PartitionRecord, quorumSize } from '../../../src/common/topology.ts';
 import { Controller } from '../../../src/router/controller/controller.ts';
 import type { ControllerEvent, Effects } from '../../../src/router/controller/state/effects.ts';

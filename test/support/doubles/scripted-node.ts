@@ -3,7 +3,7 @@
  * docs/internals/protocol.md; replication is done by `ScriptedCluster` in one piece. Logs are exact, so the cluster can
  * check that no committed entry is ever missing from an established leader.
  */
-import { PROTOCOL_MAX } from '../../../src/common/limits.ts';
+import { PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
 import { mayCreateReplica } from '../../../src/common/replica-id.ts';
 import type { PartitionRecord, Replica, Topology } from '../../../src/common/topology.ts';
 import { neverHadLeader } from '../../../src/router/controller/state/record-rules.ts';

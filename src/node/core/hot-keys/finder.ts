@@ -10,10 +10,12 @@
 
 import type { PartitionCounts } from '../../../admin/samples/index.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
-import { HOT_KEYS_MAX } from '../../../common/limits.ts';
 import { isDeduplicatedOperation, type Request } from '../../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
 import { TopKeys } from './top-keys.ts';
+
+/** Number of keys that a node tracks to find the hottest ones. */
+const HOT_KEYS_MAX = 1_024;
 
 /**
  * Interval at which all operation counts are halved. The reported rates therefore cover roughly the last 30

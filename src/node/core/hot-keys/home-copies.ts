@@ -16,7 +16,8 @@
 
 import { toLatin1 } from '../../../common/bytes.ts';
 import { assert, type ErrorCode } from '../../../common/errors.ts';
-import { SALT_PROTOCOL, SALTS_MAX } from '../../../common/limits.ts';
+import { SALTS_MAX } from '../../../common/limits.ts';
+import { SALT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { Salts } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, Proposal, ReadIndex, Replica } from '../replication/index.ts';

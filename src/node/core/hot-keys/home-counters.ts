@@ -13,7 +13,7 @@
 
 import { toLatin1 } from '../../../common/bytes.ts';
 import { assert, type ErrorCode } from '../../../common/errors.ts';
-import { SALT_PROTOCOL } from '../../../common/limits.ts';
+import { SALT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { isInt64, narrowBigInt } from '../../../common/text.ts';
 import type { SaltOperation, Salts } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';

@@ -6,7 +6,7 @@
  * is safe because a decided change to a sub-counter is final, whoever requested it.
  */
 
-import { SALT_PROTOCOL } from '../../../common/limits.ts';
+import { SALT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import { recoveryEpochOf } from '../../../common/topology.ts';
 import type { CounterOrder } from '../../../wire/protocol/index.ts';

@@ -6,7 +6,6 @@
  */
 import { NO_BYTES } from '../../../common/bytes.ts';
 import type { RingkeepError } from '../../../common/errors.ts';
-import { KEYSPACE_PAGE_LOOKUPS_MAX } from '../../../common/limits.ts';
 import {
   keyspaceEnd,
   keyspaceStart,
@@ -14,6 +13,12 @@ import {
   type Rows,
   type ScanOperation,
 } from '../../../wire/protocol/index.ts';
+
+/**
+ * Maximum number of keyspaces that a node looks up for one page of a keyspace listing. Each lookup is a
+ * separate read of the store, and the page holds a store view open until the last one has finished.
+ */
+export const KEYSPACE_PAGE_LOOKUPS_MAX = 128;
 
 /** Receives a page, or null and the error that prevented reading it. */
 export type PageCallback = (error: RingkeepError | null, rows: Rows | null) => void;

@@ -5,9 +5,12 @@
  * read one batch of entries goes to the back of the queue for the next.
  */
 
-import { WATCH_READS_MAX, WATCHES_WAITING_MAX } from '../../../common/limits.ts';
+import { WATCHES_WAITING_MAX } from '../../../common/limits.ts';
 import { UserUsage } from '../../../common/user-shares.ts';
 import { ReadLimiter } from './read-limiter.ts';
+
+/** Maximum number of watch requests that read a node's WAL at a time. */
+const WATCH_READS_MAX = 8;
 
 /** Counts the waiting watches of one node and queues their WAL reads. */
 export class WatchLimiter {

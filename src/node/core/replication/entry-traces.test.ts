@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { ENTRY_TRACES_MAX } from '../../../common/limits.ts';
-import { EntryTraces } from './entry-traces.ts';
+import { ENTRY_TRACES_MAX, EntryTraces } from './entry-traces.ts';
 
 const PARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
 

@@ -3,9 +3,11 @@
  * entries also carry their trace context. The context is not part of an entry and is never stored: a later
  * leader, or one that has restarted, replicates the same entries without it.
  */
-import { ENTRY_TRACES_MAX } from '../../../common/limits.ts';
 import { formatTraceParent, parseTraceParent } from '../../../common/trace-parent.ts';
 import type { EntryTrace } from '../../../wire/protocol/index.ts';
+
+/** Maximum number of sampled, unacknowledged log entries whose trace context a replica remembers. */
+export const ENTRY_TRACES_MAX = 512;
 
 const NO_TRACES: EntryTrace[] = [];
 

@@ -20,14 +20,8 @@
  */
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import {
-  EXPIRY_BYTES_MAX,
-  EXPIRY_INTERVAL_MS,
-  EXPIRY_KEYS_MAX,
-  EXPIRY_ROUND_BYTES_MAX,
-  IDLE_HEARTBEAT_MS,
-  LOG_AHEAD_TICK_MS,
-} from '../../../common/limits.ts';
+import { LOG_AHEAD_TICK_MS } from '../../../common/limits.ts';
+import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import type { PageRange } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import {
@@ -46,7 +40,10 @@ import {
 } from '../state/index.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
-import { RoundSize } from './round-size.ts';
+import { EXPIRY_BYTES_MAX, EXPIRY_KEYS_MAX, EXPIRY_ROUND_BYTES_MAX, RoundSize } from './round-size.ts';
+
+/** How often a leader checks for expired keys, unless it has a backlog of keys to delete. */
+const EXPIRY_INTERVAL_MS = 100;
 
 /**
  * Limits the read of the keys that expired most recently. While older expired keys remain, each round of

@@ -6,6 +6,7 @@ export { ArchiveRetention } from './archive-retention.ts';
 export { CatchUp } from './catch-up.ts';
 export { Checkpoints } from './checkpoints.ts';
 export { buildKeyCommand, type KeyOperation, resolveAck } from './commands.ts';
+export { ENTRY_TRACES_MAX } from './entry-traces.ts';
 export { Expiry } from './expiry.ts';
 export { Follower } from './follower.ts';
 export { Leader } from './leader.ts';

@@ -13,16 +13,9 @@
  */
 
 import { assert } from '../../../common/errors.ts';
-import {
-  APPEND_IDLE_MS,
-  APPEND_IN_FLIGHT_BYTES_MAX,
-  EXPIRY_PROTOCOL,
-  IDLE_HEARTBEAT_MS,
-  LOG_COPY_BYTES_MIN,
-  QUIESCENCE_PROTOCOL,
-  QUORUM_LOST_MS,
-  RENEWAL_PROTOCOL,
-} from '../../../common/limits.ts';
+import { QUORUM_LOST_MS } from '../../../common/limits.ts';
+import { EXPIRY_PROTOCOL, QUIESCENCE_PROTOCOL, RENEWAL_PROTOCOL } from '../../../common/protocol-versions.ts';
+import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
 import type { AppendReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
@@ -39,10 +32,18 @@ import {
 } from '../state/index.ts';
 import { isMove } from '../transfers/index.ts';
 import { EntryTraces } from './entry-traces.ts';
-import { Progress } from './progress.ts';
+import { APPEND_IN_FLIGHT_BYTES_MAX, Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
 import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
 import type { LockGate, WriteGate } from './write-gate.ts';
+
+/** A leader sends an empty append to a follower that has been silent for this long. */
+const APPEND_IDLE_MS = 150;
+/**
+ * A learner that lacks less than this much of the log is sent the log entries, even if a snapshot would be
+ * smaller.
+ */
+const LOG_COPY_BYTES_MIN = 4 * 1024 * 1024;
 
 /**
  * A learner counts as caught up if it is within this many entries of the commit index and has responded

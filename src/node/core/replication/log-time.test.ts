@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { LOG_AHEAD_MS_MIN, LOG_TIME_SLEW } from '../../../common/limits.ts';
-import { LogTime } from './log-time.ts';
+import { LOG_AHEAD_MS_MIN } from '../../../common/limits.ts';
+import { LOG_TIME_SLEW, LogTime } from './log-time.ts';
 
 const START = 1_700_000_000_000;
 const HOUR_MS = 3_600_000;

@@ -8,9 +8,15 @@
  * INVARIANT: only entries put the log ahead. A clock that was wrong while nothing was appended leaves no trace.
  */
 
-import { LOG_AHEAD_MS_MIN, LOG_TIME_SLEW } from '../../../common/limits.ts';
+import { LOG_AHEAD_MS_MIN } from '../../../common/limits.ts';
 import type { Host } from '../host/index.ts';
 import type { ReplicaLog } from '../state/index.ts';
+
+/**
+ * The fraction by which log time runs slow while it is further ahead. It exceeds the drift of any working clock, so the
+ * lead always shrinks.
+ */
+export const LOG_TIME_SLEW = 0.001;
 
 /** The log time of one replica. */
 export class LogTime {

@@ -9,6 +9,13 @@ import { FollowerClock } from './freshness.ts';
 import type { SnapshotSender } from './snapshot-sender.ts';
 
 /**
+ * Maximum unacknowledged bytes sent to one follower of one partition. When a node returns, many partitions
+ * catch up at once. Together they should fit into PEER_SEND_BYTES_MAX, beyond which messages are dropped and
+ * resent.
+ */
+export const APPEND_IN_FLIGHT_BYTES_MAX = 2 * 1024 * 1024;
+
+/**
  * Defines how the leader sends entries to a follower. The states are those of etcd's Raft library, plus one
  * for reading the WAL.
  *

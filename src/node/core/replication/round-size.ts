@@ -8,7 +8,19 @@
  * for a few round trips at most.
  */
 
-import { EXPIRY_BYTES_MAX, EXPIRY_ROUND_BYTES_MAX } from '../../../common/limits.ts';
+/**
+ * Maximum number of expired keys that one log entry deletes, and maximum total bytes of their rows in the
+ * expiry index. Replicas must read these keys' values to apply the entry, so a larger entry would delay the
+ * writes that follow it. A leader normally appends one such entry per check for expired keys, and more only
+ * if a backlog has built up.
+ */
+export const EXPIRY_KEYS_MAX = 256;
+export const EXPIRY_BYTES_MAX = 64 * 1024;
+/**
+ * Maximum bytes of the expiry index that a leader reads in one check for expired keys, however fast writes
+ * add to that index. This is a quarter of a node's limit on unapplied entries.
+ */
+export const EXPIRY_ROUND_BYTES_MAX = 8 * 1024 * 1024;
 
 const ENTRIES_MAX = EXPIRY_ROUND_BYTES_MAX / EXPIRY_BYTES_MAX;
 /**

@@ -9,8 +9,8 @@ import {
   SESSION_ARCHIVE_THRESHOLD,
   SESSION_WINDOW_MS,
   SESSIONS_MAX,
-  UNGATED_PROTOCOL,
 } from '../../../common/limits.ts';
+import { UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { Reply, Request } from '../../../wire/protocol/messages.ts';
 import { decodeEntry } from '../state/entry.ts';
 import {

@@ -7,7 +7,7 @@
  * INVARIANT: only one round runs at a time. A request made during a round receives that round's status.
  */
 
-import { SCRUB_PROGRESS_TIMEOUT_MS, SCRUB_PROTOCOL } from '../../../common/limits.ts';
+import { SCRUB_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import {
   initialScrubStatus,
@@ -19,6 +19,13 @@ import type { CoreEvent, Host } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
 import type { Machine } from '../state/index.ts';
 import type { ScrubScheduler } from './scheduler.ts';
+
+/**
+ * How often a scrubbing replica reports progress, and how long the leader waits without a report before it
+ * gives up on that replica.
+ */
+export const SCRUB_PROGRESS_MS = 2_000;
+const SCRUB_PROGRESS_TIMEOUT_MS = 10_000;
 
 /** A voter that has sent no message of any kind for this long is assumed not to be scrubbing. */
 const VOTER_TIMEOUT_MS = 3_000;

@@ -6,14 +6,21 @@
  * plus a burst of a tenth of a second, plus the last page, which may contain one large row.
  */
 
-import {
-  MANUAL_SCRUBS_MAX,
-  SCRUB_CHUNK_BYTES_MAX,
-  SCRUB_CHUNK_BYTES_MIN,
-  SCRUB_ROUNDS_MAX,
-  TICK_MS,
-} from '../../../common/limits.ts';
+import { MANUAL_SCRUBS_MAX } from '../../../common/limits.ts';
+import { TICK_MS } from '../../../common/ticks.ts';
 import { initialScrubStatus, type PartitionScrub } from '../../../wire/protocol/index.ts';
+
+/**
+ * Minimum and maximum size of one store read by a scrub. Within these bounds, a read covers the bytes that
+ * the scrub's rate limit allows per timer tick. The maximum is low because hashing runs on the event loop.
+ */
+const SCRUB_CHUNK_BYTES_MIN = 64 * 1024;
+const SCRUB_CHUNK_BYTES_MAX = 256 * 1024;
+/**
+ * Maximum number of partitions whose scrubs a node runs at a time as their leader. Each scrub holds a store
+ * view open on every voter of its partition.
+ */
+const SCRUB_ROUNDS_MAX = 4;
 
 /** After a pause, scrubs may read a burst of this many seconds' worth of their read rate limit. */
 const BURST_S = 0.1;

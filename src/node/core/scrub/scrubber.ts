@@ -7,7 +7,6 @@
  * notifies its leader first.
  */
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
-import { SCRUB_PROGRESS_MS } from '../../../common/limits.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
 import type { Scrub } from '../../../wire/protocol/index.ts';
 import type { StoreRow, StoreView } from '../../store/index.ts';
@@ -23,6 +22,7 @@ import {
   verifyRow,
 } from '../state/index.ts';
 import type { ScrubRound } from './round.ts';
+import { SCRUB_PROGRESS_MS } from './round.ts';
 import type { ScrubReader, ScrubScheduler } from './scheduler.ts';
 
 /**

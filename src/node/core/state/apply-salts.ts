@@ -7,13 +7,19 @@
  * `fold` entry that adds it also removes the set from the home partition.
  */
 
-import { SUB_COUNTER_RETENTION_MS } from '../../../common/limits.ts';
 import { isInt64 } from '../../../common/text.ts';
 import { encodeCounter, readCounter, type Values } from './apply.ts';
 import type { Command, Entry, SaltCommand } from './entry.ts';
 import type { StoredValue } from './layout.ts';
 import type { SaltSet, SaltSets } from './salt-sets.ts';
 import { closedSubCounterKey, openSubCounterKey } from './sub-counter-rows.ts';
+
+/**
+ * A hot counter is split into sub-counters in other partitions. This is how long the row of a closed
+ * sub-counter is kept after its value was added back to the main counter. During this time, a delayed request
+ * cannot reopen the sub-counter. Requests are assumed never to be delayed for longer.
+ */
+export const SUB_COUNTER_RETENTION_MS = 24 * 3_600_000;
 
 /**
  * Returns true if a key can become a salted counter: it is absent, or is a counter without an expiry time.

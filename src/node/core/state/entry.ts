@@ -45,14 +45,14 @@
  */
 
 import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
+import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import {
-  CLIENT_ID_BYTES,
   EXPIRY_PROTOCOL,
   RENEWAL_PROTOCOL,
   SESSION_ARCHIVE_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
-} from '../../../common/limits.ts';
+} from '../../../common/protocol-versions.ts';
 import { readClientId, writeClientId } from './client-ids.ts';
 import type { DueKey } from './layout.ts';
 import { type CounterSet, decodeSet, encodedSetBytes, encodeSet, type SaltSet } from './salt-sets.ts';

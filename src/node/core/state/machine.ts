@@ -14,13 +14,12 @@
  */
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
+import { CLIENT_ID_BYTES, VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
 import {
-  CLIENT_ID_BYTES,
   SESSION_ARCHIVE_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
-  VALUE_LOG_BYTES_MIN,
-} from '../../../common/limits.ts';
+} from '../../../common/protocol-versions.ts';
 import { DiskError } from '../../../disk/disk.ts';
 import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
 import { encodeTrailer } from './applied-trailer.ts';

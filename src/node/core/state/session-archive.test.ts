@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { MachineBench } from '../../../../test/support/fixtures/machine-bench.ts';
-import { SESSION_ARCHIVE_PROTOCOL } from '../../../common/limits.ts';
+import { SESSION_ARCHIVE_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { DedupTable } from './dedup-table.ts';
 import { decodeEntry, encodeEntry, protocolOfEntry } from './entry.ts';
 import { replayDedup } from './recovery.ts';

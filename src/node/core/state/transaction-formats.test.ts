@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
-import { TRANSACTION_PROTOCOL } from '../../../common/limits.ts';
+import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { decodeTrailer, encodeTrailer } from './applied-trailer.ts';
 import {
   type Command,

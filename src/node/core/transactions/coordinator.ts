@@ -14,11 +14,8 @@
  */
 
 import type { ErrorCode } from '../../../common/errors.ts';
-import {
-  OVERLOADED_RETRY_AFTER_MS,
-  PARTITION_LOCK_BYTES_MAX,
-  TRANSACTION_PROTOCOL,
-} from '../../../common/limits.ts';
+import { OVERLOADED_RETRY_AFTER_MS, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
+import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import {
   batchBytes,
   isErrorCode,

@@ -9,11 +9,8 @@
  */
 
 import type { ErrorCode } from '../../../common/errors.ts';
-import {
-  NODE_LOCK_BYTES_MAX,
-  PARTITION_LOCK_BYTES_MAX,
-  TRANSACTION_PROTOCOL,
-} from '../../../common/limits.ts';
+import { NODE_LOCK_BYTES_MAX, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
+import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { toReceiptItem } from '../replication/index.ts';
 import {
   type Conflict,

@@ -5,7 +5,7 @@
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
-import { TRANSACTION_PROTOCOL } from '../../../common/limits.ts';
+import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type {
   PeerMessage,

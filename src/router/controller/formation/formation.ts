@@ -10,7 +10,7 @@
  * INVARIANT: an existing cluster is recovered only into an empty store, never into one with the records of a
  * partly formed new cluster.
  */
-import { UNGATED_PROTOCOL } from '../../../common/limits.ts';
+import { UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { ACK_DEFAULTS, laterAccess, type StoredAccess } from '../../../common/topology.ts';
 import { placePartitions } from '../replicas/index.ts';
 import {

@@ -10,7 +10,7 @@
 
 import { partitionsText } from '../../../admin/health/index.ts';
 import { RingkeepError } from '../../../common/errors.ts';
-import { LOST_INCARNATIONS_MAX, RECOVERY_PROTOCOL } from '../../../common/limits.ts';
+import { RECOVERY_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { parseReplicaId } from '../../../common/replica-id.ts';
 import { type PartitionRecord, quorumSize, type Replica, recoveryEpochOf } from '../../../common/topology.ts';
 import type {
@@ -32,6 +32,9 @@ import {
   replicasToSeal,
 } from '../state/index.ts';
 import { newestRecord, unreachedRevision } from './rebuild.ts';
+
+/** The number of lost data directories that a partition's record remembers: those of several recoveries. */
+const LOST_INCARNATIONS_MAX = 16;
 
 /** The epochs that are skipped if the topology store has lost writes, because the lost nodes may have used them. */
 const UNKNOWN_EPOCHS = 2 ** 10;

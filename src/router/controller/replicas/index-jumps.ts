@@ -6,7 +6,8 @@
  * See docs/internals/recovery.md.
  */
 import { RingkeepError } from '../../../common/errors.ts';
-import { INDEX_JUMP_FROM_MAX, RECOVERY_PROTOCOL } from '../../../common/limits.ts';
+import { INDEX_JUMP_FROM_MAX } from '../../../common/limits.ts';
+import { RECOVERY_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { type PartitionRecord, type Replica, recoveryEpochOf } from '../../../common/topology.ts';
 import type { RaiseVersionsCall, RaiseVersionsReply } from '../../../wire/protocol/index.ts';
 import { startChange } from '../leaders/index.ts';

@@ -17,7 +17,6 @@ import {
   BACKUP_REPORT_GRACE_MS,
   BACKUP_SERVICES_MAX,
   BACKUP_START_FAILURE_MS,
-  BACKUP_STORE_INTERVAL_MS,
   BACKUP_TARGETS_MAX,
   BACKUP_TEXT_LENGTH_MAX,
 } from '../../../common/limits.ts';
@@ -26,6 +25,9 @@ import type { BackupStartFailure, BackupTargetReport } from '../../../wire/proto
 import { describeState, mergeState, overdueMsOf, troublesOf } from './backup-service-state.ts';
 import { type Context, emit } from './context.ts';
 import type { BackupRecord } from './store-entries.ts';
+
+/** The progress of an archive is written to the topology store this rarely, because etcd keeps every write. */
+const BACKUP_STORE_INTERVAL_MS = 10 * 60_000;
 
 const NEVER = { lastBackupAt: 0, everyMs: 0, archivedUntil: 0, problem: '', serviceSince: 0, reportedAt: 0 };
 

@@ -10,13 +10,16 @@
  * of the normal distribution's tail, as in Akka.
  */
 import { assert } from '../../../common/errors.ts';
-import {
-  FIRST_CONTACT_MS,
-  HEARTBEAT_MS,
-  PHI_THRESHOLD,
-  SLOW_TICK_MS,
-  SUSPECT_FLOOR_MS,
-} from '../../../common/limits.ts';
+import { HEARTBEAT_MS, SLOW_TICK_MS } from '../../../common/ticks.ts';
+
+/**
+ * Settings of the phi accrual failure detector: the phi threshold, and the shortest silence after which a
+ * node can be suspected. That minimum keeps a brief event-loop stall from looking like a failure.
+ */
+const PHI_THRESHOLD = 8;
+export const SUSPECT_FLOOR_MS = 700;
+/** How long a newly started controller waits for a node's first contact. */
+export const FIRST_CONTACT_MS = 3_000;
 
 const DETECTOR_DEFAULTS = {
   phiThreshold: PHI_THRESHOLD,

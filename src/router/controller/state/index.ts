@@ -35,6 +35,7 @@ export {
   Outbox,
   type ReadEffect,
 } from './effects.ts';
+export { FIRST_CONTACT_MS } from './failure-detector.ts';
 export { isAdmitted } from './node-starts.ts';
 export type { NodeAttachment, NodeState } from './nodes.ts';
 export { type BootstrapOptions, CONTROLLER_DEFAULTS, type ControllerOptions } from './options.ts';

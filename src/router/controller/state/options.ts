@@ -1,5 +1,6 @@
 /** Defines the controller's tuning options, with their defaults and the reasons for those defaults. */
-import { INDEX_JUMP_GAP, PROTOCOL_MAX, SEAL_GRACE_MS } from '../../../common/limits.ts';
+import { INDEX_JUMP_GAP, SEAL_GRACE_MS } from '../../../common/limits.ts';
+import { PROTOCOL_MAX } from '../../../common/protocol-versions.ts';
 import type { AckLevel, MoveSettings } from '../../../common/topology.ts';
 import type { DetectorOptions } from './failure-detector.ts';
 

@@ -1,7 +1,7 @@
 /** When the controller raises and lowers the protocol gate, and whom it refuses. */
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
-import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../../common/limits.ts';
+import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { NodeRecord } from '../../../common/topology.ts';
 import type { ClusterRecord, StoreEntry } from './store-entries.ts';
 

@@ -8,7 +8,7 @@
  * version of every known node.
  * INVARIANT: a node whose protocol version is below the gate is not attached.
  */
-import { UNGATED_PROTOCOL } from '../../../common/limits.ts';
+import { UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { type Context, emit } from './context.ts';
 import { isGone } from './store-entries.ts';
 
