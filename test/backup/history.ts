@@ -39,7 +39,7 @@ interface Match {
   readonly until: number;
 }
 
-/** What a restore promises. */
+/** The guarantees that a restore must meet. */
 export interface Claim {
   readonly time: number;
   /** True if all keys are of one moment, and not only each within the skew of `time`. */
@@ -65,7 +65,10 @@ export class History {
     return this.#lanes.at(-1)!;
   }
 
-  /** Returns what is wrong with restored keys. All calls that began before the claimed time and skew must have ended. */
+  /**
+   * Returns the problems of restored keys. All calls that began before the claimed time and skew must have
+   * ended.
+   */
   judge(keys: Keys, claim: Claim): string[] {
     const known = new Set(this.#lanes.flatMap(({ names }) => names));
     const problems = [...keys.keys()]

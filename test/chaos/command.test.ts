@@ -1,6 +1,6 @@
 /**
- * `ringkeep chaos` as people run it: what it says, what it leaves behind, how it ends. That every fault takes effect is
- * drivers.test.ts, that a broken build is found is mutants.test.ts.
+ * Tests the output of `ringkeep chaos`, its cleanup and how it ends. drivers.test.ts tests that every fault
+ * takes effect, and mutants.test.ts that a broken build is detected.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -87,7 +87,7 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
     expect(history.includes(`"label":"${label}"`), label).toBe(true);
 });
 
-it('ends in good order when it is interrupted, and leaves no process and no directory', {
+it('shuts down cleanly when it is interrupted, and leaves no process and no directory', {
   timeout: TIMEOUT_MS,
 }, async () => {
   const { output, end } = await startChaos('--faults', 'split-one,pause', '--seconds', '600');
@@ -118,7 +118,7 @@ it('reports and restarts nodes that exit after the last round', { timeout: TIMEO
   expect(rulings.find(({ guarantee }) => guarantee === 'G1')!.result).toBe('held');
 });
 
-it('ends its processes also when it is killed', { timeout: TIMEOUT_MS }, async () => {
+it('ends its processes even when it is killed', { timeout: TIMEOUT_MS }, async () => {
   // Also a process that is stopped must not be left.
   const { output, end } = await startChaos('--faults', 'pause', '--seconds', '600');
   const started = eventsOf(output.stderr).find(({ event }) => event === 'started');

@@ -16,7 +16,7 @@ const SIZE = { nodes: [1, 2, 3] };
 /** The guarantees that every run exercises. */
 const ALWAYS: readonly GeneralGuarantee[] = ['G2', 'G4', 'G11', 'session', 'stale', 'ranges', 'recovery'];
 
-/** What a run of one fault has to show beyond that. */
+/** The additional evidence that a run of one fault must show. */
 interface Expectation {
   readonly seed?: number;
   readonly held?: readonly GeneralGuarantee[];
@@ -86,7 +86,7 @@ it('has expectations only of faults that exist', () => {
   expect(DRIVERS.map(({ kind }) => kind)).toEqual(expect.arrayContaining(Object.keys(EXPECTATIONS)));
 });
 
-it('faults beside each other break no guarantee, and the run comes to its end', {
+it('concurrent faults break no guarantee, and the run finishes', {
   timeout: 900_000,
 }, async () => {
   // The scenario would leave out a fault whose program is missing.

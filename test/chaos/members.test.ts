@@ -1,6 +1,7 @@
 /**
- * Nodes that join, are replaced and are lost for good in a run, alone and while others of the cluster, the controller among them, are
- * killed, paused and cut off: every move comes to its end, and the guarantees hold.
+ * Tests nodes that join, are replaced or are lost permanently during a run, both alone and while other
+ * processes, including the controller, are killed, paused and cut off. Every move must finish, and the
+ * guarantees must hold.
  */
 import { describe, expect, it } from 'vitest';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
@@ -17,7 +18,7 @@ async function chaos(...args: string[]): Promise<ChaosSummary> {
 }
 
 describe('nodes that come and go', () => {
-  it('one after the other: it is seen to have moved, nothing is lost at any level', {
+  it('one at a time: replicas move, and no write is lost at any level', {
     timeout: TIMEOUT_MS,
   }, async () => {
     const faults = ['--faults', 'join,drain,replace,lose', '--rounds', '4', '--seconds', '300'];
@@ -31,7 +32,7 @@ describe('nodes that come and go', () => {
     expect(totals.operations).toBeGreaterThan(1_000);
   });
 
-  it('beside other faults', { timeout: TIMEOUT_MS }, async () => {
+  it('during other faults', { timeout: TIMEOUT_MS }, async () => {
     const faults = ['--faults', 'join,drain,kill,kill-router,pause,split-one', '--mixed', '100'];
     // It plans join and kill, then drain and kill-router. Of two rounds by chance, neither may have a move.
     const { verdict, faults: met } = await chaos(

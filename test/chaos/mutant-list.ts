@@ -7,7 +7,7 @@ import { expectOne } from '../mutants/edits.ts';
 import { MUTANTS } from '../mutants/list.ts';
 import type { Bug } from '../mutants/mutant.ts';
 
-/** A deliberate bug, the run that catches it, and what its report has to say. */
+/** A deliberate bug, the run that catches it, and the expected report. */
 export interface ChaosMutant {
   readonly bug: Bug;
   readonly faults: string;
@@ -70,7 +70,7 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
   G10: {
     // In the shell of a node, which only real processes run.
     bug: {
-      name: 'a node answers only while it hears a router',
+      name: 'a node answers only while it is connected to a router',
       edits: [
         {
           in: 'NodeShell.listen',

@@ -1,6 +1,6 @@
 /**
- * That a chaos run catches what it is there for: a copy of the build with a deliberate bug in it (mutant-list.ts) is run by its own
- * `ringkeep chaos`, which has to call the guarantee broken that the bug breaks, and to name a key that the bug hits.
+ * Tests that chaos runs catch bugs. A copy of the build with a deliberate bug (mutant-list.ts) runs its own
+ * `ringkeep chaos`, which must report the right guarantee as broken and name an affected key.
  */
 import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -64,7 +64,7 @@ async function chaos(
   const args = [program, 'chaos', '--json', '--faults', faults, ...limits, '--html', html];
   const { status, stdout, stderr } = await runProgram(process.execPath, args, {
     timeoutMs: TIMEOUT_MS,
-    // Logs of what was broken are kept.
+    // The logs of a failed run are kept.
     env: { ...process.env, TMPDIR: folder, RINGKEEP_UNBUNDLED: '1' },
   });
   expect(stdout, stderr).not.toBe('');

@@ -9,7 +9,7 @@ import { runCommand } from '../support/command.ts';
 
 const TIMEOUT_MS = 180_000;
 
-it('keeps its promises while certificates are renewed', { timeout: TIMEOUT_MS }, async () => {
+it('keeps its guarantees while certificates are renewed', { timeout: TIMEOUT_MS }, async () => {
   forceFloodRefusal();
   const { status, stdout, stderr } = await runCommand(
     [
@@ -41,7 +41,7 @@ it('keeps its promises while certificates are renewed', { timeout: TIMEOUT_MS },
   expect(certificates!.takenUp).toBeGreaterThan(certificates!.renewals);
 });
 
-it('works on a running secure cluster, and repeats no token', { timeout: TIMEOUT_MS }, async () => {
+it('works on a running secure cluster, and prints no token', { timeout: TIMEOUT_MS }, async () => {
   const cluster = await prepareProcesses({ partitions: 3, secure: true });
   onTestFinished(() => cluster.stop());
   await cluster.start();

@@ -56,7 +56,7 @@ it('has a client at each router that it kills, however few there are', { timeout
   for (const { proof } of faults) expect(proof).toMatch(/which had [1-9]\d* client connections/);
 });
 
-it('makes faults of the usual cluster in zones too', { timeout: TIMEOUT_MS }, async () => {
+it('also injects the ordinary faults into a cluster with zones', { timeout: TIMEOUT_MS }, async () => {
   const { rulings } = await runEach(['split-minority', 'kill-router', 'kill-all', 'wipe', 'join']);
   expect(rulings.find(({ guarantee }) => guarantee === 'G10')?.result).toBe('held');
   expect(rulings.find(({ guarantee }) => guarantee === 'bounds')?.result).toBe('not exercised');
@@ -81,7 +81,7 @@ it.each([
   [['--etcd', '--nodes', '5'], 'cannot be used with'],
   [['--slack', '2'], 'need --etcd'],
   [['--etcd', '--clients', '2'], 'needs 3 clients or more'],
-])('refuses %j where there is no etcd', async (args, text) => {
+])('refuses %j without etcd', async (args, text) => {
   const { status, stderr } = await runCommand(['chaos', ...args], {
     env: { ...process.env, PATH: '/nowhere' },
   });

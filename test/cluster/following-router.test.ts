@@ -7,7 +7,7 @@ import { keyOf } from '../support/fixtures/router.ts';
 import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
 
-it('serves, passes orders on, leads a new node to the controller, and goes on without it', async () => {
+it('serves requests, forwards commands, directs a new node to the controller, and keeps working without it', async () => {
   const site = new InProcessCluster();
   await site.router('r1');
   await site.startNodes(['r1']);
@@ -50,7 +50,7 @@ it('serves, passes orders on, leads a new node to the controller, and goes on wi
 });
 
 it.each(['open', 'secure'])(
-  'is asked what it knows, so that a lost reservation is overtaken: %s',
+  'is asked for its topology, so that a lost reservation is superseded: %s',
   async (kind) => {
     /** As a store that was put back since has told it. */
     const withLostReservation = ({ records: [first, ...others], ...rest }: Topology): Topology => {

@@ -1,4 +1,7 @@
-/** What `ringkeep/keyv` promises beyond Keyv's official suite, which test/e2e/keyv-suite.test.ts runs. */
+/**
+ * Tests the guarantees of `ringkeep/keyv` beyond Keyv's official suite, which test/e2e/keyv-suite.test.ts
+ * runs.
+ */
 import { Keyv } from 'keyv';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
@@ -23,7 +26,7 @@ function openKeyv(namespace: string): Keyv {
 }
 
 describe('a Keyv', () => {
-  it('clears and lists its own namespace and nothing beside it', async () => {
+  it('clears and lists only its own namespace', async () => {
     const [pages, other, plain] = ['pages', 'pages:old', ''].map(openKeyv);
     const entries = Array.from({ length: 600 }, (_, n) => ({ key: `k${n}`, value: n }));
     expect(await pages!.setMany(entries)).toEqual(entries.map(() => true));
@@ -37,7 +40,7 @@ describe('a Keyv', () => {
     expect([await other!.get('k1'), await plain!.get('pages:k1')]).toEqual(['other', 'plain']);
   });
 
-  it('leaves the end of values to the cluster', async () => {
+  it('leaves the expiry of values to the cluster', async () => {
     const short = openKeyv('short');
     await short.set('stays', 1);
     await short.setMany(Array.from({ length: 20 }, (_, n) => ({ key: `k${n}`, value: n, ttl: 60_000.5 })));
@@ -46,7 +49,7 @@ describe('a Keyv', () => {
     expect(await short.hasMany(['k0', 'stays'])).toEqual([false, true]);
   });
 
-  it('loses nothing with a node that is lost while it writes', async () => {
+  it('loses no write when a node fails', async () => {
     const keyv = openKeyv('kept');
     const entries = Array.from({ length: 600 }, (_, n) => ({ key: `k${n}`, value: n }));
     const write = (from: number) => keyv.setMany(entries.slice(from, from + 200));
@@ -66,7 +69,7 @@ async function listOf(keyv: Keyv): Promise<unknown[]> {
   return listed.sort();
 }
 
-/** What Keyv 6 does with its store; test/release has the package itself. */
+/** Sets up a store as Keyv 6 does. test/release tests the package itself. */
 function storeOfKeyv6(namespace: string, bareKeys = false): KeyvRingkeep {
   const store = new KeyvRingkeep(db, { bareKeys });
   void store.capabilities;
@@ -75,7 +78,7 @@ function storeOfKeyv6(namespace: string, bareKeys = false): KeyvRingkeep {
 }
 
 describe("Keyv 5's prefix", () => {
-  it('is stored, and taken off for Keyv 6, though not off its keys that only look like it', async () => {
+  it('is stored, and is stripped for Keyv 6, but not from its keys that only look prefixed', async () => {
     await openKeyv('both').set('a', 1);
     expect(await db.keyspace('keyv:both').get('both:a')).toBe('{"value":1}');
     expect(await storeOfKeyv6('both', true).getMany(['a', 'both:a'])).toEqual([undefined, '{"value":1}']);
@@ -85,7 +88,7 @@ describe("Keyv 5's prefix", () => {
     expect(await six.deleteMany(['a', 'absent', 'both:a'])).toEqual([true, false, true]);
   });
 
-  it('is not needed on what 0.1.0 has stored for Keyv 6', async () => {
+  it('is not needed on keys that 0.1.0 has stored for Keyv 6', async () => {
     const six = storeOfKeyv6('old');
     await six.set('z', 'written before');
     for (const key of 'abz') await db.keyspace('keyv:old').put(key, 1);

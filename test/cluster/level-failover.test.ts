@@ -1,6 +1,6 @@
 /**
- * Iterators of `ringkeep/level` while the leader of their database is lost: what they show stays what it was, or they say that it is gone, and never end
- * early.
+ * Tests iterators of `ringkeep/level` when the leader of their database fails. They keep showing the same
+ * state or fail with an error, and never end early.
  */
 import { expect, it } from 'vitest';
 import { RingkeepLevel } from '../../src/level/index.ts';
@@ -14,7 +14,7 @@ async function fill(db: RingkeepLevel, value: string): Promise<void> {
     await db.batch(KEYS.slice(at, at + 1_000).map((key) => ({ type: 'put', key, value })));
 }
 
-it('an iterator goes on across a failover, and shows its moment to the end', async () => {
+it('an iterator continues across a failover, and shows the same moment to the end', async () => {
   const cluster = await openCluster({ partitions: PARTITIONS });
   const db = new RingkeepLevel(cluster.connect({ requestTimeoutMs: 60_000 }), { name: 'a' });
   await fill(db, 'before');
@@ -31,7 +31,7 @@ it('an iterator goes on across a failover, and shows its moment to the end', asy
   await db.close();
 });
 
-it('an iterator whose node is lost says so, and clear() goes on', async () => {
+it('an iterator whose node is lost fails, and clear() continues', async () => {
   const cluster = await openCluster({ partitions: PARTITIONS });
   const db = new RingkeepLevel(cluster.connect({ requestTimeoutMs: 60_000 }), { name: 'a' });
   await fill(db, 'before');
@@ -43,7 +43,7 @@ it('an iterator whose node is lost says so, and clear() goes on', async () => {
   await killed.kill();
   await cluster.settle();
   await cleared;
-  // Until it is back, reads of what it kept are tried again.
+  // Reads of the views that it held are retried until it is back.
   await killed.restart();
   await expect(iterator.all()).rejects.toMatchObject({ code: 'VIEW_GONE' });
   expect(await db.keys().all()).toEqual([]);

@@ -1,4 +1,7 @@
-/** What `ringkeep import` writes with: runs that it makes itself, and single puts where these are refused. */
+/**
+ * Tests how `ringkeep import` writes: with coalesced requests that it builds itself, and with single puts if
+ * these are refused.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +16,7 @@ import { openCluster } from '../support/cluster.ts';
 
 const KEYS = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
 
-/** Loads each key with what `textOf` gives; resolves with the code of each failure, by key. */
+/** Loads each key with the value from `textOf`. Resolves with the code of each failure, by key. */
 async function load(client: RingkeepClient, textOf = (key: string) => key, ttlMs = 0): Promise<object> {
   await client.ready();
   const loader = new BulkLoader(client.context);
@@ -36,7 +39,7 @@ async function entries(client: RingkeepClient): Promise<number> {
   return new Set(found.map((entry) => `${entry!.partition} ${entry!.version}`)).size;
 }
 
-it('writes full runs and what is left, with their times to live', async () => {
+it('writes full coalesced requests and the remainder, with their times to live', async () => {
   const cluster = await openCluster({ partitions: 2 });
   const client = cluster.connect();
   expect(await load(client, undefined, 3_600_000)).toEqual({});
@@ -73,7 +76,7 @@ async function oneNode(
   return client;
 }
 
-it('fails only the value that a run is refused for', async () => {
+it('fails only the value for which a coalesced request is refused', async () => {
   const client = await oneNode({ valueBytesMax: 100 });
   expect(await load(client, (key) => (key === 'k500' ? 'x'.repeat(101) : key))).toEqual({
     k500: 'VALUE_TOO_LARGE',
@@ -81,10 +84,13 @@ it('fails only the value that a run is refused for', async () => {
   expect(await client.getMany(KEYS)).toEqual(KEYS.map((key) => (key === 'k500' ? undefined : key)));
 });
 
-it.each(['node', 'router'])('writes one by one where a %s knows no runs', async (which) => {
-  const old = { protocolMax: COALESCING_PROTOCOL - 1 };
-  const client = await (which === 'node' ? oneNode(old) : oneNode({}, old));
-  expect(await load(client)).toEqual({});
-  expect(await client.getMany(KEYS)).toEqual(KEYS);
-  expect(await entries(client)).toBe(KEYS.length);
-});
+it.each(['node', 'router'])(
+  'writes one by one if a %s does not support coalesced requests',
+  async (which) => {
+    const old = { protocolMax: COALESCING_PROTOCOL - 1 };
+    const client = await (which === 'node' ? oneNode(old) : oneNode({}, old));
+    expect(await load(client)).toEqual({});
+    expect(await client.getMany(KEYS)).toEqual(KEYS);
+    expect(await entries(client)).toBe(KEYS.length);
+  },
+);

@@ -1,6 +1,7 @@
 /**
- * Locks in a cluster: a holder whose process is paused for longer than its lock stays writes nothing through its fence when it goes on, and those
- * who contend never write between each other's writes, also when the leader of their partition is killed.
+ * Tests locks in a cluster. A holder that is paused beyond its lease cannot write through its fence when it
+ * resumes. Contending holders never interleave their writes, even when the leader of their partition is
+ * killed.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -74,7 +75,7 @@ function clientOf(cluster: OperatedCluster, history: HistoryEvent[] = []): Ringk
 it('a holder that was paused for too long cannot write through its fence, and the next one can', async () => {
   const cluster = await openCluster({ partitions: PARTITIONS });
   const db = clientOf(cluster);
-  // Nobody takes the first lock after its holder; the second one is taken while that is paused.
+  // No client takes the first lock after its holder. The second lock is taken while its holder is paused.
   const [left, taken] = [new Holder(cluster, 'left'), new Holder(cluster, 'taken')];
   for (const holder of [left, taken]) {
     await holder.told('held');
@@ -89,7 +90,7 @@ it('a holder that was paused for too long cannot write through its fence, and th
     (await db.get('@lock:{left}')) === undefined ? true : missing('it is there'),
   );
   for (const holder of [left, taken]) {
-    // What it reads first when it goes on.
+    // The holder reads this command first when it resumes.
     holder.write('late');
     holder.signal('SIGCONT');
     expect(await holder.told('written', 'late')).toMatchObject({ applied: false, fenced: true });
@@ -103,7 +104,10 @@ it('a holder that was paused for too long cannot write through its fence, and th
   expect(await next.release()).toBe(true);
 });
 
-/** Workers that count in turns: each reads, and writes what is one more, with no other condition than its fence. */
+/**
+ * Workers that take turns to increment a value by reading and writing it, with their fence as the only
+ * condition.
+ */
 class Counting {
   readonly writes: { readonly version: number; readonly token: number }[] = [];
   unknown = 0;
@@ -152,7 +156,7 @@ class Counting {
   }
 }
 
-it('holders that contend never write between each other, also when their leader is killed', async () => {
+it('contending holders never interleave their writes, even when their leader is killed', async () => {
   const cluster = await openCluster({ partitions: PARTITIONS });
   const history: HistoryEvent[] = [];
   const clients = Array.from({ length: WORKERS }, () => clientOf(cluster, history));
@@ -180,7 +184,7 @@ it('holders that contend never write between each other, also when their leader 
   const count = (await clients[0]!.get<number>('count'))!;
   expect(count).toBeGreaterThanOrEqual(writes.length);
   expect(count).toBeLessThanOrEqual(writes.length + unknown);
-  // The rows of the lock are keys like all others, and what is recorded of fenced writes is true.
+  // The rows of the lock are ordinary keys, and the history records fenced writes correctly.
   await Promise.all(clients.map((db) => db.close()));
   const { result, keys } = await checkHistory(history);
   expect(result, JSON.stringify(keys.filter((key) => key.result !== 'ok'))).toBe('ok');

@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.close());
 
-it('deleteMany tells of each key, and takes no text for a list', async () => {
+it('deleteMany returns a result for each key, and refuses a string in place of a list', async () => {
   await db.putMany(['a', 'b', 'c'].map((key) => [key, 1]));
   for (const wrong of ['abc', undefined, Buffer.from('c')])
     expect(await failureCodeOf(db.deleteMany(wrong as never))).toBe('INVALID_ARGUMENT not_applied');
@@ -29,7 +29,7 @@ it('deleteMany tells of each key, and takes no text for a list', async () => {
   expect(await db.getMany(['a', 'b', 'c'])).toEqual([undefined, undefined, 1]);
 });
 
-it('clear deletes what has its prefix in its keyspace, and nothing without a prefix', async () => {
+it('clear deletes the keys with its prefix in its keyspace, and nothing without a prefix', async () => {
   const space = db.keyspace('clear');
   const keys = [...Array.from({ length: 2_100 }, (_, at) => `p:${at}`), Buffer.from('p:\xff', 'latin1')];
   await Promise.all([db.put('p:1', 1), ...[...keys, 'p', 'p;'].map((key) => space.put(key, 1))]);
@@ -42,14 +42,14 @@ it('clear deletes what has its prefix in its keyspace, and nothing without a pre
   expect(await db.clear('p:')).toBe(1);
 });
 
-it('clear that fails does not say not_applied once a part is gone', async () => {
+it('a failed clear does not report not_applied once some keys are deleted', async () => {
   await db.put('s:plain', 1);
   await db.admin.saltCounter('s:salted', { copies: 1 });
   expect(await failureCodeOf(db.clear('s:'))).toBe('COUNTER_SALTED unknown');
   expect(await failureCodeOf(db.clear('s:'))).toBe('COUNTER_SALTED not_applied');
 });
 
-it('takes dates and bytes of another realm, and reads them back as such', async () => {
+it('accepts dates and bytes of another realm, and reads them back as such', async () => {
   const bytes: Uint8Array = runInNewContext('new Uint8Array([0, 65, 66]).subarray(1)');
   const value = runInNewContext('({ at: [new Date(5)], bytes })', { bytes });
   const own = { at: [new Date(5)], bytes: Buffer.from('AB') };

@@ -1,4 +1,7 @@
-/** The metrics that the manual, the rules and the dashboard name, beside those that a router and a node serve. */
+/**
+ * Compares the metrics that the manual, the rules and the dashboard name with those that a router and a node
+ * serve.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';

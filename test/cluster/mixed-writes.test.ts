@@ -5,7 +5,7 @@ import { MixedLoad } from '../support/generators/mixed-load.ts';
 const PARTITIONS = 4;
 const ROUNDS = 3;
 
-it('every kind of write keeps its promise across killed and paused leaders', {
+it('every kind of write keeps its guarantee across killed and paused leaders', {
   timeout: 300_000,
 }, async () => {
   const cluster = await openCluster({ partitions: PARTITIONS });

@@ -1,5 +1,6 @@
 /**
- * The near cache against a real cluster: how old the state is that it shows, while values are written, their leader is killed, and nobody answers any more.
+ * Tests how stale the near cache of a real cluster can be while values are written, their leader is killed,
+ * and no node answers.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -11,7 +12,7 @@ const MAX_STALENESS_MS = 400;
 const READS_PER_WRITE = 20;
 const KEYS = ['a', 'b', 'c', 'd'];
 
-it('shows nothing in which a write is missing that was acknowledged longer ago than it may, also while leaders are killed and all nodes are paused', async () => {
+it('never misses a write that is older than its staleness bound, even while leaders are killed and all nodes are paused', async () => {
   const cluster = await openCluster({ partitions: 4 });
   const writer = connect(cluster.url, { requestTimeoutMs: 60_000 });
   const reader = connect(cluster.url, { requestTimeoutMs: 2_000 });
@@ -58,7 +59,7 @@ it('shows nothing in which a write is missing that was acknowledged longer ago t
     await first!.kill();
     await moreHits(400);
     await first!.restart();
-    // Nobody tells of changes now: what is here may be shown for a while, and then no more.
+    // No node reports changes now, so cached values may be served only for a limited time.
     for (const node of cluster.nodes) await node.pause();
     const before = unanswered;
     await eventually('reads that go to the cluster', (missing) =>

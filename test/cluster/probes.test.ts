@@ -49,7 +49,7 @@ describe('over HTTP', () => {
   });
 });
 
-describe('alive', () => {
+describe('the liveness probe', () => {
   async function serve(listener: RequestListener): Promise<string> {
     const server = createServer(listener).listen(0, '127.0.0.1');
     onTestFinished(() => void server.close().closeAllConnections());
@@ -57,7 +57,7 @@ describe('alive', () => {
     return `127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  it('is a node that serves, and one whose port is closed', async () => {
+  it('passes for a node that serves, and for one whose port is closed', async () => {
     const [node] = (await openCluster({ nodes: 1, metrics: true })).nodes;
     const address = node!.httpAddress!;
     expect(await probe('alive', address)).toBe('yes');
@@ -65,16 +65,16 @@ describe('alive', () => {
     expect(await probe('alive', address)).toBe('yes');
   });
 
-  it('is one that answers 503, as while it drains', async () => {
+  it('passes for a node that answers 503, as it does while it drains', async () => {
     expect(await probe('alive', await serve((_, response) => response.writeHead(503).end()))).toBe('yes');
   });
 
-  it('is not one that takes connections and says nothing', async () => {
+  it('fails for a node that accepts connections and sends nothing', async () => {
     expect(await probe('alive', await serve(() => {}))).toMatch(/^1: .* has not answered/);
   });
 });
 
-describe('ready', () => {
+describe('the readiness probe', () => {
   function whenAnswered(cluster: TestCluster, address: string, answer: RegExp): Promise<unknown> {
     return eventually(`the answer ${answer}`, async (missing) => {
       const said = await probe('ready', address, cluster.url);
@@ -82,7 +82,7 @@ describe('ready', () => {
     });
   }
 
-  it('is not a node that lacks committed writes, though it is healthy, until it has caught up', async () => {
+  it('fails for a healthy node that lacks committed writes, until it has caught up', async () => {
     const cluster = await openCluster({ metrics: true });
     const node = cluster.nodes.find((each) => each !== cluster.leaderOf('a'))!;
     await whenAnswered(cluster, node.address, /^yes$/);
@@ -94,7 +94,7 @@ describe('ready', () => {
     await whenAnswered(cluster, node.address, /^yes$/);
   });
 
-  it('is not a node that is down, nor one whose partitions have no leader', async () => {
+  it('fails for a node that is down, and for one whose partitions have no leader', async () => {
     const cluster = await openCluster();
     const [one, other, last] = cluster.nodes;
     await Promise.all([one!.kill(), other!.kill()]);
@@ -103,6 +103,6 @@ describe('ready', () => {
   });
 });
 
-it('says no to a question that it does not know', async () => {
+it('an unknown probe fails', async () => {
   expect(await probe('ready', '127.0.0.1:7401')).toMatch(/^1: usage/);
 });

@@ -1,4 +1,4 @@
-/** What makes short commands quick: what they load, and the code cache. Their times are measured by scripts/measure-start.mjs. */
+/** Tests the means by which short commands start quickly: loading little, and the code cache. */
 import {
   cpSync,
   existsSync,
@@ -73,7 +73,7 @@ it('get loads one bundle, which has no code of a Ringkeep server', async () => {
   expect(parts.filter((part) => bundle.includes(part))).toEqual(['makeBidiStreamRequest']);
 });
 
-it('behind --, an option is a key or a value', async () => {
+it('after --, an option is a key or a value', async () => {
   expect(await run(['put', '--', '--json', '--version'])).toMatch(/^wrote --json/);
   expect(await run(['get', '--', '--json'])).toBe('--version\n');
 });

@@ -1,4 +1,7 @@
-/** What `export --with-keys` writes, `import` gives back: into an empty cluster, by file and by pipe, and from the files of each format. */
+/**
+ * Tests that `import` restores the output of `export --with-keys` into an empty cluster, by file and by pipe,
+ * and from the files of each format.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -24,7 +24,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'writes at leader that are lost are not counted',
     breaks: ['G3'],
     edits: [{ in: 'Follower.logLostWrites', returns: 'undefined' }],
-    test: 'counts as lost what it acknowledged itself as leader',
+    test: 'counts as lost the writes that it acknowledged early as leader, and none as a follower',
   },
   {
     name: 'deduplication is off',
@@ -90,13 +90,13 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'any version will do for a condition on one',
     breaks: ['G2'],
     edits: [{ in: 'conditionHolds', read: 'condition.version', to: 'current.version' }],
-    test: 'decides and stores what a simple model says',
+    test: 'decides and stores the same as a simple model, whenever the store answers',
   },
   {
     name: 'a batch writes what it can although a condition fails',
     breaks: ['G2'],
     edits: [{ in: 'applyBatch', read: 'result.kind', to: "$ === 'condition' ? 'applied' : $" }],
-    test: 'decides and stores what a simple model says',
+    test: 'decides and stores the same as a simple model, whenever the store answers',
   },
   {
     name: 'a fence holds whoever has the lock',

@@ -61,7 +61,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
     name: 'a router hands runs to a node of protocol 4',
     breaks: ['G5'],
     edits: [{ in: 'requiredProtocol', first: 'if (arguments[0].batch) return 1' }],
-    test: 'hands no run to a node of protocol 4',
+    test: 'sends no coalesced request to a node of protocol 4, and tells its client to split it',
   },
   {
     name: 'a node takes a run with a key of another partition',
@@ -109,12 +109,12 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
     name: 'a value that is kept known stays as it was fetched',
     breaks: ['G2'],
     edits: [{ in: 'Machine.refreshFetched', call: 'fetched.set', to: 'undefined' }],
-    test: 'keeps a value known while undecided entries need it',
+    test: 'keeps a value in memory while undecided entries need it, consistent with the store',
   },
   {
     name: 'a result that the store has is released in memory only',
     breaks: ['G9'],
     edits: [{ in: 'Machine.writeResult', variable: 'isStored', to: 'false' }],
-    test: 'stores the results that are not released',
+    test: 'stores the results that their batch does not release, and removes them once they are released',
   },
 ];

@@ -27,7 +27,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     name: 'a router keeps its term when it sees another on the seat',
     breaks: [15],
     edits: [{ in: 'Candidacy.observe', first: "if (controllerKeyState === 'heldByOther') return 'wait'" }],
-    test: 'gives its term up at once when',
+    test: 'ends its term at once when the key is',
   },
   {
     name: 'a deaf controller never resigns',

@@ -31,12 +31,12 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
     name: 'the controller rests while a node is silent',
     breaks: [13],
     edits: [{ in: 'NodeRegistry.isStable', returns: 'true' }],
-    test: 'finds a silent node dead as soon as one that is awake',
+    test: 'detects a silent node as quickly as an active controller (',
   },
   {
     name: 'frames are read behind a closed gate',
     breaks: ['G9'],
     edits: [{ in: 'FramedServerCall.pauseReading', returns: 'undefined' }],
-    test: 'stops reading frames of a caller that reads no replies',
+    test: 'stops reading frames from a caller that reads no replies, and resumes when it does',
   },
 ];

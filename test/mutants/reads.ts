@@ -51,7 +51,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'a leader echoes clocks that came after it had asked a quorum',
     breaks: ['stale', 12],
     edits: [{ in: 'FollowerClock.echoFor', first: 'contactAt = Infinity' }],
-    test: 'is echoed only if it came before the quorum was asked',
+    test: 'is echoed only if it arrived before the quorum was asked',
   },
   {
     name: 'the bound of a stale read is told in seconds',
@@ -63,7 +63,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
         to: 'Number.isFinite($) ? now - (now - $) / 1_000 : $',
       },
     ],
-    test: 'is not known before it has decided what its leader',
+    test: 'is unknown until it has decided an index for which its leader has sent a time',
   },
   {
     name: 'a write of a salted key does not wait for its copies',

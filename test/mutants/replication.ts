@@ -75,7 +75,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
           'recovered = { ...recovered, meta: { ...recovered.meta, promiseEpoch: recovered.epochs.at(-1)?.epoch ?? 0 } }',
       },
     ],
-    test: 'keeps its promise over a restart',
+    test: 'keeps its promise across a restart, even if no log entry has that epoch',
   },
   {
     name: 'a follower confirms an epoch below its promise',

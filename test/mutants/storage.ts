@@ -122,7 +122,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'the payload of a record of the WAL is not checked',
     breaks: ['G8'],
     edits: [{ in: 'isPayloadIntact', returns: 'true' }],
-    test: 'any flipped bit is seen, and in the payload',
+    test: 'any flipped bit is detected, and one in the payload leaves the header readable',
   },
   {
     name: 'a bit of a value is flipped before its checksum is made',
@@ -141,7 +141,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'a hash is taken for the right one without a quorum',
     breaks: ['G8'],
     edits: [{ in: 'ScrubRound.conclude', read: 'quorum', to: '1' }],
-    test: 'nobody if no quorum of hashes is equal',
+    test: 'no replica if there is no quorum of equal hashes, and replaces none',
   },
   {
     name: 'a block of a table is read whatever its checksum is',

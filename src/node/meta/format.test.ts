@@ -45,7 +45,7 @@ describe('FORMAT', () => {
     );
   });
 
-  test('a boot number is never given twice, wherever the power goes', () => {
+  test('never gives out a boot number twice, whenever the power fails', () => {
     for (let at = 0; at < 40; at++) {
       const data = disk(createRandom(at).next);
       const given: number[] = [];
@@ -67,7 +67,7 @@ describe('FORMAT', () => {
     }
   });
 
-  test('remembers the start that was admitted last, and those since', () => {
+  test('remembers the last admitted start, and the starts since', () => {
     const data = disk();
     const start = () => openFormat(data, { nodeId: 'n1', newId });
     start();
@@ -80,7 +80,7 @@ describe('FORMAT', () => {
     expect(since[2]!.runs).toEqual([admitted, ...since].map(({ runs }) => runs.at(-1)));
   });
 
-  test('remembers where the log ended that the first start since the admitted one has found', () => {
+  test('remembers the end of the log that the first start after the admitted one found', () => {
     const data = disk();
     const start = (end: number) => {
       data.crash();
@@ -102,7 +102,7 @@ describe('FORMAT', () => {
     expect(start(22).reportedLogEnd(30)).toBe(22);
   });
 
-  test('a copy of a directory tells of a shorter log than the directory, whatever its starts write to it', () => {
+  test('reports a shorter log for a copy of a directory than for the original, regardless of later starts', () => {
     const machine = new WalMachine(1, { segmentBytes: 1500 });
     let format = openFormat(machine.disk, { nodeId: 'n1', newId });
     machine.found = (lastLsn) => format.recordLogEnd(lastLsn);
@@ -127,7 +127,7 @@ describe('FORMAT', () => {
     for (let start = 0; start < 3; start++) {
       format = openFormat(machine.disk, { nodeId: 'n1', newId });
       machine.open();
-      // Dropping the head, the log writes again what it needs of it.
+      // To drop its head, the log rewrites the records that it still needs.
       machine.wal.truncateHead(
         new Map([
           [1, 70],
@@ -153,7 +153,7 @@ describe('FORMAT', () => {
     expect(() => renewed.renewIncarnation('another')).toThrow('differs from the old one');
   });
 
-  test('is mended from its copy, unless that is of an earlier start', () => {
+  test('is repaired from its copy, unless that is from an earlier start', () => {
     const data = disk();
     const open = () => openFormat(data, { nodeId: 'n1', newId, withCopy: true });
     const { incarnation } = open();
@@ -190,7 +190,7 @@ describe('FORMAT', () => {
     expect(openFormat(data, { nodeId: 'n1', newId }).boot).toBe(4);
   });
 
-  test('takes the cluster it is told when it has none', () => {
+  test('adopts the given cluster if it has none', () => {
     const data = disk();
     openFormat(data, { nodeId: 'n1', newId });
     expect(openFormat(data, { nodeId: 'n1', clusterId: 'c1', newId }).clusterId).toBe('c1');

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FollowedStore } from './followed-store.ts';
 
-it('follows the first store that has told a topology, and no other while its router is there', () => {
+it('follows the first store that has sent a topology, and no other while its router is connected', () => {
   const followed = new FollowedStore();
   expect(followed.current(0)).toBe('');
   expect(followed.allows('b', 0)).toBe(true);
@@ -10,7 +10,7 @@ it('follows the first store that has told a topology, and no other while its rou
   expect(followed.current(1_000_000)).toBe('a');
 });
 
-it('turns to another store once the router of the first has been away for a while', () => {
+it('switches to another store once the router of the first has been disconnected for a while', () => {
   const followed = new FollowedStore();
   followed.onStreamStarted('a');
   followed.onStreamStarted('a');

@@ -58,7 +58,7 @@ function metricIn(text: string, name: string): string | undefined {
 }
 
 describe('the metrics of a node', () => {
-  it('tell what its storage has counted, at every call anew', async () => {
+  it('report the current storage counters on every scrape', async () => {
     const times = new BatchTimes();
     times.add(100, 1_500);
     let storage: StorageStats = computeStorageStats(0, 0, { ...TABLES, deepestBytes: 0, ...times.stats });
@@ -118,7 +118,7 @@ describe('the metrics of a node', () => {
     );
   });
 
-  it('tell how scrubs ended, and how much they have read', async () => {
+  it('report the results of scrubs, and the bytes that they have read', async () => {
     const none = computeStorageStats(0, 0, { ...TABLES, ...new BatchTimes().stats });
     const metrics = new NodeMetrics(
       'n1',

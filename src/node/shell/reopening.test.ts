@@ -31,7 +31,7 @@ function createScriptedNode(damages: Error[], hasRepaired: boolean) {
 it.each([
   ['sets a store aside with which LevelDB fails twice for no damage that is found', false, 'set aside'],
   ['keeps one in which something was mended in between', true, 'its port'],
-])('opens again on the same port, and %s', async (_, hasRepaired, last) => {
+])('reopens on the same port, and %s', async (_, hasRepaired, last) => {
   const { steps, open } = createScriptedNode([LEVELDB_DAMAGE, LEVELDB_DAMAGE], hasRepaired);
   expect(await (await startWithReopening(OPTIONS, open)).failed).toMatchObject({
     message: 'no further opening',
@@ -39,7 +39,7 @@ it.each([
   expect(steps).toEqual([OPTIONS.listen, 'stop', 'its port', 'stop', last]);
 });
 
-it('does not open again once it is stopped', async () => {
+it('does not reopen once it is stopped', async () => {
   const { steps, open } = createScriptedNode([LEVELDB_DAMAGE], false);
   await (await startWithReopening(OPTIONS, open)).stop();
   expect(steps).not.toContain('its port');

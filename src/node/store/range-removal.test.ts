@@ -4,7 +4,7 @@ import { midpointKey } from './range-removal.ts';
 
 const key = fc.uint8Array({ maxLength: 20 });
 
-it('finds keys between two keys, until there is none left that is short', () => {
+it('finds a key between two keys, until no short one remains', () => {
   fc.assert(
     fc.property(key, key, fc.array(fc.boolean(), { maxLength: 200 }), (one, other, turns) => {
       let [low, high]: [Uint8Array, Uint8Array] =
@@ -21,7 +21,7 @@ it('finds keys between two keys, until there is none left that is short', () => 
   );
 });
 
-it('gets to every place in a range, however much the keys there have in common', () => {
+it('reaches every part of a range, however long the common prefix of its keys is', () => {
   const wanted = Buffer.from('a long prefix that all of the keys have, and 17');
   const place = Buffer.concat([wanted, Buffer.of(0x55)]);
   let [low, high]: [Uint8Array, Uint8Array] = [Buffer.from('a'), Buffer.from('b')];

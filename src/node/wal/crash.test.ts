@@ -1,7 +1,7 @@
 /**
- * Crash property: random appends, flushes, truncations, head drops that some partitions hold back, reads,
- * crashes at random times and inside blocking calls, full disks. What is recovered must be a prefix, in lsn
- * order, of what was appended, that holds everything reported durable.
+ * A property test of crashes, with random appends, flushes, truncations, head drops that some partitions hold
+ * back, reads, full disks, and crashes at random times and inside blocking calls. The recovered records must
+ * be a prefix, in lsn order, of the appended ones, and include every record that was reported durable.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { meta, payload, seededRandom, WalMachine } from '../../../test/support/f
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from './contract.ts';
 import type { OpenedWal } from './wal.ts';
 
-/** What one partition should be after a prefix of the appends. */
+/** The expected log of one partition after a prefix of the appends. */
 interface ModelLog {
   meta: ReplicaMeta;
   lastIndex: number;
@@ -62,7 +62,7 @@ function apply(model: Map<number, ModelLog>, record: WalAppend): void {
 class Walk {
   readonly machine: WalMachine;
   readonly random: () => number;
-  /** What was appended and not lost at a crash, in order. */
+  /** The appended records that no crash has lost, in order. */
   appended: WalAppend[] = [];
   /** How many of these were reported durable. */
   reported = 0;
@@ -125,7 +125,7 @@ class Walk {
     return log.epochs.get(log.lastIndex) ?? 0;
   }
 
-  /** Whatever happens to the head, what is needed can be read. */
+  /** Checks that the needed entries can be read, whatever has happened to the head. */
   readBack(partition: number, log: ModelLog): void {
     const lowest = Math.max(log.meta.baseIndex + 1, this.floors.get(log.meta.replica) ?? 1);
     if (lowest > log.lastIndex) return;
@@ -232,7 +232,7 @@ class Walk {
     this.compare();
   }
 
-  /** Finds the prefix that was recovered: the longest one whose model is what the WAL says. */
+  /** Finds the recovered prefix: the longest one whose model matches the WAL. */
   compare(): void {
     const { opened } = this.machine;
     if (opened === null) throw new Error('not open');

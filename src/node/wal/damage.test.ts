@@ -1,7 +1,6 @@
 /**
- * Damage (G8): a small log over two segments is cut at every length and flipped at every bit. Whatever was
- * proven durable is either there, byte for byte, or its partition is reported damaged; nothing else is ever
- * served.
+ * Tests damage (G8): a small log of two segments is truncated at every length and flipped at every bit. Every
+ * durable record is either intact or its partition is reported as damaged. No other data is ever served.
  */
 import { describe, expect, test } from 'vitest';
 import { SimDisk } from '../../../test/support/doubles/sim-disk.ts';
@@ -63,7 +62,7 @@ function build(): { files: Map<string, Uint8Array>; segments: string[] } {
   return filesOf(machine);
 }
 
-/** What a closed or crashed machine's log consists of. */
+/** Returns the log files of a closed or crashed machine. */
 function filesOf(machine: WalMachine): { files: Map<string, Uint8Array>; segments: string[] } {
   const files = new Map<string, Uint8Array>();
   for (const name of machine.disk.listSync('wal')) files.set(name, machine.disk.readSync(`wal/${name}`));
@@ -106,7 +105,7 @@ function classifyPartitions(machine: WalMachine): { whole: number[]; damaged: nu
   return { whole, damaged, absent };
 }
 
-/** What each byte of a segment belongs to: a partition, or 0 for headers of segments and marks. */
+/** Returns the owner of each byte of a segment: a partition, or 0 for segment headers and marks. */
 function owners(segment: Uint8Array, number: number, salt: Uint8Array): Int32Array {
   const owner = new Int32Array(segment.length);
   for (const piece of scanSegment(segment, segmentSeed(salt, number))) {
@@ -133,14 +132,14 @@ function flipBit(bytes: Uint8Array, bit: number): Uint8Array {
 describe('damage', { timeout: 240_000 }, () => {
   const { files, segments } = build();
 
-  test('the log is what these tests are about', () => {
+  test('the sample log has the layout that these tests assume', () => {
     expect(segments.length).toBe(2);
     const total = segments.reduce((sum, name) => sum + (files.get(name)?.length ?? 0), 0);
     expect(total).toBeLessThanOrEqual(8192);
     expect(classifyPartitions(machineWith(files))).toEqual({ whole: PARTITIONS, damaged: [], absent: [] });
   });
 
-  test('a flipped bit in any byte behind a summary comes to the same verdict, one start later', () => {
+  test('a flipped bit in any byte that a summary covers gives the same verdict, one start later', () => {
     const name = segments[0]!;
     const bytes = files.get(name)!;
     for (let at = 0; at < bytes.length; at++) {
@@ -155,7 +154,7 @@ describe('damage', { timeout: 240_000 }, () => {
   });
 
   test.each(segments)(
-    'every flipped bit of segment %s is detected and harms its own partition alone',
+    'every flipped bit of segment %s is detected and damages only its own partition',
     (name) => {
       const good = files.get(name) ?? new Uint8Array(0);
       const number = segmentNumber(name) ?? 0;
@@ -181,7 +180,7 @@ describe('damage', { timeout: 240_000 }, () => {
     }
   });
 
-  test.each([0, 1])('every truncation of segment %i loses nothing silently', (at) => {
+  test.each([0, 1])('no truncation of segment %i loses data silently', (at) => {
     const name = segments[at] ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
     const salt = saltOf(files);
@@ -245,7 +244,7 @@ describe('damage', { timeout: 240_000 }, () => {
     if (length < 64) for (const { damage } of replicas) expect(damage).not.toBe(null);
   }
 
-  test('a missing segment damages what it held, the last one everything', () => {
+  test('a missing segment damages its partitions, and a missing last segment damages all', () => {
     for (const [at, name] of segments.entries()) {
       const rest = new Map(files);
       rest.delete(name);
@@ -256,7 +255,7 @@ describe('damage', { timeout: 240_000 }, () => {
     }
   });
 
-  test('segments that are swapped, or twice there, are not taken for each other', () => {
+  test('swapped or duplicated segments are not mistaken for each other', () => {
     const [first, second] = segments;
     if (first === undefined || second === undefined) throw new Error('two segments');
     const [one, two] = [files.get(first), files.get(second)];
@@ -275,7 +274,7 @@ describe('damage', { timeout: 240_000 }, () => {
     }
   });
 
-  test('a lost manifest makes nothing trusted, and a lost directory is not taken for a new one', () => {
+  test('a lost manifest makes all records untrusted, and a lost directory is not mistaken for a new one', () => {
     const rest = new Map(files);
     rest.delete('MANIFEST');
     expect(classifyPartitions(machineWith(rest))).toEqual({ whole: [], damaged: PARTITIONS, absent: [] });
@@ -284,7 +283,7 @@ describe('damage', { timeout: 240_000 }, () => {
     expect(alone.opened?.problems.join('\n')).toMatch(/is missing/);
   });
 
-  test('records of another directory are not taken, whatever their file is called', () => {
+  test('records of another directory are rejected, regardless of their file name', () => {
     const other = new WalMachine(3, { segmentBytes: SEGMENT_BYTES, reserveBytes: 0 });
     other.disk.makeDirectorySync('wal');
     const name = segments[1] ?? '';
@@ -307,7 +306,7 @@ describe('damage', { timeout: 240_000 }, () => {
     const found: number[] = [];
     machine.found = (lastLsn) => found.push(lastLsn);
     expect(classifyPartitions(machine)).toEqual({ whole: [1, 3], damaged: [2], absent: [] });
-    // What the log ended with is told without the META that recovery has added.
+    // The reported end of the log excludes the META that recovery has added.
     expect(found).toEqual([(machine.opened?.lastLsn ?? 0) - 1]);
     for (const kind of ['power', 'process', 'power'] as const) {
       machine.crash(kind);
@@ -324,7 +323,7 @@ describe('damage', { timeout: 240_000 }, () => {
     expect(machine.replica(1)).toMatchObject({ damage: null, lastIndex: LAST });
   });
 
-  test('bytes that rot while the log is open are an error, not an answer', () => {
+  test('bytes that are corrupted while the log is open give an error instead of data', () => {
     const machine = machineWith(files);
     machine.open();
     const name = machine.disk.listSync('wal').find((file) => file.endsWith('.wal')) ?? '';
@@ -339,7 +338,7 @@ describe('damage', { timeout: 240_000 }, () => {
     expect(machine.read(1, 1).entries.length).toBe(LAST);
   });
 
-  test('a dump names every record, the bad ones with place and reason', () => {
+  test('a dump lists every record, and gives the position and reason for bad ones', () => {
     const name = segments[0] ?? '';
     const good = files.get(name) ?? new Uint8Array(0);
     const disk = new SimDisk(new Clock().schedule, seededRandom(1));
@@ -360,7 +359,7 @@ describe('damage', { timeout: 240_000 }, () => {
   });
 });
 
-describe('damage of copies', { timeout: 240_000 }, () => {
+describe('damage of rewritten entries', { timeout: 240_000 }, () => {
   /** Partition 1 is stuck: all of its entries are needed, and lie at the head. */
   const STUCK = 1;
   const FLOORS = new Map(PARTITIONS.map((partition) => [partition, partition === STUCK ? 1 : LAST + 1]));
@@ -380,7 +379,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
     machine.entries(STUCK, 1, LAST, 1, PAYLOAD_BYTES);
     machine.settle(PARTITIONS.length + LAST);
     let lsn = PARTITIONS.length + LAST;
-    // What was written and is gone makes room for what is copied.
+    // Entries that can be dropped earn the budget for rewrites.
     for (let round = 0; round < 12; round++) {
       for (const partition of PARTITIONS) {
         if (partition === STUCK) continue;
@@ -416,7 +415,7 @@ describe('damage of copies', { timeout: 240_000 }, () => {
   }
 
   test.each(['alone', 'closed'] as const)(
-    'every flipped bit of the only copies (%s) harms its own partition, and never silently',
+    'every flipped bit of the only copies (%s) damages its own partition, and never silently',
     (state) => {
       const { files, segments } = buildRewrites(state);
       const salt = saltOf(files);
@@ -459,15 +458,18 @@ describe('damage of copies', { timeout: 240_000 }, () => {
     expect(harmless).toBeGreaterThan(0);
   });
 
-  test.each(['alone', 'closed', 'beside'] as const)('no cut of the last segment (%s) is silent', (state) => {
-    const { files, segments } = buildRewrites(state);
-    const name = segments.at(-1) ?? '';
-    const good = files.get(name) ?? new Uint8Array(0);
-    for (let length = 0; length < good.length; length++) {
-      const { whole } = classifyPartitions(machineWith(new Map(files).set(name, good.slice(0, length))));
-      if (length < 64) expect(whole).toEqual([]);
-    }
-  });
+  test.each(['alone', 'closed', 'beside'] as const)(
+    'no truncation of the last segment (%s) is silent',
+    (state) => {
+      const { files, segments } = buildRewrites(state);
+      const name = segments.at(-1) ?? '';
+      const good = files.get(name) ?? new Uint8Array(0);
+      for (let length = 0; length < good.length; length++) {
+        const { whole } = classifyPartitions(machineWith(new Map(files).set(name, good.slice(0, length))));
+        if (length < 64) expect(whole).toEqual([]);
+      }
+    },
+  );
 
   test.each([
     ['above the end', LAST + 1, 1, FLAG_REWRITE],

@@ -1,4 +1,7 @@
-/** Files with right checksums over wrong contents are damage like any other: reported, never thrown. */
+/**
+ * Tests that files with correct checksums and wrong contents count as ordinary damage, which is reported and
+ * never thrown.
+ */
 import { expect, test } from 'vitest';
 import { meta, SALT, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { crc32c } from '../../common/crc32c.ts';
@@ -45,7 +48,7 @@ test.each<[string, Partial<RecordHeader>, Uint8Array]>([
   ['a copy without its head', { type: TYPE_ENTRY, flags: FLAG_REWRITE }, Buffer.of(1)],
   ['an entry 0', { type: TYPE_ENTRY, index: 0 }, Buffer.of()],
   ['an entry beyond the safe integers', { type: TYPE_ENTRY, index: 2 ** 60 }, Buffer.of()],
-])('%s damages its partition alone, and for good', (_, fields, payload) => {
+])('%s damages only its partition, and permanently', (_, fields, payload) => {
   const machine = logEndingWith(fields, payload);
   expect([...dumpWal(machine.disk, 'wal')].at(-1)).toMatchObject({ kind: 'bad', reason: MALFORMED });
   expect(damageOf(machine)).toEqual([MALFORMED, null]);
@@ -58,7 +61,7 @@ test('a META may have every optional field, and those of a later version', () =>
   expect(damageOf(logEndingWith({}, metaWith(more)))).toEqual([null, null]);
 });
 
-test('a malformed mark is worth nothing', () => {
+test('a malformed mark is ignored', () => {
   const mark = encodeMark([{ partition: 1, lastLsn: 3, lastIndex: 2 ** 60, lastEpoch: 1 }]);
   expect(damageOf(logEndingWith({ type: TYPE_MARK, lsn: 3 }, mark))).toEqual([null, null]);
 });
@@ -69,7 +72,7 @@ test.each([
   [':7', ':null'],
   ['[1,1]', '0.5'],
   ['[2,5]', '[1,5]'],
-])('a manifest with %s made %j is lost', (from, to) => {
+])('a manifest with %s set to %j counts as lost', (from, to) => {
   const sealed = (json: string) =>
     Buffer.from(`${crc32c(Buffer.from(json)).toString(16).padStart(8, '0')} ${json}\n`.repeat(2));
   const json = '{"format":1,"salt":"0102030405060708","durableLsn":7,"segments":[[1,1],[2,5]]}';

@@ -86,7 +86,7 @@ describe('record', () => {
     );
   });
 
-  test('any flipped bit is seen, and in the payload leaves the header readable', () => {
+  test('any flipped bit is detected, and one in the payload leaves the header readable', () => {
     fc.assert(
       fc.property(record, fc.nat(), (fields, where) => {
         const bytes = encode(fields, seed, 64);
@@ -99,7 +99,7 @@ describe('record', () => {
     );
   });
 
-  test('a record counts only in its directory, its segment and its place', () => {
+  test('a record is valid only in its directory, segment and position', () => {
     fc.assert(
       fc.property(record, (fields) => {
         const source = byteView(encode(fields, seed, 64));
@@ -110,7 +110,7 @@ describe('record', () => {
     );
   });
 
-  test('a scan yields every byte once and finds the records behind noise', () => {
+  test('a scan yields every byte once and finds the records after garbage', () => {
     const part = fc.oneof(record, fc.integer({ min: 1, max: 12 }));
     fc.assert(
       fc.property(fc.array(part, { maxLength: 8 }), (parts) => {
@@ -166,7 +166,7 @@ describe('payloads, segment headers, manifest', () => {
     );
   });
 
-  test('names sort as numbers do, and other names are none', () => {
+  test('file names sort numerically, and other names are rejected', () => {
     expect(segmentName(12)).toBe('000000000012.wal');
     expect(segmentNumber(segmentName(99_999))).toBe(99_999);
     for (const name of ['12.wal', '000000000012.wal.tmp', 'MANIFEST', 'x000000000012.wal']) {

@@ -1,6 +1,7 @@
 /**
- * Entries that hold the head back: a stuck partition beside busy ones, the limits of what is copied, logs
- * that change meanwhile, and a crash at every point between the first copy and the end of the cut.
+ * Tests the rewriting of entries that keep the WAL from dropping its head: a stuck partition beside busy
+ * ones, the limits on copying, logs that change meanwhile, and a crash at every point between the first copy
+ * and the end of the cut.
  */
 import { describe, expect, test } from 'vitest';
 import { meta, payload, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
@@ -49,7 +50,7 @@ function expectEntries(machine: WalMachine, from: number, last: number): void {
   expect(machine.read(STUCK, last + 1)).toEqual({ gone: false, entries: [] });
 }
 
-/** What a recovery must say of the stuck partition, and serve. */
+/** Checks that recovery reports and serves the entries of the stuck partition. */
 function expectRecovered(machine: WalMachine, last: number): void {
   const replica = machine.replica(STUCK);
   if (replica === undefined) throw new Error('the stuck partition is lost');
@@ -99,13 +100,13 @@ describe('a stuck partition', () => {
       machine.open();
       expectRecovered(machine, last);
     }
-    // What is kept, four times what is stuck, the growth between two checkpoints and the segments they round
-    // up to.
+    // The sum of the retained bytes, four times the stuck bytes, the growth between two checkpoints, and the
+    // rounding to segments.
     expect(most).toBeLessThan(keepBytes + 4 * 1000 + 3000 + 3 * 1500);
     expect(machine.copies().alone).toBeGreaterThanOrEqual(LAST - FLOOR + 1);
   });
 
-  test('can be read while its place goes', () => {
+  test('can be read while its segment is dropped', () => {
     for (let seed = 0; seed < 20; seed++) {
       const machine = new WalMachine(seed, { segmentBytes: 1500 });
       machine.open();
@@ -133,7 +134,7 @@ describe('a stuck partition', () => {
     }
   });
 
-  test('is copied only as far as the limits go, and holds the head as before beyond them', () => {
+  test('is copied only up to the limits, and beyond them keeps the head from being dropped', () => {
     const bytes = (options: Partial<WriterOptions>, busy = 100): number => {
       const machine = stuckLog(1, busy, options);
       machine.wal.truncateHead(floors(busy + 1), 0);
@@ -148,11 +149,11 @@ describe('a stuck partition', () => {
     expect(bytes({ rewriteBytes: 10, rewritePartitionBytes: size })).toBeGreaterThan(1);
     expect(bytes({ rewriteBytes: size, rewritePartitionBytes: 10 })).toBeGreaterThan(1);
     expect(bytes({ rewriteBytes: size - 1, rewritePartitionBytes: size - 1 })).toBe(1);
-    // A quarter of what could go.
+    // A quarter of the bytes that could be dropped.
     expect(bytes({}, 16)).toBe(1);
   });
 
-  test('is copied in its turn, the rest by the next calls, and the head goes as far as that', () => {
+  test('is copied in steps over several calls, and the head is dropped as far as the copies allow', () => {
     const machine = new WalMachine(1, { segmentBytes: 4000, rewriteBytes: 700, rewritePartitionBytes: 0 });
     machine.open();
     const stuck = [11, 12, 13, 14, 15];
@@ -177,7 +178,7 @@ describe('a stuck partition', () => {
       expect(machine.replica(partition)).toMatchObject({ firstIndex: 1, lastIndex: 3, damage: null });
   });
 
-  test('counts in the durable lsn that a later start is compared with, and not in those of the caller', () => {
+  test('counts in the durable lsn that a later start is compared with, but not in the lsns of the caller', () => {
     const machine = stuckLog(1, 100);
     machine.wal.truncateHead(floors(101), 0);
     machine.clock.run(30);
@@ -205,7 +206,7 @@ describe('a stuck partition', () => {
 });
 
 describe('a log that changes while it is copied', () => {
-  /** Changes the log after so many events and checks what is left, now and after a crash. */
+  /** Changes the log after each number of events, and checks the result, also after a crash. */
   function change(run: (machine: WalMachine) => number, check: (machine: WalMachine) => void): void {
     for (let events = 0; events < 12; events++) {
       const machine = stuckLog(events, 100);
@@ -237,7 +238,7 @@ describe('a log that changes while it is copied', () => {
     );
   });
 
-  test('may be truncated and go on with other entries', () => {
+  test('may be truncated and continue with other entries', () => {
     change(
       (machine) => {
         machine.wal.append({ type: 'truncate', partition: STUCK, index: 5 });
@@ -300,7 +301,8 @@ class Crash extends Error {}
 
 describe('a crash', () => {
   /**
-   * Crashes a machine whose head is about to go, and then once more until it has gone. Returns what it found.
+   * Crashes a machine that is about to drop its head, and again until the head is dropped. Returns the
+   * recovered state.
    */
   function crashAndGoOn(machine: WalMachine, kind: 'power' | 'process'): { beside: number; alone: number } {
     machine.crash(kind);

@@ -57,7 +57,7 @@ function segments(machine: WalMachine): string[] {
 }
 
 describe('group commit', () => {
-  test('one fsync runs at a time and carries everything that was appended meanwhile', () => {
+  test('one fsync runs at a time and covers everything that was appended meanwhile', () => {
     const machine = new WalMachine(1, { segmentBytes: 1 << 20 });
     const counts = watchSyncs(machine);
     withReplica(machine);
@@ -89,7 +89,7 @@ describe('group commit', () => {
     expect(machine.read(1, 1, 100, 1).entries.length).toBe(1);
   });
 
-  test('reads over segments, past other partitions and records longer than a window', () => {
+  test('reads across segments, skipping other partitions and records longer than a window', () => {
     const machine = withReplica(new WalMachine(1, { segmentBytes: 100_000 }), [1, 2]);
     let lsn = 2;
     for (let index = 1; index <= 40; index++) {
@@ -133,7 +133,7 @@ describe('marks', () => {
 });
 
 describe('a failed fsync', () => {
-  test('is told once and never retried', () => {
+  test('is reported once and never retried', () => {
     const machine = withReplica(new WalMachine(1));
     machine.disk.failSyncs(1);
     const counts = machine.durableLsn;
@@ -145,7 +145,7 @@ describe('a failed fsync', () => {
     expect(machine.durableLsn).toBe(counts);
   });
 
-  test('what the page cache shows afterwards is made durable before it is trusted', () => {
+  test('data in the page cache is afterwards made durable before it is trusted', () => {
     for (let seed = 0; seed < 40; seed++) {
       const machine = withReplica(new WalMachine(seed));
       machine.disk.failSyncs(1);
@@ -162,7 +162,7 @@ describe('a failed fsync', () => {
   });
 });
 
-describe('a file that grows ahead', () => {
+describe('a preallocated file', () => {
   const fileBytes = (machine: WalMachine): number => {
     const file = machine.disk.openSync(`wal/${segments(machine).at(-1)}`, false);
     const size = file.sizeSync();
@@ -170,7 +170,7 @@ describe('a file that grows ahead', () => {
     return size;
   };
 
-  test('has blanks behind its last group, which a crash leaves and a start takes no notice of', () => {
+  test('has zeroes after its last group, which survive a crash and are ignored on start', () => {
     for (const kind of ['power', 'process'] as const) {
       const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, preallocateBytes: 10_000 }));
       const before = fileBytes(machine);
@@ -184,7 +184,7 @@ describe('a file that grows ahead', () => {
     }
   });
 
-  test('ends with its last record when it is left, and when it is closed', () => {
+  test('ends with its last record when the log moves on, and when it is closed', () => {
     const machine = withReplica(new WalMachine(1, { segmentBytes: 800, preallocateBytes: 300 }));
     for (let index = 1; index <= 40; index++) {
       machine.entries(1, index, index);
@@ -198,7 +198,7 @@ describe('a file that grows ahead', () => {
     expect(bytes).toBe(wal.bytes());
   });
 
-  test('grows by the group alone where there is no room for more', () => {
+  test('grows only by the group if there is no space for more', () => {
     const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, preallocateBytes: 0 }));
     machine.options.preallocateBytes = 10_000;
     machine.crash();
@@ -214,7 +214,7 @@ describe('a file that grows ahead', () => {
 });
 
 describe('a full disk', () => {
-  test('makes entries wait and takes them when there is space again', () => {
+  test('makes entries wait, and writes them when there is space again', () => {
     const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, preallocateBytes: 0 }));
     machine.disk.limitFreeBytes(100);
     machine.entries(1, 1, 10);
@@ -231,7 +231,7 @@ describe('a full disk', () => {
     expect(machine.replica(1)).toMatchObject({ lastIndex: 10, damage: null });
   });
 
-  test('lets metas through on reserved space, with the entries before them', () => {
+  test('writes META records into reserved space, with the entries before them', () => {
     const machine = withReplica(new WalMachine(1, { segmentBytes: 1 << 20, preallocateBytes: 0 }));
     machine.disk.limitFreeBytes(0);
     machine.entries(1, 1, 3);
@@ -241,7 +241,7 @@ describe('a full disk', () => {
     machine.wal.flush();
     machine.settle(5);
     expect(machine.disk.existsSync(`wal/${RESERVE_NAME}`)).toBe(false);
-    // What the reserve has given free is not for entries.
+    // The space that the reserve has freed is not available to entries.
     machine.entries(1, 4, 4);
     machine.clock.run(1000);
     expect(machine.durableLsn).toBe(5);
@@ -271,7 +271,7 @@ describe('a full disk', () => {
     expect(machine.full).toBe(false);
   });
 
-  test('without space for its tail a node says so', () => {
+  test('gives an error if there is no space for the tail', () => {
     const machine = withReplica(new WalMachine(1, { reserveBytes: 0 }));
     machine.crash();
     machine.disk.limitFreeBytes(10);
@@ -283,7 +283,7 @@ describe('a full disk', () => {
 });
 
 describe('truncateHead', () => {
-  test("drops what no partition needs, keeps every identity and counts only the caller's records", () => {
+  test("drops the segments that no partition needs, keeps every identity and counts only the caller's records", () => {
     const machine = withReplica(new WalMachine(1), [1, 2]);
     machine.entries(2, 1, 5);
     let lsn = 7;
@@ -305,7 +305,7 @@ describe('truncateHead', () => {
     machine.settle(++lsn);
     machine.clock.run(10);
     expect(machine.wal.bytes()).toBeLessThan(before);
-    // What was dropped has been written nevertheless.
+    // Dropped bytes still count as written.
     expect(machine.wal.writtenBytes()).toBeGreaterThan(before - SEGMENT_HEADER_BYTES);
     expect(segments(machine).length).toBeLessThan(count);
     const first = machine.wal.firstIndex(1);
@@ -339,7 +339,7 @@ describe('truncateHead', () => {
     expect(machine.wal.firstIndex(1)).toBeGreaterThan(250);
   });
 
-  test('leaves the manifest and the segments in step', () => {
+  test('keeps the manifest and the segments consistent', () => {
     const machine = withReplica(new WalMachine(1));
     let lsn = 1;
     for (let index = 1; index <= 100; index++) {

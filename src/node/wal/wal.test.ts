@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { meta, payload, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 
 describe('wal', () => {
-  test('recovers what was durable and goes on with the next lsn', () => {
+  test('recovers the durable records and continues with the next lsn', () => {
     const machine = new WalMachine(1);
     expect(machine.open()).toMatchObject({ replicas: [], lastLsn: 0, problems: [] });
     expect(machine.wal.append({ type: 'meta', partition: 7, meta: meta('r1') })).toBe(1);

@@ -25,7 +25,7 @@ function setOrders(cluster: ScriptedCluster): void {
 }
 
 describe('default acknowledgement levels', () => {
-  it('are quorum until they are set, also in a record of a version that knew none', () => {
+  it('are quorum until they are set, also in a record of a version without them', () => {
     const cluster = settledCluster();
     expect(cluster.instances[0]!.controller.topology().acks).toEqual(ACK_DEFAULTS);
     cluster.stopControllers();
@@ -43,7 +43,7 @@ describe('default acknowledgement levels', () => {
     expect(controller.acks!.keyspaces).toEqual(ORDERS.keyspaces);
   });
 
-  it('are stored, told to every node, and found by the next controller', () => {
+  it('are stored, sent to every node, and found by the next controller', () => {
     const cluster = settledCluster();
     setOrders(cluster);
     for (const node of cluster.nodes.values()) expect(node.known!.acks).toEqual(ORDERS);
@@ -53,7 +53,7 @@ describe('default acknowledgement levels', () => {
     expect(controller.topology().acks).toEqual(ORDERS);
   });
 
-  it('are brought back from the nodes when the store has lost everything', () => {
+  it('are restored from the nodes when the store has lost everything', () => {
     const cluster = settledCluster();
     setOrders(cluster);
     cluster.stopControllers();
@@ -63,7 +63,7 @@ describe('default acknowledgement levels', () => {
     expect(controller.topology().acks).toEqual(ORDERS);
   });
 
-  it('are those of the options in a new cluster', () => {
+  it('come from the options in a new cluster', () => {
     const cluster = new ScriptedCluster(['n1', 'n2', 'n3'], 2);
     cluster.ack = 'ACK_ALL';
     const { controller } = cluster.start();
@@ -89,7 +89,7 @@ describe('default acknowledgement levels', () => {
     }
   });
 
-  it('are sorted by name, and taken away again', () => {
+  it('are sorted by name, and can be removed', () => {
     let acks = withAck(withAck(ACK_DEFAULTS, 'b', 'ACK_ALL'), 'a', 'ACK_LEADER');
     acks = withAck(acks, 'b', 'ACK_QUORUM');
     expect(acks.keyspaces).toEqual([

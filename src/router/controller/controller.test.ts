@@ -27,7 +27,7 @@ function spread(cluster: ScriptedCluster): number {
 }
 
 describe('a new cluster', () => {
-  it('is formed when the initial nodes are there, with leaders spread evenly in epoch 1', () => {
+  it('is formed once the initial nodes have registered, with leaders spread evenly in epoch 1', () => {
     const cluster = new ScriptedCluster(THREE, 12);
     cluster.node('n3').up = false;
     const { controller } = cluster.start();
@@ -41,7 +41,7 @@ describe('a new cluster', () => {
     expect(controller.status().partitions.every(({ unavailable }) => unavailable === '')).toBe(true);
   });
 
-  it('is not formed of nodes that were started to join one: where the store is lost, the others may be cut off', () => {
+  it('is not formed from nodes that were started to join one, because the store may be lost and the others cut off', () => {
     const cluster = new ScriptedCluster(['n1'], 2);
     cluster.start();
     cluster.until('first leaders', () => cluster.settled());
@@ -59,7 +59,7 @@ describe('a new cluster', () => {
     expect(cluster.store.records().map(({ leader }) => leader?.node)).toEqual(['n1', 'n1']);
   });
 
-  it('waits for ever rather than mixing the nodes of two clusters', () => {
+  it('waits forever rather than mixing the nodes of two clusters', () => {
     const cluster = new ScriptedCluster(THREE, 6);
     cluster.node('n1').clusterId = 'one';
     cluster.node('n2').clusterId = 'two';
@@ -113,7 +113,7 @@ describe('a new cluster', () => {
     expect(controller.takeEffects().rejections).toMatchObject([{ node: 'n9', code: 'WRONG_CLUSTER' }]);
   });
 
-  it('replaces voters that restarted before they were ever led, without a quorum of them', () => {
+  it('replaces voters that restarted before they ever had a leader, without a quorum of them', () => {
     const cluster = new ScriptedCluster(THREE, 3);
     cluster.passes = () => false;
     cluster.start();
@@ -179,7 +179,7 @@ describe('failover', () => {
     expect(cluster.replica(leader.node, 0).log).toHaveLength(4);
   });
 
-  it('goes on without a silent replica when the grace is over', () => {
+  it('proceeds without a silent replica after the grace period', () => {
     const cluster = settledCluster(1);
     const leader = cluster.store.record(0).leader!;
     cluster.node(leader.node).dropsSealReplies = true;
@@ -218,7 +218,7 @@ describe('failover', () => {
   });
 });
 
-describe('a controller at rest', () => {
+describe('a quiescent controller', () => {
   function rested(afterMs: number): ScriptedCluster {
     const cluster = settledCluster();
     cluster.until('rest', () => cluster.instances[0]!.controller.isQuiescent);
@@ -227,7 +227,7 @@ describe('a controller at rest', () => {
   }
 
   it.each([0, 50, 100, 150, 200, 250])(
-    'finds a silent node dead as soon as one that is awake (%i ms on)',
+    'detects a silent node as quickly as an active controller (%i ms on)',
     (afterMs) => {
       const cluster = rested(afterMs);
       cluster.node('n1').stalled = true;
@@ -243,7 +243,7 @@ describe('a controller at rest', () => {
     cluster.until('its death', () => cluster.eventsNamed('node_dead').length > 0, 230);
   });
 
-  it('holds its own stall against nobody', () => {
+  it('does not count its own stall against any node', () => {
     const cluster = rested(0);
     const { controller } = cluster.instances[0]!;
     controller.tick(cluster.now + 5_000);
@@ -269,7 +269,7 @@ describe('the store', () => {
     },
   );
 
-  it('settles a duel of two controllers in few epochs', () => {
+  it('resolves a duel of two controllers in a few epochs', () => {
     const cluster = settledCluster(6);
     cluster.start({}, 77);
     cluster.node('n2').up = false;
@@ -279,7 +279,7 @@ describe('the store', () => {
     for (const record of cluster.store.records()) expect(record.epoch).toBeLessThanOrEqual(3);
   });
 
-  it('lets a controller that slept through failovers wake up harmlessly', () => {
+  it('is not harmed by a controller that resumes after sleeping through failovers', () => {
     const cluster = settledCluster(6);
     const sleeper = cluster.start({}, 77);
     cluster.run(200);
@@ -312,7 +312,7 @@ describe('planned changes', () => {
     expect(cluster.eventsNamed('failover_started')).toEqual([]);
   });
 
-  it('spreads leaders by what they take, without changing how many each node leads', () => {
+  it('spreads leaders by their load, without changing how many each node leads', () => {
     const cluster = settledCluster(12);
     const hot = new Set(
       cluster.store
@@ -352,7 +352,7 @@ describe('planned changes', () => {
     expect(leadersOf(cluster).get('n1')).toBe(4);
   });
 
-  it('reserves an epoch even when the target does not become level: the old leader leads on', () => {
+  it('reserves an epoch even if the target does not catch up, and the old leader keeps leading', () => {
     const cluster = settledCluster(1);
     const old = cluster.store.record(0).leader!;
     cluster.node(old.node).draining = true;
@@ -365,7 +365,7 @@ describe('planned changes', () => {
     expect(cluster.eventsNamed('planned_change_finished')[0]).toMatchObject({ unplanned: false });
   });
 
-  it('says so when the old leader does not answer the Seal of a planned change', () => {
+  it('reports that the old leader does not answer the Seal of a planned change', () => {
     const cluster = settledCluster(1);
     const old = cluster.store.record(0).leader!;
     cluster.node(old.node).draining = true;
@@ -375,7 +375,7 @@ describe('planned changes', () => {
     expect(cluster.store.record(0).leader!.node).not.toBe(old.node);
   });
 
-  it('gives a leader that an earlier controller has paused a new epoch', () => {
+  it('gives a new epoch to a leader that an earlier controller has paused', () => {
     const cluster = settledCluster(1);
     const { node } = cluster.store.record(0).leader!;
     cluster.stopControllers();
@@ -388,7 +388,7 @@ describe('planned changes', () => {
 
 describe('replacing a voter', () => {
   it.each(['wiped', 'damaged'] as const)(
-    'brings a %s one back under a new id on the same node, in one step',
+    'recreates a %s one under a new id on the same node, in one step',
     (how) => {
       const cluster = settledCluster(3);
       const before = cluster.store.record(0).voters.find(({ node }) => node === 'n3')!;
@@ -411,7 +411,7 @@ describe('replacing a voter', () => {
     },
   );
 
-  it('keeps a learner, and what it has copied, while its node is silent for a moment', () => {
+  it('keeps a learner and its copied data while its node is briefly silent', () => {
     const cluster = settledCluster(3);
     cluster.node('n3').up = false;
     cluster.node('n3').wipe();
@@ -477,7 +477,7 @@ describe('a reconfiguration that is not established in time', () => {
     return { cluster, before: voters.map(({ id }) => id) };
   }
 
-  it('goes back to the previous voters and clears them when the new ones were never led', () => {
+  it('returns to the previous voters and clears them if the new ones never had a leader', () => {
     const { cluster, before } = failingMove('reserved');
     cluster.until('revert', () => cluster.settled(), 20_000);
     const record = cluster.store.record(0);
@@ -488,7 +488,7 @@ describe('a reconfiguration that is not established in time', () => {
     expect(cluster.eventsNamed('reconfiguration_reverted')[0]).toMatchObject({ led: false });
   });
 
-  it('elects nobody without a quorum of the previous voters', () => {
+  it('elects no leader without a quorum of the previous voters', () => {
     const cluster = settledCluster(1, ['n1', 'n2', 'n3', 'n4']);
     const { voters, leader } = cluster.store.record(0);
     const spare = [...cluster.nodes.keys()].find((id) => !voters.some(({ node }) => node === id))!;
@@ -511,7 +511,7 @@ describe('a reconfiguration that is not established in time', () => {
     cluster.until('both quorums', () => cluster.settled(), 30_000);
   });
 
-  it('swaps the sets and keeps both when the new ones were led', () => {
+  it('swaps the sets and keeps both if the new voters had a leader', () => {
     const { cluster, before } = failingMove('led');
     cluster.until('revert', () => cluster.settled(), 60_000);
     const swapped = cluster.store.history.find(({ configuration }) => configuration === 3)!;

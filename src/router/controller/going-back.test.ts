@@ -1,6 +1,7 @@
 /**
- * The way back to the version before moves (docs/operate/upgrades.md): its router has to start on a store that this one has written, and
- * this one has to go on with what that one leaves. The rules here are frozen copies of that version's; they are not to follow ours.
+ * Tests the downgrade to the version before moves (docs/operate/upgrades.md). Its router must start on a
+ * store that this version has written, and this version must continue from the store that it leaves. The
+ * rules here are frozen copies of that version's rules, and must not be updated.
  */
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../test/support/doubles/scripted-cluster.ts';
@@ -21,7 +22,10 @@ function formerIsEntry(entry: Row): boolean {
   );
 }
 
-/** How that version writes over what it finds: default levels of the cluster's record, whole records of nodes that attach. */
+/**
+ * Rewrites an entry as that version does: the default levels of the cluster record, and the whole records of
+ * nodes that attach.
+ */
 function formerRewritten(entry: StoreEntry): StoreEntry {
   const revision = entry.revision + 1;
   if (entry.key === 'cluster') {
@@ -41,7 +45,7 @@ function grown(): ScriptedCluster {
 }
 
 describe('the version before moves', () => {
-  it('starts on whatever is stored of moves, of members and of settings', () => {
+  it('starts on any stored moves, members and settings', () => {
     const cluster = grown();
     const cas = cluster.store.cas.bind(cluster.store);
     const written = new Set<string>();
@@ -61,7 +65,7 @@ describe('the version before moves', () => {
     expect([...written]).toEqual(expect.arrayContaining(['cluster', 'node/n4', 'node/n5', 'partition/0']));
   });
 
-  it('leaves a plan that it finds to the one that comes after it, which goes on; who was leaving is a member again', () => {
+  it('leaves a stored plan for its successor to continue, and makes a leaving node a member again', () => {
     const cluster = grown();
     const { moves } = cluster.instances[0]!.controller;
     moves.setMembership(cluster.now, 'n4', 'NODE_LEAVING');

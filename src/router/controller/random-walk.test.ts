@@ -161,7 +161,7 @@ class Walk {
   }
 }
 
-it(`loses nothing committed and settles again after random faults (${SEEDS} walks)`, () => {
+it(`the controller loses nothing committed and stabilizes after random faults (${SEEDS} walks)`, () => {
   for (let seed = FIRST; seed < FIRST + SEEDS; seed += 1) {
     try {
       new Walk(seed).run(120);

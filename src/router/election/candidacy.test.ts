@@ -1,4 +1,4 @@
-/** When a router claims the seat, for how long it is sure of it, and when it gives it up. */
+/** Tests when a router campaigns to be the controller, how long it trusts its term, and when it resigns. */
 import { describe, expect, it } from 'vitest';
 import { Candidacy, detectRollback, type ElectionView } from './candidacy.ts';
 
@@ -17,7 +17,7 @@ function poll(candidacy: Candidacy, now: number, view: Partial<ElectionView> = {
 }
 
 describe('a candidacy', () => {
-  it('claims a free seat, and has no term before a look has shown it', () => {
+  it('campaigns if there is no controller, and has no term until a read confirms it', () => {
     const candidacy = new Candidacy();
     expect(poll(candidacy, 0, { controllerKeyState: 'heldByOther' })).toBe('wait');
     expect(poll(candidacy, 10, { controllerKeyState: 'absent' })).toBe('campaign');
@@ -26,7 +26,7 @@ describe('a candidacy', () => {
     expect(candidacy.term(20)).toBe(7);
   });
 
-  it('counts its lease from the question, however late the answer is', () => {
+  it('counts its lease from the request, however late the answer is', () => {
     const candidacy = new Candidacy();
     poll(candidacy, 1_500, { renewSentAt: 100 });
     expect([2_099, 2_100].map((now) => candidacy.term(now))).toEqual([7, 0]);
@@ -36,14 +36,14 @@ describe('a candidacy', () => {
     expect([32_009, 32_010].map((now) => candidacy.term(now))).toEqual([7, 0]);
   });
 
-  it.each(['heldByOther', 'absent'] as const)('gives its term up at once when the key is %s', (holder) => {
+  it.each(['heldByOther', 'absent'] as const)('ends its term at once when the key is %s', (holder) => {
     const candidacy = new Candidacy();
     poll(candidacy, 0);
     poll(candidacy, 10, { controllerKeyState: holder });
     expect(candidacy.term(10)).toBe(0);
   });
 
-  it('has no term once it is told to forget it, and takes a lower one from a restored etcd', () => {
+  it('has no term after it is told to forget it, and accepts a lower one from a restored etcd', () => {
     const candidacy = new Candidacy();
     poll(candidacy, 0);
     candidacy.clearTerm();
@@ -52,7 +52,7 @@ describe('a candidacy', () => {
     expect(candidacy.term(10)).toBe(3);
   });
 
-  it('neither claims nor keeps the seat of a store that is being moved', () => {
+  it('neither campaigns nor stays the controller while the store is being migrated', () => {
     const candidacy = new Candidacy();
     expect(poll(candidacy, 0, { controllerKeyState: 'absent', isElectionOpen: false })).toBe('wait');
     poll(candidacy, 10);
@@ -60,7 +60,7 @@ describe('a candidacy', () => {
     expect(candidacy.term(20)).toBe(0);
   });
 
-  it('leaves the seat to others for a lease after three runs in a row have failed', () => {
+  it('does not campaign for one lease period after its controller has failed three times in a row', () => {
     const candidacy = new Candidacy();
     const fail = (now: number): string => {
       candidacy.onStartFailed(now, 2_000);
@@ -80,7 +80,7 @@ describe('a candidacy', () => {
     [2, 3, 'campaign'],
     [2, 4, 'wait'],
     [0, 1, 'wait'],
-  ])('leaves a free seat to one that hears twice as many nodes: %i beside %i', (hears, othersHear, step) => {
+  ])('yields to a router that reaches twice as many nodes: %i beside %i', (hears, othersHear, step) => {
     expect(
       poll(new Candidacy(), 0, {
         controllerKeyState: 'absent',
@@ -90,7 +90,7 @@ describe('a candidacy', () => {
     ).toBe(step);
   });
 
-  it('resigns when it has been outdone for half a second without a break', () => {
+  it('resigns when it has been outranked continuously for half a second', () => {
     const candidacy = new Candidacy();
     const steps = [
       [0, 1],
@@ -112,7 +112,7 @@ it.each([
   ],
   [{ storeId: 'b', revision: 1 }, null],
   [null, { from: 7, to: 0 }],
-])('sees in the head %o the setback %o', (head, setback) => {
+])('detects in the head %o the rollback %o', (head, setback) => {
   const known = [{ storeId: 'a', revision: 5 }, null, { storeId: 'a', revision: 7 }];
   expect(detectRollback(head, known)).toEqual(setback);
 });

@@ -1,4 +1,4 @@
-/** Reads that any voter may answer, at a router in the zone of n2. */
+/** Tests reads that any voter may answer, at a router in the zone of n2. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { found, get, ProxyUnderTest, refusal } from '../../../test/support/fixtures/router.ts';
 import { until } from '../../../test/support/fixtures/wire.ts';
@@ -48,7 +48,7 @@ describe('a read that any voter may answer', () => {
     expect(await farReads()).toBe(40);
   });
 
-  it('leaves it for a while after a hedge, which goes elsewhere', async () => {
+  it('leaves the zone for a while after a hedge, which goes elsewhere', async () => {
     const { state, near, send, ask, farReads } = await start();
     state.answer = () => undefined;
     const slow = send();
@@ -60,14 +60,14 @@ describe('a read that any voter may answer', () => {
     expect(await farReads()).toBe(0);
   });
 
-  it('leaves it after a refusal', async () => {
+  it('leaves the zone after a refusal', async () => {
     const { state, ask, farReads } = await start();
     state.answer = (request) => refusal(request, { code: 'NOT_READY' });
     await ask();
     expect(await farReads()).toBeGreaterThan(0);
   });
 
-  it('leaves it while the voter is full', async () => {
+  it('leaves the zone while the voter is saturated', async () => {
     const { state, send, farReads } = await start(2);
     state.answer = () => undefined;
     send();

@@ -49,7 +49,7 @@ async function failureOf(client: ReturnType<ProxyUnderTest['client']>, id: numbe
 }
 
 describe('routing', () => {
-  it('sends every request to the leader of its partition and gives the answer back under the own id', async () => {
+  it('sends every request to the leader of its partition, and returns the answer under the client’s id', async () => {
     const { n1, n2, client } = await start(answer);
     router.apply(['n1', 'n2', 'n1', 'n2'], 2);
     for (let partition = 0; partition < 4; partition += 1) {
@@ -66,7 +66,7 @@ describe('routing', () => {
     for (const { clientId } of n1.requests()) expect(Buffer.from(clientId)).toEqual(CLIENT_ID);
   });
 
-  it('reads a read view at the node that keeps it, whoever leads', async () => {
+  it('sends the reads of a read view to the node that holds it, regardless of the leader', async () => {
     let answers = true;
     const { n1, n2, client } = await start(answer, {}, (request) => (answers ? answer(request) : undefined));
     const scan = { ...scanOf(0), view: 'n2/1234' };
@@ -82,7 +82,7 @@ describe('routing', () => {
     expect(client.replies.has(2)).toBe(false);
   });
 
-  it('lets nobody wait for news when it is about to stop', async () => {
+  it('ends waiting watches when it is about to stop', async () => {
     const { client } = await start(() => undefined);
     const range = { from: Buffer.alloc(0), to: Buffer.alloc(0), allKeyspaces: false, keysOnly: false };
     const watch = { partition: 0, after: 1, now: false, ...range, bytesMax: 1, waitMs: 60_000 };
@@ -105,13 +105,13 @@ describe('routing', () => {
     expect(n1.requests()).toHaveLength(0);
   });
 
-  it('speaks no later protocol with nodes than it was told to', async () => {
+  it('speaks no later protocol with nodes than its configured one', async () => {
     const { n1, n2 } = await start(answer, { protocolMax: 1 });
     for (const { sessions } of [n1, n2])
       expect(sessions[0]?.peer).toMatchObject({ protocol: 1, hello: { protocolMin: 1, protocolMax: 1 } });
   });
 
-  it('hands no run to a node of protocol 4, and tells its client to take it apart', async () => {
+  it('sends no coalesced request to a node of protocol 4, and tells its client to split it', async () => {
     const { n1, client } = await start(answer, { protocolMax: 4 });
     const key = keyOf(0);
     const batch = { items: [{ key, operation: 'delete' as const, delete: {} }], run: true };
@@ -130,7 +130,7 @@ describe('routing', () => {
     expect(client.ends[0]?.message).toContain('2 more of 3 nodes');
   });
 
-  it('has at most as many requests open at a node as it was welcomed for', async () => {
+  it('keeps the open requests at a node within the credit from its welcome', async () => {
     router = await ProxyUnderTest.start();
     const n1 = await router.node('n1', undefined, { limits: { inFlightMax: 2 } });
     router.apply(['n1', 'n1', 'n1', 'n1']);
@@ -172,7 +172,7 @@ describe('a read that any voter may answer', () => {
     expect((await replyTo(client, 31)).result).toBe('value');
   });
 
-  it('is kept from a voter that does not answer', async () => {
+  it('avoids a voter that does not answer', async () => {
     const { n1, n2, client } = await start(answer, {}, () => undefined);
     let sent = 0;
     while (n2.requests().length === 0) {
@@ -188,7 +188,7 @@ describe('a read that any voter may answer', () => {
     expect(n1.requests()).toHaveLength(sent + 19);
   });
 
-  it('goes to the leader when the voter says that it is none', async () => {
+  it('goes to the leader if the node says that it is not a voter', async () => {
     const { n1, n2, client } = await start(answer, {}, (request) =>
       refusal(request, { leader: 'n1', epoch: 1 }),
     );
@@ -209,14 +209,14 @@ describe('a node that does not lead', () => {
     expect(router.proxy.counters.forwardedAgain).toBe(1);
   });
 
-  it('is answered to the client when nobody else is known to lead', async () => {
+  it('has its error passed to the client if no other leader is known', async () => {
     const { n1, n2, client } = await start((request) => refusal(request, { epoch: 1 }));
     client.session.send(put(1, 0));
     expect(await failureOf(client, 1)).toEqual({ code: 'NOT_LEADER', outcome: 'not_applied' });
     expect([n1.requests().length, n2.requests().length]).toEqual([1, 0]);
   });
 
-  it('is answered to the client when the outcome is unknown, whoever else leads', async () => {
+  it('has its error passed to the client if the outcome is unknown, even if another node leads', async () => {
     const { n2, client } = await start((request) =>
       refusal(request, { outcome: 'unknown', leader: 'n2', epoch: 2 }),
     );
@@ -225,7 +225,7 @@ describe('a node that does not lead', () => {
     expect(n2.requests()).toHaveLength(0);
   });
 
-  it('gets the request again, a few times, while it has not heard of its leadership yet', async () => {
+  it('gets the request again a few times while it has not yet learned of its leadership', async () => {
     let refused = 0;
     const { client, n1 } = await start((request) => {
       refused += 1;
@@ -241,7 +241,7 @@ describe('a node that does not lead', () => {
 });
 
 describe('a partition without a leader', () => {
-  it('has its requests wait for one, with the time they still have', async () => {
+  it('makes its requests wait for a leader, for their remaining time', async () => {
     const { n2, client } = await start(answer);
     router.apply([null, 'n1', 'n1', 'n1'], 2);
     client.session.send(put(1, 0, { timeLeftMs: 5_000 }));
@@ -253,7 +253,7 @@ describe('a partition without a leader', () => {
     expect(router.proxy.stats()).toMatchObject({ held: 0, requests: 0, requestBytes: 0 });
   });
 
-  it('is told with its reason before the deadline, as not applied', async () => {
+  it('fails its requests before the deadline as not applied, with the reason', async () => {
     const { client } = await start(answer);
     router.apply([null, null, 'n1', 'n1'], 2);
     router.unavailable.set(0, 'n2 and n3 do not answer');
@@ -265,7 +265,7 @@ describe('a partition without a leader', () => {
     expect(router.proxy.stats()).toMatchObject({ held: 0, requests: 0, requestBytes: 0 });
   });
 
-  it('lets go of what was cancelled meanwhile', async () => {
+  it('drops requests that were cancelled meanwhile', async () => {
     const { n2, client } = await start(answer);
     router.apply([null, 'n1', 'n1', 'n1'], 2);
     client.session.send(put(1, 0));
@@ -292,7 +292,7 @@ describe('a node that is slow or lost', () => {
     await until(() => router.proxy.stats().requests === 0, 'the bounds are free again');
   });
 
-  it('leaves a sent write unknown and a read not applied when another node leads, but not what any voter may answer', async () => {
+  it('leaves a sent write unknown and a read not applied when another node leads, except reads that any voter may answer', async () => {
     const { n1, n2, client } = await start(undefined, {}, () => undefined);
     client.session.send(put(1, 0));
     client.session.send(get(2, 0));
@@ -323,7 +323,7 @@ describe('a node that is slow or lost', () => {
     );
   });
 
-  it('keeps what was not sent, for the node or for the next leader', async () => {
+  it('leaves its unsent requests queued, for itself or for the next leader', async () => {
     const { n1, n2, client } = await start(undefined);
     await n1.server.stop(0);
     await until(() => router.proxy.stats().nodes[0]?.connected === false, 'the connection is gone');
@@ -335,7 +335,7 @@ describe('a node that is slow or lost', () => {
     expect(n2.requests()).toHaveLength(1);
   });
 
-  it('gets no new requests after it has said goaway, and answers those it has', async () => {
+  it('gets no new requests after its goaway, and answers the open ones', async () => {
     const { n1, n2, client } = await start(undefined);
     client.session.send(put(1, 0));
     await until(() => n1.requests().length === 1, 'the first is sent');
@@ -357,7 +357,7 @@ describe('a node that is forgotten', () => {
     router.proxy.applyTopology({ ...topologyOf([gone], [partitionRecord(0, leader, 2)], 2), full: false });
   }
 
-  it('is left, and is dialed again only if it joins anew', async () => {
+  it('is disconnected, and is dialed again only if it rejoins', async () => {
     const { n1, client } = await start(undefined);
     client.session.send(put(1, 0));
     await until(() => n1.requests().length === 1, 'it is sent');
@@ -369,7 +369,7 @@ describe('a node that is forgotten', () => {
     await until(() => n1.sessions.length === 2, 'it is dialed again');
   });
 
-  it('leaves what has waited for it to the next leader', async () => {
+  it('leaves its waiting requests to the next leader', async () => {
     const { n1, n2, client } = await start(undefined);
     await n1.server.stop(0);
     await until(() => router.proxy.stats().nodes[0]?.connected === false, 'the connection is gone');
@@ -384,7 +384,7 @@ describe('a node that is forgotten', () => {
 });
 
 describe('clients that cancel or leave', () => {
-  it('has cancels forwarded and the node answer them', async () => {
+  it('have their cancellations forwarded, which the node answers', async () => {
     const { n1, client } = await start(undefined);
     client.session.send(put(1, 0));
     await until(() => n1.requests().length === 1, 'it is sent');
@@ -395,7 +395,7 @@ describe('clients that cancel or leave', () => {
     expect(await failureOf(client, 1)).toEqual({ code: 'CANCELLED', outcome: 'unknown' });
   });
 
-  it('cancels what a client that has gone had sent, and counts it until the node has ended it', async () => {
+  it('have their open requests cancelled on leaving, which count until the node has ended them', async () => {
     const { n1, client } = await start(undefined);
     client.session.send(put(1, 0));
     await until(() => n1.requests().length === 1, 'it is sent');
@@ -407,7 +407,7 @@ describe('clients that cancel or leave', () => {
   });
 });
 
-describe('bounds', () => {
+describe('the limits of a router', () => {
   const limitsOf = (requestsMax: number, requestBytesMax: number, nodeRequestsMax: number) => ({
     limits: { requestsMax, requestBytesMax, nodeRequestsMax },
   });
@@ -417,7 +417,7 @@ describe('bounds', () => {
     expect(client.replies.get(id)?.failure?.retryAfterMs).toBeGreaterThan(0);
   }
 
-  it('refuses what is beyond the requests it holds, and takes more when some have ended', async () => {
+  it('refuse requests beyond the maximum number, and admit more when some have ended', async () => {
     const { n1, client } = await start(undefined, limitsOf(2, 1e6, 100));
     for (const id of [1, 2, 3]) client.session.send(put(id, 0));
     await refusedAfter(client, 3);
@@ -427,14 +427,14 @@ describe('bounds', () => {
     await until(() => n1.requests().length === 3, 'the fourth is sent');
   });
 
-  it('refuses what is beyond the bytes it holds', async () => {
+  it('refuse requests beyond the maximum of bytes', async () => {
     const { client } = await start(undefined, limitsOf(100, 3_000, 100));
     client.session.send(put(1, 0, { put: { value: Buffer.alloc(2_000), codec: 1, ttlMs: 0 } }));
     client.session.send(put(2, 0, { put: { value: Buffer.alloc(2_000), codec: 1, ttlMs: 0 } }));
     await refusedAfter(client, 2);
   });
 
-  it('refuses what is beyond one node, and goes on serving the others', async () => {
+  it('refuse requests beyond the maximum for one node, while the other nodes are still served', async () => {
     const { client } = await start(undefined, limitsOf(100, 1e6, 2));
     router.apply(['n1', 'n2', 'n1', 'n1'], 2);
     for (const id of [1, 2, 3]) client.session.send(put(id, 0));
@@ -444,7 +444,7 @@ describe('bounds', () => {
     expect(router.proxy.counters.refusals()).toContainEqual({ bound: 'node', count: 1 });
   });
 
-  it('refuses what is beyond the queue of partitions without a leader', async () => {
+  it('refuse requests beyond the queue for partitions without a leader', async () => {
     const { client } = await start(answer, limitsOf(100, 1e6, 2));
     router.apply([null, 'n1', 'n1', 'n1'], 2);
     for (const id of [1, 2, 3]) client.session.send(put(id, 0));

@@ -46,7 +46,7 @@ describe('Routing', () => {
     routing.apply(topology(10, [first], [nodeRecord('n1'), nodeRecord('n2')]));
   });
 
-  it('names the leader and its address, and nobody while none is known', () => {
+  it('returns the leader and its address, and nothing while none is known', () => {
     expect(routing.leader(0)).toEqual({ node: 'n1', address: 'n1:1', epoch: 1, recorded: true });
     expect(routing.leader(1)).toBeNull();
     routing.apply(topology(11, [reserve(first, { epoch: 2, reservationId: 'x' })]));
@@ -76,7 +76,7 @@ describe('Routing', () => {
     expect(routing.leader(0)!.address).toBe('new:1');
   });
 
-  it('follows a hint of a newer epoch until a record says better', () => {
+  it('follows a hint of a newer epoch until a record supersedes it', () => {
     routing.hint(0, 'n2', 2);
     expect(routing.leader(0)).toEqual({ node: 'n2', address: 'n2:1', epoch: 2, recorded: false });
     routing.apply(topology(16, [second]));
@@ -89,13 +89,13 @@ describe('Routing', () => {
     expect(routing.leader(0)).toMatchObject({ node: 'n1', recorded: true });
   });
 
-  it('forgets a hint with the node that it names', () => {
+  it('forgets a hint when the node that it names is forgotten', () => {
     routing.hint(0, 'n2', 2);
     routing.apply(topology(16, [], [{ ...nodeRecord('n2'), membership: 'NODE_GONE' }]));
     expect(routing.leader(0)).toMatchObject({ node: 'n1', recorded: true });
   });
 
-  it('hands on everything it knows', () => {
+  it('passes on its whole topology', () => {
     routing.apply(topology(17, [second]));
     expect(routing.topology()).toMatchObject({ full: true, revision: 17, partitions: 4, records: [second] });
     expect(routing.topology().nodes).toHaveLength(2);

@@ -11,7 +11,7 @@ afterEach(() => router.stop());
 
 type Answer = (request: Request) => Reply | undefined;
 
-/** What the leader of a salted key's home says. */
+/** Builds the reply of a salted key's home leader. */
 function saltedReply(request: Request, partitions: readonly number[]): Reply {
   const reply = found(request);
   reply.value!.salts = { partitions: [...partitions] };
@@ -65,13 +65,13 @@ class Salted {
     return ['n1', 'n2', 'n3'].map((node) => this.seen[node]!.length);
   }
 
-  /** Forgets what was seen. */
+  /** Forgets the recorded requests. */
   reset(): void {
     for (const list of Object.values(this.seen)) list.length = 0;
   }
 }
 
-it('sends linearizable gets of a key whose home names copies there too, and nothing else', async () => {
+it('sends linearizable gets, and nothing else, also to the copies that the home leader names', async () => {
   const salted = await Salted.start();
   await salted.read(60);
   for (const count of salted.counts()) expect(count).toBeGreaterThan(5);
@@ -92,7 +92,7 @@ it('sends linearizable gets of a key whose home names copies there too, and noth
   for (const seen of Object.values(salted.seen).flat()) expect(seen.saltIn).toBe(0);
 });
 
-it('takes no word of a client for where to read', async () => {
+it('ignores a client’s choice of the copy to read', async () => {
   const salted = await Salted.start();
   salted.copies = [];
   await salted.read(5, { saltIn: 2 });
@@ -104,7 +104,7 @@ it('takes no word of a client for where to read', async () => {
   for (const { saltIn, beside } of all) expect([saltIn, beside]).toEqual([0, 0]);
 });
 
-it('sends increments of sub-counters where their clients have pinned them, also to another leader, and nowhere else', async () => {
+it('sends increments of sub-counters only to the partition that their client has pinned, also after a change of leader', async () => {
   const salted = await Salted.start();
   const increment = { delta: 1, ttlMs: 0, unread: true };
   const sub = { operation: 'increment' as const, put: null, increment, saltIn: 2, saltSet: 7 };
@@ -116,7 +116,7 @@ it('sends increments of sub-counters where their clients have pinned them, also 
   salted.client.session.send(put(1_001, 0, sub));
   expect((await salted.reply(1_001)).result).toBe('receipt');
   expect(salted.seen.n3![0]).toMatchObject({ saltIn: 2, saltSet: 7 });
-  // Where it may have counted, nobody else is asked.
+  // If the increment may have been applied, it is sent to no other node.
   salted.answers.n3 = () => undefined;
   salted.client.session.send(put(1_003, 0, sub));
   await until(() => salted.seen.n3!.length === 2, 'the increment');
@@ -141,7 +141,7 @@ it('sends increments of sub-counters to no node that speaks an earlier protocol'
   expect(router.proxy.stats()).toMatchObject({ requests: 0, requestBytes: 0 });
 });
 
-it('asks no copy any more when the home names none', async () => {
+it('stops using copies when the home leader names none', async () => {
   const salted = await Salted.start();
   await salted.read(20);
   salted.copies = [];
@@ -152,7 +152,7 @@ it('asks no copy any more when the home names none', async () => {
   expect(salted.counts()).toEqual([20, 0, 0]);
 });
 
-it('sends home at once what a copy refuses, and asks it no more until the home names it again', async () => {
+it('sends a get that a copy refuses to the home leader at once, and avoids the copy until it is named again', async () => {
   const salted = await Salted.start();
   salted.copies = [1];
   let refused = 0;
@@ -167,7 +167,7 @@ it('sends home at once what a copy refuses, and asks it no more until the home n
   expect(salted.seen.n1!.at(-1)!.timeLeftMs).toBeGreaterThan(8_000);
 });
 
-it('tells its client what a copy says that has too much to do', async () => {
+it('passes the overload error of a copy on to its client', async () => {
   const salted = await Salted.start();
   salted.copies = [1];
   salted.answers.n2 = (request) => refusal(request, { code: 'OVERLOADED', retryAfterMs: 7 });
@@ -191,12 +191,12 @@ async function stuckAt(salted: Salted): Promise<number> {
   throw new Error('no get went to the copy');
 }
 
-it('leaves a copy whose leader does not answer alone, and asks the home when another one leads there', async () => {
+it('avoids a copy whose leader does not answer, and asks the home leader when that partition gets a new leader', async () => {
   const salted = await Salted.start();
   const id = await stuckAt(salted);
   await salted.read(30);
   expect(salted.seen.n2).toHaveLength(1);
-  // The home's leader is another one: what is at the copy stays there.
+  // The home partition has a new leader. Requests that are at the copy stay there.
   router.apply(['n3', 'n2', 'n3', 'n1'], 2);
   await salted.read(1);
   expect(salted.client.replies.has(id)).toBe(false);
@@ -208,7 +208,7 @@ it('leaves a copy whose leader does not answer alone, and asks the home when ano
   await until(() => router.proxy.stats().requests === 1, 'the old one is left');
 });
 
-it('asks the home when the connection to a copy breaks', async () => {
+it('asks the home leader when the connection to a copy breaks', async () => {
   const salted = await Salted.start();
   const id = await stuckAt(salted);
   const home = salted.seen.n1!.length;
@@ -219,10 +219,10 @@ it('asks the home when the connection to a copy breaks', async () => {
   expect(router.proxy.stats().requests).toBe(0);
 });
 
-it('sends a second attempt elsewhere than the one beside it, and those on that wait for it', async () => {
+it('sends a hedge to another node than the first attempt, together with the gets that wait for that attempt', async () => {
   const salted = await Salted.start();
   const id = await stuckAt(salted);
-  // What is nobody's second attempt makes no difference.
+  // A hedge of an unknown request is routed as usual.
   expect((await salted.reply(salted.send({ beside: 4_711 }))).result).toBe('value');
   // Where it goes there may be more to do.
   salted.answers.n1 = (request) => (request.operation === 'put' ? undefined : saltedReply(request, [1]));
@@ -238,7 +238,7 @@ it('sends a second attempt elsewhere than the one beside it, and those on that w
   await until(() => router.proxy.stats().nodes.length === 3, 'it is cancelled');
 });
 
-it('does not let gets of a key wait for those that are stuck, once one of these is asked for again', async () => {
+it('does not make gets of a key wait behind stuck ones, once one of those is retried', async () => {
   const salted = await Salted.start();
   salted.copies = [1];
   salted.answers.n1 = () => undefined;
@@ -253,7 +253,7 @@ it('does not let gets of a key wait for those that are stuck, once one of these 
   expect(salted.seen.n1!.map(({ sharedReads }) => sharedReads)).toContain(1);
 });
 
-it('has reads go to the others when the way to a copy is full, and refuses them only when all are', async () => {
+it('sends reads to other copies when the queue to one is full, and refuses them only when all are full', async () => {
   const salted = await Salted.start({ limits: { nodeRequestsMax: 3 } });
   await salted.read(1);
   // Three writes that stay open fill the way to n2; the copies of the key are there and at n3.
@@ -270,7 +270,7 @@ it('has reads go to the others when the way to a copy is full, and refuses them 
   expect(salted.seen.n3!.slice(-20).map(({ saltIn }) => saltIn)).toEqual(new Array(20).fill(3));
 });
 
-it('gives a copy that is paused no more than what waits elsewhere', async () => {
+it('sends a paused copy no more requests than are waiting at the others', async () => {
   const salted = await Salted.start();
   await salted.read(1);
   salted.answers.n2 = () => undefined;

@@ -16,7 +16,7 @@ import { KEY_IN_FLIGHT_MAX } from './single-flight.ts';
 let router: ProxyUnderTest;
 afterEach(() => router.stop());
 
-/** A router with two nodes that answer only what the test lets them; n1 leads. */
+/** Starts a router with two nodes that answer only when the test tells them to. n1 is the leader. */
 async function start(): Promise<{ n1: ScriptedNodeServer; n2: ScriptedNodeServer }> {
   router = await ProxyUnderTest.start();
   const n1 = await router.node('n1');
@@ -40,7 +40,7 @@ function replyText(reply: Reply | undefined): string {
   return reply?.failure?.code ?? Buffer.from(reply?.value?.value ?? []).toString();
 }
 
-it('lets a few go by themselves, and the others together when one of them has ended', async () => {
+it('forwards a few gets separately, and merges the others when one of those has ended', async () => {
   const { n1 } = await start();
   const [one, other] = [router.client(), router.client()];
   for (let id = 1; id <= 6; id += 1) for (const client of [one, other]) client.session.send(get(id, 0));
@@ -49,7 +49,7 @@ it('lets a few go by themselves, and the others together when one of them has en
   expect(n1.requests().map(({ sharedReads }) => sharedReads)).toEqual(new Array(KEY_IN_FLIGHT_MAX).fill(0));
   answer(n1, 0);
   expect((await sent(n1, KEY_IN_FLIGHT_MAX + 1)).sharedReads).toBe(12 - KEY_IN_FLIGHT_MAX - 1);
-  // What comes now was not there when it was sent.
+  // This get arrives after the merged request was sent.
   one.session.send(get(7, 0));
   await until(() => router.proxy.stats().requests === 13, 'it has come');
   answer(n1, KEY_IN_FLIGHT_MAX, ({ id }) => valueReply(id, Buffer.from('together')));
@@ -70,7 +70,7 @@ it('lets a few go by themselves, and the others together when one of them has en
   expect(router.proxy.stats().requestBytes).toBe(0);
 });
 
-it('keeps apart what is of another key, level or keyspace, and what is no linearizable get', async () => {
+it('does not merge gets of different keys, levels or keyspaces, or anything but linearizable gets', async () => {
   const { n1, n2 } = await start();
   const client = router.client();
   const session = { ...QUORUM_GET, level: 'READ_STALE' as const };
@@ -89,7 +89,7 @@ it('keeps apart what is of another key, level or keyspace, and what is no linear
   await until(() => count() === 4 * KEY_IN_FLIGHT_MAX + 2 * (KEY_IN_FLIGHT_MAX + 1), 'as many as go');
 });
 
-it('ends one that waits when its client cancels it, goes away, or has no time left, and answers the others', async () => {
+it('ends a waiting get when its client cancels, leaves or times out, and answers the others', async () => {
   const { n1 } = await start();
   const [one, other, gone] = [router.client(), router.client(), router.client()];
   for (let id = 1; id <= KEY_IN_FLIGHT_MAX; id += 1) other.session.send(get(id, 0));
@@ -117,7 +117,7 @@ it('ends one that waits when its client cancels it, goes away, or has no time le
   await until(() => router.proxy.stats().requests === 0, 'nothing is left');
 });
 
-it('goes to the end of its clients’ time, and tells all of them a failure', async () => {
+it('waits until the last deadline of its clients, and reports a failure to all of them', async () => {
   const { n1 } = await start();
   const client = router.client();
   for (let id = 1; id <= KEY_IN_FLIGHT_MAX; id += 1) client.session.send(get(id, 0));
@@ -133,7 +133,7 @@ it('goes to the end of its clients’ time, and tells all of them a failure', as
   expect([21, 22].map((id) => replyText(client.replies.get(id)))).toEqual(['NO_QUORUM', 'NO_QUORUM']);
 });
 
-it('leaves an old leader: what was sent is given up, what waits goes to the new one', async () => {
+it('abandons the gets that were sent to an old leader, and sends the waiting ones to the new leader', async () => {
   const { n1, n2 } = await start();
   const client = router.client();
   for (let id = 1; id <= KEY_IN_FLIGHT_MAX + 3; id += 1) client.session.send(get(id, 0));
@@ -148,7 +148,7 @@ it('leaves an old leader: what was sent is given up, what waits goes to the new 
   expect(n1.requests()).toHaveLength(KEY_IN_FLIGHT_MAX);
 });
 
-it('goes on when the connection breaks', async () => {
+it('continues after the connection breaks', async () => {
   const { n1 } = await start();
   const client = router.client();
   for (let id = 1; id <= KEY_IN_FLIGHT_MAX + 2; id += 1) client.session.send(get(id, 0));
@@ -164,13 +164,13 @@ it('goes on when the connection breaks', async () => {
   expect(router.proxy.stats().requests).toBe(0);
 });
 
-it('takes no word of a client for how many it is', async () => {
+it('ignores a client’s count of merged gets', async () => {
   const { n1 } = await start();
   router.client().session.send(get(1, 0, { sharedReads: 1_000 }));
   expect((await sent(n1, 1)).sharedReads).toBe(0);
 });
 
-it('merges no gets of different keys, and sends nothing of one request for the others', async () => {
+it('merges no gets of different keys, and sends no field of one request on behalf of the others', async () => {
   const { n1 } = await start();
   const { session } = router.client();
   // Joined by a zero byte, both names would be the same.

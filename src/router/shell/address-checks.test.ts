@@ -78,7 +78,7 @@ function welcome(boot: number): void {
 const refused = new RingkeepError('UNAVAILABLE', 'connect ECONNREFUSED');
 
 describe('the check of an advertised address', () => {
-  it('is silent where the node itself answers, and asks no more', () => {
+  it('reports nothing if the node itself answers, and is not repeated', () => {
     attach('n1');
     expect(attempts[0]).toMatchObject({
       address: 'n1:7401',
@@ -88,7 +88,7 @@ describe('the check of an advertised address', () => {
     expect([lines, notified, timers, checks.problems()]).toEqual([[], [], [], []]);
   });
 
-  it('tells the log, the node and the status, with both addresses, where nobody answers twice', () => {
+  it('reports both addresses to the log, the node and the status after two unanswered attempts', () => {
     attach('n1');
     fail(refused);
     expect(notified).toEqual([]);
@@ -102,7 +102,7 @@ describe('the check of an advertised address', () => {
     expect(lines).toHaveLength(1);
   });
 
-  it('tells when it can be reached after all', () => {
+  it('reports when the address becomes reachable', () => {
     attach('n1');
     fail(refused);
     fail(refused);
@@ -112,7 +112,7 @@ describe('the check of an advertised address', () => {
     expect([timers, checks.problems()]).toEqual([[], []]);
   });
 
-  it('names another node that answers there, and another process of the same name', () => {
+  it('names another node that answers there, or another process with the same name', () => {
     attach('n1');
     fail(new RingkeepError('WRONG_NODE', 'this is node "n2"'));
     fail(new RingkeepError('WRONG_NODE', 'this is node "n2"'));
@@ -121,7 +121,7 @@ describe('the check of an advertised address', () => {
     expect(checks.problems()[0]?.trouble).toBe('another process answers there as n1');
   });
 
-  it('goes where the router itself would go', () => {
+  it('dials the address that the router itself would use', () => {
     attach('behind-proxy');
     fail(refused);
     fail(refused);
@@ -129,7 +129,7 @@ describe('the check of an advertised address', () => {
     expect(lines[0]?.fields).toMatchObject({ address: 'behind-proxy:7401', dialled: 'proxy:1' });
   });
 
-  it('ends with the node, and with a new stream of it', () => {
+  it('ends when the node disconnects or opens a new stream', () => {
     attach('n1');
     fail(refused);
     fail(refused);

@@ -29,7 +29,7 @@ function recordOf(partition: number, leader: string | null): PartitionRecord {
   };
 }
 
-/** Nodes that answer what a test tells them to. */
+/** Fake nodes with scripted answers. */
 class FakeCluster {
   records: PartitionRecord[];
   readonly asked: { node: string; order: ScrubCall }[] = [];
@@ -91,7 +91,7 @@ const ended = (scrubs: readonly PartitionScrub[]): boolean =>
   scrubs.every(({ state }) => state !== 'SCRUB_RUNNING');
 
 describe('a scrub of the cluster', () => {
-  it('asks every leader once for all that it leads, and follows it to its end', async () => {
+  it('asks every leader once for all its partitions, and polls until the scrub ends', async () => {
     const cluster = new FakeCluster(['n1', 'n2', 'n1', 'n3']);
     let running = true;
     cluster.answers.set('n2', () => ({ state: running ? 'SCRUB_RUNNING' : 'SCRUB_AGREED', bytes: 5 }));
@@ -109,7 +109,7 @@ describe('a scrub of the cluster', () => {
     ]);
   });
 
-  it('asks the next leader where one has changed, and a node again that has been restarted', async () => {
+  it('asks the new leader after a change, and asks a restarted node again', async () => {
     const cluster = new FakeCluster(['n1', 'n2']);
     let restarted = false;
     cluster.answers.set('n1', () => ({
@@ -131,7 +131,7 @@ describe('a scrub of the cluster', () => {
     expect(told().map(({ state }) => state)).toEqual(['SCRUB_AGREED', 'SCRUB_AGREED']);
   });
 
-  it('asks again for what is undecided, and takes the third answer', async () => {
+  it('retries undecided partitions, and accepts the third answer', async () => {
     const cluster = new FakeCluster(['n1', 'n2']);
     let asked = 0;
     cluster.answers.set('n1', () => ({ state: 'SCRUB_UNDECIDED', reason: 'no answer from n3' }));
@@ -145,7 +145,7 @@ describe('a scrub of the cluster', () => {
     expect(cluster.asked.filter(({ node }) => node === 'n1')).toHaveLength(3);
   });
 
-  it('gives up a partition that nobody leads, or whose leader does not answer', async () => {
+  it('gives up on a partition that has no leader, or whose leader does not answer', async () => {
     const cluster = new FakeCluster(['n1', 'n2', null], { leaderlessMs: 50 });
     cluster.answers.set('n2', () => {
       throw new RingkeepError('UNAVAILABLE', 'refused');
@@ -159,7 +159,7 @@ describe('a scrub of the cluster', () => {
     ]);
   });
 
-  it('says that a leader speaks an earlier protocol, and goes on where that has changed in time', async () => {
+  it('reports that a leader speaks an earlier protocol, and continues if it is upgraded in time', async () => {
     const cluster = new FakeCluster(['n1', 'n2'], { leaderlessMs: 300 });
     // Time stands still until n2 is upgraded.
     const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
@@ -179,7 +179,7 @@ describe('a scrub of the cluster', () => {
     expect(told()).toMatchObject([{ state: 'SCRUB_UNAVAILABLE', reason }, { state: 'SCRUB_AGREED' }]);
   });
 
-  it('says when what was found bad votes no more, and the voters are complete again', async () => {
+  it('reports when a damaged replica no longer votes, and when the voters are complete again', async () => {
     const cluster = new FakeCluster(['n1']);
     const bad = { id: 'n2-0', node: 'n2' };
     cluster.answers.set('n1', () => ({ state: 'SCRUB_DAMAGED', damaged: [bad], voters: 3 }));
@@ -198,7 +198,7 @@ describe('a scrub of the cluster', () => {
     expect(repaired({ voters: others })).toBe(true);
   });
 
-  it('tells of damage that was met while it was under way, whoever leads at the end', async () => {
+  it('reports damage that was found during the scrub, even if the leader has changed', async () => {
     const cluster = new FakeCluster(['n1', 'n2', null], { leaderlessMs: 2_000 });
     const [of0, of1, of2] = [0, 1, 2].map((partition) => ({ id: `n3-${partition}`, node: 'n3' }));
     cluster.scrubs.recordDamage(0, { id: 'before', node: 'n3' });
@@ -219,7 +219,7 @@ describe('a scrub of the cluster', () => {
     ]);
   });
 
-  it('refuses partitions and runs that there are not, and too many runs', () => {
+  it('refuses unknown partitions and scrubs, and too many scrubs', () => {
     const cluster = new FakeCluster([null]);
     expect(() => cluster.begin([1])).toThrow('there is no partition 1');
     expect(() => cluster.scrubs.handle({ run: 7, partitions: [] })).toThrow(

@@ -154,7 +154,7 @@ describe('ControllerShell', () => {
     expect(shell.status().mode).toBe('active');
   });
 
-  it('tells of replicas that are damaged, when a node comes and when it says so', async () => {
+  it('reports damaged replicas when a node registers and when it reports them', async () => {
     const { shell, damaged } = await start();
     const report = (partition: number, state: ReplicaReport['state']): ReplicaReport => ({
       partition,
@@ -182,7 +182,7 @@ describe('ControllerShell', () => {
     expect(damaged).toEqual(['0 n1-0 n1', '1 n1-1 n1']);
   });
 
-  it('reads back a write whose outcome is unknown, and goes on', async () => {
+  it('reads back a write whose outcome is unknown, and continues', async () => {
     const store = new MemoryStore();
     store.unknown = 1;
     const { shell, counts } = await start(store);
@@ -192,7 +192,7 @@ describe('ControllerShell', () => {
     expect(store.reads[0]).toContain('partition/0');
   });
 
-  it('sets a default acknowledgement level once, and tells when it is stored and pushed', async () => {
+  it('sets a default acknowledgement level once, and replies when it is stored and pushed', async () => {
     const store = new MemoryStore();
     const { shell } = await start(store);
     await expect(shell.setAck({ keyspace: '', ack: 'ACK_ALL' })).rejects.toMatchObject({ code: 'NOT_READY' });
@@ -212,7 +212,7 @@ describe('ControllerShell', () => {
     await expect(waiting).rejects.toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'unknown' });
   });
 
-  it('gives a node that could not take a topology the full one before any order', async () => {
+  it('sends a node that could not accept a topology the full one before any command', async () => {
     const { shell } = await start();
     const slow = new FakeNode('n1');
     slow.takes = false;
@@ -224,7 +224,7 @@ describe('ControllerShell', () => {
     expect(slow.sent[0]?.topology?.full).toBe(true);
   });
 
-  it('refuses another process under the id of a node that is here, and takes its next run', async () => {
+  it('refuses a second process with the id of a connected node, and accepts the next start of that node', async () => {
     const { shell } = await start();
     const first = new FakeNode('n1').attach(shell);
     const twin = new FakeNode('n1', { incarnation: 'another' });
@@ -257,7 +257,7 @@ describe('ControllerShell', () => {
     expect(shell.topology()).toMatchObject({ clusterId: 'old', partitions: 8 });
   });
 
-  it('tells that it cannot go on when the nodes belong to different clusters', async () => {
+  it('reports that it cannot continue when the nodes belong to different clusters', async () => {
     const { shell, store, fatal } = await start();
     new FakeNode('n1', { clusterId: 'old' }).attach(shell);
     new FakeNode('n2', { clusterId: 'older' }).attach(shell);

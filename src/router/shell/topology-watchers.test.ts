@@ -43,7 +43,7 @@ describe('TopologyWatchers', () => {
     ]);
   });
 
-  it('sends a watcher that is behind nothing, and then one full topology', () => {
+  it('sends a lagging watcher no changes, and then one full topology', () => {
     let revision = 1;
     const hub = new TopologyWatchers(() => topologyOf([], [], revision));
     const slow = new FakePush();

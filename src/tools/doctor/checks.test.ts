@@ -45,7 +45,7 @@ describe('a machine', () => {
     ['a future Node.js', { nodeVersion: '40.0.0' }, []],
     ['no NTP', { isClockSynchronized: false }, ['warning clock']],
     ['no arguments', { directories: [], ports: [] }, ['not_checked directory', 'not_checked port']],
-  ])('is judged with %s', (_, changes, expected) => {
+  ])('is checked with %s', (_, changes, expected) => {
     expect(notOk(judgeHost({ ...host, ...changes }))).toEqual(expected);
   });
 
@@ -76,7 +76,7 @@ describe('clocks', () => {
       [reading('a', 0), reading('b', 1_900, 2_000)],
       ['not_checked clock', 'not_checked clock this machine'],
     ],
-  ])('are judged when they %s', (_, readings, expected) => {
+  ])('are checked when they %s', (_, readings, expected) => {
     expect(notOk(judgeClocks(readings))).toEqual(expected);
   });
 });
@@ -166,11 +166,11 @@ describe('a cluster', () => {
     ['no backup', { backups: [] }, ['warning backup']],
     ['an old backup', { backups: [manual('t', 3 * DAY_MS)] }, ['warning backup t']],
     ['an old and a new backup', { backups: [manual('t', 3 * DAY_MS), manual('u', 1)] }, []],
-  ])('is judged with %s', (_, changes, expected) => {
+  ])('is checked with %s', (_, changes, expected) => {
     expect(notOk(judgeCluster({ ...cluster, ...changes }))).toEqual(expected);
   });
 
-  it('passes health problems on, and does not call their subjects ok', () => {
+  it('includes the health problems, and does not report their subjects as ok', () => {
     const text = { message: 'm', action: 'a' };
     const problems: HealthProblem[] = [
       { kind: 'partitions_unavailable', severity: 'critical', ...text },

@@ -22,7 +22,7 @@ function line(number: number): Line {
 }
 
 describe('DonePrefix', () => {
-  it('is always the longest run of finished lines from the start, whatever order they finish in', () => {
+  it('is always the longest prefix of finished lines, in whatever order they finish', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 60 }), fc.array(fc.nat(), { maxLength: 80 }), (count, picks) => {
         const prefix = new DonePrefix();
@@ -43,7 +43,7 @@ describe('DonePrefix', () => {
     );
   });
 
-  it('forgets finished lines, so that a long import holds no more than a short one', () => {
+  it('forgets finished lines, so that a long import needs no more memory than a short one', () => {
     const prefix = new DonePrefix();
     for (let number = 1; number <= 10_000; number++) prefix.add(line(number))();
     expect(prefix.position.number).toBe(10_000);
@@ -73,7 +73,7 @@ describe('Checkpoint', () => {
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it('reads back what was written, and nothing once it is removed', () => {
+  it('reads back the written state, and nothing once it is removed', () => {
     const checkpoint = new Checkpoint(path, identity);
     expect(checkpoint.read()).toBeNull();
     const done: ImportProgress = {
@@ -90,7 +90,7 @@ describe('Checkpoint', () => {
     expect(checkpoint.read()).toBeNull();
   });
 
-  it('does not count for another cluster, keyspace, key field or codec', () => {
+  it('does not apply to another cluster, keyspace, key field or codec', () => {
     new Checkpoint(path, identity).write({ ...NO_PROGRESS, number: 12, end: 3_456 });
     for (const other of [
       { cluster: 'c2' },
@@ -102,7 +102,7 @@ describe('Checkpoint', () => {
     }
   });
 
-  it('refuses one that fails its checksum, and reads one that has none', () => {
+  it('refuses a checkpoint with a wrong checksum, and reads one without a checksum', () => {
     const checkpoint = new Checkpoint(path, identity);
     checkpoint.write({ ...NO_PROGRESS, bad: 1 });
     const text = readFileSync(path, 'utf8');
@@ -112,7 +112,7 @@ describe('Checkpoint', () => {
     expect(checkpoint.read()?.bad).toBe(1);
   });
 
-  it('refuses a file that is something else', () => {
+  it('refuses a file that is not a checkpoint', () => {
     const counts = '"number":1,"end":1,"checksum":0';
     const texts = ['', 'hello', '[]', '{"format":2}', `{"format":1,${counts}}`, `{"format":2,${counts}}`];
     for (const text of [...texts, `{"format":2,${counts},"bad":-1,"badLines":[]}`]) {

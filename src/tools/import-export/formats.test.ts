@@ -56,7 +56,7 @@ const TEXTS = [
   ),
 ];
 
-describe('a file as people save it', () => {
+describe('a file saved by common programs', () => {
   it.each(TEXTS)('gives the same records with any line end and encoding: %j', async (clean) => {
     for (const end of ['\n', '\r\n', '\r', '\r\r\n'])
       expect(await read(clean.replaceAll('\n', end))).toEqual(STORED);
@@ -86,7 +86,7 @@ describe('a file as people save it', () => {
 });
 
 describe('a table', () => {
-  it('gives back every cell', async () => {
+  it('round-trips every cell', async () => {
     const cell = fc.string({ unit: fc.constantFrom(...'",;\t\r\n a{[😀', 'id') });
     const rows = fc.array(fc.tuple(cell, cell), { maxLength: 5 });
     const quoted = (text: string) => `"${text.replaceAll('"', '""')}"`;
@@ -101,7 +101,7 @@ describe('a table', () => {
     );
   });
 
-  it('has its key in any letter case, and columns without a name', async () => {
+  it('may have its key column in any letter case, and columns without a name', async () => {
     expect(await read(', ID ,__proto__\n0,a,id\n')).toEqual(['a={"column 1":"0","ID":"a","__proto__":"id"}']);
     expect(await read('a, id, b\n, 1,"x, y"\n')).toEqual(['1={"a":"","id":"1","b":"x, y"}']);
     expect(await read('id\na b\n')).toEqual(['a b={"id":"a b"}']);
@@ -126,7 +126,7 @@ describe('a table', () => {
     expect(warnings).toEqual([matching(/UTF-8/), matching(/space/)]);
   });
 
-  it('leaves out rows that do not match the header, by the line where they begin', async () => {
+  it('skips rows that do not match the header, and reports the line where they begin', async () => {
     expect(await read('id,a\n1,"x\ny"\n2,1,5\n3\n4,"open\n5,"b"\n,c\n6,d\n')).toEqual([
       '1={"id":"1","a":"x\\ny"}',
       matching(/^4: .*this row has 3/),
@@ -202,7 +202,7 @@ it.each(['id,price\n1,5 €\n', 'id,€\n1,5\n'])(
 );
 
 describe('JSON', () => {
-  it('keeps the numbers of an array, and goes on behind a bad element', async () => {
+  it('keeps the numbers of an array, and continues after a bad element', async () => {
     expect(await read('[\n{"id": 1,\n"n": [1.10, "] ,\\""]},\n{"id": 2 3},\n{"id": 4}\n]')).toEqual([
       '1={"id":1,"n":[1.10,"] ,\\""]}',
       matching(/^4: .*not JSON/),
@@ -211,7 +211,7 @@ describe('JSON', () => {
   });
 
   it.each(['[1]', '[{"id":9}]', '{', 'a, b', 'id', '-- select a, id, b', '["x","id","y"]'])(
-    'stays JSON Lines behind the bad line %s',
+    'is still read as JSON Lines after the bad line %s',
     async (first) => {
       expect(await read(`${first}\n{"id":1}\n`)).toEqual([matching(/^1: /), '1={"id":1}']);
     },
@@ -234,7 +234,7 @@ describe('a row of an export', () => {
     ]);
   });
 
-  it('is refused or the same, whichever byte has changed', async () => {
+  it('is refused or unchanged, whichever byte is corrupted', async () => {
     const { rowOf } = await openReader(Readable.from([]), { codec: 'json' });
     const taken = new Set<string>();
     for (let bit = 0; bit < 8 * line.length; bit++) {
@@ -249,7 +249,7 @@ describe('a row of an export', () => {
     expect([...taken]).toEqual([line]);
   });
 
-  it('can be edited as its refusal says', async () => {
+  it('can be edited as its error message describes', async () => {
     const edited = line.replace('49', '50');
     expect(await read(edited, { key: undefined })).toEqual([matching(/remove "crc"/)]);
     expect(await read(edited.replace(/,"bytes.*/, '}}'), { key: undefined })).toEqual(['k=2']);

@@ -118,7 +118,7 @@ describe('Importer', () => {
     expect(store.rows.get('same')).toEqual({ id: 'same', n: 3 });
   });
 
-  it('takes numbers as keys, stores a line byte for byte, and leaves blank lines out', async () => {
+  it('accepts numbers as keys, stores a line byte for byte, and skips blank lines', async () => {
     const store = new SlowStore();
     const stored: string[] = [];
     const put = ({ key, value: bytes }: Row) => {
@@ -133,7 +133,7 @@ describe('Importer', () => {
     expect(run.importer.counts).toEqual({ imported: 1, blank: 2, bad: 0 });
   });
 
-  it('reports bad lines with their numbers and goes on', async () => {
+  it('reports bad lines with their numbers and continues', async () => {
     const store = new SlowStore();
     const bad = ['not json', '[1]', '"text"', '{"no":1}', '{"id":null}', '{"id":{}}', 'x'.repeat(300)];
     const run = start(`${record('a')}${bad.join('\n')}\n${record('b')}`, store);
@@ -144,7 +144,7 @@ describe('Importer', () => {
     expect(run.importer.position.number).toBe(9);
   });
 
-  it('counts a record that the store refuses for what it is as a bad line', async () => {
+  it('counts a record that the cluster refuses as invalid as a bad line', async () => {
     const store = new SlowStore();
     const run = start(record('a') + record('b'), store);
     await settle();
@@ -154,7 +154,7 @@ describe('Importer', () => {
     expect(run.importer.counts).toEqual({ imported: 1, blank: 0, bad: 1 });
   });
 
-  it('gives up at too many bad lines, with the ones it put up with done', async () => {
+  it('stops after too many bad lines, and counts the tolerated ones as done', async () => {
     const store = new SlowStore();
     const run = start(`${record('a')}bad\nbad\nbad\n${record('b')}`, store, { errorsMax: 2 });
     await expect(finishAll(run, store)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
@@ -162,7 +162,7 @@ describe('Importer', () => {
     expect(store.rows.has('b')).toBe(false);
   });
 
-  it('gives up at the first error that is not the line’s own, and never passes that line', async () => {
+  it('stops at the first error that the line did not cause, and never advances past that line', async () => {
     const store = new SlowStore();
     const text = Array.from({ length: 20 }, (_, n) => record(`k${n}`)).join('');
     const run = start(text, store);
@@ -174,7 +174,7 @@ describe('Importer', () => {
     expect([...store.rows.keys()].sort()).toEqual(['k0', 'k2', 'k3']);
   });
 
-  it('ends what is open when it is told to stop, and a second run from there has every record', async () => {
+  it('finishes the open writes when it is stopped, and a resumed run imports all remaining records', async () => {
     const store = new SlowStore();
     const text = Array.from({ length: 20 }, (_, n) => record(`k${n}`, n)).join('');
     const first = start(text, store);
@@ -193,7 +193,7 @@ describe('Importer', () => {
     expect(second.importer.position).toMatchObject({ number: 20, end: Buffer.byteLength(text) });
   });
 
-  it('goes on with the bad lines of the run before: none is forgotten, none counted twice', async () => {
+  it('resumes with the bad lines of the previous run, each counted exactly once', async () => {
     const store = new SlowStore();
     const text = `bad\n${record('a')}${record('b')}bad\n${record('c')}bad\n`;
     const first = start(text, store, { concurrency: 2 });
@@ -233,7 +233,7 @@ describe('Importer', () => {
     expect(run.importer.position.number).toBe(1);
   });
 
-  it('fails with what it was aborted with, after what is open has ended', async () => {
+  it('fails with the abort reason after the open writes have ended', async () => {
     const store = new SlowStore();
     const run = start(record('a') + record('b'), store, { concurrency: 1 });
     await settle();
@@ -242,7 +242,7 @@ describe('Importer', () => {
     expect([...store.rows.keys()]).toEqual(['a']);
   });
 
-  it('fails when the input cannot be read, after what is open has ended', async () => {
+  it('fails when the input cannot be read, after the open writes have ended', async () => {
     const store = new SlowStore();
     async function* broken(): AsyncGenerator<Line> {
       yield* lines(record('a'));

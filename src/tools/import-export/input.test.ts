@@ -31,7 +31,7 @@ describe('openInput', () => {
     ['\ufeffone\r\ntwo\nthree\n', 'four'],
     ['Title\nid;a\n1;"x\ny"\n2;y\n3;z\n', '4;z'],
     ['[{"id":1},{"id":2},\n{"id":3}]', '[{"id":4}]'],
-  ])('goes on after every line of a file, also one that has grown since: %j', async (text, more) => {
+  ])('resumes after any line of a file, even if the file has grown: %j', async (text, more) => {
     writeFileSync(path, text);
     const lines = (await read())!;
     expect(lines).toHaveLength(3);
@@ -41,7 +41,7 @@ describe('openInput', () => {
     for (const [at, line] of lines.entries()) expect(await read(line)).toEqual(grown.slice(at + 1));
   });
 
-  it('starts anew when the file has changed before the place, or is shorter', async () => {
+  it('starts again if the file has changed before the position, or is shorter', async () => {
     writeFileSync(path, 'one\ntwo\nthree\n');
     const second = (await read())![1]!;
     for (const text of ['one\ntwx\nthree\n', 'one\n', '']) {

@@ -19,7 +19,7 @@ function cut(bytes: Buffer, places: readonly number[]): Buffer[] {
 }
 
 describe('LineSplitter', () => {
-  it('takes LF and CRLF, a byte order mark, blank lines and a last line without an end', () => {
+  it('accepts LF and CRLF, a byte order mark, blank lines and an unterminated last line', () => {
     const input = Buffer.from('\ufeff{"a":1}\r\n\r\n{"b":2}\n\nlast', 'utf8');
     expect(texts(split([input]))).toEqual(['{"a":1}', '', '{"b":2}', '', 'last']);
   });
@@ -47,7 +47,7 @@ describe('LineSplitter', () => {
     );
   });
 
-  it('tells where each line ends and the checksum up to there', () => {
+  it('reports where each line ends, and the checksum up to there', () => {
     const input = Buffer.from('one\r\ntwo\nthree\nfour', 'utf8');
     const lines = split([input.subarray(0, 7), input.subarray(7)]);
     for (const [index, { number, end, checksum }] of lines.entries()) {
@@ -57,7 +57,7 @@ describe('LineSplitter', () => {
     expect(lines.at(-1)?.end).toBe(input.length);
   });
 
-  it('keeps nothing of a line that is too long, and goes on behind it', () => {
+  it('discards a line that is too long, and continues after it', () => {
     const input = Buffer.from(`ok\n${'x'.repeat(500)}\nfine\n`, 'utf8');
     for (const size of [1, 7, 100, input.length]) {
       const chunks = cut(

@@ -29,13 +29,13 @@ describe('parseRecord', () => {
     }
   });
 
-  it('judges a number by the field that counts: the last of that name, at the top, however it is written', () => {
+  it('checks the number in the effective field: the last top-level one of that name, however it is spelt', () => {
     expect(keyOf('{"id":1e2,"x":{"id":1e2},"y":["id",{"id":1.0}],"z":"id","id":100}')).toBe('100');
     expect(() => keyOf('{"id":100,"\\u0069d":1e2}')).toThrow(/the number 1e2/);
     expect(keyOf('{"a\\\\":"\\"id\\":1e2","id":\t5\t,"b":"\\\\"}')).toBe('5');
   });
 
-  it('takes every safe integer as its digits, whatever else the record holds', () => {
+  it('uses the digits of every safe integer, regardless of the other fields', () => {
     fc.assert(
       fc.property(fc.maxSafeInteger(), fc.string(), fc.jsonValue(), (id, field, before) => {
         fc.pre(field !== '__proto__');

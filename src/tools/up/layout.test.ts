@@ -36,7 +36,7 @@ async function form(wanted: RequestedShape): Promise<void> {
 }
 
 describe('openLayout', () => {
-  it('makes a new directory with the default shape, or as many copies as there are nodes', async () => {
+  it('creates a directory with the default shape, or with as many replicas as there are nodes', async () => {
     expect(await withLayout({}, ({ shape, existed }) => ({ ...shape, existed }))).toEqual({
       nodes: 3,
       replicationFactor: 3,
@@ -60,7 +60,7 @@ describe('openLayout', () => {
     });
   });
 
-  it('takes more nodes, and refuses to leave nodes out or to change the rest', async () => {
+  it('accepts more nodes, and refuses fewer nodes or any other change', async () => {
     await form({ nodes: 3, partitions: 8 });
     expect(await withLayout({ nodes: 3 }, (layout) => layout.nodeNames())).toEqual(['n1', 'n2', 'n3']);
     expect(await withLayout({ nodes: 5 }, ({ shape }) => shape.nodes)).toBe(5);
@@ -69,7 +69,7 @@ describe('openLayout', () => {
     }
   });
 
-  it('takes what `scale` asks of it once, and forgets what was asked of an earlier one', async () => {
+  it('applies a request of `scale` once, and discards one that was meant for an earlier start', async () => {
     await form({ nodes: 3 });
     expect(readRunning(directory)).toEqual({ nodes: 3, url: 'ringkeep://127.0.0.1:7400' });
     requestScale(directory, 4);
@@ -97,7 +97,7 @@ describe('openLayout', () => {
     },
   );
 
-  it('takes a directory in which a crash interrupted the first write of up.json', async () => {
+  it('accepts a directory in which a crash interrupted the first write of up.json', async () => {
     mkdirSync(directory);
     for (const name of ['up.json.tmp', 'up.json.4711-1700000000000.tmp'])
       writeFileSync(join(directory, name), '{');
@@ -127,7 +127,7 @@ describe('openLayout', () => {
     expect(await isSecure()).toBe(true);
   });
 
-  it('refuses a directory that somebody else fills, and leaves no trace in it', async () => {
+  it('refuses a directory with foreign files, and leaves no trace in it', async () => {
     mkdirSync(directory);
     writeFileSync(join(directory, 'letter.txt'), 'dear');
     await expect(withLayout({}, () => {})).rejects.toThrow(/INVALID_ARGUMENT.*letter\.txt/);
@@ -142,7 +142,7 @@ describe('openLayout', () => {
   });
 
   it.skipIf(!existsSync('/proc/self'))(
-    'refuses a place where no directory can be made, and ends',
+    'refuses a path where no directory can be created, without hanging',
     async () => {
       for (directory of ['/proc/ringkeep', '/proc/ringkeep/below']) {
         await expect(withLayout({}, () => {})).rejects.toThrow(
@@ -171,7 +171,7 @@ describe('openLayout', () => {
     }
   });
 
-  it('is held by one at a time', async () => {
+  it('admits one holder at a time', async () => {
     const layout = await openLayout(directory, {});
     await expect(openLayout(directory, {})).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
     await layout.close();

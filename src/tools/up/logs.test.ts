@@ -26,7 +26,7 @@ function read(logs: ClusterLogs, count: number, isLast = true): unknown[] {
 }
 
 describe('ClusterLogs', () => {
-  it('merges the newest lines by time; what is no event stays behind its neighbour', () => {
+  it('merges the newest lines by time, and keeps a line that is not an event after its predecessor', () => {
     log('n1.log.1', 1);
     log('n1.log', 3);
     appendFileSync(pathOf('n1.log'), 'out of memory\n{"cut');
@@ -37,7 +37,7 @@ describe('ClusterLogs', () => {
     expect(() => new ClusterLogs(data, ['n9'])).toThrow('no log of "n9"; there are logs of n1, router');
   });
 
-  it('follows processes that come later', () => {
+  it('follows processes that start later', () => {
     log('n1.log', 1);
     const logs = new ClusterLogs(data, []);
     expect(read(logs, 0, false)).toEqual([]);
@@ -66,7 +66,7 @@ describe('LogTail', () => {
     },
   );
 
-  it('goes on when the file is emptied or deleted under its writer', () => {
+  it('continues when the file is emptied or deleted while it is being written', () => {
     const path = pathOf('n1.log');
     const [file, tail] = [new RotatingFile(path), new LogTail(path)];
     file.write(Buffer.from('the first\n'));

@@ -55,23 +55,23 @@ function topology(more: Partial<Topology> = {}): Topology {
 }
 
 describe('whatIsMissing', () => {
-  it('is nothing when every node is here and every partition has an established leader', () => {
+  it('reports nothing when every node is up and every partition has an established leader', () => {
     expect(notReadyReason(topology(), PIDS)).toBeNull();
   });
 
-  it('is the cluster, before it is formed', () => {
+  it('reports the cluster before it is formed', () => {
     expect(notReadyReason(null, PIDS)).toMatch(/not formed/);
     expect(notReadyReason(topology({ clusterId: '' }), PIDS)).toMatch(/not formed/);
     expect(notReadyReason(topology({ partitions: 0, records: [] }), PIDS)).toMatch(/no leader/);
   });
 
-  it('is a node that is dead, absent, or known by the pid of an earlier run', () => {
+  it('reports a node that is dead, absent, or registered with the pid of an earlier start', () => {
     for (const other of [node('n2', 102, 7, { alive: false }), node('n3', 102, 7), node('n2', 55, 7)]) {
       expect(notReadyReason(topology({ nodes: [node('n1', 101, 4), other] }), PIDS)).toMatch(/n2/);
     }
   });
 
-  it('is a partition whose leader is not established, or led in an earlier run', () => {
+  it('reports a partition whose leader is not established, or is from an earlier start', () => {
     for (const second of [
       record(1, 'n2', 7, false),
       record(1, 'n2', 6),

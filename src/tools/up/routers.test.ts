@@ -33,7 +33,7 @@ function moved(notes: Record<string, string>): void {
 
 const saved = () => JSON.parse(readFileSync(join(directory, 'up.json'), 'utf8'));
 
-it('writes nothing of one router with the embedded store', async () => {
+it('records nothing for a single router with the embedded store', async () => {
   expect((await up()).routers.topologyOwner()).toEqual({ router: 'router' });
   expect(Object.keys(saved())).toEqual([
     'format',
@@ -45,7 +45,7 @@ it('writes nothing of one router with the embedded store', async () => {
   ]);
 });
 
-it('remembers routers and etcd, takes more or fewer routers, and other members', async () => {
+it('remembers routers and etcd, and accepts more or fewer routers, and other etcd members', async () => {
   await up({ routers: 2, topology: ETCD });
   const { routers } = await up();
   expect([routers.names, routers.topologyOwner()]).toEqual([['router', 'router2'], { url: ETCD }]);
@@ -58,7 +58,7 @@ it('remembers routers and etcd, takes more or fewer routers, and other members',
 it.each([
   [{}, ETCD],
   [{ topology: ETCD }, 'embedded'],
-])('does not move the topology of %o by an option', async (first, topology) => {
+])('does not migrate the topology of %o because of an option', async (first, topology) => {
   await up(first);
   await expect(up({ topology })).rejects.toThrow(`ringkeep topology move --to ${topology}`);
 });
@@ -67,7 +67,7 @@ it.each([
   [ETCD, `${ETCD}/other`],
   [`${ETCD}/one`, ETCD],
   [`${ETCD}/one`, 'etcd://b:2379/one/two'],
-])('does not take a cluster from %s to the prefix of %s', async (topology, other) => {
+])('does not switch a cluster from %s to the prefix of %s', async (topology, other) => {
   await up({ topology });
   await expect(up({ topology: other })).rejects.toThrow(
     `has its topology in ${topology}: to change the prefix`,
@@ -75,7 +75,7 @@ it.each([
   expect(saved().topology).toBe(topology);
 });
 
-it('follows a move into etcd that only one router has seen, and remembers it', async () => {
+it('follows a migration into etcd that only one router has seen, and remembers it', async () => {
   await up({ routers: 2 });
   moved({ router: ETCD, router2: 'ringkeep://router:1' });
   expect((await up()).routers.topologyOwner()).toEqual({ url: ETCD });
@@ -84,7 +84,7 @@ it('follows a move into etcd that only one router has seen, and remembers it', a
   expect((await up()).routers.topologyOwner()).toEqual({ url: ETCD });
 });
 
-it('follows a move to the second router against its option, and never leaves that router out', async () => {
+it('follows a migration to the second router despite its option, and always starts that router', async () => {
   await up({ routers: 3, topology: ETCD });
   moved({ router: 'ringkeep://router2:1', router2: 'embedded', router3: ETCD });
   const layout = await up({ topology: ETCD });
@@ -95,7 +95,7 @@ it('follows a move to the second router against its option, and never leaves tha
   await expect(up({ routers: 1 })).rejects.toThrow('needs 2 routers');
 });
 
-it('misses the data of the router that has the topology, and of no other', async () => {
+it('requires the data of the router that has the topology, and of no other', async () => {
   const layout = await up({ routers: 2 });
   layout.save({ n1: 'n1:1' }, true);
   expect(layout.processesWithData()).toEqual(['router', 'n1']);
@@ -107,7 +107,7 @@ it('misses the data of the router that has the topology, and of no other', async
   expect(layout.processesWithData()).toEqual(['router2', 'n1']);
 });
 
-it('knows the folders of moved routers for its own when up.json is gone', async () => {
+it('recognizes the folders of migrated routers when up.json is missing', async () => {
   moved({ router: ETCD, router2: ETCD });
   mkdirSync(join(directory, 'router', 'topology.before-1'));
   await expect(up()).rejects.toThrow('has parts of a cluster (router, router2)');

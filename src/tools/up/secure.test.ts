@@ -7,7 +7,7 @@ import { certsIn, ensureCertificates } from './secure.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
-it('renews the certificates of processes and of the first user, and lets those of other users run out', async () => {
+it('renews the certificates of processes and of the first user, and lets those of other users expire', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const certs = certsIn(directory);

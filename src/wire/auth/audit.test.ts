@@ -13,7 +13,7 @@ function newFile(): string {
   return join(directory, 'audit.jsonl');
 }
 
-it('counts every refusal of a flood, in a few lines that only their owner reads', () => {
+it('counts every refusal of a flood in a few lines, which only the owner of the file can read', () => {
   const file = newFile();
   const audit = new AuditLog(file, 'node n1', silentLog);
   for (let n = 0; n < 5_000; n++)
@@ -25,7 +25,7 @@ it('counts every refusal of a flood, in a few lines that only their owner reads'
   expect(statSync(file).mode & 0o077).toBe(0);
 });
 
-it('says so once, and goes on in the log, where its file cannot be written', () => {
+it('reports once that its file cannot be written, and continues in the log', () => {
   const lines: { event: string }[] = [];
   const log = createLog({
     process: 'test',
@@ -39,7 +39,7 @@ it('says so once, and goes on in the log, where its file cannot be written', () 
   expect(lines[0]).toMatchObject({ file, reason: expect.stringContaining('ENOENT') });
 });
 
-it('names the trace of the first of equal refusals, and still only counts the others', () => {
+it('names the trace of the first of several equal refusals, and only counts the others', () => {
   const file = newFile();
   const audit = new AuditLog(file, 'node n1', silentLog);
   for (const digit of '123') {

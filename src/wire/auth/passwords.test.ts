@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { PasswordHasher } from './passwords.ts';
 
-it('lets a network that has used up its hashes learn nothing from a password that is remembered', async () => {
+it('reveals nothing about a cached password to a network that has used up its hash budget', async () => {
   const passwords = new PasswordHasher();
-  // Cheap to check, and nobody's.
+  // This hash is cheap to check, and matches no password.
   const cheap = `scrypt$16$1$1$AA$${Buffer.alloc(32).toString('base64url')}`;
   const hash = await passwords.hash('correct horse');
   const check = (host: string, password: string) =>

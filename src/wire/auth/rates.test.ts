@@ -9,7 +9,7 @@ function ratesOf(...all: [of: 'user' | 'keyspace', name: string, requests: numbe
   return rates;
 }
 
-it('lets a second through at once, and tells each of the others a time at which it gets through', () => {
+it('admits a burst of one second, and gives each further request a retry time at which it is admitted', () => {
   const limiters = ratesOf(['user', 'ada', 10]).limitersFor('ada', '', 0);
   const waits = Array.from({ length: 30 }, () => tryAcquire(limiters, ONE, 0)?.retryAfterMs);
   expect(waits).toEqual([
@@ -22,7 +22,7 @@ it('lets a second through at once, and tells each of the others a time at which 
   }
 });
 
-it('gives each user the rate of all, unless they have their own, and shares that of a keyspace', () => {
+it('gives each user the default rate unless they have their own, and shares the rate of a keyspace', () => {
   const rates = ratesOf(['user', '*', 2], ['user', 'ada', 5], ['keyspace', 'shop', 3]);
   const taken = (user: string, keyspace: string) =>
     Array.from({ length: 9 }, () => tryAcquire(rates.limitersFor(user, keyspace, 0), ONE, 0)).filter(

@@ -19,7 +19,7 @@ import { libraryCodec } from './library-codec.ts';
 import { EMPTY_BYTES, type MessageCodec, ProtoReader, ProtoWriter } from './protobuf.ts';
 import { methods } from './services.ts';
 
-/** What protobufjs makes of the same messages. */
+/** The protobufjs codecs for the same messages. */
 const schemaCodecs = {
   clientMessage: libraryCodec<ClientMessage>('ClientMessage'),
   unaryRequest: libraryCodec<UnaryRequest>('UnaryRequest'),
@@ -119,7 +119,7 @@ function survives<T>(arbitrary: fc.Arbitrary<T>, hot: MessageCodec<T>): void {
   );
 }
 
-it('types and codecs are those that the schema compiles to', () => {
+it('the types and codecs are those that the schema compiles to', () => {
   const script = fileURLToPath(new URL('../../../scripts/make-schema.mjs', import.meta.url));
   const { status, stderr } = spawnSync(process.execPath, [script, '--check'], { encoding: 'utf8' });
   expect(status, stderr).toBe(0);
@@ -145,7 +145,7 @@ describe('integers of 64 bits', () => {
     );
   });
 
-  it('are read from what any implementation of the schema makes of them', () => {
+  it('are read from any valid encoding', () => {
     for (const counter of [2n ** 63n - 1n, -(2n ** 63n), 2n ** 53n + 1n]) {
       const receipt = { ...blankReceipt, counter };
       const schema = schemaCodecs.receipt.serialize({ ...receipt, counter: String(counter) as never });
@@ -155,17 +155,17 @@ describe('integers of 64 bits', () => {
   });
 });
 
-describe('codecs by hand', () => {
-  it('ClientMessage is that of the schema', () =>
+describe('handwritten codecs', () => {
+  it('ClientMessage matches the schema', () =>
     agree(clientMessage, compiledCodecs.clientMessage, schemaCodecs.clientMessage));
-  it('ServerMessage is that of the schema', () =>
+  it('ServerMessage matches the schema', () =>
     agree(serverMessage, compiledCodecs.serverMessage, schemaCodecs.serverMessage));
-  it('PeerBatch is that of the schema', () =>
+  it('PeerBatch matches the schema', () =>
     agree(peerBatch, compiledCodecs.peerBatch, schemaCodecs.peerBatch));
 
-  it('UnaryRequest is that of the schema', () =>
+  it('UnaryRequest matches the schema', () =>
     agree(unaryRequest, compiledCodecs.unaryRequest, schemaCodecs.unaryRequest));
-  it('Receipt is that of the schema', () =>
+  it('Receipt matches the schema', () =>
     agree<Receipt>(receiptOf, compiledCodecs.receipt, schemaCodecs.receipt));
 
   it('UnaryRequest survives damage', () => survives(unaryRequest, compiledCodecs.unaryRequest));
@@ -218,7 +218,7 @@ describe('codecs by hand', () => {
     );
   });
 
-  it('never enter beyond the enclosing message', () => {
+  it('never read beyond the enclosing message', () => {
     const reader = new ProtoReader(Buffer.from([0x0a, 2, 0x0a, 5, 1, 2, 3, 4, 5]));
     expect(reader.next()).toBe(1);
     reader.enter();
@@ -229,7 +229,7 @@ describe('codecs by hand', () => {
 });
 
 describe('size estimates', () => {
-  it('are never below the encoding', () => {
+  it('are never below the encoded size', () => {
     const none = { hello: null, requests: [], cancels: [], credits: [] };
     fc.assert(
       fc.property(request, (one) => {

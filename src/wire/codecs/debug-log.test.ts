@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { compiledCodecs } from './compiled-codecs.ts';
 import { methods } from './services.ts';
 
-it.skipIf(process.env.NODE_DEBUG)('is not on the way of a message unless it is asked for', () => {
+it.skipIf(process.env.NODE_DEBUG)('adds nothing to the path of a message unless it is enabled', () => {
   expect(methods.session.requestSerialize).toBe(compiledCodecs.clientMessage.serialize);
   expect(methods.session.responseDeserialize).toBe(compiledCodecs.serverMessage.deserialize);
 });

@@ -22,7 +22,7 @@ function filled(type: protobuf.Type, scalar: number): object {
   return Object.fromEntries(fields);
 }
 
-it('has the schema as its file has it', () => {
+it('has the same schema as the proto file', () => {
   const parsed = Object.entries(PARSED_SCHEMA).map(([name, text]) => [name, JSON.parse(text)]);
   expect(Object.fromEntries(parsed), 'run `node scripts/make-schema.mjs`').toEqual(file.toJSON().nested);
 });
@@ -44,7 +44,7 @@ it('names every method as proto-loader does', () => {
     expect(loaded[`ringkeep.v1.${name}`]).toMatchObject(JSON.parse(JSON.stringify(service(name))));
 });
 
-it.each([0, 1, 1000])('has every field in the handshake that is written by hand (%i)', (scalar) => {
+it.each([0, 1, 1000])('has every field in the handwritten handshake codec (%i)', (scalar) => {
   const hellos = libraryCodec<object>('Hello');
   const hello = hellos.deserialize(hellos.serialize(filled(file.lookupType('Hello'), scalar)));
   expect(hellos.deserialize(helloCodec.serialize(hello as Hello))).toEqual(hello);

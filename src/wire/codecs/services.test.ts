@@ -24,7 +24,7 @@ interface Descriptor {
   oneofDecl: { name: string }[];
 }
 
-/** What has no interface of its own, and why. */
+/** The messages that have no interface of their own, with the reasons. */
 const WITHOUT_INTERFACE = new Set(['GetOperation', 'DeleteOperation', 'AdminRequest']);
 
 describe('messages.ts', () => {

@@ -67,7 +67,7 @@ describe('addresses', () => {
     }
   });
 
-  it('knows loopback in all its spellings', () => {
+  it('recognizes every spelling of loopback', () => {
     for (const host of [
       'localhost',
       '127.0.0.1',
@@ -83,7 +83,7 @@ describe('addresses', () => {
     }
   });
 
-  it('lets nobody listen to the world by accident', () => {
+  it('prevents listening on a public address by accident', () => {
     expect(codeOf(() => assertListenAllowed({ host: '0.0.0.0', port: 1 }, false))).toBe('INSECURE_LISTEN');
     expect(codeOf(() => assertListenAllowed({ host: '0.0.0.0', port: 1 }, true))).toBe('none');
     expect(codeOf(() => assertListenAllowed({ host: '::1', port: 1 }, false))).toBe('none');

@@ -25,7 +25,7 @@ function harness(options: Partial<OutboxOptions<number>> = {}) {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('Outbox', () => {
-  it('sends what was pushed in one turn as one message, in order', async () => {
+  it('sends the items of one turn as one message, in order', async () => {
     const { outbox, sent } = harness();
     for (const item of [1, 2, 3]) expect(outbox.push(item)).toBe(true);
     expect(sent).toHaveLength(0);
@@ -55,7 +55,7 @@ describe('Outbox', () => {
     expect(sent.map((message) => message.items)).toEqual([[4, 4], [4], [50], [1, 1, 1], [1]]);
   });
 
-  it('keeps at most two messages with the transport and lets the rest grow together', async () => {
+  it('keeps at most two messages in the transport, and merges the remaining items', async () => {
     const { outbox, sent } = harness();
     for (const item of [1, 2, 3, 4]) {
       outbox.push(item);
@@ -80,7 +80,7 @@ describe('Outbox', () => {
     expect(outbox.push(50)).toBe(true);
   });
 
-  it('takes one item longer than the bound when it is empty', () => {
+  it('accepts one item above the bound when it is empty', () => {
     const { outbox } = harness({ bytesMax: 10 });
     expect(outbox.push(50)).toBe(true);
     expect(outbox.push(1)).toBe(false);

@@ -1,4 +1,7 @@
-/** The client against scripted members on loopback, for answers that a real etcd gives only in some versions, or not at will. */
+/**
+ * Tests the client against scripted members on loopback, for answers that a real etcd gives only in some
+ * versions, or not on demand.
+ */
 import { promisify } from 'node:util';
 import {
   type handleBidiStreamingCall,
@@ -45,7 +48,7 @@ function clientOf(...members: string[]): EtcdClient {
 }
 
 it.each([Status.FAILED_PRECONDITION, Status.UNAVAILABLE])(
-  'passes over a learner that answers first, with the code %i',
+  'skips a learner that answers first, with the code %i',
   async (code) => {
     let refusals = 0;
     const learner = await member((_, answer) => {
@@ -63,7 +66,7 @@ it.each([Status.FAILED_PRECONDITION, Status.UNAVAILABLE])(
   },
 );
 
-it('takes any other failed precondition for a refusal', async () => {
+it('treats any other failed precondition as a refusal', async () => {
   const details = 'etcdserver: authentication is not enabled';
   const address = await member((_, answer) => answer({ code: Status.FAILED_PRECONDITION, details }));
   await expect(clientOf(address).txn({ success: [] }, TIMEOUT_MS)).rejects.toMatchObject({
@@ -71,7 +74,7 @@ it('takes any other failed precondition for a refusal', async () => {
   });
 });
 
-it('opens a watch again that etcd cancels on an open stream, and tells of the gap', async () => {
+it('reopens a watch that etcd cancels on an open stream, and reports the gap', async () => {
   const watches: ServerDuplexStream<Buffer, Buffer>[] = [];
   const address = await member(succeed, (call) => {
     watches.push(call);

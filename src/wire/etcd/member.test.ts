@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { dialsAfterRefusal } from '../../../test/support/refusing-port.ts';
 import { Member } from './member.ts';
 
-it('does not come back to a port after it was refused there and closed', async () => {
+it('does not reconnect to a port after it was refused there and closed', async () => {
   const call = (address: string) => {
     const member = new Member(address, null);
     return member.call('txn', {}, '', Date.now() + 60_000).finally(() => member.close());

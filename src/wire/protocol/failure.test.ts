@@ -5,7 +5,7 @@ import { fromFailure, toFailure } from './failure.ts';
 import type { Failure } from './messages.ts';
 
 describe('failures', () => {
-  it('carry every code, outcome and detail there and back', () => {
+  it('round-trip every code, outcome and detail', () => {
     const codes = fc.constantFrom(...(Object.keys(ERROR_CODES) as ErrorCode[]));
     const outcomes = fc.constantFrom('applied' as const, 'not_applied' as const, 'unknown' as const);
     const positive = fc.integer({ min: 1 });
@@ -25,13 +25,13 @@ describe('failures', () => {
     );
   });
 
-  it('tell partition 0 together with an epoch or a leader only', () => {
+  it('report partition 0 only together with an epoch or a leader', () => {
     const located = new RingkeepError('NOT_LEADER', 'x', 'not_applied', { partition: 0, leader: 'n' });
     expect(fromFailure(toFailure(located)).partition).toBe(0);
     expect(fromFailure(toFailure(new RingkeepError('OVERLOADED', 'x'))).partition).toBeUndefined();
   });
 
-  it('withhold what is not an operating error', () => {
+  it('hide the details of unexpected errors', () => {
     const failure = toFailure(new TypeError('secret path'));
     expect(failure).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });
     expect(failure.message).not.toContain('secret');

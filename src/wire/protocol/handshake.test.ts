@@ -14,7 +14,7 @@ function greet(hello: Hello, protocolMax?: number): Welcome {
 }
 
 describe('the protocol version', () => {
-  it('is offered from the lowest to the highest of the build, or as far as was told', () => {
+  it('is offered from the lowest to the highest of the build, or up to the configured one', () => {
     expect(makeHello({ role: 'client' })).toMatchObject({
       protocolMin: PROTOCOL_MIN,
       protocolMax: PROTOCOL_MAX,
@@ -33,11 +33,11 @@ describe('the protocol version', () => {
     }
   }
 
-  it('is the own one towards a caller that speaks later ones too', () => {
+  it('is the server’s highest if the caller also speaks later ones', () => {
     expect(greet(makeHello({ role: 'client', protocolMax: PROTOCOL_MAX + 3 })).protocol).toBe(PROTOCOL_MAX);
   });
 
-  it('is none if the caller has left the versions behind that are spoken here', () => {
+  it('cannot be agreed if the caller no longer speaks any version of the server', () => {
     const hello = makeHello({ role: 'client', protocolMin: 2, protocolMax: 3 });
     expect(greet(hello).protocol).toBe(3);
     expect(() => greet(hello, 1)).toThrow(
@@ -54,7 +54,7 @@ describe('the protocol version', () => {
     expect(checkWelcome(welcome, hello)).toMatchObject({ code: 'VERSION_MISMATCH', outcome: 'not_applied' });
   });
 
-  it('is named where it knows nothing of what was asked for', () => {
+  it('is named in the error if it does not support the request', () => {
     expect(protocolTooOldError(1, 2, IDENTITY)).toMatchObject({
       code: 'VERSION_MISMATCH',
       message: expect.stringMatching(/node node-1 .* protocol 1 .* requires protocol 2$/),

@@ -6,7 +6,7 @@ const bytes = fc.uint8Array().map((made) => Buffer.from(made));
 const count = fc.maxSafeNat();
 const row = fc.record({ key: bytes, value: bytes, codec: fc.nat(255), version: count, expiresAt: count });
 
-it('gives back the rows that were packed, and refuses them cut off', () => {
+it('round-trips packed rows, and refuses truncated ones', () => {
   fc.assert(
     fc.property(fc.array(row, { minLength: 1 }), (made) => {
       const rows = made.map((one) => ({ ...one, keyspace: 'users' }));

@@ -3,7 +3,7 @@ import { SALT_HINT_MS, SALT_HINTS_MAX } from '../../common/limits.ts';
 import { chooseSaltedTarget, SaltHints, shouldRetryAtHome } from './salt-hints.ts';
 
 describe('hints of copies', () => {
-  it('hold for a while after the home has named them, and are what it has named last', () => {
+  it('are valid for a while after the home leader has sent them, and its latest list counts', () => {
     const hints = new SaltHints();
     hints.set('a', [1, 2], 100);
     expect(hints.get('a', 100 + SALT_HINT_MS - 1)).toEqual([1, 2]);
@@ -17,7 +17,7 @@ describe('hints of copies', () => {
     expect(hints.size).toBe(0);
   });
 
-  it('lose what was struck, until the home names it again', () => {
+  it('exclude a removed copy until the home leader names it again', () => {
     const hints = new SaltHints();
     hints.removeCopy('a', 1);
     hints.set('a', [1, 2], 0);
@@ -29,7 +29,7 @@ describe('hints of copies', () => {
     expect(hints.get('a', 3)).toEqual([1]);
   });
 
-  it('are bounded: the key that was confirmed longest ago goes', () => {
+  it('are bounded, and the least recently confirmed key is evicted', () => {
     const hints = new SaltHints();
     for (let n = 0; n < SALT_HINTS_MAX; n++) hints.set(`${n}`, [1], 0);
     hints.set('0', [1], 1);
@@ -39,7 +39,7 @@ describe('hints of copies', () => {
   });
 });
 
-describe('the way of a salted read', () => {
+describe('the route of a salted read', () => {
   const loads: Record<string, number> = { n1: 5, n2: 3, n3: 3 };
   const leaders = ['n1', 'n2', 'n3', 'n1', 'n2'];
   const way = (copies: number[], random: number[], closed: string[] = []) => {
@@ -57,21 +57,21 @@ describe('the way of a salted read', () => {
     );
   };
 
-  it('is the less loaded of two random ones of home and copies', () => {
+  it('is the less loaded of two random choices among the home and the copies', () => {
     expect(way([1, 2], [0, 0])).toEqual({ saltIn: 2, link: 'n2' });
     expect(way([1, 2], [0, 0.9])).toEqual({ saltIn: 3, link: 'n3' });
     loads.n1 = 0;
     expect(way([1, 2], [0, 0.9])).toEqual({ saltIn: 0, link: 'n1' });
   });
 
-  it('is one of those that are open, and each node is one of them', () => {
+  it('is one of the open routes, in which each node appears once', () => {
     expect(way([3], [])).toEqual({ saltIn: 0, link: 'n1' });
     expect(way([1, 4], [], ['n1'])).toEqual({ saltIn: 2, link: 'n2' });
     expect(way([7], [], ['n1'])).toBeUndefined();
   });
 });
 
-it('sends home what a copy cannot answer, and what is too much or too late there to its caller', () => {
+it('falls back to the home if a copy cannot answer, but returns overloads and timeouts to the caller', () => {
   expect(['NOT_LEADER', 'UNAVAILABLE', 'SHUTTING_DOWN'].map(shouldRetryAtHome)).toEqual([true, true, true]);
   expect(['', 'OVERLOADED', 'DEADLINE_EXCEEDED', 'CANCELLED'].map(shouldRetryAtHome)).toEqual(
     new Array(4).fill(false),
@@ -79,7 +79,7 @@ it('sends home what a copy cannot answer, and what is too much or too late there
 });
 
 describe('saltedWay in a zone', () => {
-  it('is the near one until that has much to do', () => {
+  it('prefers the nearby route until it is busy', () => {
     const linkAt = (nearLoad: number) =>
       chooseSaltedTarget(
         0,

@@ -10,12 +10,9 @@ const NAMES: Record<string, (name: string) => object> = {
   view: (view) => ({ scan: { cursor: Buffer.alloc(0), view } }),
 };
 
-it.each(Object.entries(NAMES))(
-  'counts a %s as held only if it is longer than any needs to be',
-  (_, named) => {
-    const held = (length: number): number =>
-      requestMemoryBytes({ ...putRequest(1), keyspace: '', ...named('x'.repeat(length)) } as Request);
-    expect(held(100)).toBe(held(0));
-    expect(held(100_000)).toBe(held(0) + 100_000);
-  },
-);
+it.each(Object.entries(NAMES))('counts a %s as held only if it is longer than any valid one', (_, named) => {
+  const held = (length: number): number =>
+    requestMemoryBytes({ ...putRequest(1), keyspace: '', ...named('x'.repeat(length)) } as Request);
+  expect(held(100)).toBe(held(0));
+  expect(held(100_000)).toBe(held(0) + 100_000);
+});

@@ -15,28 +15,28 @@ const MISMATCH = message({ index: 9, hash: 'ab', damaged: true });
 const DAMAGED = message({ index: 9, damaged: true, rows: 4, bytes: 700 });
 const UNDER_WAY = message({ underWay: 9, rows: 4, bytes: 700 });
 
-describe('where version 1 is spoken', () => {
-  it('a replica tells its hash, and not what it has read for it', () => {
+describe('with protocol version 1', () => {
+  it('a replica sends its hash, without the amount that it has read', () => {
     expect(downgradeMessage(1, HASHED)).toEqual(message({ index: 9, hash: 'ab' }));
   });
 
-  it('a leader tells its verdict as ever', () => {
+  it('a leader sends its verdict unchanged', () => {
     expect(downgradeMessage(1, MISMATCH)).toEqual(MISMATCH);
   });
 
-  it('nothing is told that a leader would take for a hash: neither damage nor how far it is', () => {
+  it('neither damage nor progress is sent, because a leader would mistake them for a hash', () => {
     expect(downgradeMessage(1, DAMAGED)).toBeNull();
     expect(downgradeMessage(1, UNDER_WAY)).toBeNull();
   });
 
-  it('everything else is as it is', () => {
+  it('all other messages are unchanged', () => {
     const confirm: PeerMessage = { ...message({}), body: 'confirm', confirm: { round: 2, commitIndex: 8 } };
     const { scrub: _, ...alone } = confirm;
     expect(downgradeMessage(1, alone)).toBe(alone);
   });
 });
 
-it('where the present version is spoken, messages are as they are', () => {
+it('with the current version, messages are unchanged', () => {
   for (const each of [HASHED, MISMATCH, DAMAGED, UNDER_WAY])
     expect(downgradeMessage(PROTOCOL_MAX, each)).toBe(each);
 });

@@ -1,4 +1,6 @@
-/** Both transports at one port: who gets which, and what becomes of connections that keep to neither. */
+/**
+ * Tests both transports on one port: how one is chosen, and how connections that follow neither are handled.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -68,7 +70,7 @@ describe('the port of a server', () => {
     { caller: 4, server: 5, beginnings: ['PRI'] },
     { caller: 5, server: 4, beginnings: ['RIN', 'PRI'] },
   ])(
-    'carries frames only where both know them: $caller to $server',
+    'uses frames only if both sides support them: $caller to $server',
     async ({ caller, server, beginnings }) => {
       const handler = recorder(receiptReply);
       const way = await tap((await serve(handler, { identity: { protocolMax: server } })).address);
@@ -81,7 +83,7 @@ describe('the port of a server', () => {
     },
   );
 
-  it('takes a preface and frames that come byte by byte', async () => {
+  it('accepts a preface and frames that arrive byte by byte', async () => {
     const handler = recorder();
     const socket = open((await serve(handler)).address);
     for (const byte of Buffer.concat([OPENING, clientFrame([putRequest(7)])]))
@@ -99,14 +101,14 @@ describe('the port of a server', () => {
       'a frame beyond the limit',
       Buffer.concat([OPENING, encodeFrame(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 4)]),
     ],
-  ])('closes a connection that says %s, and frees its slot', async (_what, bytes) => {
+  ])('closes a connection that sends %s, and frees its slot', async (_what, bytes) => {
     const server = await serve(recorder(), { limits: { helloTimeoutMs: 100 } });
     const socket = open(server.address).resume();
     socket.write(bytes);
     await until(() => socket.destroyed && server.stats().streams === 0, 'the end');
   });
 
-  it('stops reading frames of a caller that reads no replies, and goes on when it does', async () => {
+  it('stops reading frames from a caller that reads no replies, and resumes when it does', async () => {
     const value = Buffer.alloc(256 * 1024);
     const handler = recorder(({ id }) => valueReply(id, value));
     const server = await serve(handler, { limits: { replyBytesMax: 1024 * 1024 } });
@@ -121,7 +123,7 @@ describe('the port of a server', () => {
     await until(() => handler.sessions[0]!.requests.length === 400, 'all requests');
   });
 
-  it('is given up by a caller when either direction is cut, and kept by one that only says nothing', async () => {
+  it('is abandoned by a caller when either direction is cut, but not when the connection is only idle', async () => {
     const { address } = await serve();
     const ways = [await tap(address), await tap(address), await tap(address)];
     const [idle, ...cut] = ways.map((way) => openClient(way.address));

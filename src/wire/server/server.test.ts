@@ -141,7 +141,7 @@ describe('broken bytes', () => {
     expect(await post(session, '/ringkeep.v1.KeyValue/Nothing', frame(Buffer.alloc(0)))).toBe('12');
   });
 
-  it('bytes that are no HTTP/2 at all are survived', async () => {
+  it('bytes that are not HTTP/2 do not harm the server', async () => {
     const { connect } = await import('node:net');
     const server = stopLater(await listen(EVERYTHING));
     const socket = connect(Number(server.address.split(':')[1]), '127.0.0.1');
@@ -157,7 +157,7 @@ describe('broken bytes', () => {
 });
 
 describe('listening', () => {
-  it('tells ADDRESS_IN_USE', async () => {
+  it('reports ADDRESS_IN_USE', async () => {
     const server = stopLater(await listen({}));
     await expect(listen({}, { listen: server.address })).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' });
     const other = createTcp();
@@ -169,7 +169,7 @@ describe('listening', () => {
     });
   });
 
-  it('tells INVALID_ARGUMENT for an address that is not ours, and INSECURE_LISTEN for the world', async () => {
+  it('reports INVALID_ARGUMENT for a foreign address, and INSECURE_LISTEN for a public one', async () => {
     await expect(listen({}, { listen: 'nonsense' })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     await expect(listen({}, { listen: '0.0.0.0:0' })).rejects.toMatchObject({ code: 'INSECURE_LISTEN' });
     const elsewhere = { listen: '192.0.2.1:7', insecure: true, identity: () => ({}) as never, services: {} };
@@ -187,14 +187,14 @@ describe('listening', () => {
 });
 
 describe('a client without a server', () => {
-  it('ends with UNAVAILABLE, not_applied, when nobody listens', async () => {
+  it('fails with UNAVAILABLE, not_applied, when no server listens', async () => {
     const client = openClient('127.0.0.1:1');
     client.session.send(putRequest(1));
     await until(() => client.ends.length === 1, 'the end');
     expect(client.ends[0]).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not_applied' });
   });
 
-  it('ends with UNAVAILABLE when the other side accepts and says nothing', async () => {
+  it('fails with UNAVAILABLE when the server accepts the connection and sends nothing', async () => {
     const mute = createTcp();
     const sockets = new Set<{ destroy(): void }>();
     mute.on('connection', (socket) => sockets.add(socket.on('error', () => {})));
@@ -212,7 +212,7 @@ describe('a client without a server', () => {
     expect(client.ends[0]).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not_applied' });
   });
 
-  it('ends with INVALID_ARGUMENT for a malformed address, and VERSION_MISMATCH without the service', async () => {
+  it('fails with INVALID_ARGUMENT for a malformed address, and VERSION_MISMATCH without the service', async () => {
     const malformed = openClient('nowhere');
     const server = stopLater(await listen({}));
     const foreign = openClient(server.address);
@@ -223,7 +223,7 @@ describe('a client without a server', () => {
 });
 
 describe('stop', () => {
-  it('answers what is open, tells clients to go, refuses new ones, and ends', async () => {
+  it('answers open requests, sends clients a goaway, refuses new ones, and ends', async () => {
     const handler = recorder();
     const server = stopLater(await listen({ keyValue: handler }));
     const client = openClient(server.address);
@@ -245,7 +245,7 @@ describe('stop', () => {
     expect(server.stats()).toEqual({ streams: 0, sessions: 0, unary: 0, replyBytes: 0 });
   });
 
-  it('ends within its grace though a request is never answered and a client stays', async () => {
+  it('ends within its grace period although a request is never answered and a client stays connected', async () => {
     const handler = recorder();
     const server = await listen({ ...EVERYTHING, keyValue: handler });
     const client = openClient(server.address);
@@ -289,7 +289,7 @@ describe('health and reflection', () => {
     });
   }
 
-  it('says whether it serves', async () => {
+  it('reports whether the server is serving', async () => {
     const server = stopLater(await listen({}));
     expect(await ask(server.address)).toMatchObject({ status: 'NOT_SERVING' });
     server.setServing(true);
@@ -298,7 +298,7 @@ describe('health and reflection', () => {
     expect(await ask(server.address)).toMatchObject({ status: 'NOT_SERVING' });
   });
 
-  it('names its services to those who ask', async () => {
+  it('lists the services of the server', async () => {
     const server = stopLater(await listen(EVERYTHING));
     const session = connectHttp2(`http://${server.address}`);
     cleanups.push(() => session.destroy());

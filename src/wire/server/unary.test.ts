@@ -97,7 +97,7 @@ describe('unary calls', () => {
     await until(() => handler.sessions.every((session) => session.ends === 1), 'every session to end');
   });
 
-  it('read as the Get says, linearizably if it says nothing', async () => {
+  it('read at the level of the Get, and linearizably by default', async () => {
     const { handler, call } = await serve((request) => valueReply(request.id, Buffer.from('v')));
     const { put: _put, operation: _operation, ...rest } = putRequest(0);
     const stale = { ...LINEARIZABLE_GET, level: 'READ_STALE', maxStalenessMs: 7 } as const;
@@ -124,7 +124,7 @@ describe('unary calls', () => {
     expect('error' in bare && failureOf(bare.error)).toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
-  it('bring a deduplication id with a sequence of its own for every write', async () => {
+  it('get a deduplication id and a separate sequence for every write', async () => {
     const { handler, put } = await serve(receiptReply);
     await put();
     await put();
@@ -146,7 +146,7 @@ describe('unary calls', () => {
     expect(Buffer.from(session.peer.hello.clientId).equals(clientId)).toBe(true);
   });
 
-  it('repeat a write with the log time that the leader tells, the same id and sequence', async () => {
+  it('repeat a write with the log time that the leader reports, and the same id and sequence', async () => {
     const { handler, put } = await serve((request) =>
       request.sessionTime === 5_000
         ? receiptReply(request)
@@ -170,7 +170,7 @@ describe('unary calls', () => {
     ['TOO_OLD', Status.OUT_OF_RANGE],
     ['VIEW_GONE', Status.ABORTED],
     ['INTERNAL', Status.INTERNAL],
-  ] as const)('tell %s as a status with the whole failure in the trailer', async (code, status) => {
+  ] as const)('report %s as a status with the whole failure in the trailer', async (code, status) => {
     const { put } = await serve((request) =>
       failed(
         request,
@@ -189,7 +189,7 @@ describe('unary calls', () => {
     expect(failureOf(result.error).message).toContain('ключ ☃');
   });
 
-  it("refuse another operation than the method's, and a missing request or value", async () => {
+  it('refuse an operation that does not match the method, and a missing request or value', async () => {
     const { call, handler } = await serve(receiptReply);
     const results = [
       await call(methods.get, { hello: null, request: putRequest(1) }),
@@ -247,7 +247,7 @@ describe('long replies of unary calls', () => {
   const request: Request = { ...putRequest(1), put: null, operation: 'get', get: LINEARIZABLE_GET };
   const get = { hello: null, request };
 
-  it('come, or are refused with an outcome, and leave the connection to writes', async () => {
+  it('arrive or are refused with an outcome, and do not block writes on the connection', async () => {
     const { handler, server, call } = await serve((one) => (one.put ? receiptReply(one) : undefined));
     const gets = Array.from({ length: 200 }, () => call(methods.get, get, 100_000));
     await until(() => handler.sessions.length === 200, 'all gets', 60_000);
@@ -264,7 +264,7 @@ describe('long replies of unary calls', () => {
     await until(() => server.stats().replyBytes === 0, 'the room to come back');
   });
 
-  it('leave room for others while a connection does not read, and all of it when that is gone', async () => {
+  it('leave room for others while a connection does not read, and free all of it when that connection closes', async () => {
     const handler = recorder(({ id }) => valueReply(id, value));
     const server = await listen({ keyValue: handler }, { limits: { serverReplyBytesMax: 8 * MIB } });
     const stalled = connect(`http://${server.address}`, { settings: { initialWindowSize: 0 } });
@@ -285,7 +285,7 @@ describe('long replies of unary calls', () => {
 });
 
 describe('administration', () => {
-  it('answers, and rejects with the error that the handler told', async () => {
+  it('answers, and rejects with the error of the handler', async () => {
     const found: PartitionScrub = {
       partition: 0,
       state: 'SCRUB_DAMAGED',
@@ -328,7 +328,7 @@ describe('administration', () => {
           state: order,
           reason: `${node} ${membership}`,
           replicationFactor,
-          // What is not named of a change does not arrive; zero and false do.
+          // Omitted settings do not arrive, but zero and false do.
           settings: { bytesPerSecond: 5e9, perNode: 3, lostAfterSeconds: 60, automatic: true, ...settings },
           moves: [{ ...MOVE, partition }],
           stuck: [{ partition, node }],
@@ -417,7 +417,7 @@ describe('a scrub on demand', () => {
       outcome: 'not_applied',
       message: expect.stringContaining('speak protocol 1 with each other; this call requires protocol 2'),
     });
-    // What version 1 had is there.
+    // The calls of version 1 still work.
     expect(await grpcConnector.hashPartition(server.address, hello, 3, 2000)).toMatchObject({ rows: 1 });
   });
 });

@@ -13,7 +13,7 @@ import { SETTINGS } from './workload.ts';
 /** A worker is paused for this long, so that its claims and its lease expire. */
 const PAUSE_MS = 2 * SETTINGS.claimMs;
 
-/** What a fault acts on. */
+/** The cluster and processes that a fault acts on. */
 export interface Scene {
   readonly cluster: ProcessCluster;
   /** The worker that was drawn for this round. */

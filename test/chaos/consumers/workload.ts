@@ -22,7 +22,7 @@ export const FIRST_INDEXES = {
   place: { on: ['city', 'age'] },
   tags: { on: 'tags', each: true },
 };
-/** What the test and its workers agree on. `claimMs` is also the group's `leaseMs`. */
+/** The settings that the test and its workers share. `claimMs` is also the group's `leaseMs`. */
 export const SETTINGS = {
   queue: 'jobs',
   receipts: 'receipts',
@@ -37,7 +37,7 @@ const SEND_PAUSE_MS = 300;
 /** The timeout of a first try. It is shorter than a failover, so that faults cause unknown outcomes. */
 const FIRST_TRY_MS = 250;
 
-/** What the handler of a poison message or change does in each attempt. */
+/** How the handler of a poison message or change fails in each attempt. */
 export type Poison = 'throws' | 'kills';
 
 /** One message, and how it is sent. */

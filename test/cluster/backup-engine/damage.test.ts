@@ -1,6 +1,6 @@
 /**
- * Damages, removes and rolls back random files of a target, prunes it in between, and compares what `verify` says with
- * what a restore gives and with the cluster's real history.
+ * Damages, removes and rolls back random files of a target, prunes it in between, and compares the report of
+ * `verify` with the result of a restore and with the cluster's real history.
  */
 import { expect, it } from 'vitest';
 import { Repository } from '../../../src/backup/files/index.ts';
@@ -34,7 +34,7 @@ function isNamed({ periods, backups }: Verification, time: number): boolean {
   );
 }
 
-/** One copy of the recorded target, and what happens to it. */
+/** One copy of the recorded target, and the damage done to it. */
 class Run {
   readonly #recorded: RecordedTarget;
   readonly #random: Random;
@@ -78,7 +78,10 @@ class Run {
     this.#steps.push(`${harm} ${name}`);
   }
 
-  /** The moments at which the real state is known: one in each state, and the ends of what `verify` names. */
+  /**
+   * The moments at which the real state is known: one in each state, and the ends of the periods that
+   * `verify` names.
+   */
   #moments({ periods, backups }: Verification): number[] {
     const inStates = this.#recorded.states.slice(1).map(({ from }) => from);
     const ends = periods.flatMap(({ from, until }) => [from, until, until + 1]);

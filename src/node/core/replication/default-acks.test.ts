@@ -47,7 +47,7 @@ describe('a write that names no level', () => {
     expect(write({ keyspace: 'orders' })).toBe('quorum');
   });
 
-  it('is acknowledged at the default of its keyspace, else of the cluster, and the log has that level', () => {
+  it('is acknowledged at the default of its keyspace, or else of the cluster, and the log records that level', () => {
     pushAckDefaults(ACKS);
     expect(write({ keyspace: 'orders' })).toBe('all');
     expect(write({ keyspace: 'plain' })).toBe('quorum');
@@ -57,7 +57,7 @@ describe('a write that names no level', () => {
     expect(levels.slice(-4)).toEqual(['all', 'quorum', 'leader', 'leader']);
   });
 
-  it('is acknowledged at quorum if it depends on what is there and the default is leader', () => {
+  it('is acknowledged at quorum if it depends on stored data and the default is leader', () => {
     pushAckDefaults(ACKS);
     expect(write(INCREMENT)).toBe('quorum');
     expect(write(ABSENT)).toBe('quorum');
@@ -70,7 +70,7 @@ describe('a write that names no level', () => {
     expect(write({ ...ABSENT, ack: 'ACK_LEADER' })).toBe('CONDITION_UNSUPPORTED');
   });
 
-  it('may name one that counts instead', () => {
+  it('may name a level, which overrides the default', () => {
     pushAckDefaults(ACKS);
     expect(write({ keyspace: 'orders', ack: 'ACK_QUORUM' })).toBe('quorum');
     expect(write({ keyspace: 'orders', ack: 'ACK_LEADER' })).toBe('leader');
@@ -78,10 +78,10 @@ describe('a write that names no level', () => {
   });
 });
 
-describe('the levels that a node knows', () => {
+describe('the default levels on a node', () => {
   const of = (cache: TopologyCache): AckLevel[] => ['orders', ''].map((name) => cache.defaultAck(name));
 
-  it('stay as they are with a change that has none, and are those of a full topology', () => {
+  it('are kept by a change that has none, and are replaced by a full topology', () => {
     const cache = new TopologyCache();
     expect(of(cache)).toEqual(['ACK_QUORUM', 'ACK_QUORUM']);
     cache.merge({ ...HEAD, full: false, acks: ACKS });
@@ -95,7 +95,7 @@ describe('the levels that a node knows', () => {
     expect(of(cache)).toEqual(['ACK_QUORUM', 'ACK_QUORUM']);
   });
 
-  it('are told on as a change of their own', () => {
+  it('are forwarded as a separate change', () => {
     pushAckDefaults(ACKS);
     const { core } = bench.node('a');
     expect(core.takeEffects().topologyChanged).toMatchObject({ full: false, acks: ACKS, records: [] });

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { FollowerClock, Freshness } from './freshness.ts';
 
 describe('the freshness of a follower', () => {
-  it('is not known before it has decided what its leader has told a time of', () => {
+  it('is unknown until it has decided an index for which its leader has sent a time', () => {
     const fresh = new Freshness();
     expect(fresh.ageMs(0, 100)).toBe(Number.POSITIVE_INFINITY);
     fresh.recordBound(5, 90);
@@ -13,7 +13,7 @@ describe('the freshness of a follower', () => {
     expect(fresh.ageMs(7, 200)).toBe(50);
   });
 
-  it('does not go back for a message that was overtaken', () => {
+  it('does not decrease when an outdated message arrives', () => {
     const fresh = new Freshness();
     fresh.recordBound(5, 90);
     fresh.recordBound(4, 80);
@@ -23,7 +23,7 @@ describe('the freshness of a follower', () => {
     expect(fresh.ageMs(9, 100)).toBe(10);
   });
 
-  it('never is newer than it was told for what is decided, however much it was told', () => {
+  it('never exceeds the time that was sent for the decided index, however many times were sent', () => {
     const fresh = new Freshness();
     for (let index = 1; index <= 500; index++) fresh.recordBound(index, 1_000 + index);
     for (const decided of [0, 10, 63, 64, 200, 499]) {
@@ -34,8 +34,8 @@ describe('the freshness of a follower', () => {
   });
 });
 
-describe('what a leader knows of a follower’s clock', () => {
-  it('is echoed only if it came before the quorum was asked', () => {
+describe('a follower’s clock at the leader', () => {
+  it('is echoed only if it arrived before the quorum was asked', () => {
     const clock = new FollowerClock();
     expect(clock.echoFor(1_000)).toEqual({ echo: 0, echoBoot: 0 });
     clock.recordReply(10, 500, 3);
@@ -46,7 +46,7 @@ describe('what a leader knows of a follower’s clock', () => {
     expect(clock.echoFor(30)).toEqual({ echo: 510, echoBoot: 3 });
   });
 
-  it('is forgotten when the follower has started again', () => {
+  it('is forgotten when the follower restarts', () => {
     const clock = new FollowerClock();
     clock.recordReply(10, 500_000, 3);
     expect(clock.echoFor(11).echo).toBe(500_000);
@@ -55,7 +55,7 @@ describe('what a leader knows of a follower’s clock', () => {
     expect(clock.echoFor(21)).toEqual({ echo: 7, echoBoot: 4 });
   });
 
-  it('takes an older clock rather than keeping all of them', () => {
+  it('is echoed with an older reading, so that not all readings have to be kept', () => {
     const clock = new FollowerClock();
     for (let at = 0; at < 100; at++) clock.recordReply(at, 1_000 + at, 1);
     const { echo } = clock.echoFor(90);

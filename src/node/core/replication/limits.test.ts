@@ -1,4 +1,7 @@
-/** Limits of the deduplication table, at the limit and one beyond it: what a client is told when there is no room. */
+/**
+ * Tests the limits of the deduplication table, at the limit and one beyond it, and the errors that clients
+ * get.
+ */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
@@ -20,7 +23,7 @@ function failureOf(bench: CoreBench, id: number): Failure {
 }
 
 describe('sessions of a partition', () => {
-  it('are limited to 20,000 below protocol 6: a further client gets OVERLOADED, and the others go on', () => {
+  it('are limited to 20,000 below protocol 6: a further client gets OVERLOADED, and the others continue', () => {
     const bench = leading(UNGATED_PROTOCOL);
     let last = 0;
     for (let number = 1; number <= SESSIONS_MAX; number += 1) {
@@ -42,7 +45,7 @@ describe('sessions of a partition', () => {
     expect(sessions.size).toBe(SESSIONS_MAX);
   });
 
-  it('are bounded by the log itself, whatever a leader let through', () => {
+  it('are limited when the log is applied, even if a leader has accepted more', () => {
     const bench = new MachineBench();
     const most = 10;
     for (let number = 1; number <= most + 1; number += 1)
@@ -57,7 +60,7 @@ describe('sessions of a partition', () => {
 });
 
 describe('sequences of a session', () => {
-  it('reach 8,192 from the low water on; beyond, a write is refused before it is appended', () => {
+  it('may be up to 8,192 above the low-water mark, and a write beyond that is refused before it is appended', () => {
     const bench = leading();
     const span = 2 * SESSION_SEQUENCES_MAX;
     const send = (client: number, sequence: number, lowWater: number): number =>

@@ -15,8 +15,8 @@ function threeNodes(): CoreBench {
   return bench;
 }
 
-describe('a replica among others', () => {
-  it('counts as lost what it acknowledged itself as leader, and nothing on a follower', () => {
+describe('a replica in a cluster', () => {
+  it('counts as lost the writes that it acknowledged early as leader, and none as a follower', () => {
     const bench = threeNodes();
     const [a, b, c] = bench.trio;
     bench.advance(200);
@@ -49,7 +49,7 @@ describe('a replica among others', () => {
     { when: 'it was cut off from the failover', isSealed: false, counted: [1] },
     { when: 'the failover had its answer', isSealed: true, counted: [] },
   ])(
-    'counts an open acknowledgement of a replica that is dropped, or not: $when',
+    'decides whether to count an early acknowledgement as lost when it is dropped: $when',
     ({ isSealed, counted }) => {
       const bench = threeNodes();
       const [a, b, c] = bench.trio;
@@ -69,7 +69,7 @@ describe('a replica among others', () => {
     },
   );
 
-  it('leads again after a power cut that leaves every node full of entries nobody knows to be committed', () => {
+  it('leads again after a power cut that leaves every node full of entries not known to be committed', () => {
     const bench = threeNodes();
     for (let sequence = 1; sequence <= 100; sequence++) {
       bench.put('a', { sequence }, Buffer.alloc(MIB));
@@ -90,7 +90,7 @@ describe('a replica among others', () => {
     expect(bench.nodes.filter(({ replica }) => replica.isReplaying)).toEqual([]);
   });
 
-  it('offers a snapshot again to one that has given it up after all of it was sent', () => {
+  it('offers a snapshot again to a follower that aborted it after all of it was sent', () => {
     const bench = threeNodes();
     const [a, , c] = bench.trio;
     bench.cut.add('c');
@@ -110,7 +110,7 @@ describe('a replica among others', () => {
     expect(c.replica.machine.appliedIndex).toBe(a.replica.machine.appliedIndex);
   });
 
-  it('offers a snapshot again to one that has given it up in the middle', () => {
+  it('offers a snapshot again to a follower that aborted it halfway', () => {
     const bench = threeNodes();
     const [a, , c] = bench.trio;
     bench.cut.add('c');
@@ -130,7 +130,7 @@ describe('a replica among others', () => {
     expect(c.replica.machine.appliedIndex).toBe(a.replica.machine.appliedIndex);
   });
 
-  it('keeps the rows of a replica that it has dropped until that is durable', () => {
+  it('keeps the rows of a dropped replica until the drop is durable', () => {
     const bench = threeNodes();
     const [a, b, c] = bench.trio;
     bench.put('a', { sequence: 1 });
@@ -176,7 +176,7 @@ describe('a replica among others', () => {
     expect(b.sealReplies.at(-1)).toMatchObject({ epoch: 2, accepted: true });
   });
 
-  it('keeps its promise over a restart, also one that no entry of its log tells of', () => {
+  it('keeps its promise across a restart, even if no log entry has that epoch', () => {
     const bench = threeNodes();
     const [, b] = bench.trio;
     const voters = bench.nodes.map((node) => node.replicaName);
@@ -192,7 +192,7 @@ describe('a replica among others', () => {
     expect(b.sealReplies.at(-1)).toMatchObject({ accepted: false });
   });
 
-  it('is damaged after its directory has got another incarnation', () => {
+  it('is damaged after its directory gets a new incarnation', () => {
     const bench = threeNodes();
     const [, , c] = bench.trio;
     c.incarnation = 'j';
@@ -202,7 +202,7 @@ describe('a replica among others', () => {
     expect(c.core.reportAll()).toMatchObject([{ replica: c.replicaName.id, state: 'damaged' }]);
   });
 
-  it('refuses clients while it leads more than it may hold, and takes them again after', () => {
+  it('refuses clients while it leads more than it may hold, and accepts them again afterwards', () => {
     const bench = threeNodes();
     const [a] = bench.trio;
     for (const node of bench.nodes) node.disk = false;
@@ -219,7 +219,7 @@ describe('a replica among others', () => {
     expect(bench.outcome('a', taken)).toBe('quorum');
   });
 
-  it('is offered one entry per heartbeat while its disk is full, takes the leader’s own, and catches up after', () => {
+  it('is offered one entry per heartbeat while its disk is full, accepts the leader’s own entries, and then catches up', () => {
     const bench = threeNodes();
     const [a, b] = bench.trio;
     b.core.setDiskFull(true);
@@ -240,7 +240,7 @@ describe('a replica among others', () => {
     expect(a.driver.leadership?.leader.serving).toBe(true);
   });
 
-  it('leads on and is read while its disk is full, although the others hold what it could not write', () => {
+  it('keeps leading and serving reads while its disk is full, although the others have entries that it could not write', () => {
     const bench = threeNodes();
     const [a, b] = bench.trio;
     bench.put('a', { sequence: 1 });
@@ -262,7 +262,7 @@ describe('a replica among others', () => {
     expect(bench.outcome('a', waiting)).toBe('quorum');
   });
 
-  it('does not answer a Seal any more once the leader of that epoch has spoken', () => {
+  it('stops answering a Seal once the leader of that epoch has sent a message', () => {
     const bench = threeNodes();
     const [a, b, c] = bench.trio;
     const voters = bench.nodes.map((node) => node.replicaName);
@@ -288,7 +288,8 @@ describe('a replica among others', () => {
     b.core.onPeerMessages('c', [{ partition: 0, from, to, epoch: 2, body: 'append', append }]);
     b.disk = true;
     b.settle();
-    // Nor when it is asked again: what is in the log now, or may be soon, is not what this Seal is to tell.
+    // A repeated Seal gets no answer either, because the log may now have entries that the answer must not
+    // include.
     b.core.seal(seal);
     b.settle();
     expect(b.sealReplies).toEqual([]);
@@ -297,7 +298,7 @@ describe('a replica among others', () => {
     expect(a.sealReplies.at(-1)).toMatchObject({ accepted: true, epoch: 2, lastIndex: prevIndex });
   });
 
-  it('refuses new clients when its table of sessions is full, and serves the others', () => {
+  it('refuses new clients when its session table is full, and serves the others', () => {
     const bench = threeNodes();
     const known = bench.put('a', { sequence: 1 });
     bench.advance(100);
@@ -313,7 +314,7 @@ describe('a replica among others', () => {
     expect([bench.outcome('a', stranger), bench.outcome('a', again)]).toEqual(['OVERLOADED', 'quorum']);
   });
 
-  it('does not copy a rotten row to others: the sender of a snapshot is damaged itself', () => {
+  it('does not send a corrupt row in a snapshot, and marks itself as damaged', () => {
     const bench = threeNodes();
     const [a, b] = bench.trio;
     bench.put('a', { sequence: 1 });
@@ -367,7 +368,7 @@ describe('a replica among others', () => {
     expect(bench.delivered.get('appendReply')).toBe(answers);
   });
 
-  it('keeps the contact of a quorum while the only other voter that lives waits for a snapshot', () => {
+  it('keeps contact with a quorum while the only other live voter waits for a snapshot', () => {
     const bench = threeNodes();
     const [a, b] = bench.trio;
     bench.cut.add('b');
@@ -386,7 +387,7 @@ describe('a replica among others', () => {
     expect(a.driver.leadership?.leader.hasQuorumContact()).toBe(false);
   });
 
-  it('says what does not match as soon as its new promise is durable', () => {
+  it('reports a log mismatch as soon as its new promise is durable', () => {
     const bench = threeNodes();
     const [a, b, c] = bench.trio;
     bench.cut.add('b');
@@ -405,7 +406,7 @@ describe('a replica among others', () => {
     expect(b.replica.log.lastIndex).toBe(a.replica.log.lastIndex);
   });
 
-  it('brings a new epoch to one that was away and that its log does not reach back to', () => {
+  it('brings a new epoch to a returning follower that is behind the start of its log', () => {
     const bench = threeNodes();
     const [a, b, c] = bench.trio;
     bench.cut.add('b');
@@ -422,7 +423,7 @@ describe('a replica among others', () => {
     expect(b.replica.log.lastIndex).toBe(a.replica.log.lastIndex);
   });
 
-  it('answers a Seal with what it has when it answers, also when a snapshot is installed before that', () => {
+  it('answers a Seal with its state at the time of the answer, even if a snapshot was installed meanwhile', () => {
     const bench = threeNodes();
     const [a, b] = bench.trio;
     bench.cut.add('b');
@@ -449,7 +450,7 @@ describe('a replica among others', () => {
   });
 });
 
-it('decides again what a crash has left in steps, each after the store has the one before', () => {
+it('replays its log after a crash in steps, each after the store has written the previous one', () => {
   const bench = threeNodes();
   for (let sequence = 1; sequence <= 20; sequence++) {
     bench.put('a', { sequence }, Buffer.alloc(100_000));

@@ -1,8 +1,8 @@
-/** The log time that a leader tells a client without a session. */
+/** Tests the log time that a leader reports to a client without a session. */
 import { expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 
-it('is not that of an old entry which a restarted leader decides again', () => {
+it('the log time is not that of an old entry which a restarted leader replays', () => {
   const bench = new CoreBench(['a', 'b', 'c']);
   const [leader] = bench.trio;
   bench.lead('a', 1);

@@ -51,7 +51,7 @@ function idsOf(...nodes: readonly BenchNode[]): readonly { id: string; node: str
 }
 
 describe('a scrub on demand', () => {
-  it('begins at once, and tells what was compared', () => {
+  it('starts at once, and reports the compared data', () => {
     const cluster = bench(['a', 'b', 'c']);
     const told = begin(cluster);
     expect(told().state).toBe('SCRUB_RUNNING');
@@ -72,7 +72,7 @@ describe('a scrub on demand', () => {
     ]);
   });
 
-  it('joins one that is under way, and one that waits', () => {
+  it('joins a running scrub, and a queued one', () => {
     const cluster = bench(['a', 'b', 'c'], 64 * 1024);
     const first = begin(cluster);
     const waiting = begin(cluster);
@@ -91,7 +91,7 @@ describe('a scrub on demand', () => {
     expect(later()).toMatchObject({ state: 'SCRUB_AGREED', index: last + 1 });
   });
 
-  it('goes on while replicas say that they do, however slow they are', () => {
+  it('continues while replicas report progress, however slow they are', () => {
     const cluster = bench(['a', 'b', 'c'], 16 * 1024);
     const told = begin(cluster);
     cluster.advance(15_000);
@@ -116,7 +116,7 @@ describe('a scrub on demand', () => {
     expect(told()).toMatchObject({ state: 'SCRUB_AGREED' });
   });
 
-  it('is not for one that follows', () => {
+  it('is refused by a follower', () => {
     const cluster = bench(['a', 'b', 'c']);
     const { scrubs } = cluster.node('b').core;
     expect(scrubs.statusOf(scrubs.begin([0]))).toMatchObject([{ partition: 0, state: 'SCRUB_UNAVAILABLE' }]);
@@ -124,8 +124,8 @@ describe('a scrub on demand', () => {
   });
 });
 
-describe('a scrub names', () => {
-  it('a follower that has met a bad row, at once', () => {
+describe('a scrub reports as damaged', () => {
+  it('a follower that has found a bad row, at once', () => {
     const cluster = bench(['a', 'b', 'c']);
     const b = cluster.node('b');
     corruptRow(b);
@@ -138,7 +138,7 @@ describe('a scrub names', () => {
     expect(begin(cluster)()).toBe(told());
   });
 
-  it('the own replica of the leader, also when it leads no more', () => {
+  it('the leader’s own replica, even after it has stopped leading', () => {
     const cluster = bench(['a', 'b', 'c']);
     const a = cluster.node('a');
     corruptRow(a);
@@ -149,7 +149,7 @@ describe('a scrub names', () => {
     expect(told()).toMatchObject({ state: 'SCRUB_DAMAGED', damaged: idsOf(a) });
   });
 
-  it('a replica that differs from equal hashes of a quorum, which is damaged then', () => {
+  it('a replica that differs from a quorum of equal hashes, and marks it as damaged', () => {
     const cluster = bench(['a', 'b', 'c']);
     const c = cluster.node('c');
     diverge(c, 'other');
@@ -159,7 +159,7 @@ describe('a scrub names', () => {
     expect(cluster.nodes.map(({ replica }) => replica.usable)).toEqual([true, true, false]);
   });
 
-  it('once more a replica that goes on although it differs', () => {
+  it('a differing replica again if it keeps running', () => {
     const cluster = bench(['a', 'b', 'c']);
     const { replica } = cluster.node('c');
     diverge(cluster.node('c'), 'other');
@@ -178,7 +178,7 @@ describe('a scrub names', () => {
     expect(replica.usable).toBe(false);
   });
 
-  it('nobody if no quorum of hashes is equal, and replaces nobody', () => {
+  it('no replica if there is no quorum of equal hashes, and replaces none', () => {
     const cluster = bench(['a', 'b', 'c']);
     diverge(cluster.node('b'), 'one');
     diverge(cluster.node('c'), 'another');
@@ -189,7 +189,7 @@ describe('a scrub names', () => {
     expect(cluster.nodes.map(({ replica }) => replica.usable)).toEqual([true, true, true]);
   });
 
-  it('nobody of two replicas that differ', () => {
+  it('neither of two replicas that differ', () => {
     const cluster = bench(['a', 'b']);
     diverge(cluster.node('b'), 'one');
     const told = begin(cluster);
@@ -198,7 +198,7 @@ describe('a scrub names', () => {
     expect(cluster.nodes.map(({ replica }) => replica.usable)).toEqual([true, true]);
   });
 
-  it('one that differs although another has not answered', () => {
+  it('a differing replica although another has not answered', () => {
     const cluster = bench(['a', 'b', 'c', 'd', 'e']);
     const [, b] = cluster.trio;
     diverge(b, 'other');
@@ -212,7 +212,7 @@ describe('a scrub names', () => {
 });
 
 describe('a scrub is undecided', () => {
-  it('soon, while a replica cannot be heard, and says which', () => {
+  it('soon if a replica is unreachable, and names that replica', () => {
     const cluster = bench(['a', 'b', 'c']);
     cluster.cut.add('c');
     const told = begin(cluster);
@@ -226,7 +226,7 @@ describe('a scrub is undecided', () => {
     expect(again().state).toBe('SCRUB_AGREED');
   });
 
-  it('when a replica has been restarted in the middle of it', () => {
+  it('when a replica restarts during it', () => {
     const cluster = bench(['a', 'b', 'c'], 16 * 1024);
     const told = begin(cluster);
     cluster.advance(4_000);

@@ -45,15 +45,18 @@ function readersOf(rate: number, pages: readonly (number | null)[]) {
 }
 
 describe('the rate of scrubs', () => {
-  it.each([64 * KIB, 1024 * KIB, 64 * 1024 * KIB])('of %d bytes/s is for all of a node together', (rate) => {
-    const { run, total } = readersOf(rate, [null, null, null, null, null, null, null, null]);
-    run(0, 10_000);
-    const burst = Math.max(rate / 10, 64 * KIB);
-    expect(total()).toBeLessThanOrEqual(10 * rate + burst);
-    expect(total()).toBeGreaterThan(9 * rate);
-  });
+  it.each([64 * KIB, 1024 * KIB, 64 * 1024 * KIB])(
+    'of %d bytes/s is shared by all scrubs of a node',
+    (rate) => {
+      const { run, total } = readersOf(rate, [null, null, null, null, null, null, null, null]);
+      run(0, 10_000);
+      const burst = Math.max(rate / 10, 64 * KIB);
+      expect(total()).toBeLessThanOrEqual(10 * rate + burst);
+      expect(total()).toBeGreaterThan(9 * rate);
+    },
+  );
 
-  it('is for those first that have begun first, and nothing of it is lost', () => {
+  it('goes to the oldest scrubs first, and none of it is wasted', () => {
     const { readers, run, total } = readersOf(1024 * KIB, [null, null]);
     run(0, 1_000);
     expect(readers[0]!.read).toBeGreaterThan(0.8 * total());
@@ -63,7 +66,7 @@ describe('the rate of scrubs', () => {
     expect(readers[1]!.read - before).toBeGreaterThan(900 * KIB);
   });
 
-  it('is kept by a pause after a row that is longer than a chunk', () => {
+  it('is enforced by a pause after a row that is longer than a chunk', () => {
     const { run, total, scheduler } = readersOf(1024 * KIB, [8 * 1024 * KIB]);
     run(0, 7_900);
     expect(total()).toBe(8 * 1024 * KIB);
@@ -72,7 +75,7 @@ describe('the rate of scrubs', () => {
     expect(scheduler.bytesRead).toBe(total());
   });
 
-  it('gives back what one that ends has not used', () => {
+  it('gets back the budget that a finished scrub has not used', () => {
     const { scheduler, readers, run } = readersOf(64 * KIB, [null, null]);
     scheduler.tick(0);
     scheduler.unregister(readers[0]!, 64 * KIB);
@@ -81,8 +84,8 @@ describe('the rate of scrubs', () => {
   });
 });
 
-describe('runs', () => {
-  it('are forgotten, the oldest first, and one that is led elsewhere says so', () => {
+describe('scrub results', () => {
+  it('are forgotten oldest first, and say so if the partition is led elsewhere', () => {
     const { scheduler } = readersOf(1, []);
     const first = scheduler.begin([3]);
     expect(scheduler.statusOf(first)).toMatchObject([{ partition: 3, state: 'SCRUB_UNAVAILABLE' }]);

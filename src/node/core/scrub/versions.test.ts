@@ -1,6 +1,6 @@
 /**
- * Scrubs between nodes of different protocol versions, as there are during an upgrade: each ends with the right verdict, or as
- * undecided with a reason, and no good replica is called bad.
+ * Tests scrubs between nodes of different protocol versions, as during an upgrade. Each scrub ends with the
+ * right verdict, or as undecided with a reason, and no intact replica is reported as damaged.
  */
 import { describe, expect, it } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
@@ -72,14 +72,14 @@ describe.each(MIXTURES)('between %s', (_name, protocols) => {
     expect(usable(cluster)).toEqual([true, true, true]);
   });
 
-  it('they agree also if reading takes longer than a silent replica is waited for', () => {
+  it('equal replicas agree even if reading takes longer than the timeout for a silent replica', () => {
     const cluster = bench(protocols, SLOW);
     const told = begin(cluster);
     cluster.advance(60_000);
     expect(told()).toMatchObject({ state: 'SCRUB_AGREED', reason: '' });
   });
 
-  it('a follower that differs is called so, and ends', () => {
+  it('a follower that differs is reported, and stops', () => {
     const cluster = bench(protocols);
     diverge(cluster.node('c'));
     const told = begin(cluster);
@@ -88,7 +88,7 @@ describe.each(MIXTURES)('between %s', (_name, protocols) => {
     expect(usable(cluster)).toEqual([true, true, false]);
   });
 
-  it('followers that have met bad rows end, and nobody else does', () => {
+  it('only followers that have found bad rows stop', () => {
     const cluster = bench(protocols);
     corruptRow(cluster.node('b'));
     corruptRow(cluster.node('c'));
@@ -102,7 +102,7 @@ describe.each(MIXTURES)('between %s', (_name, protocols) => {
     }
   });
 
-  it('nobody sends to one of 1 what only 2 knows', () => {
+  it('a node of protocol 1 gets no message of protocol 2', () => {
     const cluster = bench(protocols, SLOW);
     corruptRow(cluster.node('c'));
     begin(cluster);
@@ -118,7 +118,7 @@ describe.each(MIXTURES)('between %s', (_name, protocols) => {
   });
 });
 
-it('a follower of 1 that is started again in the middle is waited for for a stated time', () => {
+it('the wait for a follower of protocol 1 that restarts during the scrub is bounded', () => {
   const cluster = bench({ c: 1 }, SLOW);
   const told = begin(cluster);
   cluster.advance(4_000);

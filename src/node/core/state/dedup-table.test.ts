@@ -12,7 +12,7 @@ const id = (client: string, sequence: number, lowWater = 1, sessionTime = 100): 
 });
 
 describe('the deduplication table', () => {
-  it('knows a request again, also out of order, until its low water passes', () => {
+  it('recognizes a repeated request, also out of order, until the low-water mark passes it', () => {
     const table = new DedupTable(LIMITS);
     expect(table.lookup(id('a', 2), 150)).toEqual({ kind: 'new' });
     table.record(id('a', 2), 10, false, 150);
@@ -23,7 +23,7 @@ describe('the deduplication table', () => {
     expect(table.lookup(id('a', 2), 190)).toEqual({ kind: 'expired' });
   });
 
-  it('releases what the low water passes, however far it moves', () => {
+  it('releases the requests that the low-water mark passes, however far it moves', () => {
     fc.assert(
       fc.property(
         fc.uniqueArray(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 30 }),
@@ -92,7 +92,7 @@ describe('the deduplication table', () => {
     );
   });
 
-  it('comes back from its encoding with the same answers', () => {
+  it('gives the same answers after it is encoded and decoded', () => {
     const table = new DedupTable(LIMITS);
     table.record(id('a', 5, 2), 40, true, 300);
     table.record(id('b', 1), 41, false, 310);

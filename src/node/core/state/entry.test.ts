@@ -24,7 +24,7 @@ function plain(entry: Entry): unknown {
 }
 
 describe('the entry codec', () => {
-  it('gives back every entry, and its head without decoding the rest', () => {
+  it('round-trips every entry, and reads its head without decoding the rest', () => {
     fc.assert(
       fc.property(entries, (entry) => {
         const encoded = encodeEntry(entry);
@@ -59,7 +59,7 @@ describe('the entry codec', () => {
     }
   });
 
-  it('refuses an entry that is cut short at any byte that its fields need', () => {
+  it('refuses an entry that is truncated at any byte that its fields need', () => {
     const encoded = encodeEntry({
       epoch: 3,
       index: 9,
@@ -90,7 +90,7 @@ describe('the entry codec', () => {
     );
   });
 
-  it('refuses commands within commands that no version writes, and what is cut short there', () => {
+  it('refuses nested commands that no version writes, and truncated ones', () => {
     const increment = { kind: 'increment', key: Buffer.from('abc'), delta: 1n, expiresAt: 0 } as const;
     const head = { epoch: 3, index: 9, timestamp: 5, ack: 'all', requestId: null } as const;
     const batch = { kind: 'batch', items: [increment, increment] } as const;

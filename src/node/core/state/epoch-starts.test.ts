@@ -4,7 +4,7 @@ import { EpochStarts } from './epoch-starts.ts';
 import { DamagedRowError } from './layout.ts';
 
 describe('EpochStarts', () => {
-  it('tells the epoch of every decided entry, also after it was stored', () => {
+  it('returns the epoch of every decided entry, also after it was stored', () => {
     const starts = new EpochStarts();
     starts.add(1, 1);
     starts.add(5, 2);
@@ -15,7 +15,7 @@ describe('EpochStarts', () => {
     }
   });
 
-  it('keeps the last ones, and says when it does not know', () => {
+  it('keeps the latest epochs, and reports older ones as unknown', () => {
     const starts = new EpochStarts();
     for (let epoch = 1; epoch <= EPOCH_STARTS_MAX + 1; epoch++) starts.add(10 * epoch, epoch);
     expect(starts.epochAt(19)).toBeUndefined();
@@ -23,7 +23,7 @@ describe('EpochStarts', () => {
     expect(starts.encode().byteLength).toBe(16 * EPOCH_STARTS_MAX);
   });
 
-  it('takes no epoch that does not rise, and no bytes of another size', () => {
+  it('rejects an epoch that does not increase, and bytes of the wrong size', () => {
     const starts = new EpochStarts([{ index: 4, epoch: 2 }]);
     expect(() => starts.add(5, 2)).toThrow('in order');
     expect(() => starts.add(4, 3)).toThrow('in order');

@@ -20,7 +20,7 @@ const put: Request = {
 };
 
 describe('the fingerprint of a request', () => {
-  it('is that of everything that was asked for, but not of how and when', () => {
+  it('covers the content of the request, but not how and when it was sent', () => {
     const same = { ...put, id: 9, timeLeftMs: 1, sequence: 7, attempt: 3, ack: 'ACK_ALL' } as const;
     expect(fingerprintOf(same)).toEqual(fingerprintOf(put));
     const others: Request[] = [
@@ -40,7 +40,7 @@ describe('the fingerprint of a request', () => {
     expect(new Set(all).size).toBe(all.length);
   });
 
-  it('keeps the bytes of neighbours apart', () => {
+  it('keeps the bytes of adjacent fields apart', () => {
     const pair = (first: string, second: string): Request => ({
       ...put,
       operation: 'batch',
@@ -53,7 +53,7 @@ describe('the fingerprint of a request', () => {
   });
 });
 
-describe('a record', () => {
+describe('an idempotency record', () => {
   const result: WriteResult = { kind: 'applied', index: 7, epoch: 2, counter: 2n ** 62n };
 
   it('is found by the idempotency key, the keyspace and the hash tag, and by nothing else', () => {
@@ -74,7 +74,7 @@ describe('a record', () => {
     expect(new Set(all).size).toBe(all.length);
   });
 
-  it('tells the first result to the same request, and refuses another one', () => {
+  it('returns the first result to the same request, and refuses a different request', () => {
     const fingerprint = fingerprintOf(put);
     const record = encodeRecord(fingerprint, result);
     expect(replayRecord(record, fingerprint)).toEqual({ ...result, repeated: true });

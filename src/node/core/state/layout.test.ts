@@ -43,7 +43,7 @@ describe('user keys', () => {
 });
 
 describe('store keys', () => {
-  it('lie in the range of their own copy and table only, in key order', () => {
+  it('lie only in the range of their own generation and table, in key order', () => {
     const small = fc.nat({ max: 5 });
     fc.assert(
       fc.property(small, small, key, small, small, (partition, generation, row, p, g) => {
@@ -68,7 +68,7 @@ describe('stored rows', () => {
   };
   const row = Buffer.from('row');
 
-  it('come back as they were', () => {
+  it('round-trip unchanged', () => {
     expect(decodeValue(row, encodeValue(row, stored))).toEqual(stored);
     expect(stripRowChecksum(row, addRowChecksum(row, Buffer.from('x')))).toEqual(Buffer.from('x'));
     const mark = { index: 5, epoch: 2, logTime: 1_700_000_000_000 };

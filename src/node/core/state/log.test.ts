@@ -41,7 +41,7 @@ describe('a replica’s log', () => {
     expect(log.lastEpoch).toBe(5);
   });
 
-  it('knows no epoch below a lost head, save that of what the store has applied', () => {
+  it('knows no epoch below a lost head, except that of the last entry that the store has applied', () => {
     const start = { baseIndex: 0, baseEpoch: 0, lastIndex: 9, commitIndex: 7, commitEpoch: 3, logTime: 0 };
     const recovered = (epochs: { index: number; epoch: number }[]): ReplicaLog =>
       new ReplicaLog(7, () => 1, start, epochs);
@@ -61,7 +61,7 @@ describe('a replica’s log', () => {
     expect([none.lastEpoch, none.epochAt(7), none.epochAt(6)]).toEqual([3, 3, undefined]);
   });
 
-  it('is durable up to the last entry whose record is, also across a truncation', () => {
+  it('is durable up to the last entry with a durable record, also across a truncation', () => {
     const { log, wal } = makeLog();
     append(log, 1, 3);
     expect(log.advanceDurable(2)).toBe(true);
@@ -76,7 +76,7 @@ describe('a replica’s log', () => {
     expect(log.epochAt(2)).toBe(2);
   });
 
-  it('refuses to truncate what is committed, and log time that goes back', () => {
+  it('refuses to truncate committed entries, and refuses log time that decreases', () => {
     const { log } = makeLog();
     append(log, 1, 3);
     log.commitIndex = 2;
@@ -92,7 +92,7 @@ describe('a replica’s log', () => {
     expect(() => log.append(1, encodeEntry(entry), entry)).toThrow(AssertionError);
   });
 
-  it('evicts what is applied beyond its cache, and keeps the log time below', () => {
+  it('evicts applied entries beyond its cache size, and keeps their last log time', () => {
     const { log } = makeLog();
     append(log, 1, 200, 1_000);
     log.advanceDurable(200);
@@ -109,7 +109,7 @@ describe('a replica’s log', () => {
     expect(log.lastTimestamp).toBe(1_200);
   });
 
-  it('keeps a matching suffix behind a snapshot and drops any other', () => {
+  it('keeps a matching suffix after a snapshot, and drops any other', () => {
     const kept = makeLog().log;
     append(kept, 1, 10);
     kept.rebase(6, 1, 1_006);

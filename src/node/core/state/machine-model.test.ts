@@ -1,6 +1,7 @@
 /**
- * The state machine against a model that fits on a page: puts, deletes, increments, conditions, batches, idempotency keys, times to live and their ends,
- * in any order, while the store answers and finishes batches whenever it likes, and the protocol gate rises and falls.
+ * Compares the state machine with a small model. Puts, deletes, increments, conditions, batches, idempotency
+ * keys, times to live and expiries come in any order, while the store answers reads and finishes batches at
+ * random times, and the protocol gate rises and falls.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -72,12 +73,12 @@ type Item = typeof item extends fc.Arbitrary<infer I> ? I : never;
 /** How the store keys of records begin. */
 const RECORDS = storeKey(1, 1, TABLE_VALUES, Buffer.of(INTERNAL_KEY_PREFIX)).toString('latin1');
 
-/** What the machine should come to. */
+/** The expected state of the machine. */
 class Model {
   readonly held = new Map<string, Held>();
   /** Every time that a key or record was ever given, as the machine's table has it until it is ended. */
   readonly times: { row: Uint8Array; expiresAt: number }[] = [];
-  /** By row of the record (latin1): what the batch came to. */
+  /** The result of each batch, by the row key of its record (latin1). */
   readonly records = new Map<string, { fingerprint: Uint8Array; result: WriteResult; keptUntil: number }>();
 
   holds(name: string, asked: Condition): boolean {
@@ -171,7 +172,7 @@ class Model {
     return result;
   }
 
-  /** Applies a write as one that checks expiry does at `clock`. `apply` does what the write would do without that. */
+  /** Applies a write that checks expiry at `clock`. `apply` performs the write without that check. */
   checkingExpiry(command: Command, clock: number, apply: () => WriteResult): WriteResult {
     const commands = keyCommands(command);
     const isBlind =
@@ -202,7 +203,7 @@ class Model {
     this.times.splice(0, this.times.length, ...rest);
   }
 
-  /** The times that are over, and the end of what still has one of them. */
+  /** Returns the expiry times that have passed, and removes the values that still have them. */
   end(clock: number): { key: Uint8Array; expiresAt: number }[] {
     const due = this.times.filter(({ expiresAt }) => expiresAt <= clock);
     for (const { row, expiresAt } of due) {
@@ -240,7 +241,7 @@ function commandOf(
 
 const KEPT_MS = 8;
 
-/** Applies a write to both; `apply` is the model's part. Returns what the model expects. */
+/** Applies a write to the machine and, through `apply`, to the model. Returns the expected result. */
 function runWrite(
   command: Command,
   bench: MachineBench,
@@ -262,7 +263,7 @@ function runBatch(step: Extract<Step, { kind: 'batch' }>, bench: MachineBench, m
   const once: Command = {
     kind: 'once',
     record: recordKey(Buffer.from(step.once ?? ''), '', Buffer.from('{t}')),
-    // As `fingerprintOf` does, without what a request is not told apart by.
+    // Like `fingerprintOf`, this omits the fields that do not distinguish requests.
     fingerprint: Buffer.from(
       hashBytes(Buffer.from(JSON.stringify(step.items)))
         .toString(16)
@@ -315,7 +316,7 @@ function run(
 }
 
 describe('the state machine', () => {
-  it('decides and stores what a simple model says, whenever the store answers', () => {
+  it('decides and stores the same as a simple model, whenever the store answers', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.boolean(), (steps, isRaised) => {
         const { bench, model, expected } = run(steps, isRaised);

@@ -24,7 +24,7 @@ describe('the state machine', () => {
     expect(bench.read('a')).toBeNull();
   });
 
-  it('tells the bytes of writes that took effect, once each, and none of those that did not', () => {
+  it('counts the bytes of each applied write once, and none of rejected writes', () => {
     bench.append(put('a', 'one'));
     bench.append(put('a', 'three'));
     bench.append({ kind: 'delete', key: key('a'), condition: NO_CONDITION });
@@ -57,7 +57,7 @@ describe('the state machine', () => {
     expect(bench.read('a')).toBe('four');
   });
 
-  it('takes a put of a counter for what it is', () => {
+  it('treats a value that was put with the counter codec as a counter', () => {
     bench.append(put('n', '-7', NO_CONDITION, 5));
     bench.append(increment('n', 10n));
     bench.advance();
@@ -65,7 +65,7 @@ describe('the state machine', () => {
     expect(bench.results[1]).toMatchObject({ kind: 'applied', counter: 3n });
   });
 
-  it('counts exactly, and refuses overflow and what is no counter', () => {
+  it('counts exactly, and refuses an overflow and a value that is not a counter', () => {
     bench.append(increment('n', 2n ** 62n));
     bench.append(increment('n', 2n ** 62n - 1n));
     bench.append(increment('n', 1n));
@@ -95,7 +95,7 @@ describe('the state machine', () => {
     expect(again).toEqual({ kind: 'applied', index: 1, epoch: 1, counter: 5n });
   });
 
-  it('gives a retry the first answer also while the store does not have it yet', () => {
+  it('gives a retry the first answer even before the store has it', () => {
     bench.append(increment('n', 5n), { sequence: 1 });
     bench.advance();
     bench.store();
@@ -119,7 +119,7 @@ describe('the state machine', () => {
     expect(again).toBeNull();
   });
 
-  it('takes nothing from a copy that was closed: its rows are being cleared', () => {
+  it('ignores reads from a closed generation, whose rows are being deleted', () => {
     bench.append(put('a', 'one'));
     bench.advance();
     bench.machine.flush();
@@ -156,7 +156,7 @@ describe('the state machine', () => {
     expect(bench.results[2]).toEqual({ kind: 'refused', code: 'NOT_A_COUNTER' });
   });
 
-  it('keeps a value known while undecided entries need it, as the store has it by then', () => {
+  it('keeps a value in memory while undecided entries need it, consistent with the store', () => {
     const appendIncrement = (): void => {
       bench.machine.prefetch({ command: increment('n', 1n) });
       bench.append(increment('n', 1n));
@@ -175,7 +175,7 @@ describe('the state machine', () => {
     expect(bench.reads).toBe(2);
   });
 
-  it('stores the results that are not released by their batch, and removes them when they are', () => {
+  it('stores the results that their batch does not release, and removes them once they are released', () => {
     const sequences = (): number[] =>
       [...bench.rows.keys()]
         .filter((name) => name.charCodeAt(8) === TABLE_RESULTS)
@@ -193,7 +193,7 @@ describe('the state machine', () => {
     expect(sequences()).toEqual([3, 4]);
   });
 
-  it('fetches the bytes of a known value for a touch, which writes them anew', () => {
+  it('fetches the bytes of a known value for a touch, which rewrites them', () => {
     const touch = { kind: 'touch', key: key('a'), expiresAt: 0, condition: NO_CONDITION } as const;
     bench.append(put('a', 'one'));
     bench.advance();
@@ -206,7 +206,7 @@ describe('the state machine', () => {
     expect([bench.results.length, bench.read('a')]).toEqual([2, 'one']);
   });
 
-  it('asks at once for what the next entries lack when it has to wait for one', () => {
+  it('prefetches the values of the following entries when it has to wait for one', () => {
     for (const name of 'abc') bench.append(increment(name, 1n));
     bench.advance();
     expect(bench.reads).toBe(3);
@@ -228,7 +228,7 @@ describe('the state machine', () => {
   });
 });
 
-it('stores the deduplication table between checkpoints, the less often the larger it is', () => {
+it('stores the deduplication table between checkpoints, less often as it grows', () => {
   const tables = (lowWaterOf: (index: number) => number): number => {
     const bench = new MachineBench();
     const indexes = new Set<number>();

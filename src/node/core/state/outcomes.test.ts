@@ -1,4 +1,7 @@
-/** The log and its outcomes against what the state machine has made of the log: after every entry they tell exactly what has changed. */
+/**
+ * Checks that after every entry, the log and its outcome rows describe exactly the changes that the state
+ * machine has made.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { key, MachineBench } from '../../../../test/support/fixtures/machine-bench.ts';
@@ -32,7 +35,7 @@ const STEPS = fc.record({
   once: fc.constantFrom('', '', 'i'),
   /** The same request as that many steps ago; 0: one of its own. */
   repeats: fc.constantFrom(0, 0, 0, 1, 2),
-  /** What is due ends before it. */
+  /** Whether due values are expired before the write. */
   ends: fc.boolean(),
   /** The protocol gate lets it check expiry. */
   checksExpiry: fc.boolean(),
@@ -62,7 +65,7 @@ function writeOf({ items, once }: Step, index: number): Command {
   };
 }
 
-/** What the store holds of a key. */
+/** Describes the stored row of a key. */
 function storedOf(bench: MachineBench, name: string): string {
   const row = bench.rows.get(toLatin1(storeKey(1, 1, TABLE_VALUES, key(name))));
   if (row === undefined) return 'nothing';
@@ -70,7 +73,7 @@ function storedOf(bench: MachineBench, name: string): string {
   return `${kind === 'counter' ? Buffer.from(value).readBigInt64LE(0) : toLatin1(value)}@${version} ${expiresAt}`;
 }
 
-/** Decides what was appended, and checks what is told of the last entry against the rows. */
+/** Decides the appended entries, and checks the reported changes of the last one against the rows. */
 function decide(bench: MachineBench, told: Map<string, string>): void {
   bench.advance();
   bench.store();
@@ -91,7 +94,7 @@ function decide(bench: MachineBench, told: Map<string, string>): void {
     expect(told.get(name) ?? 'nothing', `${name} behind ${lastIndex}`).toBe(storedOf(bench, name));
 }
 
-/** Ends what is due, and names a time that nothing has. */
+/** Expires the due values, and also names an expiry time that no value has. */
 function end(bench: MachineBench, told: Map<string, string>): void {
   const clock = bench.log.lastIndex + 1;
   const times = [...told].map(([name, text]) => ({
@@ -103,8 +106,8 @@ function end(bench: MachineBench, told: Map<string, string>): void {
   decide(bench, told);
 }
 
-describe('outcomes', () => {
-  it('tell with the log what each entry has changed, and nothing else', () => {
+describe('outcome rows', () => {
+  it('describe, together with the log, exactly the changes of each entry', () => {
     const check = (steps: readonly Step[]): void => {
       const bench = new MachineBench();
       const told = new Map<string, string>();
@@ -126,7 +129,7 @@ describe('outcomes', () => {
     fc.assert(fc.property(fc.array(STEPS, { maxLength: 25 }), check), { numRuns: 400 });
   });
 
-  it('are not known where another build has applied entries since', () => {
+  it('are unavailable if another build has applied entries since', () => {
     const outcomes = new Outcomes(7, null);
     const covered = outcomes.encodeCoverage(9);
     expect(new Outcomes(9, covered).since).toBe(7);

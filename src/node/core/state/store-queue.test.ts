@@ -15,7 +15,7 @@ function bench(most: number) {
   return { reads, inStore, finished, make, answer };
 }
 
-it('has at most so many reads with the store, and starts the others in their order', () => {
+it('limits concurrent store reads, and starts the others in order', () => {
   const { reads, inStore, finished, make, answer } = bench(3);
   const count = 200;
   for (let n = 0; n < count; n += 1) reads.add(make(n), () => true);
@@ -27,7 +27,7 @@ it('has at most so many reads with the store, and starts the others in their ord
   expect(finished).toEqual(Array.from({ length: count }, (_, n) => n));
 });
 
-it('drops what nobody waits for any more, unread', () => {
+it('drops cancelled reads without running them', () => {
   const { reads, inStore, finished, make, answer } = bench(1);
   const gone = new Set<number>();
   for (let n = 0; n < 6; n += 1) reads.add(make(n), () => !gone.has(n));
@@ -40,7 +40,7 @@ it('drops what nobody waits for any more, unread', () => {
   expect(inStore).toEqual([]);
 });
 
-it('starts what the log waits for before what clients wait for', () => {
+it('starts reads for the log before reads for clients', () => {
   const { reads, finished, make, answer } = bench(1);
   for (const n of [0, 1, 2]) reads.add(make(n), () => true);
   for (const n of [7, 8]) reads.addUrgent(make(n));

@@ -5,7 +5,10 @@ const MIB = 1024 * 1024;
 const RATE = 64 * MIB;
 const RATE_MIN = 512 * 1024;
 
-/** How things are: what clients' requests take at a pace of copies (null: there are none), how late timers run, what copies use of their limit. */
+/**
+ * The simulated conditions: the latency of clients at a transfer rate (null without clients), the lateness of
+ * timers, and the share of their limit that transfers use.
+ */
 interface Conditions {
   readonly tookMs?: (bytesPerSecond: number) => number;
   readonly lateMs?: number;
@@ -26,13 +29,13 @@ function node(rate = RATE) {
   };
 }
 
-it('has the whole rate without clients, however late its own copying makes timers', () => {
+it('allows the full rate without clients, however much the transfers delay timers', () => {
   const run = node();
   expect(run(NO_CLIENTS_MS / 1_000 + 0.3, { part: 0 })).toBe(RATE);
   expect(run(10, { lateMs: 200 })).toBe(RATE);
 });
 
-it('begins slowly among clients, and has the whole rate after some seconds in which they take as long as ever', () => {
+it('starts slowly if there are clients, and reaches the full rate after some seconds of normal latency', () => {
   const run = node();
   const slowAnyway = { tookMs: () => 30, lateMs: 10 };
   expect(run(3, { ...slowAnyway, part: 0 })).toBe(4 * RATE_MIN);
@@ -41,7 +44,7 @@ it('begins slowly among clients, and has the whole rate after some seconds in wh
   expect(run(1, { ...slowAnyway, part: 0 })).toBe(4 * RATE_MIN);
 });
 
-it('settles at the pace from which on clients wait, and takes the rate again when they have gone', () => {
+it('settles at the rate at which clients start to wait, and returns to the full rate when they leave', () => {
   const run = node();
   const tookMs = (pace: number) => (pace > 8 * MIB ? 20 : 2);
   run(2, { tookMs, part: 0 });
@@ -54,16 +57,16 @@ it('settles at the pace from which on clients wait, and takes the rate again whe
   expect(run(1.6, {})).toBe(RATE);
 });
 
-it('counts late timers as time of clients, whose requests lie unread so long', () => {
+it('counts timer delays as client latency, because requests stay unread for that long', () => {
   const run = node();
   run(2, { tookMs: () => 1, part: 0 });
   expect(run(5, { tookMs: () => 1 })).toBe(RATE);
-  // A third of what it may is all that others take.
+  // The receivers take only a third of the allowed rate.
   const limit = run(0.53, { tookMs: () => 1, lateMs: 20, part: 0.3 });
   expect(limit).toBeLessThan(0.3 * RATE);
 });
 
-it('gives way to clients who come during a move, down to the least, where it learns their usual time', () => {
+it('slows to the minimum for clients that arrive during a move, and learns their usual latency there', () => {
   const run = node();
   run(3, {});
   const limits = Array.from({ length: 60 }, () => run(0.26, { tookMs: () => 15 }));
@@ -72,7 +75,7 @@ it('gives way to clients who come during a move, down to the least, where it lea
   expect(limits.at(-1)).toBe(RATE);
 });
 
-it('does not take clients who get no answer at all for none', () => {
+it('does not mistake clients that get no reply for an absence of clients', () => {
   let now = 0;
   const adaptive = new AdaptiveRate(RATE_MIN, () => now);
   for (let moved = 0; now < 2_000; now += 20) {
@@ -82,7 +85,7 @@ it('does not take clients who get no answer at all for none', () => {
   }
 });
 
-it('never stands still, and has no least above the rate', () => {
+it('never drops to zero, and has no minimum above the configured rate', () => {
   let tookMs = 1;
   const worseAndWorse = { tookMs: () => (tookMs *= 1.1) };
   expect(node()(10, worseAndWorse)).toBe(RATE_MIN);

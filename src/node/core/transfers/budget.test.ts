@@ -21,7 +21,7 @@ function sendAll(
   return budget.sentBytes - before;
 }
 
-it('lets a quarter of a second’s worth through, and then as much as time brings', () => {
+it('allows a burst of a quarter of a second, and then the configured rate', () => {
   const budget = new TransferBudget(1_000_000, 100);
   sendAll(budget, 1_000, 6_000, 16_000);
   // A pause is not made up for.
@@ -33,7 +33,7 @@ it('lets a quarter of a second’s worth through, and then as much as time bring
   expect(sent).toBeLessThanOrEqual(164_100);
 });
 
-it('gives way where clients wait, with smaller chunks, down to two whole chunks a second', () => {
+it('slows down when clients wait, with smaller chunks, down to two full chunks a second', () => {
   const budget = new TransferBudget(1_000_000, 1_600);
   sendAll(budget, 1_000, 10_000, 1_000_000);
   expect([budget.moveLimit, budget.chunkBytes(true)]).toEqual([1_000_000, 1_600]);
@@ -43,12 +43,12 @@ it('gives way where clients wait, with smaller chunks, down to two whole chunks 
   const sent = sendAll(budget, 21_000, 10_000, 50_000, everLonger);
   expect(sent).toBeGreaterThan(31_000);
   expect(sent).toBeLessThan(34_000);
-  // What was lost has to be replaced all the same.
+  // Lost replicas must still be replaced.
   expect(budget.chunkBytes(false)).toBe(1_600);
   expect([1, 2, 3].map(() => budget.reserveSend(80_000, false, X))).toEqual([true, true, true]);
 });
 
-it('keeps what is urgent and the two directions of moves apart', () => {
+it('keeps separate budgets for urgent transfers and for each direction of moves', () => {
   const budget = new TransferBudget(4_000, 500);
   budget.refill(0, 500);
   expect([budget.reserveSend(500, true, X), budget.reserveSend(500, true, X)]).toEqual([true, false]);
@@ -56,7 +56,7 @@ it('keeps what is urgent and the two directions of moves apart', () => {
   expect([1, 2, 3].map(() => budget.reserveSend(500, false, X))).toEqual([true, true, false]);
 });
 
-it('holds to a rate of moves above its own, for what is urgent as well', () => {
+it('applies a move rate above its own to urgent transfers too', () => {
   const budget = new TransferBudget(1_000, 100);
   budget.refill(0, 5_000);
   budget.refill(10_000, 5_000);
@@ -67,7 +67,7 @@ it('holds to a rate of moves above its own, for what is urgent as well', () => {
   }
 });
 
-it('lets a chunk through that is more than a second’s worth, in its time', () => {
+it('eventually allows a chunk that exceeds one second of budget', () => {
   const budget = new TransferBudget(1_000_000, 1_000);
   budget.refill(0, 100);
   expect(budget.reserveReceive(1_000, X)).toBe(true);
@@ -77,7 +77,7 @@ it('lets a chunk through that is more than a second’s worth, in its time', () 
   expect(budget.reserveReceive(1_000, X)).toBe(true);
 });
 
-it('serves those who wait in turns, whoever asks first', () => {
+it('serves waiting transfers in turn, whichever asks first', () => {
   const budget = new TransferBudget(1_000_000, 1_000);
   const served = new Map([X, Y, Z].map((who) => [who, 0]));
   for (let now = 20; now <= 60_000; now += 20) {
@@ -90,7 +90,7 @@ it('serves those who wait in turns, whoever asks first', () => {
   expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1);
 });
 
-it('lets nobody wait behind one who has gone, nor where there is enough for all', () => {
+it('makes no transfer wait behind one that has ended, nor if the budget suffices for all', () => {
   const budget = new TransferBudget(1_000_000, 1_000);
   budget.refill(0, 1_000);
   expect([budget.reserveReceive(1_000, X), budget.reserveReceive(1_000, Y)]).toEqual([true, false]);
@@ -104,7 +104,7 @@ it('lets nobody wait behind one who has gone, nor where there is enough for all'
   expect(budget.reserveReceive(400, X)).toBe(true);
 });
 
-it('counts what was really sent and received', () => {
+it('counts the bytes that were actually sent and received', () => {
   const budget = new TransferBudget(1_000_000, 1_000);
   budget.refill(0, 1_000);
   expect(budget.reserveSend(1_000, true, X)).toBe(true);
@@ -118,7 +118,7 @@ it('counts what was really sent and received', () => {
   expect(budget.reserveReceive(1_000, X)).toBe(true);
 });
 
-it('takes a copy on the node of a voter for a replacement', () => {
+it('treats a transfer to the node of a voter as a replacement', () => {
   const voters = [{ id: 'a', node: 'n1' }];
   const learners = [
     { id: 'b', node: 'n1' },

@@ -1,4 +1,4 @@
-/** What a leader does for those who are being filled from it, and what it does not do. */
+/** Tests how a leader supports the replicas that it is filling, and the limits of that support. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { DiskHeadroom } from './disk-headroom.ts';
@@ -30,7 +30,7 @@ function write(bench: CoreBench, from: number, count: number, bytes = 10): void 
 }
 
 describe('writers', () => {
-  it('are slowed down for a learner that is slower, and it is told when that begins and ends', () => {
+  it('are throttled for a slower learner, with an event at the start and the end', () => {
     const bench = withLearner();
     const a = bench.node('a');
     bench.node('d').disk = false;
@@ -47,7 +47,7 @@ describe('writers', () => {
     ]);
   });
 
-  it('are not slowed down for a learner whose disk is full', () => {
+  it('are not throttled for a learner whose disk is full', () => {
     const bench = withLearner();
     const a = bench.node('a');
     bench.node('d').core.setDiskFull(true);
@@ -58,7 +58,7 @@ describe('writers', () => {
 });
 
 describe('the WAL', () => {
-  it('is kept from the opening of a snapshot until its receiver follows', () => {
+  it('is retained from the opening of a snapshot until its receiver has caught up', () => {
     const bench = withLearner();
     const [a, , c] = bench.trio;
     a.core.onWalSize(0, 1_000, () => 1);
@@ -78,7 +78,7 @@ describe('the WAL', () => {
     expect(a.core.walHolds.bytes).toBe(0);
   });
 
-  it('is kept up to the bound, and no further', () => {
+  it('is retained up to the limit, and no further', () => {
     const holds = new WalHolds(1_000);
     holds.setWrittenBytes(500);
     holds.begin('r');
@@ -113,7 +113,7 @@ describe('a new learner', () => {
     return bench;
   }
 
-  it('is sent a snapshot where the log would be longer than the rows', () => {
+  it('is sent a snapshot if the log is larger than the rows', () => {
     const bench = filled(160, 64 * KIB);
     const { receivedBytes, receivedLogBytes } = bench.node('d').core.stats();
     expect(bench.node('d').eventNames).toContain('snapshot_installed');
@@ -121,7 +121,7 @@ describe('a new learner', () => {
     expect(receivedBytes + receivedLogBytes).toBeLessThan(200 * KIB);
   });
 
-  it('is sent the log where that is short, or the rows are as many; and that is counted', () => {
+  it('is sent the log if it is short or no larger than the rows, and its bytes are counted', () => {
     for (const [count, rowsBytes] of [
       [30, 0],
       [160, 20 * MIB],
@@ -136,8 +136,8 @@ describe('a new learner', () => {
   });
 });
 
-describe('room for copies', () => {
-  it('is there above the reserve', () => {
+describe('disk space for transfers', () => {
+  it('is available above the reserve', () => {
     const room = new DiskHeadroom(100);
     expect(room.isExhausted).toBe(false);
     room.update(99);
@@ -146,7 +146,7 @@ describe('room for copies', () => {
     expect(room.isExhausted).toBe(false);
   });
 
-  it('is not there for a copy that was given up, before there is more than it had', () => {
+  it('is unavailable after an aborted transfer until there is more space than that one had', () => {
     const room = new DiskHeadroom(100);
     room.update(90);
     room.onTransferAborted(5_000);
@@ -158,7 +158,7 @@ describe('room for copies', () => {
     expect(room.isExhausted).toBe(false);
   });
 
-  it('is not there on a node that still takes writes: what has come is removed, and nothing more is taken', () => {
+  it('runs out while the node still takes writes: received data is removed, and no more is accepted', () => {
     const bench = new CoreBench(['a', 'b', 'c', 'd']);
     bench.learning.add('d');
     bench.cut.add('d');
@@ -180,7 +180,7 @@ describe('room for copies', () => {
     expect(d.rows.size).toBe(0);
     expect([d.core.diskHeadroom.isExhausted, d.core.diskFull]).toEqual([true, false]);
     expect(d.eventNames).toContain('no_room_for_copies');
-    // The space of what was removed is not enough.
+    // The space of the removed data is not enough.
     d.core.onDiskSpace(RESERVE + MIB / 2);
     bench.advance(5_000);
     expect(d.replica.machine.appliedIndex).toBe(0);
@@ -189,7 +189,7 @@ describe('room for copies', () => {
     expect(d.replica.machine.appliedIndex).toBe(65);
   });
 
-  it('is not needed by a voter, which takes what it lacks as long as it takes writes', () => {
+  it('is not required by a voter, which accepts missing entries as long as it accepts writes', () => {
     const bench = new CoreBench(['a', 'b', 'c']);
     bench.cut.add('c');
     bench.lead('a', 1, bench.nodes.slice(0, 2));

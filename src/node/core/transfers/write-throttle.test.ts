@@ -22,23 +22,24 @@ function run(offered: number, taken: number, seconds: number, lag = 20_000) {
 }
 
 describe('writers', () => {
-  it('are left alone while the learner comes near by itself', () => {
+  it('are not throttled while the learner is catching up unaided', () => {
     const { pace, perSecond, lag } = run(1_000, 10_000, 10);
     expect(pace.limit).toBe(Number.POSITIVE_INFINITY);
     expect(perSecond).toBeGreaterThan(990);
     expect(lag).toBeLessThan(256);
   });
 
-  it('are slowed down when it would never come near, until it has', () => {
+  it('are throttled if the learner would never catch up, until it has', () => {
     const slowed = run(5_000, 2_000, 30);
-    // It catches up by a fifth of its rate: 20,000 entries and what came before the pace took hold.
+    // The learner gains a fifth of its rate, and lacks 20,000 entries plus those written before throttling
+    // began.
     expect(slowed.perSecond).toBeLessThan(2_000);
     expect(slowed.lag).toBeLessThan(21_500);
     const near = run(5_000, 2_000, 120);
     expect(near.lag).toBeLessThan(4_000);
   });
 
-  it('go on a little though it takes nothing, and are free once it is not heard of', () => {
+  it('still make some progress if the learner takes nothing, and are released once it goes silent', () => {
     const { pace } = run(5_000, 0, 9);
     expect(pace.limit).toBe(20);
     pace.updateLearners(9_000, 100_000, []);
@@ -46,7 +47,7 @@ describe('writers', () => {
     expect(pace.tryAcquire(9_000)).toBe(true);
   });
 
-  it('are free once it has taken nothing for ten seconds, until it takes something again', () => {
+  it('are released once the learner has taken nothing for ten seconds, until it resumes', () => {
     const { pace } = run(5_000, 0, 11);
     expect(pace.limit).toBe(Number.POSITIVE_INFINITY);
     pace.updateLearners(60_000, 200_000, [{ id: 'l', match: 0 }]);
@@ -58,7 +59,7 @@ describe('writers', () => {
   });
 });
 
-describe('while the WAL is kept for a snapshot, writers', () => {
+describe('while the WAL is retained for a snapshot, writers', () => {
   const MOST = 100_000_000;
 
   /** Entries of 1,000 bytes at `offered` a second, and `others` bytes of other partitions; the snapshot takes `seconds`. */
@@ -81,12 +82,12 @@ describe('while the WAL is kept for a snapshot, writers', () => {
     return { grown, freely, pace };
   }
 
-  it('are left alone up to half of what may be kept', () => {
+  it('are not throttled up to half of the retention limit', () => {
     expect(hold(1_000, 0, 49).pace.isThrottled).toBe(false);
     expect(hold(1_000, 0, 600).freely).toBeGreaterThan(MOST / 2);
   });
 
-  it('are slowed down near that, so that it is never too much', () => {
+  it('are throttled near the limit, so that it is never exceeded', () => {
     for (const seconds of [60, 120, 200]) {
       const { grown, pace } = hold(10_000, 0, seconds);
       expect(pace.isThrottled).toBe(true);
@@ -95,7 +96,7 @@ describe('while the WAL is kept for a snapshot, writers', () => {
     expect(hold(2_000, 300_000, 120).grown).toBeLessThan(MOST);
   });
 
-  it('are free again when it is over', () => {
+  it('are released when the transfer ends', () => {
     const { pace } = hold(10_000, 0, 60);
     pace.updateHold(60_000, 0, null);
     expect(pace.isThrottled).toBe(false);

@@ -11,7 +11,7 @@ function settledCluster(partitions = 4): ScriptedCluster {
 }
 
 describe('a controller that starts before the nodes', () => {
-  it('calls no partition unavailable whose leader was only late', () => {
+  it('does not report a partition as unavailable if its leader is only late', () => {
     const cluster = settledCluster();
     const before = cluster.store.records();
     cluster.stopControllers();
@@ -48,7 +48,7 @@ describe('a store that has lost everything', () => {
     }
   });
 
-  it('is rebuilt above a reservation that only the router has heard of', () => {
+  it('is rebuilt above a reservation that only the router knows of', () => {
     const cluster = settledCluster();
     const known = cluster.instances[0]!.controller.topology();
     const lost = { ...known.records[0]!, epoch: 40, leader: null, established: false };
@@ -59,7 +59,7 @@ describe('a store that has lost everything', () => {
     expect(cluster.store.record(lost.partition).epoch).toBeGreaterThan(40);
   });
 
-  it('stays fenced, and says for whom it waits, until a quorum has been heard', () => {
+  it('stays fenced, and names the missing nodes, until a quorum has reported', () => {
     const cluster = settledCluster();
     cluster.stopControllers();
     cluster.store.restore([]);
@@ -109,8 +109,8 @@ describe('a store that has lost everything', () => {
   });
 });
 
-describe('a store that went back in time', () => {
-  it('is noticed by promises above its records and rebuilt above all of them', () => {
+describe('a store that was rolled back', () => {
+  it('is detected by promises above its records, and rebuilt above all of them', () => {
     const cluster = settledCluster();
     const backup = cluster.store.all();
     for (const id of ['n1', 'n2']) {
@@ -159,7 +159,7 @@ describe('a store that went back in time', () => {
     expect(cluster.store.record(0).epoch).toBeGreaterThan(2);
   });
 
-  it('reserves nothing over what it remembers, however often it starts, before it has heard a quorum', () => {
+  it('reserves no epoch above its records before a quorum has reported, however often it starts', () => {
     const cluster = new ScriptedCluster([...THREE, 'n4'], 1);
     const { controller } = cluster.start();
     cluster.until('first leader', () => cluster.settled());
@@ -205,7 +205,7 @@ describe('a store that went back in time', () => {
   });
 
   it.each([1, 2])(
-    'gives up a change of voters whose target is lost, with %i of them, also after its start',
+    'abandons a change of voters whose target is lost, with %i of them, also after its start',
     (factor) => {
       const cluster = new ScriptedCluster(THREE, 1);
       cluster.replicationFactor = factor;
@@ -228,7 +228,7 @@ describe('a store that went back in time', () => {
     },
   );
 
-  it('takes leave of previous voters that have dropped their replicas by a record it has forgotten', () => {
+  it('releases previous voters that have dropped their replicas because of a record that it has lost', () => {
     const cluster = new ScriptedCluster(THREE, 1);
     cluster.replicationFactor = 1;
     const { controller } = cluster.start();
@@ -256,7 +256,7 @@ describe('a store that went back in time', () => {
     expect(cluster.committedCount(0)).toBeGreaterThanOrEqual(6);
   });
 
-  it('makes no voter anew by a record from before the first leader while others may know of one', () => {
+  it('recreates no voter from a record older than the first leader while other voters may know of a leader', () => {
     const cluster = settledCluster(1);
     const { voters, leader } = cluster.store.record(0);
     const [behind, holds] = voters.filter(({ id }) => id !== leader!.replica);
@@ -285,7 +285,7 @@ describe('a store that went back in time', () => {
     expect(cluster.eventsNamed('store_has_forgotten')).not.toEqual([]);
   });
 
-  it('is noticed by promises of its own epoch for another reservation', () => {
+  it('is detected by promises of its own epoch for another reservation', () => {
     const cluster = settledCluster(1);
     cluster.stopControllers();
     const { revision, ...record } = cluster.store.record(0);

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { balanceByCount, balanceByLoad, countLeaders, type LoadedLeadership } from './balance-rule.ts';
 
 describe('findLeaderMoves', () => {
-  it('finds a chain where the fullest and the emptiest node share no partition', () => {
+  it('finds a chain if the fullest and the emptiest node share no partition', () => {
     const counts = new Map([
       ['a', 3],
       ['b', 2],
@@ -43,7 +43,7 @@ function cluster(requests: readonly number[]): LoadedLeadership[] {
   });
 }
 
-/** What would be led where after the moves. */
+/** Returns the leaderships of each node after the moves. */
 function applyHandovers(
   leaderships: readonly LoadedLeadership[],
   moves: readonly { partition: number; to: string }[],
@@ -69,7 +69,7 @@ function find(leaderships: readonly LoadedLeadership[], least = 1): ReturnType<t
 }
 
 describe('findLoadMoves', () => {
-  it('swaps a leader of a busy node for one of a node that is not', () => {
+  it('swaps a leadership of a busy node with one of a less busy node', () => {
     const leaderships = cluster([500, 10, 10, 10, 500, 20, 20, 20]);
     // Partition 1 has no voter on a; 7 and 3 on d have, and so have 2 and 6 on c.
     expect(find(leaderships)).toEqual([
@@ -78,7 +78,7 @@ describe('findLoadMoves', () => {
     ]);
   });
 
-  it('gives one away where the other node leads fewer', () => {
+  it('hands over a leadership if the other node leads fewer partitions', () => {
     const leaderships: LoadedLeadership[] = [
       { partition: 0, leader: 'a', candidates: ['b'], load: 400 },
       { partition: 1, leader: 'a', candidates: ['c'], load: 400 },
@@ -92,7 +92,7 @@ describe('findLoadMoves', () => {
     expect(balanceByLoad(counts, leaderships, 1)).toEqual([{ partition: 1, from: 'a', to: 'c' }]);
   });
 
-  it('leaves alone what cannot be helped, what is about even, and what is not worth it', () => {
+  it('changes nothing if no move helps, the load is about even, or the gain is too small', () => {
     expect(find(cluster([900, 1, 1, 1, 1, 1, 1, 1]))).toEqual([]);
     expect(find(cluster([110, 100, 100, 100, 100, 100, 100, 100]))).toEqual([]);
     expect(find(cluster([50, 1, 1, 1, 50, 1, 1, 1]), 100)).toEqual([]);
@@ -100,7 +100,7 @@ describe('findLoadMoves', () => {
     expect(balanceByLoad(new Map(), [], 1)).toEqual([]);
   });
 
-  it('ends, never makes the busiest busier, keeps the numbers even, and leaves nothing that would help', () => {
+  it('terminates, never makes the busiest node busier, keeps the counts even, and leaves no useful move', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(1_000), { minLength: 4, maxLength: 24 }), (requests) => {
         let leaderships = cluster(requests);

@@ -1,4 +1,4 @@
-/** The zone that leaders are preferred in, with scripted nodes on virtual time. */
+/** Tests the preferred zone for leaders, with scripted nodes on virtual time. */
 import { describe, expect, it } from 'vitest';
 import {
   configure,
@@ -49,7 +49,7 @@ describe('a leader zone', () => {
     expect(['a', 'b', 'c'].map((zone) => ledIn(one, zone))).toEqual([4, 4, 4]);
   });
 
-  it('gets those too whose transfers do not end', () => {
+  it('also gets the leaders whose transfers do not end', () => {
     const one = zoned(['a1', 'b1', 'c1']);
     one.cluster.linked = (_from, to) => to !== 'c2';
     one.cluster.join('c2');
@@ -61,7 +61,7 @@ describe('a leader zone', () => {
     expect(ledIn(one, zone)).toBe(PARTITIONS);
   });
 
-  it('has them balanced among its nodes, by number and by load, and gives none away for that', () => {
+  it('balances leaders among its nodes by number and load, without moving any out of the zone', () => {
     const one = zoned(['a1', 'a2', 'b1']);
     configure(one, { leaderZone: 'a' });
     expectStableLeaders(one);
@@ -73,7 +73,7 @@ describe('a leader zone', () => {
     expect([ledIn(one, 'a1'), ledIn(one, 'a2')]).toEqual([6, 6]);
   });
 
-  it('is replaced by the others while it is lost, and leads again when it is back', () => {
+  it('is replaced by the other zones while it is down, and leads again when it is back', () => {
     const one = zoned(SIX);
     configure(one, { leaderZone: 'a', lostAfterSeconds: 0 });
     expectStableLeaders(one);
@@ -86,7 +86,7 @@ describe('a leader zone', () => {
     expect(ledIn(one, 'a')).toBe(PARTITIONS);
   });
 
-  it.each(['fails', 'drains'])('keeps the leaders of a node there that %s', (how) => {
+  it.each(['fails', 'drains'])('keeps the leaders of a node in it that %s', (how) => {
     const one = zoned(['a1', 'a2', 'b1']);
     configure(one, { leaderZone: 'a' });
     expectStableLeaders(one);
@@ -98,7 +98,7 @@ describe('a leader zone', () => {
     expect(chosen.map(({ node }) => node)).toEqual(new Array(6).fill('a2'));
   });
 
-  it('has to be that of a node', () => {
+  it('must be the zone of a node', () => {
     const { moves } = zoned(SIX).controller;
     expect(() => moves.configure({ leaderZone: 'd' })).toThrow('no node is in zone d; there are a, b, c');
     expect(() =>

@@ -33,12 +33,12 @@ function expectRepaired(cluster: ScriptedCluster, lost: string): void {
 
 describe('two voters', () => {
   describe.each(['leader', 'follower'] as const)('whose %s is lost', (role) => {
-    it('replace it after damage', () => {
+    it('replace the lost voter after damage', () => {
       const { cluster, [role]: node } = formed();
       expectRepaired(cluster, damage(cluster, node));
     });
 
-    it('replace it after a wipe', () => {
+    it('replace the lost voter after a wipe', () => {
       const { cluster, [role]: node } = formed();
       const { id } = cluster.replica(node, 0);
       cluster.node(node).wipe();
@@ -46,7 +46,7 @@ describe('two voters', () => {
       expectRepaired(cluster, id);
     });
 
-    it.each(['n1', 'n2', 'the controller'])('replace it whenever %s restarts', (who) => {
+    it.each(['n1', 'n2', 'the controller'])('replace the lost voter whenever %s restarts', (who) => {
       for (let steps = 0; steps < 12; steps += 1) {
         const { cluster, [role]: node } = formed();
         const lost = damage(cluster, node);
@@ -60,7 +60,7 @@ describe('two voters', () => {
     });
   });
 
-  it('stay in one epoch and commit nothing during a long copy, and outlast damage of the learner', () => {
+  it('stay in one epoch and commit nothing during a long transfer, and survive damage of the learner', () => {
     const { cluster, leader } = formed();
     cluster.linked = () => false;
     const lost = damage(cluster, leader);
@@ -75,14 +75,14 @@ describe('two voters', () => {
     expectRepaired(cluster, lost);
   });
 
-  it('wait for one that is only silent', () => {
+  it('wait for a voter that is only silent', () => {
     const { cluster, leader } = formed();
     cluster.node(leader).up = false;
     cluster.run(30_000);
     expect(cluster.store.record(0).leader).toBeNull();
   });
 
-  it('elect nobody when both are lost', () => {
+  it('elect no leader when both are lost', () => {
     const { cluster, leader, follower } = formed();
     for (const node of [leader, follower]) damage(cluster, node);
     cluster.run(30_000);
@@ -96,7 +96,7 @@ describe('two voters', () => {
     expect(cluster.store.record(0).leader).toBeNull();
   });
 
-  it('keep the replacement when the store is put back to before the loss', () => {
+  it('keep the replacement when the store is rolled back to before the loss', () => {
     const { cluster, leader } = formed();
     const backup = cluster.store.all();
     const lost = damage(cluster, leader);

@@ -12,7 +12,7 @@ import {
 import type { PartitionRecord } from '../../../common/topology.ts';
 
 describe('a node that joins', () => {
-  it('gets its fair share and no more, by itself, and nothing is lost', () => {
+  it('automatically gets its fair share and no more, and nothing is lost', () => {
     const one = createMovesFixture();
     one.cluster.join('n4');
     waitForRebalance(one);
@@ -30,7 +30,7 @@ describe('a node that joins', () => {
     expect(countPlans(one.cluster)).toBe(1);
   });
 
-  it('is planned for together with others that join meanwhile', () => {
+  it('shares a plan with other nodes that join meanwhile', () => {
     const one = createMovesFixture();
     one.cluster.join('n4');
     one.cluster.run(1_000);
@@ -41,7 +41,7 @@ describe('a node that joins', () => {
     for (const load of Object.values(countVoters(one.cluster))) expect(load).toBeLessThanOrEqual(9);
   });
 
-  it('gets nothing where moves do not begin by themselves, until it is asked for', () => {
+  it('gets no replicas while automatic moves are off, until moves are requested', () => {
     const one = createMovesFixture();
     one.controller.moves.configure({ automatic: false });
     one.cluster.until('stored', () => one.controller.moves.isConfigurationStored);
@@ -72,7 +72,7 @@ describe('a plan that the topology store fails to save', () => {
 });
 
 describe('a node that leaves', () => {
-  it('gives everything away, leaderships too, and gets nothing back', () => {
+  it('gives away all replicas and leaderships, and gets none back', () => {
     const one = createMovesFixture([...THREE, 'n4']);
     one.controller.moves.setMembership(one.cluster.now, 'n1', 'NODE_LEAVING');
     one.cluster.until('stored', () => one.controller.moves.isConfigurationStored);
@@ -86,7 +86,7 @@ describe('a node that leaves', () => {
     expect(countVoters(one.cluster).n1).toBeGreaterThan(0);
   });
 
-  it('leaves though it never answers again', () => {
+  it('leaves even if it never answers again', () => {
     const one = createMovesFixture([...THREE, 'n4']);
     one.controller.moves.setMembership(one.cluster.now, 'n1', 'NODE_LEAVING');
     one.cluster.until('a plan', () => countPlans(one.cluster) > 0, LIMIT_MS);
@@ -95,7 +95,7 @@ describe('a node that leaves', () => {
     expect(countVoters(one.cluster).n1).toBe(0);
   });
 
-  it('stays where nobody can take over, which is said', () => {
+  it('keeps the replicas that no other node can take, and this is reported', () => {
     const one = createMovesFixture();
     one.controller.moves.setMembership(one.cluster.now, 'n1', 'NODE_LEAVING');
     one.cluster.run(20_000);
@@ -117,7 +117,7 @@ describe('a node that leaves', () => {
 });
 
 describe('a node that is lost', () => {
-  it('is replaced after its time, and gets a share when it comes back', () => {
+  it('is replaced after the timeout, and gets a share when it comes back', () => {
     const one = createMovesFixture([...THREE, 'n4']);
     one.controller.moves.configure({ lostAfterSeconds: 5 });
     one.cluster.until('stored', () => one.controller.moves.isConfigurationStored);
@@ -131,7 +131,7 @@ describe('a node that is lost', () => {
     expect(countVoters(one.cluster).n2).toBeGreaterThan(0);
   });
 
-  it('is waited for without end where that is set', () => {
+  it('is awaited indefinitely if the setting says so', () => {
     const one = createMovesFixture([...THREE, 'n4']);
     one.controller.moves.configure({ lostAfterSeconds: 0 });
     one.cluster.until('stored', () => one.controller.moves.isConfigurationStored);
@@ -142,7 +142,7 @@ describe('a node that is lost', () => {
 });
 
 describe('the goal', () => {
-  it('has zones: a node that changes its zone is followed', () => {
+  it('includes zones, so that replicas move when a node changes its zone', () => {
     const nodes = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'];
     const one = createMovesFixture(nodes, {}, ['a', 'b', 'c', 'a', 'b', 'c']);
     const zonesOf = ({ voters }: PartitionRecord): number =>
@@ -158,7 +158,7 @@ describe('the goal', () => {
     expect(one.cluster.store.records().map(zonesOf)).toEqual(new Array(PARTITIONS).fill(3));
   });
 
-  it('has a replication factor, which goes up and down', () => {
+  it('includes a replication factor, which can be raised and lowered', () => {
     const one = createMovesFixture([...THREE, 'n4', 'n5']);
     for (const [at, factor] of [5, 1, 2, 3].entries()) {
       one.controller.moves.configure({ replicationFactor: factor });
@@ -169,7 +169,7 @@ describe('the goal', () => {
     }
   });
 
-  it('is checked', () => {
+  it('is validated', () => {
     const { controller } = createMovesFixture();
     expect(() => controller.moves.configure({ replicationFactor: 4 })).toThrow(
       'needs as many nodes, there are 3',
@@ -185,7 +185,7 @@ describe('the goal', () => {
 });
 
 describe('a plan', () => {
-  it('is gone on with by another controller, wherever the first one stops, without a copy made twice', () => {
+  it('is continued by another controller, wherever the first one stops, without repeating a transfer', () => {
     for (let stop = 0; stop < 3_000; stop += 140) {
       const one = createMovesFixture();
       one.cluster.join('n4');
@@ -200,7 +200,7 @@ describe('a plan', () => {
     }
   });
 
-  it('is carried out by two controllers that both believe to be the one', () => {
+  it('is carried out even if two routers both believe that they are the controller', () => {
     const one = createMovesFixture();
     one.cluster.start({}, 99);
     one.cluster.join('n4');
@@ -208,7 +208,7 @@ describe('a plan', () => {
     expect(countVoters(one.cluster).n4).toBeGreaterThanOrEqual(7);
   });
 
-  it('ends at a safe point when it is aborted, and stays so until it is asked for or the nodes are others', () => {
+  it('stops at a safe point when it is aborted, until moves are requested or the nodes change', () => {
     for (const stop of [0, 20, 40, 60, 80, 100, 120, 140]) {
       const one = createMovesFixture();
       one.cluster.join('n4');
@@ -233,7 +233,7 @@ describe('a plan', () => {
     }
   });
 
-  it('is made anew when a target goes for good, around what goes on', () => {
+  it('is remade around the running moves when a target is lost permanently', () => {
     const one = createMovesFixture();
     one.controller.moves.configure({ lostAfterSeconds: 5 });
     one.cluster.join('n4');
@@ -247,7 +247,7 @@ describe('a plan', () => {
     expect(n5).toBe(0);
   });
 
-  it('is made anew when voters are others than it goes by', () => {
+  it('is remade when the voters differ from those that it assumes', () => {
     const one = createMovesFixture([...THREE, 'n4', 'n5']);
     one.controller.moves.setMembership(one.cluster.now, 'n1', 'NODE_LEAVING');
     one.cluster.node('n5').diskFull = true;
@@ -263,7 +263,7 @@ describe('a plan', () => {
     expect(countVoters(one.cluster).n1).toBe(0);
   });
 
-  it('waits for a target whose disk is full or that is away, says so, and holds the others up no longer', () => {
+  it('waits for a target that is down or has a full disk, reports it, and no longer blocks other moves', () => {
     const one = createMovesFixture();
     one.cluster.join('n4');
     one.cluster.join('n5');
@@ -288,7 +288,7 @@ describe('a plan', () => {
     expect(countVoters(one.cluster).n5).toBeGreaterThan(0);
   });
 
-  it('moves as much at a time as nodes may take part in', () => {
+  it('runs as many concurrent moves as the limit per node allows', () => {
     const one = createMovesFixture();
     one.controller.moves.configure({ perNode: 1 });
     one.cluster.until('stored', () => one.controller.moves.isConfigurationStored);

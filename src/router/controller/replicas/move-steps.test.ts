@@ -1,4 +1,7 @@
-/** Moves while something else goes wrong: who takes over knows what the last controller knew, and one partition's trouble stays its own. */
+/**
+ * Tests moves during other faults: a new controller continues with the knowledge of the last one, and a
+ * problem in one partition does not block others.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   configure,
@@ -22,7 +25,7 @@ function takeOver({ cluster }: MovesFixture, seed: number): Controller {
 }
 
 describe('a lost node', () => {
-  it('stays lost for the next controller, wherever the last one stops: nothing is put on it, or copied twice', () => {
+  it('stays lost for the next controller, wherever the last one stops: it gets no replica, and no transfer is repeated', () => {
     for (let stop = 0; stop < 3_000; stop += 500) {
       const one = createMovesFixture(FIVE);
       configure(one, { lostAfterSeconds: 5, perNode: 1 });
@@ -39,7 +42,7 @@ describe('a lost node', () => {
     }
   });
 
-  it('gets its share when the next controller hears of it', () => {
+  it('gets its share when it registers with the next controller', () => {
     const one = createMovesFixture(FIVE);
     configure(one, { lostAfterSeconds: 5 });
     one.cluster.node('n5').up = false;
@@ -53,7 +56,7 @@ describe('a lost node', () => {
 
 describe('a plan', () => {
   it.each([true, false])(
-    'is gone on with though the nodes are others meanwhile; its target is not heard of yet: %s',
+    'is continued although the nodes have changed; its target has not registered yet: %s',
     (stalled) => {
       const one = createMovesFixture();
       // Transfers to n4 do not come to their end before the controller does.
@@ -86,7 +89,7 @@ describe('a plan', () => {
   );
 });
 
-describe('transfers under way', () => {
+describe('running transfers', () => {
   /** Two transfers to n4 that do not end. */
   function copying() {
     const one = createMovesFixture();
@@ -109,7 +112,7 @@ describe('transfers under way', () => {
     expect(copied().map(({ partition, epoch }) => [partition, epoch])).toEqual(before);
   });
 
-  it('keep their places while their leaders hand over', () => {
+  it('keep their slots while their leaders hand over', () => {
     const { cluster, copied } = copying();
     const { partition, leader } = copied()[0]!;
     cluster.node(leader!.node).draining = true;
@@ -119,8 +122,8 @@ describe('transfers under way', () => {
   });
 });
 
-describe('a node that is lost while it is moved to', () => {
-  it('gets its share when it comes back, though nothing was left of the plan without it', () => {
+describe('a node that is lost while it is the target of moves', () => {
+  it('gets its share when it comes back, although the plan had no moves left without it', () => {
     const one = createMovesFixture();
     configure(one, { lostAfterSeconds: 5 });
     const n4 = one.cluster.join('n4');
@@ -136,8 +139,8 @@ describe('a node that is lost while it is moved to', () => {
   });
 });
 
-describe('a voter is given up', () => {
-  it('not while another one is dead, though it was chosen when all were well', () => {
+describe('removing a voter', () => {
+  it('waits while another voter is dead, even if it was planned while all were healthy', () => {
     const one = createMovesFixture(THREE, { plannedMax: 1 });
     configure(one, { replicationFactor: 2, lostAfterSeconds: 0 });
     one.cluster.until('a plan', () => countPlans(one.cluster) > 0, LIMIT_MS);
@@ -150,7 +153,7 @@ describe('a voter is given up', () => {
     const before = started();
     one.cluster.run(120_000);
     expect(started()).toBe(before);
-    // Whoever may lead leads: no partition is taken down by what cannot be.
+    // Every partition that can have a leader has one, so an impossible move takes none down.
     for (const { voters, previousVoters, established } of one.cluster.store.records())
       expect({ pending: previousVoters.length, established, least: voters.length >= 2 }).toEqual({
         pending: 0,
@@ -178,7 +181,7 @@ describe('a partition without a quorum', () => {
     return one;
   }
 
-  it('holds the moves of others up no longer, and says why its own wait', () => {
+  it('no longer blocks the moves of other partitions, and says why its own moves wait', () => {
     const one = halfDown();
     one.cluster.run(30_000);
     const { state, moves } = one.controller.moves.status(one.cluster.now);
@@ -197,7 +200,7 @@ describe('a partition without a quorum', () => {
     }
   });
 
-  it('does not keep an abort from its end', () => {
+  it('does not keep an abort from finishing', () => {
     const one = halfDown();
     one.controller.moves.abort();
     one.cluster.until(
@@ -209,8 +212,8 @@ describe('a partition without a quorum', () => {
   });
 });
 
-describe('a target whose disk gets full while it is copied to', () => {
-  it('is given its room back, told, and tried again later and later', () => {
+describe('a target whose disk fills up during a transfer', () => {
+  it('gets its space back, is reported, and is retried with growing delays', () => {
     const one = createMovesFixture();
     const n4 = one.cluster.join('n4');
     // Nothing arrives there, so that copies go on until the disk is full.
@@ -225,7 +228,7 @@ describe('a target whose disk gets full while it is copied to', () => {
         target: 'n4',
         reason: 'the disk of n4 is full',
       });
-      // The room is back at once, and filled again by nobody for a while.
+      // The space is free at once, and no transfer uses it for a while.
       n4.diskFull = false;
       one.cluster.run(1_000);
       expect(learning()).toBe(0);

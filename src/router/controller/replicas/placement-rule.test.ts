@@ -48,7 +48,7 @@ const input = fc
   .map(({ count, ...rest }): PlacementInput => ({ ...rest, vnodes: 32, nodes: nodesOf(count, count) }));
 
 describe('the ring', () => {
-  it('meets every node once and depends on nothing but the nodes', () => {
+  it('visits every node once and depends only on the nodes', () => {
     const nodes = nodesOf(8, 8);
     const walked = (list: readonly RingNode[], partition: number): string[] =>
       [...new Ring(list).walk(partitionToken(partition))].map((place) => list[place]!.id);
@@ -141,7 +141,7 @@ describe('placePartitions', () => {
     );
   });
 
-  it('uses every zone once before any twice where there are fewer zones than voters', () => {
+  it('uses every zone once before any twice if there are fewer zones than voters', () => {
     const nodes = nodesOf(6, 2);
     const zoneOf = new Map(nodes.map(({ id, zone }) => [id, zone]));
     const { voters } = placePartitions({ partitions: 48, replicationFactor: 3, nodes });
@@ -184,7 +184,7 @@ describe('planMoves', () => {
     },
   );
 
-  it('relieves a node above its bound though no other is short', () => {
+  it('relieves a node above its bound even if no other is below its share', () => {
     const nodes = nodesOf(3, 3);
     const holder = (at: number): string[] => [`node-${at < 12 ? 0 : 1 + (at % 2)}`];
     const current = Array.from({ length: 24 }, (_, at) => holder(at));
@@ -207,7 +207,7 @@ describe('planMoves', () => {
     expect(Math.max(...loads(after, left))).toBeLessThanOrEqual(Math.ceil((LOAD_BOUND_DEFAULT * 96 * 3) / 7));
   });
 
-  it('whatever nodes come and go: distinct voters, as many as wanted, each zone used before any twice, nothing left to do', () => {
+  it('gives the wanted number of distinct voters, fills zones evenly and converges, as nodes come and go', () => {
     const change = fc.record({
       partitions: fc.integer({ min: 1, max: 120 }),
       before: fc.integer({ min: 1, max: 5 }),
@@ -285,7 +285,7 @@ describe('planMoves', () => {
     },
   );
 
-  it('says which voters have nowhere to go, and keeps them', () => {
+  it('reports the voters that no other node can take, and keeps them', () => {
     const nodes = nodesOf(3, 3);
     const { voters } = placePartitions({ partitions: 4, replicationFactor: 3, nodes });
     const { moves, stuck } = planMoves(voters, {
@@ -317,7 +317,7 @@ describe('composeMoves', () => {
     to,
   });
 
-  it('goes straight on, and nowhere by a way and its way back (seed 103)', () => {
+  it('merges consecutive moves, and cancels a move with its reversal (seed 103)', () => {
     expect(composeMoves([move(0, 'a', 'b'), move(0, 'b', 'c'), move(1, 'b', 'a')])).toEqual([
       move(0, 'a', 'c'),
       move(1, 'b', 'a'),
@@ -357,7 +357,7 @@ describe('explainPartition', () => {
     });
   });
 
-  it('says that the ring has chosen only of what it has chosen', () => {
+  it('attributes to the ring only the voters that the ring has chosen', () => {
     const nodes = nodesOf(4, 4);
     const shape = { partitions: 1, replicationFactor: 3, nodes };
     const [order] = placePartitions({ ...shape, replicationFactor: 4 }).voters;
@@ -379,7 +379,7 @@ describe('explainPartition', () => {
     ]);
   });
 
-  it('names who votes in the zone of a node that is passed over', () => {
+  it('names the voter in the zone of a skipped node', () => {
     const nodes = nodesOf(4, 2);
     const shape = { partitions: 8, replicationFactor: 2, nodes };
     const { voters } = placePartitions(shape);

@@ -31,7 +31,7 @@ function writtenRuns({ cas }: Effects): unknown[] {
 }
 
 describe('a node that attaches', () => {
-  it('is refused with an old copy of its directory, whose run is never named', () => {
+  it('is refused with an old copy of its directory, and its start id is never used', () => {
     const { cluster, controller, attach } = begin();
     const { incarnation, run } = storedNode(controller);
     for (const runs of [['c1'], ['c1', 'c2']]) {
@@ -51,7 +51,7 @@ describe('a node that attaches', () => {
     expect(writtenRuns(goesOn)).toEqual(['r3']);
   });
 
-  it('is refused without the end of its log where it votes with others', () => {
+  it('is refused if it has lost the end of its log and is not the only voter', () => {
     const { controller, attach } = begin();
     const { incarnation, run } = storedNode(controller);
     expect(attach(incarnation, [run, 'r2'], LOG_END_LOST).rejections).toMatchObject([
@@ -66,7 +66,7 @@ describe('a node that attaches', () => {
     expect(attach(incarnation, ['c1']).rejections).toMatchObject([{ node: 'n2', code: 'ROLLED_BACK' }]);
   });
 
-  it('has to attach again once another directory of it has been admitted, and whoever does is named', () => {
+  it('must attach again once another of its directories is admitted, and the one that attaches is used', () => {
     const { cluster, controller, attach } = begin();
     const [writing] = attach('a', ['a1']).cas;
     // Its process is gone, which is not noticed here; another controller has admitted the next directory.

@@ -34,7 +34,7 @@ function silenceUntilDeath(detector: FailureDetector, from: number): number {
 }
 
 describe('FailureDetector', () => {
-  it('calls a regular node dead soon after the floor, never before it', () => {
+  it('declares a regular node dead soon after the minimum timeout, and never before', () => {
     const detector = new FailureDetector();
     detector.connected(0, 'n');
     const last = sendHeartbeats(detector, 0, 5_000, 100);
@@ -43,7 +43,7 @@ describe('FailureDetector', () => {
     expect(silence).toBeLessThan(800);
   });
 
-  it('lets a node at rest, whose heartbeats are rare, stall as long as one that is awake', () => {
+  it('allows a quiescent node, whose heartbeats are rare, to stall as long as an active one', () => {
     const detector = new FailureDetector();
     detector.connected(0, 'n');
     expect(silenceUntilDeath(detector, sendHeartbeats(detector, 0, 5_000, 240))).toBe(860);
@@ -56,7 +56,7 @@ describe('FailureDetector', () => {
     expect(silenceUntilDeath(detector, last)).toBeGreaterThan(1_200);
   });
 
-  it('takes a closed stream for death after 200 ms, unless it comes back', () => {
+  it('declares a node dead 200 ms after its stream closes, unless it reconnects', () => {
     const detector = new FailureDetector();
     detector.connected(0, 'n');
     const last = sendHeartbeats(detector, 0, 1_000, 100);
@@ -75,7 +75,7 @@ describe('FailureDetector', () => {
     });
   });
 
-  it('forgives everybody the time in which it was not ticked', () => {
+  it('does not count the time in which it was not ticked against any node', () => {
     const detector = new FailureDetector();
     detector.connected(0, 'n');
     const last = sendHeartbeats(detector, 0, 2_000, 100);
@@ -97,14 +97,14 @@ describe('FailureDetector', () => {
     expect(silenceUntilDeath(detector, last)).toBeLessThan(800);
   });
 
-  it('gives a node that was never heard of its time, and then says so', () => {
+  it('gives a node that has never reported a grace period, and then reports it', () => {
     const detector = new FailureDetector();
     detector.watch(0, 'n');
     expect(silenceUntilDeath(detector, 0)).toBe(3_000);
     expect(detector.verdict(3_000, 'n').reason).toBe('no contact for 3000 ms');
   });
 
-  it('suspects more the longer the silence', () => {
+  it('raises its suspicion as the silence grows', () => {
     const detector = new FailureDetector();
     detector.connected(0, 'n');
     const last = sendHeartbeats(detector, 0, 3_000, 100);

@@ -76,7 +76,7 @@ describe('every write', () => {
     expect(problem(steady, { epoch: 0, leader: null, established: false })).toBe('the epoch decreased');
   });
 
-  it('keeps the shape: named once, one replica per node and set, learners do not vote', () => {
+  it('keeps the record valid: unique names, one replica per node and set, and no voting learners', () => {
     expect(problem(steady, { voters: [] })).toBe('no voters');
     expect(problem(steady, { voters: [A, A, B] })).toBe('a replica is named twice');
     expect(problem(steady, { voters: [A, { id: 'a2', node: 'a' }] })).toBe(
@@ -88,7 +88,7 @@ describe('every write', () => {
     );
   });
 
-  it('creates a partition only as epoch 0, never led', () => {
+  it('creates a partition only with epoch 0 and no past leader', () => {
     expect(problem(null, { epoch: 1 })).toBe('not a first record');
     expect(problem(null, { led: true })).toBe('not a first record');
   });
@@ -101,7 +101,7 @@ describe('within an epoch', () => {
     expect(problem(steady, { leader: null, established: false })).toBe('leader changed within an epoch');
   });
 
-  it('takes the leader from one of the two sets and nothing else with it', () => {
+  it('takes the leader from one of the two sets, and changes nothing else in that write', () => {
     expect(transitionProblem(unled, withLeader(unled, leaderOf(C)))).toBe('');
     expect(transitionProblem(unled, withLeader(unled, leaderOf(E)))).toBe('leader is in neither set');
     expect(problem(unled, { leader: leaderOf(A), led: true, previousVoters: [] })).toBe(
@@ -109,12 +109,12 @@ describe('within an epoch', () => {
     );
   });
 
-  it('keeps the reservation, and everything while there is no leader', () => {
+  it('keeps the reservation, and changes nothing while there is no leader', () => {
     expect(problem(reserved, { reservationId: 'other' })).toBe('reservation changed within an epoch');
     expect(problem(reserved, { learners: [D] })).toBe('nothing may change while an epoch has no leader');
   });
 
-  it('clears the previous voters only with established', () => {
+  it('clears the previous voters only when the epoch is established', () => {
     expect(problem(led, { previousVoters: [] })).toBe('more than the learners changed');
     expect(problem(led, { established: true })).toBe('established with previous voters');
     expect(problem(steady, { established: false })).toBe('more than the learners changed');
@@ -137,7 +137,7 @@ describe('a new epoch', () => {
     expect(problem(steady, { ...next, reservationId: '' })).toBe('reservation id is not fresh');
   });
 
-  it('keeps the previous voters until they are done with', () => {
+  it('keeps the previous voters until they are no longer needed', () => {
     expect(problem(unled, { ...next, previousVoters: [] })).toBe('previous voters are wrong');
     expect(problem(led, { ...next, previousVoters: [] })).toBe('previous voters are wrong');
     expect(problem(led, { ...next, led: false })).toBe('the led flag is wrong');
@@ -152,7 +152,7 @@ describe('a new epoch', () => {
     expect(problem(steady, { ...next, configuration: 2 })).toMatch(/^configuration id/);
   });
 
-  it('lets unled voters be replaced while the previous ones stay, and ends the pair by returning to them', () => {
+  it('lets voters without a past leader be replaced while the previous ones stay, and may return to those', () => {
     expect(nextVoterSets(unled, [A, B, E])).toEqual({ voters: [A, B, E], previousVoters: P, led: false });
     expect(nextVoterSets(unled, [A, D, E])).toBe(
       'voters differ from the previous ones by more than one replica',
@@ -162,7 +162,7 @@ describe('a new epoch', () => {
     expect(back).toMatchObject({ voters: P, previousVoters: [], led: true, configuration: 3, learners: [D] });
   });
 
-  it('lets led voters only be swapped or kept, and counts the set swapped in as led', () => {
+  it('lets voters with a past leader only be swapped or kept, and marks the set that is swapped in as led', () => {
     expect(nextVoterSets(led, [A, B, E])).toBe(
       'voters had a leader: only the current or the previous voters are allowed',
     );
@@ -179,13 +179,13 @@ describe('a new epoch', () => {
     expect(nextVoterSets(swapped, [A, B, E])).toMatch(/only the current or the previous voters/);
   });
 
-  it('lets voters be made anew freely before anything was ever led', () => {
+  it('lets voters be recreated freely before the first leader', () => {
     const anew = reserve(reserved, { epoch: 2, reservationId: 'r2', voters: [A, D, E] });
     checkTransition(reserved, anew);
     expect(anew).toMatchObject({ voters: [A, D, E], previousVoters: [], led: false, configuration: 2 });
   });
 
-  it('adds or removes one voter as well', () => {
+  it('may also add or remove one voter', () => {
     expect(isSingleStep(P, [A, B, C, D])).toBe(true);
     expect(isSingleStep(P, [A, B])).toBe(true);
     expect(isSingleStep(P, [A, D, E])).toBe(false);
@@ -202,7 +202,7 @@ describe('a rebuilt record', () => {
     revision: led.revision + REVISION_JUMP,
   };
 
-  it('has no leader, was led, and is newer than what is replaced', () => {
+  it('has no leader, is marked as led, and is newer than the record that it replaces', () => {
     expect(() => checkRebuilt(led, rebuilt)).not.toThrow();
     expect(() => checkRebuilt(null, rebuilt)).not.toThrow();
     expect(() => checkRebuilt(led, { ...rebuilt, led: false })).toThrow('led flag is not set');

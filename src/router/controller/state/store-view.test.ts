@@ -13,7 +13,7 @@ describe('StoreView', () => {
     view.load([cluster(3)]);
   });
 
-  it('writes from the confirmed revision and believes only what was confirmed', () => {
+  it('writes from the confirmed revision and trusts only confirmed writes', () => {
     view.write([cluster(4, 8)]);
     const [effect] = view.takeEffects().cas;
     expect(effect!.changes).toEqual([{ expectedRevision: 3, entry: cluster(4, 8) }]);
@@ -37,7 +37,7 @@ describe('StoreView', () => {
     },
   );
 
-  it('repeats a failed read later, and forgets what a read did not find', () => {
+  it('retries a failed read later, and forgets a record that a read did not find', () => {
     view.read(['cluster']);
     expect(view.readResult(view.takeEffects().reads[0]!.tag, null, 50)).toBeNull();
     view.tick(49);
@@ -48,7 +48,7 @@ describe('StoreView', () => {
     expect(view.cluster()).toBeNull();
   });
 
-  it('takes news that it is told if they are newer and nothing is in flight', () => {
+  it('accepts pushed records if they are newer and no request is in flight', () => {
     expect(view.applyWatchEvent(cluster(2, 99))).toBeNull();
     expect(view.applyWatchEvent(cluster(5, 16))).toEqual({ keys: ['cluster'], ours: false });
     view.write([cluster(6)]);
@@ -56,7 +56,7 @@ describe('StoreView', () => {
     expect(view.cluster()!.partitions).toBe(16);
   });
 
-  it('reads back what it was told of while its own write was under way, once', () => {
+  it('reads back once a record that was pushed during its own write', () => {
     view.write([cluster(4)]);
     const [write] = view.takeEffects().cas;
     // Its own write, and one of another controller on top of it: both are told before the answer comes.
@@ -71,7 +71,7 @@ describe('StoreView', () => {
     expect([view.takeEffects().reads, view.isBusy('cluster')]).toEqual([[], false]);
   });
 
-  it('reads again what changed while it was read, and believes a store that has gone back', () => {
+  it('rereads a record that changed during a read, and trusts a store that was rolled back', () => {
     view.read(['cluster']);
     expect(view.applyWatchEvent(cluster(5, 16))).toBeNull();
     expect(view.readResult(view.takeEffects().reads[0]!.tag, [cluster(4, 8)], 0)).not.toBeNull();
@@ -89,7 +89,7 @@ describe('StoreView', () => {
     expect(() => other.write([cluster(3)])).toThrow('grows');
   });
 
-  it('ignores answers it does not wait for', () => {
+  it('ignores answers that it is not waiting for', () => {
     expect(view.casResult(77, 'ok')).toBeNull();
     expect(view.readResult(77, [cluster(9)], 0)).toBeNull();
     expect(view.revisionOf('cluster')).toBe(3);
