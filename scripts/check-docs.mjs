@@ -194,7 +194,7 @@ for (const file of documents) {
   checkLinks(file, text);
   checkNamedFiles(file, text);
   checkCommandLines(file, text);
-  checkLimits(file, text);
+  if (file !== 'docs/reference/limits.md') checkLimits(file, text);
 }
 for (const file of files.filter((name) => /^deploy\/.*(?:yaml|service|Dockerfile)$/.test(name))) {
   checkCommandLines(file, read(file));

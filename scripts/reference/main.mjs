@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fillPage } from './markdown.mjs';
 
-const PAGES = ['cli', 'errors', 'metrics', 'alerts', 'problems', 'rights', 'http'];
+const PAGES = ['cli', 'errors', 'limits', 'metrics', 'alerts', 'problems', 'rights', 'http'];
 
 const isCheck = process.argv.includes('--check');
 for (const name of PAGES) {

@@ -1,50 +1,11 @@
 /**
  * Defines the limits, defaults and thresholds that users can meet, with their reasons. Tuning values stay with the
  * code that uses them, and protocol-versions.ts has the protocol numbers.
+ * docs/reference/limits.md has a table for each section of this file, with a row for each docstring. The unit of a
+ * value follows from its name. Run `npm run docs:reference` after a change.
  */
 
-/**
- * How far a log index jumps beyond the highest one that is known. No partition gets this far unobserved: it
- * takes a year at 35,000 writes a second.
- */
-export const INDEX_JUMP_GAP = 2 ** 40;
-/**
- * How far a cluster's log indexes must be above a backup's for a restore to trust its fencing tokens, because the
- * backed-up cluster has issued more tokens after the backup.
- */
-export const RESTORE_VERSION_MARGIN = INDEX_JUMP_GAP / 2;
-/** The highest index from which a log may jump. The dedup table stores twice an index as a safe integer. */
-export const INDEX_JUMP_FROM_MAX = 2 ** 51;
-/** How long the SDK waits for an index jump by default. A survivor may first have to replay and sync its store. */
-export const RECOVERY_TIMEOUT_MS = 120_000;
-/**
- * Maximum number of in-memory copies of one hot key that the leaders of other partitions serve reads from.
- */
-export const SALT_COPIES_MAX = 8;
-/** The number of copies that `ringkeep salt` and the gateway create unless they are told otherwise. */
-export const SALT_COPIES_DEFAULT = 2;
-/**
- * At this read rate of one key, a node automatically salts the key: it spreads the reads over copies on other
- * partitions' leaders. Below this rate, one CPU serves the key more efficiently than several together.
- */
-export const SALT_READS_PER_SECOND = 10_000;
-/**
- * Maximum number of other partitions' hot-key copies that one leader holds, and maximum total bytes of such
- * copies per node.
- */
-export const COPIES_HELD_MAX = 256;
-export const COPIES_HELD_BYTES_MAX = 32 * 1024 * 1024;
-/**
- * A router or client caches where the copies of hot keys are served. These are the maximum number of keys in
- * that cache, and how long a cache entry stays valid after the partition that owns the key has reported it.
- */
-export const SALT_HINTS_MAX = 1_024;
-export const SALT_HINT_MS = 3_000;
-/**
- * Maximum number of salted keys (hot keys whose load is spread over other partitions) per partition. It is
- * small because the list of these keys is written with every store batch of the partition.
- */
-export const SALTS_MAX = 16;
+// ------------------------------------------------------------ Requests
 
 /** Key length in bytes, inclusive. */
 export const KEY_BYTES_MIN = 1;
@@ -52,12 +13,8 @@ export const KEY_BYTES_MAX = 4 * 1024;
 /** Maximum length of a keyspace name in UTF-8 bytes. In store keys, one length byte precedes the name. */
 export const KEYSPACE_BYTES_MAX = 64;
 /**
- * Maximum number of keyspaces with their own default acknowledgement level. The whole list is pushed to every
- * node.
- */
-export const ACK_KEYSPACES_MAX = 256;
-/**
- * Maximum value length in bytes, inclusive: the default limit, and the highest limit that can be configured.
+ * Maximum length of an encoded value in bytes, inclusive: the default limit, and the highest to which `ringkeep
+ * node --value-bytes-max` can raise it.
  */
 export const VALUE_BYTES_MAX = 1024 * 1024;
 export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
@@ -68,51 +25,38 @@ export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
 export const BATCH_OPERATIONS_MAX = 1_024;
 export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 /**
- * Maximum number of operations in a batch that depend on the key's current value, such as conditional puts.
- * For each one, every replica must read that value before it can compute the batch's result.
+ * Maximum number of operations in a batch that depend on the key's current value: increments and conditional
+ * operations. For each one, every replica must read that value before it can compute the batch's result.
  */
 export const BATCH_DEPENDENT_MAX = 128;
 /**
- * Limits of a coalesced request, which combines several gets or puts of one client for one partition: its
- * maximum number of operations, the size of keys and values at which the client stops adding to it, and the
- * size of values at which a node cuts its reply short.
+ * A coalesced request combines several gets or puts of one client for one partition. These are its maximum number
+ * of calls, and the size of keys and values at which the SDK starts a new one. Values above 4 KiB are not
+ * coalesced.
  */
 export const COALESCED_OPERATIONS_MAX = 128;
 export const COALESCED_BYTES_TARGET = 128 * 1024;
-export const COALESCED_REPLY_BYTES_TARGET = 512 * 1024;
 /** Maximum length of an idempotency key in bytes, inclusive, and how long the key is kept with its result. */
 export const IDEMPOTENCY_KEY_BYTES_MAX = 64;
 export const IDEMPOTENCY_MS = 24 * 3_600_000;
 /**
- * Highest codec tag, the number stored with a value that says how the value is encoded. The tag takes one
- * byte.
+ * Maximum time to live of a value, inclusive: ten years of 365 days. The minimum is 1 ms. It also limits
+ * `delayMs`, `backoffMs` and `backoffMsMax` of queues and consumer groups.
  */
-export const CODEC_TAG_MAX = 255;
-/**
- * Maximum size of one record in an import file if `--key` names a field other than `key`: the largest value,
- * plus room for the surrounding fields. All other imports use IMPORT_ROW_BYTES_MAX.
- */
-export const IMPORT_LINE_BYTES_MAX = VALUE_BYTES_CEILING + 1024;
-/**
- * Maximum size of one record in an import that may restore exported rows, that is, without `--key` or with
- * `--key key`. An exported row holds the value as JSON, at worst 7.5 times its size, and also in base64.
- */
-export const IMPORT_ROW_BYTES_MAX = 9 * VALUE_BYTES_CEILING;
-/**
- * Maximum number of keys that an import remembers in order to count overwritten records. Their hashes take
- * 32 MB. A larger input is imported completely, but the count is then a lower bound.
- */
-export const IMPORT_KEYS_TRACKED_MAX = 3_000_000;
-/** Maximum time to live of a value, inclusive: ten years of 365 days. */
 export const TTL_MS_MAX = 10 * 365 * 24 * 3_600_000;
 /**
- * Time to live of a lease or lock that is not renewed: default, minimum and maximum. The default outlasts a
- * failover, yet frees the lock before a client that waits for it times out. The minimum is the duration of a
- * failover. The maximum is the longest request timeout, so that each renewal is a single call.
+ * The `ttlMs` of a lease or lock, after which it ends unless it is renewed: default, minimum and maximum. The
+ * default outlasts a failover, yet frees the lock before a client that waits for it times out. The minimum is the
+ * duration of a failover. The maximum is the longest request timeout, so that each renewal is a single call.
  */
 export const LEASE_TTL_MS = 5_000;
 export const LEASE_TTL_MS_MIN = 1_000;
 export const LEASE_TTL_MS_MAX = 300_000;
+/** Default and maximum timeout of a request. A server reduces a longer timeout to the maximum. */
+export const REQUEST_TIMEOUT_MS = 10_000;
+export const REQUEST_TIMEOUT_MS_MAX = 300_000;
+/** Largest `maxStalenessMs` that a read may request, which is the maximum of a uint32. The smallest is 1. */
+export const STALENESS_MS_MAX = 4_294_967_295;
 /**
  * Maximum number of unconfirmed writes that a client's read session remembers per partition, at most one per
  * epoch. Such a write was acknowledged at durability `leader`, so a failover can still lose it, and the
@@ -125,323 +69,39 @@ export const SESSION_MARKS_MAX = 8;
  * read that depends on such a write from an older epoch gets `WRITE_LOST`.
  */
 export const EPOCH_STARTS_MAX = 1_024;
-/** Largest staleness bound that a read may request. It is the maximum of a uint32. */
-export const STALENESS_MS_MAX = 4_294_967_295;
-/** A scan page ends once its rows reach this size. */
-export const SCAN_BYTES_MAX = 1024 * 1024;
-/** Maximum number of rows in a scan page, because a page is decoded in one synchronous step. */
-export const SCAN_ROWS_MAX = 16_384;
-/**
- * Maximum number of read views that a node keeps open, and how long an unused one is kept. The store cannot
- * free the data that an open view shows.
- */
-export const READ_VIEWS_MAX = 256;
-export const READ_VIEW_IDLE_MS = 60_000;
-/**
- * Maximum memory that a node's open read views, scrubs and outgoing snapshots may together keep from being
- * freed. Each of them holds on to one to three memtables.
- */
-export const VIEW_MEMORY_BYTES_MAX = 192 * 1024 * 1024;
-/**
- * Maximum size of the obsolete table files that a node's open read views, scrubs and outgoing snapshots may
- * together keep from being deleted. If the store is larger than this, the limit is the store's size instead,
- * so that large partitions can be scrubbed and moved under load. Low disk space lowers the limit: see
- * src/node/store/views.ts.
- */
-export const VIEW_DISK_BYTES = 1024 * 1024 * 1024;
-/**
- * Maximum number of watch requests that wait for changes on a node. It is half of the watch requests that a router
- * may have open at a node. Further watch requests are answered at once, and their clients poll again.
- */
-export const WATCHES_WAITING_MAX = 1_024;
-/** The longest that one watch request waits for changes. */
-export const WATCH_WAIT_MS_MAX = 60_000;
-/**
- * The longest that a watch request waits once the log has grown by entries that do not concern it. The empty
- * reply advances the watch's position. A shorter time would cost more requests on a busy partition, and with a
- * longer one, a busy node could discard the entries at that position.
- */
-export const WATCH_PROGRESS_MS = 1_000;
-/**
- * The concurrent quorum reads of a partition share one probe message, which asks the other voters about their
- * keys. These are the maximum number of keys in that message, and their maximum total bytes.
- */
-export const PROBE_KEYS_MAX = 1_024;
-export const PROBE_BYTES_MAX = 256 * 1024;
-/**
- * Maximum size of a gRPC message in either direction: enough for the largest configurable value inside a
- * batch.
- */
-export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
-/**
- * Maximum size of a single request or reply, as estimated by wire/protocol/sizes.ts. A larger one is refused
- * before it is sent, because the transport would close the stream.
- */
-export const ITEM_BYTES_MAX = MESSAGE_BYTES_MAX - 4096;
+
+// ------------------------------------------------------------ Transactions
 
 /**
- * Default and maximum number of partitions of a new cluster; the minimum is 1. The default is based on
- * measurements (docs/verify/benchmarks.md). Choose at least four partitions for every node that the cluster is ever
- * expected to have.
- */
-export const PARTITIONS_DEFAULT = 12;
-export const PARTITIONS_MAX = 4096;
-export const REPLICATION_FACTOR_DEFAULT = 3;
-export const REPLICATION_FACTOR_MAX = 7;
-/**
- * Range of the configurable bandwidth for replica moves, in bytes per second per node and direction. At the
- * minimum, with MOVES_PER_NODE_MAX concurrent moves, each move waits four seconds for a snapshot chunk
- * of 256 KiB. The maximum exceeds the speed of any disk or network, so it means unlimited.
- */
-export const MOVE_BYTES_PER_SECOND_MIN = 1024 * 1024;
-export const MOVE_BYTES_PER_SECOND_MAX = 16 * 1024 ** 3;
-/** Highest configurable number of replica moves that a node takes part in at a time. */
-export const MOVES_PER_NODE_MAX = 16;
-/**
- * Range of the configurable time after which an unresponsive node counts as lost, in seconds. The minimum is
- * longer than a restart takes; the maximum is a sanity limit.
- */
-export const LOST_AFTER_S_MIN = 5;
-export const LOST_AFTER_S_MAX = 30 * 86_400;
-
-/** Exact length of a client id, and maximum length of the other ids in a hello message. */
-export const CLIENT_ID_BYTES = 16;
-export const HELLO_ID_LENGTH_MAX = 256;
-/**
- * Maximum number of operations that an SDK client has in flight, and maximum total bytes of their keys and
- * values. Further operations are queued.
- */
-export const CLIENT_IN_FLIGHT_MAX = 1_024;
-export const CLIENT_IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
-/**
- * Default limit on the total bytes of an SDK client's queued operations. Beyond it, calls fail with
- * OVERLOADED.
- */
-export const CLIENT_WAITING_BYTES_MAX = 256 * 1024 * 1024;
-/**
- * Bytes charged for each queued client operation in addition to its key and value: roughly the memory of one
- * call.
- */
-export const CLIENT_CALL_BYTES = 1024;
-/**
- * Maximum number of open operations, and total bytes of their keys and values, in a client that does not
- * queue operations. Beyond these, calls fail with OVERLOADED.
- */
-export const CLIENT_OPERATIONS_MAX = 32_768;
-export const CLIENT_OPERATION_BYTES_MAX = 64 * 1024 * 1024;
-/**
- * Maximum number of requests on one stream that have not yet received their final reply. The server announces
- * this limit to the client in its Welcome message.
- */
-export const STREAM_IN_FLIGHT_MAX = 2048;
-/**
- * A user may hold up to this many times as much of a server's requests, unary calls or waiting watches as
- * remains free (common/user-shares.ts). A single user can thus use 7/8 of each limit, and n busy users get
- * 7/(7n + 1) each.
- */
-export const USER_SHARE_FACTOR = 7;
-/**
- * Maximum bytes of requests, across all streams of a server, that wait because their connections exceed their
- * fair share of the server's capacity. Beyond this limit, requests are refused with OVERLOADED.
- */
-export const SERVER_WAITING_BYTES_MAX = 64 * 1024 * 1024;
-/**
- * Maximum number and total bytes of unanswered requests on one node, across all streams. Beyond these,
- * requests are refused with OVERLOADED.
- */
-export const NODE_REQUESTS_MAX = 16_384;
-export const NODE_REQUEST_BYTES_MAX = 64 * 1024 * 1024;
-/** Maximum number of concurrent value reads from a node's store: enough to keep LevelDB's threads busy. */
-export const STORE_READS_MAX = 64;
-/** The store starts no further read of a large value while its running ones have this size. */
-export const LARGE_READ_BYTES_MAX = 32 * 1024 * 1024;
-/** Maximum number of pages that a node reads for clients at a time. Even the smallest page can hold a large value. */
-export const PAGE_READS_MAX = 64;
-/** Maximum number of a node's concurrent WAL reads. When a node returns, all its partitions catch up at once. */
-export const WAL_READS_MAX = 32;
-/**
- * Limits on the values that a node holds besides its log entries: values that were read for entries that are not yet
- * decided, values that entries have copied and the store has not written yet, and snapshot chunks that wait for the
- * store. A copied value is in memory up to four times.
- */
-export const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024;
-export const REWRITTEN_BYTES_MAX = 32 * 1024 * 1024;
-export const SNAPSHOT_WRITE_BYTES_MAX = 64 * 1024 * 1024;
-/**
- * Maximum number and total bytes of unanswered requests on one router, and maximum number that it has open at
- * any one node.
- */
-export const ROUTER_REQUESTS_MAX = 16_384;
-export const ROUTER_REQUEST_BYTES_MAX = 64 * 1024 * 1024;
-export const ROUTER_NODE_REQUESTS_MAX = 8_192;
-/** The retry delay returned with an OVERLOADED error, before jitter. */
-export const OVERLOADED_RETRY_AFTER_MS = 50;
-
-/** Default and maximum timeout of a request. */
-export const REQUEST_TIMEOUT_MS = 10_000;
-export const REQUEST_TIMEOUT_MS_MAX = 300_000;
-
-/**
- * How long a partition's deduplication table remembers a client after that client's last write, measured by
- * the timestamps of the log entries. A write that is retried within this time takes effect only once
- * (docs/concepts/guarantees.md, G4).
- */
-export const SESSION_WINDOW_MS = 10 * 60_000;
-/**
- * Maximum number of unfinished write sequence numbers per client and partition. Together with
- * SESSION_WINDOW_MS, it defines the deduplication window.
- */
-export const SESSION_SEQUENCES_MAX = 4096;
-/**
- * Maximum number of clients that a partition's deduplication table holds in memory. Further clients get
- * OVERLOADED until the leader has archived idle sessions.
- */
-export const SESSIONS_MAX = 20_000;
-
-/**
- * Maximum number of requests in a partition's deduplication table, across all clients. A snapshot must carry
- * the table in one message.
- */
-export const REQUESTS_REMEMBERED_MAX = 500_000;
-/**
- * Maximum total size of a node's deduplication tables, which is enough for about 140,000 client records.
- * Beyond this size, no new client is added to a table.
- */
-export const SESSION_BYTES_MAX = 64 * 1024 * 1024;
-/**
- * The fraction of SESSIONS_MAX, REQUESTS_REMEMBERED_MAX or SESSION_BYTES_MAX above which a leader moves the
- * least recently used deduplication sessions to the store. The remainder absorbs bursts of new clients.
- */
-export const SESSION_ARCHIVE_THRESHOLD = 0.75;
-
-/**
- * A node is ready (`GET /readyz`) only if each of its followers has the entries that were committed this long ago. It
- * spans several idle heartbeats, so that a late one does not change the verdict.
- */
-export const READY_LAG_MS = 3_000;
-/**
- * A leader that has not heard from a quorum for this long stops acknowledging writes at durability `leader`,
- * which need only its own fsync.
- */
-export const LEADER_ACK_LEASE_MS = 1_000;
-/**
- * A leader without quorum contact for this long refuses new writes, before appending them, and new reads with
- * NO_QUORUM.
- */
-export const QUORUM_LOST_MS = 2_000;
-/**
- * WAL bytes retained per partition for followers that return after an absence. A follower that is further
- * behind gets a snapshot.
- */
-export const WAL_RETENTION_BYTES = 256 * 1024 * 1024;
-/**
- * WAL bytes that a node retains beyond WAL_RETENTION_BYTES for a backup service that is behind. At 1 MB/s of
- * writes per node, they cover an outage of the service of more than an hour.
- */
-export const WAL_ARCHIVE_RETENTION_BYTES = 4 * 1024 * 1024 * 1024;
-/**
- * Additional WAL bytes that a node retains for a replica transfer, from the moment the snapshot is opened
- * until the receiving replica has caught up from the log. With transfers and writes at 16 MiB/s each, this is
- * enough for replicas of 4 GiB. Above half of the limit, writes to the partition are throttled. Above the
- * limit, the receiver needs a new snapshot.
- */
-export const WAL_TRANSFER_RETENTION_BYTES = 4 * 1024 ** 3;
-/** Interval between a partition's scrubs, which compare its replicas by hash. */
-export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
-/**
- * Combined read rate of all scrubs of a node. It allows about 160 GiB to be scrubbed every SCRUB_INTERVAL_MS.
- */
-export const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024;
-/** The maximum and default number of keys and partitions in a hot-key report. */
-export const HOT_REPORTED_MAX = 1_000;
-export const HOT_REPORTED_DEFAULT = 10;
-/**
- * Number of manually requested scrubs whose status a process remembers. Beyond it, the oldest is forgotten.
- */
-export const MANUAL_SCRUBS_MAX = 64;
-
-/**
- * After losing the connection to its controller, a node waits this long before it accepts a controller that
- * uses a different topology store. This is enough time for the original router to restart.
- */
-export const TOPOLOGY_STORE_SWITCH_DELAY_MS = 3_000;
-/**
- * Duration of the controller's lease in etcd. It is the shortest that etcd grants with its default election
- * timeout.
- */
-export const CONTROLLER_LEASE_SECONDS = 2;
-/**
- * In a failover, once a quorum of voters has answered the Seal message that ends the old epoch, the
- * controller waits this long for the remaining replicas before it chooses the new leader. This is the grace
- * period in docs/concepts/guarantees.md, G3.
- */
-export const SEAL_GRACE_MS = 150;
-
-/** Time allowed for a graceful shutdown, after which the process exits anyway. */
-export const DRAIN_MS = 5_000;
-
-/**
- * How long a client waits for the welcome message after opening a stream, unless that message is still
- * arriving, and how long a server waits for the hello message.
- */
-export const CONNECT_TIMEOUT_MS = 3_000;
-export const HELLO_TIMEOUT_MS = 5_000;
-/** Highest configurable connect timeout. It is a sanity limit. */
-export const CONNECT_TIMEOUT_MS_MAX = 60_000;
-/** Maximum number of streams per connection, and of long-lived streams per server. */
-export const CONNECTION_STREAMS_MAX = 256;
-export const SERVER_STREAMS_MAX = 1_024;
-/** Maximum number of unary calls that one server handles at a time. */
-export const UNARY_IN_FLIGHT_MAX = 1_024;
-/**
- * Maximum unsent reply bytes across all request streams and unary calls of one server. Near this limit,
- * replies that carry values are replaced by OVERLOADED errors.
- */
-export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
-/** Maximum number of items, such as requests or replies, that a receiver accepts in one message. */
-export const MESSAGE_ITEMS_MAX = 16_384;
-
-/**
- * A node accepts replica transfers only while its free disk space is at least this multiple of
- * DISK_RESERVE_BYTES. A transfer that does not fit is thus aborted before the node starts refusing client
- * writes.
- */
-export const TRANSFER_RESERVE_FACTOR = 2;
-/**
- * A node refuses writes when its free disk space falls below this, so that neither the WAL nor the store runs
- * into a full disk unexpectedly.
- */
-export const DISK_RESERVE_BYTES = 192 * 1024 * 1024;
-
-/** A store batch that takes longer than this counts as slow. Typical batches take a few milliseconds. */
-export const SLOW_BATCH_MS = 100;
-
-// ------------------------------------------------------------ transactions
-
-/**
- * Maximum number of keys and ranges that a transaction reads. Its writes have the limits of a batch. A range
- * counts once for each page and partition.
+ * Maximum number of keys and ranges that a transaction reads. A range counts once for each page and partition.
+ * Beyond it, the transaction fails with BATCH_TOO_LARGE.
  */
 export const TRANSACTION_READS_MAX = 4_096;
 /**
- * Maximum total bytes of the keys and range bounds that a transaction reads and writes, including their
- * keyspace names. Replicas keep them in memory while they are locked.
+ * Maximum total bytes of the keys and range bounds that a transaction reads and writes, including their keyspace
+ * names. Replicas keep them in memory while they are locked. Beyond it, the transaction fails with
+ * BATCH_TOO_LARGE.
  */
 export const TRANSACTION_KEY_BYTES_MAX = 512 * 1024;
 /**
- * A partition takes part in no further transaction across partitions while its locks and commit decisions
- * have this size, because every store batch of the partition writes all of them.
+ * A partition takes part in no further transaction across partitions while its locks and commit decisions have
+ * this size, because every store batch of the partition writes all of them. Commits then get OVERLOADED, which the
+ * SDK retries.
  */
 export const PARTITION_LOCK_BYTES_MAX = 1024 * 1024;
-/** The same limit for the locks and reservations of all partitions that one node leads. */
+/** The limit of PARTITION_LOCK_BYTES_MAX for the locks and reservations of all partitions that one node leads. */
 export const NODE_LOCK_BYTES_MAX = 32 * 1024 * 1024;
 /**
- * Maximum number of recent writes that a leader lists to validate the reads of transactions, and maximum
- * memory of all such lists on a node. A transaction conflicts if its reads are older than the list.
+ * Maximum number of a partition's recent writes that its leader lists to validate the reads of transactions, and
+ * maximum memory of all such lists on a node. A full list drops its oldest quarter. An
+ * attempt conflicts if its reads are older than the list.
  */
 export const RECENT_WRITES_MAX = 65_536;
 export const RECENT_WRITES_BYTES_MAX = 64 * 1024 * 1024;
-/** Maximum number of requests that wait for the locks and reservations of one partition. */
+/**
+ * Maximum number of requests that wait for the locks and reservations of one partition. Further ones get
+ * OVERLOADED.
+ */
 export const LOCK_WAITERS_MAX = 1_024;
 /** Maximum time for which a reservation keeps other writers away, so that a dead client holds nothing. */
 export const RESERVATION_MS_MAX = 1_000;
@@ -478,7 +138,7 @@ export const LOCKED_KEYS_LISTED_MAX = 3;
 /** The longest that a participant's leader waits for the decision of the entry that settles a transaction. */
 export const SETTLE_MS_MAX = 2_000;
 
-// ------------------------------------------------------------ collections
+// ------------------------------------------------------------ Collections
 
 /** Maximum number of indexes of a collection. Each can add a partition to the commit of every write. */
 export const COLLECTION_INDEXES_MAX = 16;
@@ -486,56 +146,529 @@ export const COLLECTION_INDEXES_MAX = 16;
 export const INDEX_FIELDS_MAX = 8;
 /**
  * Maximum number of index entries of one document, and maximum bytes of their keys. A put may have to read and
- * write all old and all new entries, which must fit into one transaction.
+ * write all old and all new entries, which must fit into one transaction. One entry is a key: the indexed values,
+ * about 12 bytes and, unless the index is unique, the document's key must fit into KEY_BYTES_MAX.
  */
 export const DOCUMENT_ENTRIES_MAX = 500;
 export const DOCUMENT_ENTRY_BYTES_MAX = 64 * 1024;
 /** The number of problems that a verification lists. It only counts the others, so that its memory is bounded. */
 export const INDEX_PROBLEMS_LISTED_MAX = 100;
 
-// ------------------------------------------------------------ latency and health
+// ------------------------------------------------------------ Queues and consumer groups
 
-/** A request that takes at least this long enters the slow-request log, unless `--slow-request-ms` is set. */
-export const SLOW_REQUEST_MS = 100;
-/** The number of entries in a process's slow-request log, and the number that is reported by default. */
-export const SLOW_REQUESTS_KEPT = 256;
-export const SLOW_REQUESTS_REPORTED_DEFAULT = 20;
-
-/** The number of cluster events that a router keeps, and the number that is reported by default. */
-export const EVENTS_KEPT = 1_000;
-export const EVENTS_REPORTED_DEFAULT = 100;
-
-/** A disk that is predicted to be full within this time makes the cluster `degraded`. */
-export const DISK_FULL_WARNING_MS = 24 * 3_600_000;
-/** A follower that is this far behind makes the cluster `degraded`. Bursts of writes cause far less lag. */
-export const REPLICATION_LAG_WARNING_MS = 10_000;
+/** The longest name of a queue or a consumer group. With its prefix, it must fit into the name of a keyspace. */
+export const QUEUE_NAME_BYTES_MAX = 56;
 /**
- * A running node that has not answered a leader for this long no longer counts as a working replica. It is ten
- * times the interval of an idle leader's heartbeats.
+ * The number of shards of every queue. It is part of the stored format. A cluster with the default number of
+ * partitions has one shard in each, so a transaction can always send to a partition that it writes anyway.
  */
-export const FOLLOWER_SILENCE_WARNING_MS = 5_000;
+export const QUEUE_SHARDS = 12;
+/** The longest `group` of a message. It is stored in several rows of each message. */
+export const MESSAGE_GROUP_BYTES_MAX = 256;
+/** The default `claimMs`: the time after which the message of a silent worker is delivered again. */
+export const CLAIM_MS = 30_000;
+/** The range of `claimMs`. A shorter claim could not be extended across a failover. */
+export const CLAIM_MS_MIN = 1_000;
+export const CLAIM_MS_MAX = 12 * 3_600_000;
 /**
- * A disk counts as stalled if a WAL record has waited this long for its fsync, and a partition as unavailable if
- * it has entries to commit and commits none for this long. A busy disk takes a small fraction of it.
+ * The default `leaseMs`: the time after which the partitions of a consumer group's silent process pass to the
+ * others. Its range is that of a lease.
  */
-export const WRITE_STALL_WARNING_MS = 5_000;
-/** A transaction that has held locks for this long is a health problem. A failover of its home takes less. */
-export const TRANSACTION_WAIT_WARNING_MS = 5_000;
-/** Health checks mention repaired damage for this long, so that a daily check sees it. */
-export const DAMAGE_NOTICE_MS = 24 * 3_600_000;
-/** An etcd member that does not serve a read within this time, including the connection, counts as down. */
-export const ETCD_PROBE_TIMEOUT_MS = 2_000;
-/** The longest wait for a node's own status, when a command or a health check asks every node. */
-export const NODE_STATUS_TIMEOUT_MS = 1_000;
-/** The same for a router. It is longer than the 1 s for which the router itself waits for the controller. */
-export const ROUTER_STATUS_TIMEOUT_MS = 2_000;
+export const GROUP_LEASE_MS = 10_000;
+/** The highest `concurrency`: the number of handlers that one worker or consumer runs at a time. */
+export const CONSUMER_CONCURRENCY_MAX = 4_096;
+/** A dead letter keeps this many characters of its error. */
+export const DEAD_LETTER_ERROR_LENGTH_MAX = 2_000;
+/**
+ * A consumer group's lag is counted up to this number in each partition, because counting reads the log. Beyond
+ * it, `isLagExact` is false.
+ */
+export const GROUP_LAG_COUNTED_MAX = 10_000;
+
+// ------------------------------------------------------------ Load
+
+/**
+ * Maximum number of operations that an SDK client has in flight, and maximum total bytes of their keys and
+ * values. Further operations are queued.
+ */
+export const CLIENT_IN_FLIGHT_MAX = 1_024;
+export const CLIENT_IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * The default `waitingBytesMax`, which limits the total bytes of an SDK client's queued operations. It also limits
+ * a client's unfinished sends to one queue. Beyond it, calls fail with OVERLOADED.
+ */
+export const CLIENT_WAITING_BYTES_MAX = 256 * 1024 * 1024;
+/**
+ * Bytes charged for each queued client operation in addition to its key and value: roughly the memory of one
+ * call.
+ */
+export const CLIENT_CALL_BYTES = 1024;
+/**
+ * The defaults of `operationsMax` and `operationBytesMax` if only the other is set: the open operations, and the
+ * total bytes of their keys and values, of a client that does not queue operations. Beyond these, calls fail with
+ * OVERLOADED.
+ */
+export const CLIENT_OPERATIONS_MAX = 32_768;
+export const CLIENT_OPERATION_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * Maximum number and total bytes of unanswered requests on one node, across all streams. Beyond these,
+ * requests are refused with OVERLOADED.
+ */
+export const NODE_REQUESTS_MAX = 16_384;
+export const NODE_REQUEST_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * Maximum number and total bytes of unanswered requests on one router, and maximum number that it has open at
+ * any one node.
+ */
+export const ROUTER_REQUESTS_MAX = 16_384;
+export const ROUTER_REQUEST_BYTES_MAX = 64 * 1024 * 1024;
+export const ROUTER_NODE_REQUESTS_MAX = 8_192;
+/**
+ * Maximum bytes of requests, across all streams of a server, that wait because their connections exceed their
+ * fair share of the server's capacity. Beyond this limit, requests are refused with OVERLOADED.
+ */
+export const SERVER_WAITING_BYTES_MAX = 64 * 1024 * 1024;
+/** Maximum number of streams per connection, and of long-lived streams per server. */
+export const CONNECTION_STREAMS_MAX = 256;
+export const SERVER_STREAMS_MAX = 1_024;
+/** Maximum number of unary calls that one server handles at a time. */
+export const UNARY_IN_FLIGHT_MAX = 1_024;
+/**
+ * Maximum unsent reply bytes across all request streams and unary calls of one server. Near this limit,
+ * replies that carry values are replaced by OVERLOADED errors.
+ */
+export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
+/**
+ * Maximum number of read views that a node keeps open, and how long an unused one is kept. The store cannot free
+ * the data that an open view shows.
+ */
+export const READ_VIEWS_MAX = 256;
+export const READ_VIEW_IDLE_MS = 60_000;
+/**
+ * Maximum number of watch requests that wait for changes on a node. It is half of the watch requests that a router
+ * may have open at a node. Further watch requests are answered at once, and their clients poll every 200 ms.
+ */
+export const WATCHES_WAITING_MAX = 1_024;
+/** The retry delay returned with an OVERLOADED error, before jitter. */
+export const OVERLOADED_RETRY_AFTER_MS = 50;
+
+// ------------------------------------------------------------ Large values
+
+/** Maximum number of concurrent value reads from a node's store: enough to keep LevelDB's threads busy. */
+export const STORE_READS_MAX = 64;
+/** The store starts no further read of a large value while its running ones have this size. */
+export const LARGE_READ_BYTES_MAX = 32 * 1024 * 1024;
+/**
+ * Maximum number of pages of scans, views and snapshots that a node reads at a time. Even the smallest page can
+ * hold a large value.
+ */
+export const PAGE_READS_MAX = 64;
+/**
+ * Maximum number of a node's concurrent WAL reads, for followers and watches. When a node returns, all its
+ * partitions catch up at once.
+ */
+export const WAL_READS_MAX = 32;
+/**
+ * Maximum size of the values that a node has read for entries that are not committed yet, such as renewals.
+ * Further ones are read again later.
+ */
+export const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * Maximum size of the values that renewals, transactions and idempotent writes have copied, and that wait for the
+ * store. A copied value is in memory up to four times.
+ */
+export const REWRITTEN_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum size of the received parts of replicas that wait for the store. */
+export const SNAPSHOT_WRITE_BYTES_MAX = 64 * 1024 * 1024;
+
+// ------------------------------------------------------------ Shares of users
+
+/**
+ * A user may hold up to this many times as much of a server's requests, unary calls or waiting watches as remains
+ * free. A single user can thus use 7/8 of each limit, and n busy users get 7/(7n + 1) each.
+ */
+export const USER_SHARE_FACTOR = 7;
+
+// ------------------------------------------------------------ Clusters
+
+/**
+ * Default and maximum number of partitions of a new cluster; the minimum is 1. The default is based on
+ * measurements (docs/verify/benchmarks.md). Choose at least four partitions for every node that the cluster is ever
+ * expected to have.
+ */
+export const PARTITIONS_DEFAULT = 12;
+export const PARTITIONS_MAX = 4096;
+/** Default and maximum replication factor: the number of nodes that hold each partition. */
+export const REPLICATION_FACTOR_DEFAULT = 3;
+export const REPLICATION_FACTOR_MAX = 7;
+/**
+ * Maximum number of keyspaces with their own default acknowledgement level. The whole list is pushed to every
+ * node.
+ */
+export const ACK_KEYSPACES_MAX = 256;
+/**
+ * The disk reserve. A node refuses writes when its free disk space falls below this, so that neither the WAL nor
+ * the store runs into a full disk unexpectedly.
+ */
+export const DISK_RESERVE_BYTES = 192 * 1024 * 1024;
+/**
+ * A node accepts replica transfers only while its free disk space is at least this multiple of
+ * DISK_RESERVE_BYTES. A transfer that does not fit is thus aborted before the node starts refusing client
+ * writes.
+ */
+export const TRANSFER_RESERVE_FACTOR = 2;
+/**
+ * Stored values of at least this size, including their row header, are kept in the value log. For smaller ones,
+ * the extra work outweighs the gain.
+ */
+export const VALUE_LOG_BYTES_MIN = 1_024;
+/**
+ * WAL bytes retained per partition for followers that return after an absence. A follower that is further
+ * behind gets a snapshot.
+ */
+export const WAL_RETENTION_BYTES = 256 * 1024 * 1024;
+/**
+ * Additional WAL bytes that a node retains for a replica transfer, from the moment the snapshot is opened
+ * until the receiving replica has caught up from the log. With transfers and writes at 16 MiB/s each, this is
+ * enough for replicas of 4 GiB. Above half of the limit, writes to the partition are throttled. Above the
+ * limit, the receiver needs a new snapshot.
+ */
+export const WAL_TRANSFER_RETENTION_BYTES = 4 * 1024 ** 3;
+/**
+ * Range of `rebalance --rate`, the bandwidth for replica moves, in bytes per second per node and direction. At the
+ * minimum, with MOVES_PER_NODE_MAX concurrent moves, each move waits four seconds for a snapshot chunk of 256 KiB.
+ * The maximum exceeds the speed of any disk or network, so it means unlimited.
+ */
+export const MOVE_BYTES_PER_SECOND_MIN = 1024 * 1024;
+export const MOVE_BYTES_PER_SECOND_MAX = 16 * 1024 ** 3;
+/** Highest `rebalance --per-node`: the number of replica moves that a node takes part in at a time. */
+export const MOVES_PER_NODE_MAX = 16;
+/**
+ * Range of `rebalance --lost-after`, the time after which an unresponsive node counts as lost, in seconds. 0 means
+ * never. The minimum is longer than a restart takes; the maximum is a sanity limit.
+ */
+export const LOST_AFTER_S_MIN = 5;
+export const LOST_AFTER_S_MAX = 30 * 86_400;
+/** Interval between a partition's scrubs, which compare its replicas by hash. */
+export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
+/**
+ * Combined read rate of all scrubs of a node. It allows about 160 GiB to be scrubbed every SCRUB_INTERVAL_MS.
+ */
+export const SCRUB_BYTES_PER_SECOND = 8 * 1024 * 1024;
+/**
+ * Number of manually requested scrubs whose status a process remembers. Beyond it, the oldest is forgotten.
+ */
+export const MANUAL_SCRUBS_MAX = 64;
 /**
  * The number of routers that a cluster remembers. It bounds the cluster record if routers come and go under
  * ever new ids. Beyond it, the routers that have been missing longest are forgotten.
  */
 export const ROUTERS_REMEMBERED_MAX = 256;
 
-// ------------------------------------------------------------ secure clusters
+// ------------------------------------------------------------ Hot keys
+
+/**
+ * Maximum number of salted keys (hot keys whose load is spread over other partitions) per partition. It is small
+ * because the list of these keys is written with every store batch of the partition. Salting a further key fails
+ * with UNAVAILABLE.
+ */
+export const SALTS_MAX = 16;
+/**
+ * Maximum number of in-memory copies of one hot key that the leaders of other partitions serve reads from.
+ */
+export const SALT_COPIES_MAX = 8;
+/** The number of copies that `ringkeep salt` and the gateway create unless they are told otherwise. */
+export const SALT_COPIES_DEFAULT = 2;
+/**
+ * At this read rate of one key, a node automatically salts the key: it spreads the reads over copies on other
+ * partitions' leaders. Below this rate, one CPU serves the key more efficiently than several together.
+ */
+export const SALT_READS_PER_SECOND = 10_000;
+/**
+ * Maximum number of other partitions' hot-key copies that one leader holds, and maximum total bytes of such copies
+ * per node. Beyond these, a key is read from its own partition or from its other copies.
+ */
+export const COPIES_HELD_MAX = 256;
+export const COPIES_HELD_BYTES_MAX = 32 * 1024 * 1024;
+/**
+ * A router or client caches where the copies of hot keys are served. These are the maximum number of keys in that
+ * cache, and how long a cache entry stays valid after the partition that owns the key has reported it. A key that
+ * is not in the cache is read from its own partition.
+ */
+export const SALT_HINTS_MAX = 1_024;
+export const SALT_HINT_MS = 3_000;
+/** The maximum and default number of keys and partitions in a hot-key report. */
+export const HOT_REPORTED_MAX = 1_000;
+export const HOT_REPORTED_DEFAULT = 10;
+
+// ------------------------------------------------------------ Failover and recovery
+
+/**
+ * A leader that has not heard from a quorum for this long stops acknowledging writes at durability `leader`,
+ * which need only its own fsync.
+ */
+export const LEADER_ACK_LEASE_MS = 1_000;
+/**
+ * A leader without quorum contact for this long refuses new writes, before appending them, and new reads with
+ * NO_QUORUM.
+ */
+export const QUORUM_LOST_MS = 2_000;
+/**
+ * In a failover, once a quorum of voters has answered the Seal message that ends the old epoch, the
+ * controller waits this long for the remaining replicas before it chooses the new leader. This is the grace
+ * period in docs/concepts/guarantees.md, G3.
+ */
+export const SEAL_GRACE_MS = 150;
+/**
+ * Duration of the controller's lease in etcd. It is the shortest that etcd grants with its default election
+ * timeout.
+ */
+export const CONTROLLER_LEASE_SECONDS = 2;
+/**
+ * After losing the connection to its controller, a node waits this long before it accepts a controller that
+ * uses a different topology store. This is enough time for the original router to restart.
+ */
+export const TOPOLOGY_STORE_SWITCH_DELAY_MS = 3_000;
+/**
+ * A node is ready (`GET /readyz`) only if each of its followers has the entries that were committed this long ago. It
+ * spans several idle heartbeats, so that a late one does not change the verdict.
+ */
+export const READY_LAG_MS = 3_000;
+/** Time allowed for a graceful shutdown, after which the process exits anyway. */
+export const DRAIN_MS = 5_000;
+/**
+ * Log time that is ahead of the cluster's time by at most this stands still until the clock has caught up. Two leaders
+ * that both agree with the majority can differ by this much.
+ */
+export const LOG_AHEAD_MS_MIN = 1_000;
+/** While log time is ahead, an idle leader appends an entry at this interval, so that a restart loses no more of it. */
+export const LOG_AHEAD_TICK_MS = 5_000;
+/**
+ * How far a log index jumps beyond the highest one that is known. No partition gets this far unobserved: it
+ * takes a year at 35,000 writes a second.
+ */
+export const INDEX_JUMP_GAP = 2 ** 40;
+/**
+ * How far a cluster's log indexes must be above a backup's for a restore to trust its fencing tokens, because the
+ * backed-up cluster has issued more tokens after the backup.
+ */
+export const RESTORE_VERSION_MARGIN = INDEX_JUMP_GAP / 2;
+/** The highest index from which a log may jump. The dedup table stores twice an index as a safe integer. */
+export const INDEX_JUMP_FROM_MAX = 2 ** 51;
+/** How long the SDK waits for an index jump by default. A survivor may first have to replay and sync its store. */
+export const RECOVERY_TIMEOUT_MS = 120_000;
+
+// ------------------------------------------------------------ Backups
+
+/**
+ * WAL bytes that a node retains beyond WAL_RETENTION_BYTES for a backup service that is behind, unless `ringkeep
+ * node --wal-archive-bytes` is set. All its partitions share them. At 1 MB/s of writes per node, counting those to
+ * its followers, they cover an outage of the service of more than an hour. A node retains none while it has less
+ * than twice the disk reserve free. Beyond the limit, it logs `archive_log_dropped` and drops its oldest log, so
+ * the archive may get a gap.
+ */
+export const WAL_ARCHIVE_RETENTION_BYTES = 4 * 1024 * 1024 * 1024;
+/** The uncompressed size at which a backup ends a file of rows or changes. It bounds the memory of every command. */
+export const BACKUP_FILE_BYTES = 2 * 1024 * 1024;
+/** A partition is copied in full once it has this many layers, because a restore reads all of them side by side. */
+export const BACKUP_LAYERS_MAX = 30;
+/** How long a backup or restore retries one request. It outlasts a failover and the restart of a router. */
+export const BACKUP_REQUEST_TIMEOUT_MS = 60_000;
+/** How often the service stores the changes that it has read. With the upload, it keeps the lag below 10 s. */
+export const BACKUP_ARCHIVE_INTERVAL_MS = 5_000;
+/** How often the service stores a segment while nothing changes. It stays well below ARCHIVE_LAG_WARNING_MS. */
+export const BACKUP_IDLE_INTERVAL_MS = 30_000;
+/** How long a stopping service archives the last writes. Docker kills a process after 10 s, and `deploy`'s units after 15 s. */
+export const BACKUP_STOP_MS = 9_000;
+/** An unfinished backup can be resumed for this long after its last progress. `prune` removes it after twice that. */
+export const BACKUP_RESUME_MS = 12 * 3_600_000;
+/** The minimum length of an encryption key, which is text. */
+export const BACKUP_KEY_CHARACTERS_MIN = 16;
+/**
+ * Backup targets with a service. Each reads the whole log, and the slowest determines how much of it is kept. A
+ * further service's report is refused until you run `ringkeep backup forget`.
+ */
+export const BACKUP_SERVICES_MAX = 4;
+/** Backup targets that the cluster's record lists. A further one replaces the oldest that has no service. */
+export const BACKUP_TARGETS_MAX = 8;
+/** Characters of a backup target's location, and of a service's error, that the cluster keeps for display. */
+export const BACKUP_TEXT_LENGTH_MAX = 1_024;
+/** A backup report may be this far ahead of the controller's clock. A later time would hide a late backup. */
+export const BACKUP_CLOCK_AHEAD_MS_MAX = 3_600_000;
+/** A replica move does not wait for an archive that has made no progress for this long. */
+export const ARCHIVE_STALLED_MS = 5 * 60_000;
+/**
+ * The longest time that one replica move waits for the archives: `all` while all make progress, and `some` while
+ * one has stalled, which hides whether the others have passed the new replica's snapshot.
+ */
+export const ARCHIVE_MOVE_WAIT_MS_MAX = { all: 3_600_000, some: 60_000 } as const;
+/** How long a request to a backup target is retried after its first error. It outlasts the restart of a server. */
+export const TARGET_RETRY_MS = 60_000;
+/**
+ * An S3 request is repeated if its connection is silent for this time. The whole request has no limit, so that a
+ * slow link can still carry a large file.
+ */
+export const S3_TIMEOUT_MS = 30_000;
+/** How often the keys in an AWS credentials file are read again, so that a service notices their rotation. */
+export const S3_KEYS_REREAD_MS = 60_000;
+
+// ------------------------------------------------------------ Imports
+
+/**
+ * Maximum size of one record in an import file if `--key` names a field other than `key`: the largest value,
+ * plus room for the surrounding fields. All other imports use IMPORT_ROW_BYTES_MAX.
+ */
+export const IMPORT_LINE_BYTES_MAX = VALUE_BYTES_CEILING + 1024;
+/**
+ * Maximum size of one record in an import that may restore exported rows, that is, without `--key` or with
+ * `--key key`. An exported row holds the value as JSON, at worst 7.5 times its size, and also in base64.
+ */
+export const IMPORT_ROW_BYTES_MAX = 9 * VALUE_BYTES_CEILING;
+/**
+ * Maximum number of keys that an import remembers in order to count overwritten records. Their hashes take
+ * 32 MB. A larger input is imported completely, but the count is then a lower bound.
+ */
+export const IMPORT_KEYS_TRACKED_MAX = 3_000_000;
+
+// ------------------------------------------------------------ Views
+
+/**
+ * Maximum memory that a node's open read views, scrubs and outgoing snapshots may together keep from being freed.
+ * Each of them holds on to one to three memtables. One read view that is opened under a heavy write load retains
+ * up to about 50 MiB.
+ */
+export const VIEW_MEMORY_BYTES_MAX = 192 * 1024 * 1024;
+/**
+ * Maximum size of the obsolete table files that a node's open read views, scrubs and outgoing snapshots may
+ * together keep from being deleted. If the store is larger than this, the limit is the store's size instead, so
+ * that large partitions can be scrubbed and moved under load. When the disk is nearly full, the limit is half of
+ * the space that would be available for writes without the views.
+ */
+export const VIEW_DISK_BYTES = 1024 * 1024 * 1024;
+
+// ------------------------------------------------------------ Deduplication
+
+/**
+ * How long a partition's deduplication table remembers a client after that client's last write, measured by
+ * the timestamps of the log entries. A write that is retried within this time takes effect only once
+ * (docs/concepts/guarantees.md, G4).
+ */
+export const SESSION_WINDOW_MS = 10 * 60_000;
+/**
+ * The deduplication window: the most writes that a client sends to a partition, counted from its oldest unfinished
+ * write. At most half that many may be unfinished at the same time. Further writes wait in the client.
+ */
+export const SESSION_SEQUENCES_MAX = 4096;
+/**
+ * Maximum number of clients that a partition's deduplication table holds in memory. Further clients get
+ * OVERLOADED until the leader has archived idle sessions.
+ */
+export const SESSIONS_MAX = 20_000;
+/**
+ * Maximum number of requests in a partition's deduplication table, across all clients. A snapshot must carry
+ * the table in one message.
+ */
+export const REQUESTS_REMEMBERED_MAX = 500_000;
+/**
+ * Maximum total size of a node's deduplication tables, which is enough for about 140,000 client records. Beyond
+ * this size, only a table below 1.5 times its equal share accepts further clients.
+ */
+export const SESSION_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * The fraction of SESSIONS_MAX, REQUESTS_REMEMBERED_MAX or SESSION_BYTES_MAX above which a leader moves the
+ * least recently used deduplication sessions to the store. The remainder absorbs bursts of new clients.
+ */
+export const SESSION_ARCHIVE_THRESHOLD = 0.75;
+
+// ------------------------------------------------------------ On the wire
+
+/**
+ * Maximum size of a gRPC message in either direction: enough for the largest configurable value inside a batch. A
+ * larger message closes the stream.
+ */
+export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * Maximum estimated size of a single request or reply. A larger one is refused before it is sent, because the
+ * transport would close the stream.
+ */
+export const ITEM_BYTES_MAX = MESSAGE_BYTES_MAX - 4096;
+/** Maximum number of items, such as requests or replies, that a receiver accepts in one message. */
+export const MESSAGE_ITEMS_MAX = 16_384;
+/**
+ * Maximum number of requests on one stream that have not yet received their final reply. The server announces this
+ * limit to the client in its Welcome message. At the limit, it stops reading from the stream.
+ */
+export const STREAM_IN_FLIGHT_MAX = 2048;
+/** A scan page ends once its rows reach this size. */
+export const SCAN_BYTES_MAX = 1024 * 1024;
+/** Maximum number of rows in a scan page, because a page is decoded in one synchronous step. */
+export const SCAN_ROWS_MAX = 16_384;
+/**
+ * A reply to a coalesced request of gets ends with the value that makes it reach this size. The SDK requests the
+ * remaining values one by one.
+ */
+export const COALESCED_REPLY_BYTES_TARGET = 512 * 1024;
+/** The longest that one watch request waits for changes. */
+export const WATCH_WAIT_MS_MAX = 60_000;
+/**
+ * The longest that a watch request waits once the log has grown by entries that do not concern it. The empty
+ * reply advances the watch's position. A shorter time would cost more requests on a busy partition, and with a
+ * longer one, a busy node could discard the entries at that position.
+ */
+export const WATCH_PROGRESS_MS = 1_000;
+/**
+ * The concurrent quorum reads of a partition share one probe message, which asks the other voters about their
+ * keys. These are the maximum number of keys in that message, and their maximum total bytes.
+ */
+export const PROBE_KEYS_MAX = 1_024;
+export const PROBE_BYTES_MAX = 256 * 1024;
+/** Exact length of a client id, and maximum length of the other ids in a hello message. */
+export const CLIENT_ID_BYTES = 16;
+export const HELLO_ID_LENGTH_MAX = 256;
+/**
+ * Highest codec tag, the number stored with a value that says how the value is encoded. The tag takes one
+ * byte.
+ */
+export const CODEC_TAG_MAX = 255;
+/**
+ * The default of `connectTimeoutMs` and `--connect-timeout`: how long a client waits for the server's welcome
+ * message after opening a stream, unless that message is still arriving.
+ */
+export const CONNECT_TIMEOUT_MS = 3_000;
+/** Highest configurable connect timeout. It is a sanity limit. */
+export const CONNECT_TIMEOUT_MS_MAX = 60_000;
+/**
+ * How long a server waits for the hello message, and how long a connection to a TLS port may stay unauthenticated.
+ * The time starts again once, after the server's first check of a password or of an identity provider's token.
+ */
+export const HELLO_TIMEOUT_MS = 5_000;
+/**
+ * Maximum size of a password or token as sent. It is large because identity providers put long group lists
+ * into their tokens.
+ */
+export const AUTHORIZATION_BYTES_MAX = 16 * 1024;
+/**
+ * Maximum number of unauthenticated connections to a TLS port. A further connection closes the oldest one.
+ */
+export const HANDSHAKES_MAX = 1_024;
+/**
+ * Maximum bytes that all unauthenticated connections together may have sent, enough for a message of the
+ * maximum size. Beyond it, the connection that has sent the most is closed.
+ */
+export const UNAUTHENTICATED_BYTES_MAX = 32 * 1024 * 1024;
+/**
+ * Maximum number of connections to a TLS port that stay open without credentials because they check its health.
+ * Each load balancer instance needs one. A further connection closes the oldest one. They have no time limit, and
+ * together may have sent another UNAUTHENTICATED_BYTES_MAX.
+ */
+export const HEALTH_CONNECTIONS_MAX = 256;
+/**
+ * Maximum size of an administration, health or reflection request. It is limited because such requests are
+ * decoded before the caller is authenticated. The largest legitimate one contains the access policy.
+ */
+export const ADMIN_REQUEST_BYTES_MAX = 512 * 1024;
+
+// ------------------------------------------------------------ Users and credentials
 
 /**
  * Maximum size of the access policy. Users, roles and tokens form one document in the cluster's record in the
@@ -547,86 +680,114 @@ export const POLICY_BYTES_MAX = 256 * 1024;
  * of an administrator's certificate could prevent its revocation by filling the policy.
  */
 export const REVOCATION_RESERVE_BYTES = 16 * 1024;
+/** The length of a password, in bytes. */
 export const PASSWORD_LENGTH = { min: 8, max: 1_024 };
 /** Maximum length of the name of a user who has a password. */
 export const USER_NAME_LENGTH_MAX = 64;
 /** Maximum number of `ringkeep login` tokens per user. A further login revokes the oldest token. */
 export const LOGINS_MAX = 16;
 /**
- * Maximum size of a password or token as sent. It is large because identity providers put long group lists
- * into their tokens.
- */
-export const AUTHORIZATION_BYTES_MAX = 16 * 1024;
-/**
- * Maximum number of unauthenticated connections to a TLS port. A further connection closes the oldest one.
- */
-export const HANDSHAKES_MAX = 1_024;
-/**
- * Maximum number of connections to a TLS port that stay open without credentials because they check its
- * health. Each load balancer instance needs one. A further connection closes the oldest one.
- */
-export const HEALTH_CONNECTIONS_MAX = 256;
-/**
  * Maximum size of a file or pipe with certificates, a key, a password or a token. A bundle of all public CAs
  * has less than 1 MiB, even in UTF-16.
  */
 export const CREDENTIAL_BYTES_MAX = 4 * 1024 * 1024;
 /**
- * Maximum bytes that all unauthenticated connections together may have sent, enough for a message of the
- * maximum size. Beyond it, the connection that has sent the most is closed.
- */
-export const UNAUTHENTICATED_BYTES_MAX = 32 * 1024 * 1024;
-/**
- * Maximum size of an administration, health or reflection request. It is limited because such requests are
- * decoded before the caller is authenticated. The largest legitimate one contains the access policy.
- */
-export const ADMIN_REQUEST_BYTES_MAX = 512 * 1024;
-/**
- * Maximum number and size, in characters of JSON, of an identity provider's stored keys. The size leaves room
- * for the provider's other settings in a policy request, which may have 128 Ki characters.
+ * Maximum number and size, in characters of JSON, of the signing keys in an identity provider's `--jwks-file`. The
+ * size leaves room for the provider's other settings in a policy request, which may have 128 Ki characters.
  */
 export const PROVIDER_KEYS_MAX = 256;
 export const PROVIDER_KEYS_LENGTH_MAX = 120 * 1024;
-/** A certificate that expires within this time makes the cluster `degraded`. Before that it is only a notice. */
-export const CERTIFICATE_URGENT_MS = 7 * 24 * 3_600_000;
-/** Health checks report a token at most this long before it expires. */
-export const TOKEN_WARNING_MS = 7 * 24 * 3_600_000;
-/** Backup targets that the cluster's record lists. A further one replaces the oldest that has no service. */
-export const BACKUP_TARGETS_MAX = 8;
-/** Backup targets with a service. Each reads the whole log, and the slowest determines how much of it is kept. */
-export const BACKUP_SERVICES_MAX = 4;
-/** Characters of a backup target's location, and of a service's error, that the cluster keeps for display. */
-export const BACKUP_TEXT_LENGTH_MAX = 1_024;
-/** A backup report may be this far ahead of the controller's clock. A later time would hide a late backup. */
-export const BACKUP_CLOCK_AHEAD_MS_MAX = 3_600_000;
-/** A new controller waits this long for a backup service's report before it judges by the stored progress. */
-export const BACKUP_REPORT_GRACE_MS = 30_000;
-/** An archive that is this far behind makes the cluster `degraded`. It is normally at most 10 s behind. */
-export const ARCHIVE_LAG_WARNING_MS = 60_000;
-/** A scheduled backup is late once the last one is older than one and a half intervals plus this time. */
-export const BACKUP_LATE_MARGIN_MS = 3_600_000;
-/** A task of the backup service that fails this often in a row is a health problem. */
-export const BACKUP_FAILURES_MIN = 3;
-/** If the cluster or the target is only unreachable, the task must also have failed for longer than a failover takes. */
-export const BACKUP_OUTAGE_MS_MIN = 30_000;
-/** A router that expects a backup service makes the cluster `degraded` once it has run this long without one. */
-export const BACKUP_SERVICE_WAIT_MS = 2 * 60_000;
-/**
- * A service's failure to start is forgotten after this time if another service works, as after a corrected location.
- * Supervisors restart a service more often.
- */
-export const BACKUP_START_FAILURE_MS = 15 * 60_000;
-/** A replica move does not wait for an archive that has made no progress for this long. */
-export const ARCHIVE_STALLED_MS = 5 * 60_000;
-/**
- * The longest time that one replica move waits for the archives: `all` while all make progress, and `some` while
- * one has stalled, which hides whether the others have passed the new replica's snapshot.
- */
-export const ARCHIVE_MOVE_WAIT_MS_MAX = { all: 3_600_000, some: 60_000 } as const;
-/** Warnings about a certificate start this long before it expires. */
-export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;
 
-// ------------------------------------------------------------ the HTTP gateway
+// ------------------------------------------------------------ The gateway
+
+/** The port on which a gateway listens by default. */
+export const GATEWAY_PORT = 7480;
+/**
+ * Maximum size of a request's line and headers. It has room for a percent-encoded key, a token, and the
+ * `Last-Event-ID` of a watch over PARTITIONS_MAX partitions. A larger request gets 431.
+ */
+export const GATEWAY_HEADER_BYTES_MAX = 64 * 1024;
+/**
+ * Maximum size of the JSON of a batch or transaction, which has room for BATCH_BYTES_MAX in base64. A larger one
+ * gets 413.
+ */
+export const GATEWAY_BATCH_BYTES_MAX = 12 * 1024 * 1024;
+/** Maximum size of a JSON body that holds no values, such as a login. A larger one gets 413. */
+export const GATEWAY_JSON_BYTES_MAX = 16 * 1024;
+/**
+ * Maximum size of the bodies of all requests and responses in progress. One caller may use half of it. Beyond it,
+ * requests get 503.
+ */
+export const GATEWAY_BODIES_BYTES_MAX = 256 * 1024 * 1024;
+/** The time within which a request's headers must arrive. A slower request gets 408. */
+export const GATEWAY_HEADERS_TIMEOUT_MS = 10_000;
+/**
+ * The time within which a whole request must arrive, and a client must accept more of a response. A slower request
+ * gets 408. A client that does not read is disconnected within twice this time.
+ */
+export const GATEWAY_TRANSFER_TIMEOUT_MS = 60_000;
+/** An idle connection is closed after this time. It is longer than the 60 s of common load balancers. */
+export const GATEWAY_KEEP_ALIVE_MS = 75_000;
+/**
+ * Maximum number of requests that a connection may send ahead of the one that is being answered. Further ones get
+ * 503.
+ */
+export const GATEWAY_PIPELINED_MAX = 32;
+/** Maximum number of open HTTP connections. Further ones are closed. */
+export const GATEWAY_CONNECTIONS_MAX = 4_096;
+/**
+ * The default `--streams-max`: the open event streams, of watches and live figures. Each watch takes one of a
+ * router's SERVER_STREAMS_MAX streams. In a secure cluster, one user may have half of them. Further ones get 503.
+ */
+export const GATEWAY_STREAMS_MAX = 128;
+/**
+ * The default `--clients-max`: the pooled clients, one per credential. Each takes one of a router's streams. One
+ * user may have half of them. Further credentials get 503.
+ */
+export const GATEWAY_CLIENTS_MAX = 256;
+/** A pooled client is closed when no request has used it for this time. */
+export const GATEWAY_CLIENT_IDLE_MS = 5 * 60_000;
+/**
+ * How long the gateway waits for a router's report about the cluster. A router itself waits up to 3 s for a node
+ * that hangs, and a page should soon show that a router does.
+ */
+export const GATEWAY_ADMIN_TIMEOUT_MS = 4_000;
+/** Maximum number of new credentials from one address that may wait to be verified. Further ones get 503. */
+export const GATEWAY_LOGINS_WAITING_MAX = 64;
+/** Maximum number of entries in a page of a scan or of dead letters. */
+export const GATEWAY_PAGE_ENTRIES_MAX = 1_000;
+/** A page of a scan ends with the entry that makes its JSON reach this size. */
+export const GATEWAY_PAGE_BYTES_MAX = 4 * 1024 * 1024;
+/**
+ * Maximum number of queues or consumer groups in a page of their list. Counting each takes dozens of scans. A page
+ * ends early if counting is slow.
+ */
+export const GATEWAY_PAGE_QUEUES_MAX = 50;
+/**
+ * Maximum number of requests that receive messages at a time. They leave most connections to other requests. One
+ * user may have half of them. Further ones get 503.
+ */
+export const GATEWAY_RECEIVES_MAX = 1_024;
+/**
+ * Maximum number of queues that a gateway receives from at a time, counted once for each credential. Each takes
+ * QUEUE_SHARDS long polls, and together they must stay below the WATCHES_WAITING_MAX of a single node. One user
+ * may have half of them. An idle one is dropped to make room, and otherwise the request gets 503. Beyond 20 queues
+ * of one credential, idle ones cost more.
+ */
+export const GATEWAY_RECEIVERS_MAX = 64;
+/** A queue's long polls continue for this long after a request, so that the next request need not start them again. */
+export const GATEWAY_RECEIVER_IDLE_MS = 30_000;
+/** The most messages that one HTTP request receives. Their values are in memory together. */
+export const RECEIVE_MESSAGES_MAX = 32;
+/**
+ * An HTTP request receives no further message beyond this size, because it reads the values before it reserves
+ * memory.
+ */
+export const RECEIVE_BYTES_TARGET = 256 * 1024;
+/** The longest wait of an HTTP request for messages. Common proxies end a silent request after 30 s. */
+export const RECEIVE_WAIT_MS_MAX = 20_000;
+
+// ------------------------------------------------------------ The playground
 
 /** The checked writes per second of the playground's load. The maximum leaves `up` time to supervise. */
 export const PLAYGROUND_RATE = { min: 1, default: 200, max: 2_000 } as const;
@@ -653,134 +814,72 @@ export const PLAYGROUND_FAULT_MS = { min: 1_000, default: 8_000, max: 60_000 } a
 /** Maximum number of requests that a gateway has relayed to `up`, and that `up` has not answered. */
 export const PLAYGROUND_REQUESTS_MAX = 64;
 
-/** How long a request to a backup target is retried after its first error. It outlasts the restart of a server. */
-export const TARGET_RETRY_MS = 60_000;
+// ------------------------------------------------------------ Health and monitoring
+
+/** A request that takes at least this long enters the slow-request log, unless `--slow-request-ms` is set. */
+export const SLOW_REQUEST_MS = 100;
+/** The number of entries in a process's slow-request log, and the number that is reported by default. */
+export const SLOW_REQUESTS_KEPT = 256;
+export const SLOW_REQUESTS_REPORTED_DEFAULT = 20;
+/** The number of cluster events that a router keeps, and the number that is reported by default. */
+export const EVENTS_KEPT = 1_000;
+export const EVENTS_REPORTED_DEFAULT = 100;
+/** A disk that is predicted to be full within this time makes the cluster `degraded`. */
+export const DISK_FULL_WARNING_MS = 24 * 3_600_000;
+/** A follower that is this far behind makes the cluster `degraded`. Bursts of writes cause far less lag. */
+export const REPLICATION_LAG_WARNING_MS = 10_000;
 /**
- * An S3 request is repeated if its connection is silent for this time. The whole request has no limit, so that a
- * slow link can still carry a large file.
+ * A running node that has not answered a leader for this long no longer counts as a working replica. It is ten
+ * times the interval of an idle leader's heartbeats.
  */
-export const S3_TIMEOUT_MS = 30_000;
-/** How often the keys in an AWS credentials file are read again, so that a service notices their rotation. */
-export const S3_KEYS_REREAD_MS = 60_000;
-
-/** The port on which a gateway listens by default. */
-export const GATEWAY_PORT = 7480;
+export const FOLLOWER_SILENCE_WARNING_MS = 5_000;
 /**
- * Maximum size of a request's line and headers. It has room for a percent-encoded key, a token, and the
- * `Last-Event-ID` of a watch over PARTITIONS_MAX partitions.
+ * A disk counts as stalled if a WAL record has waited this long for its fsync, and a partition as unavailable if
+ * it has entries to commit and commits none for this long. A busy disk takes a small fraction of it.
  */
-export const GATEWAY_HEADER_BYTES_MAX = 64 * 1024;
-/** Maximum size of a batch's JSON, which has room for BATCH_BYTES_MAX in base64. */
-export const GATEWAY_BATCH_BYTES_MAX = 12 * 1024 * 1024;
-/** Maximum size of a JSON body that holds no values, such as a login. */
-export const GATEWAY_JSON_BYTES_MAX = 16 * 1024;
-/** Maximum size of the bodies of all requests and responses in progress. One caller may use half of it. */
-export const GATEWAY_BODIES_BYTES_MAX = 256 * 1024 * 1024;
-/** The time within which a request's headers must arrive. */
-export const GATEWAY_HEADERS_TIMEOUT_MS = 10_000;
-/** The time within which a whole request must arrive, and a client must accept more of a response. */
-export const GATEWAY_TRANSFER_TIMEOUT_MS = 60_000;
-/** An idle connection is closed after this time. It is longer than the 60 s of common load balancers. */
-export const GATEWAY_KEEP_ALIVE_MS = 75_000;
-/** Maximum number of requests that a connection may send ahead of the one that is being answered. */
-export const GATEWAY_PIPELINED_MAX = 32;
-/** Maximum number of open HTTP connections. */
-export const GATEWAY_CONNECTIONS_MAX = 4_096;
+export const WRITE_STALL_WARNING_MS = 5_000;
+/** A transaction that has held locks for this long is a health problem. A failover of its home takes less. */
+export const TRANSACTION_WAIT_WARNING_MS = 5_000;
+/** Health checks mention repaired damage for this long, so that a daily check sees it. */
+export const DAMAGE_NOTICE_MS = 24 * 3_600_000;
+/** An etcd member that does not serve a read within this time, including the connection, counts as down. */
+export const ETCD_PROBE_TIMEOUT_MS = 2_000;
+/** The longest wait for a node's own status, when a command or a health check asks every node. */
+export const NODE_STATUS_TIMEOUT_MS = 1_000;
 /**
- * The default maximum of open watch streams. Each takes one of a router's SERVER_STREAMS_MAX streams. In a
- * secure cluster, one user may have half of them.
+ * The longest wait for a router's status. It is longer than the 1 s for which the router itself waits for the
+ * controller.
  */
-export const GATEWAY_STREAMS_MAX = 128;
-/** The default maximum of pooled clients, one per credential. Each takes one of a router's streams. One user may have half of them. */
-export const GATEWAY_CLIENTS_MAX = 256;
-/** A pooled client is closed when no request has used it for this time. */
-export const GATEWAY_CLIENT_IDLE_MS = 5 * 60_000;
-/**
- * How long the gateway waits for a router's report about the cluster. A router itself waits up to 3 s for a node
- * that hangs, and a page should soon show that a router does.
- */
-export const GATEWAY_ADMIN_TIMEOUT_MS = 4_000;
-/** Maximum number of new credentials from one address that may wait to be verified. */
-export const GATEWAY_LOGINS_WAITING_MAX = 64;
-/** Maximum number of entries in a page of a scan. */
-export const GATEWAY_PAGE_ENTRIES_MAX = 1_000;
-/** A page of a scan ends with the entry that makes its JSON reach this size. */
-export const GATEWAY_PAGE_BYTES_MAX = 4 * 1024 * 1024;
-/** Maximum number of queues or consumer groups in a page of their list. Counting each takes dozens of scans. */
-export const GATEWAY_PAGE_QUEUES_MAX = 50;
-/** Maximum number of requests that receive messages at a time. They leave most connections to other requests. */
-export const GATEWAY_RECEIVES_MAX = 1_024;
-/**
- * Maximum number of queues that a gateway receives from at a time, counted once for each credential. Each takes
- * QUEUE_SHARDS long polls, and together they must stay below the WATCHES_WAITING_MAX of a single node.
- */
-export const GATEWAY_RECEIVERS_MAX = 64;
-/** A queue's long polls continue for this long after a request, so that the next request need not start them again. */
-export const GATEWAY_RECEIVER_IDLE_MS = 30_000;
-
-// ---------------------------------------------------------------- queues and consumer groups
-
-/** The longest name of a queue or a consumer group. With its prefix, it must fit into the name of a keyspace. */
-export const QUEUE_NAME_BYTES_MAX = 56;
-/**
- * The number of shards of every queue. It is part of the stored format. A cluster with the default number of
- * partitions has one shard in each, so a transaction can always send to a partition that it writes anyway.
- */
-export const QUEUE_SHARDS = 12;
-/** The longest name of a message group. It is stored in several rows of each message. */
-export const MESSAGE_GROUP_BYTES_MAX = 256;
-/** The time after which the message of a silent worker is delivered again. */
-export const CLAIM_MS = 30_000;
-/** A shorter claim could not be extended across a failover. */
-export const CLAIM_MS_MIN = 1_000;
-export const CLAIM_MS_MAX = 12 * 3_600_000;
-/** The time after which the partitions of a consumer group's silent process pass to the others. */
-export const GROUP_LEASE_MS = 10_000;
-/** The most handlers that one consumer runs at a time. */
-export const CONSUMER_CONCURRENCY_MAX = 4_096;
-/** The most messages that one HTTP request receives. Their values are in memory together. */
-export const RECEIVE_MESSAGES_MAX = 32;
-/** Such a request takes no further message beyond this size, because it reads the values before it reserves memory. */
-export const RECEIVE_BYTES_TARGET = 256 * 1024;
-/** The longest wait of an HTTP request for messages. Common proxies end a silent request after 30 s. */
-export const RECEIVE_WAIT_MS_MAX = 20_000;
-/** A dead letter keeps this many characters of its error. */
-export const DEAD_LETTER_ERROR_LENGTH_MAX = 2_000;
-/** A consumer group's lag is counted up to this number in each partition, because counting reads the log. */
-export const GROUP_LAG_COUNTED_MAX = 10_000;
-
-// ---------------------------------------------------------------- backups
-
-/** The uncompressed size at which a backup ends a file of rows or changes. It bounds the memory of every command. */
-export const BACKUP_FILE_BYTES = 2 * 1024 * 1024;
-/** A partition is copied in full once it has this many layers, because a restore reads all of them side by side. */
-export const BACKUP_LAYERS_MAX = 30;
-/** How long a backup or restore retries one request. It outlasts a failover and the restart of a router. */
-export const BACKUP_REQUEST_TIMEOUT_MS = 60_000;
-/** How often the service stores the changes that it has read. With the upload, it keeps the lag below 10 s. */
-export const BACKUP_ARCHIVE_INTERVAL_MS = 5_000;
-/** How often the service stores a segment while nothing changes. It stays well below ARCHIVE_LAG_WARNING_MS. */
-export const BACKUP_IDLE_INTERVAL_MS = 30_000;
-/** How long a stopping service archives the last writes. Docker kills a process after 10 s, and `deploy`'s units after 15 s. */
-export const BACKUP_STOP_MS = 9_000;
-/** An unfinished backup can be resumed for this long after its last progress. `prune` removes it after twice that. */
-export const BACKUP_RESUME_MS = 12 * 3_600_000;
-/** The minimum length of an encryption key, which is text. */
-export const BACKUP_KEY_CHARACTERS_MIN = 16;
-
-// ---------------------------------------------------------------- clocks
-
+export const ROUTER_STATUS_TIMEOUT_MS = 2_000;
+/** A store batch that takes longer than this counts as slow. Typical batches take a few milliseconds. */
+export const SLOW_BATCH_MS = 100;
 /** Clocks that differ by more disagree, and get a warning. NTP keeps them within a few ms, so it is not working. */
 export const CLOCK_DIFFERENCE_WARNING_MS = 500;
+/** Warnings about a certificate start this long before it expires. */
+export const CERTIFICATE_WARNING_MS = 30 * 24 * 3_600_000;
+/** A certificate that expires within this time makes the cluster `degraded`. Before that it is only a notice. */
+export const CERTIFICATE_URGENT_MS = 7 * 24 * 3_600_000;
+/** Health checks report a token at most this long before it expires. */
+export const TOKEN_WARNING_MS = 7 * 24 * 3_600_000;
+/** An archive that is this far behind makes the cluster `degraded`. It is normally at most 10 s behind. */
+export const ARCHIVE_LAG_WARNING_MS = 60_000;
+/** A new controller waits this long for a backup service's report before it judges by the stored progress. */
+export const BACKUP_REPORT_GRACE_MS = 30_000;
+/** A scheduled backup is late once the last one is older than one and a half intervals plus this time. */
+export const BACKUP_LATE_MARGIN_MS = 3_600_000;
+/** A task of the backup service that fails this often in a row is a health problem. */
+export const BACKUP_FAILURES_MIN = 3;
+/** If the cluster or the target is only unreachable, the task must also have failed for longer than a failover takes. */
+export const BACKUP_OUTAGE_MS_MIN = 30_000;
+/** A router that expects a backup service makes the cluster `degraded` once it has run this long without one. */
+export const BACKUP_SERVICE_WAIT_MS = 2 * 60_000;
 /**
- * Log time that is ahead of the cluster's time by at most this stands still until the clock has caught up. Two leaders
- * that both agree with the majority can differ by this much.
+ * A service's failure to start is forgotten after this time if another service works, as after a corrected location.
+ * Supervisors restart a service more often.
  */
-export const LOG_AHEAD_MS_MIN = 1_000;
-/** While log time is ahead, an idle leader appends an entry at this interval, so that a restart loses no more of it. */
-export const LOG_AHEAD_TICK_MS = 5_000;
+export const BACKUP_START_FAILURE_MS = 15 * 60_000;
 
-// ---------------------------------------------------------------- ringkeep doctor
+// ------------------------------------------------------------ Doctor
 
 /** Clocks that differ by more are an error, because a failover can then end a lock that its holder still renews. */
 export const CLOCK_DIFFERENCE_ERROR_MS = 10_000;
@@ -795,7 +894,7 @@ export const OPEN_FILES_WARNING = 16_384;
 /** Without a backup service, an older last backup gets a warning. A daily job may be late by a day. */
 export const BACKUP_AGE_WARNING_MS = 2 * 86_400_000;
 
-// ---------------------------------------------------------------- deployments
+// ------------------------------------------------------------ Deployments
 
 /** The largest description of a cluster. A host takes about 100 bytes, so a larger file is the wrong file. */
 export const DEPLOY_DESCRIPTION_BYTES_MAX = 1024 * 1024;
@@ -803,8 +902,3 @@ export const DEPLOY_DESCRIPTION_BYTES_MAX = 1024 * 1024;
 export const DEPLOY_READY_SECONDS = 300;
 /** How long a push waits for the other hosts. It allows for a failover, but not for a host that is down. */
 export const DEPLOY_STOP_WAIT_SECONDS = 30;
-
-// ---------------------------------------------------------------- the value log
-
-/** Stored values of at least this size are kept in the value log. For smaller ones, the extra work outweighs the gain. */
-export const VALUE_LOG_BYTES_MIN = 1_024;
