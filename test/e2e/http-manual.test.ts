@@ -1,5 +1,5 @@
 /**
- * Runs the curl and Python examples of docs/reference/http-keys.md and docs/reference/http-queues.md as they are written, in order. A comment
+ * Runs the curl and Python examples of the manual's pages on HTTP as they are written, in order. A comment
  * at the end of a line shows that line's output, in which `…` stands for anything.
  */
 import { execFile } from 'node:child_process';
@@ -34,7 +34,9 @@ function patternOf(output: string): RegExp {
   return new RegExp(`^${literals.join('.*')}$`);
 }
 
-it('runs every example of the HTTP manual, with the output that it shows', async () => {
+const PAGES = ['docs/develop/other-languages.md', 'docs/reference/http-keys.md'];
+
+it.each(PAGES)('runs every example of %s, with the output that it shows', async (page) => {
   requirePackages('curl', 'python3');
   const open = await openGateway((await openCluster()).url);
   const cluster = await SecureCluster.start();
@@ -49,7 +51,7 @@ it('runs every example of the HTTP manual, with the output that it shows', async
     TOKEN: token,
     PASSWORD,
   };
-  const programs = programsOf('docs/reference/http-keys.md');
+  const programs = programsOf(page);
   expect(new Set(programs.map(([program]) => program))).toEqual(new Set(['sh', 'python3']));
   for (const [program, ...args] of programs) {
     const { stdout } = await promisify(execFile)(program!, args, { env, cwd: cluster.certs });

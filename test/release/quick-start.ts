@@ -1,11 +1,11 @@
-/** The quick start of the README, run as it stands there. */
+/** Runs the README's first program and its shell commands as they are written. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { ROOT, runIn } from '../support/user-project.ts';
 
-const QUICK_START = readFileSync(join(ROOT, 'README.md'), 'utf8').split('## Quick start')[1]!;
-const block = (language: string) => QUICK_START.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
+const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
+const block = (text: string, language: string) => text.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 
 /** Runs the commands and the program in a project that has installed Ringkeep, against a cluster of `up`. */
 export async function expectQuickStartToRun(
@@ -14,11 +14,11 @@ export async function expectQuickStartToRun(
 ): Promise<void> {
   writeFileSync(join(cwd, 'users.jsonl'), '{"id":1,"name":"Alan"}\n');
   writeFileSync(join(cwd, 'users.csv'), 'id,name\n1,Alan\n');
-  const commands = block('sh').replace(/http:\/\/[^/]+/g, http);
+  const commands = block(README.split('## From a shell')[1]!, 'sh').replace(/http:\/\/[^/]+/g, http);
   const printed = await runIn(cwd, 'env', [`RINGKEEP_URL=${url}`, 'sh', '-ec', commands]);
   expect(printed).toContain('\n{"name":"Ada"}\n');
   // The last command is `curl`, which prints no newline.
   expect(printed.endsWith('\n{"name":"Ada"}')).toBe(true);
-  writeFileSync(join(cwd, 'code.mjs'), block('js').replace(/ringkeep:\/\/[^']+/, url));
-  expect(await runIn(cwd, process.execPath, ['code.mjs'])).toContain("{ name: 'Ada' }");
+  writeFileSync(join(cwd, 'code.mjs'), block(README, 'js').replace(/ringkeep:\/\/[^']+/, url));
+  expect(await runIn(cwd, process.execPath, ['code.mjs'])).toBe('{ tea: 2 }\n');
 }
