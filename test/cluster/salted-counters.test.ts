@@ -1,6 +1,6 @@
 /**
- * A salted counter, as applications have it: both modes add to it while it is salted, unsalted and salted anew, and while a node with one of its
- * sub-counters dies. Each add counts once.
+ * Tests a salted counter as applications use it. Clients in both modes add to it while it is salted, unsalted
+ * and salted again, and while a node with one of its sub-counters dies. Each add must count once.
  */
 import { expect, it } from 'vitest';
 import { connect, type RingkeepClient, RingkeepError } from '../../src/client/index.ts';
@@ -9,7 +9,7 @@ import { eventually, openCluster } from '../support/cluster.ts';
 const KEY = 'visits';
 const ADDERS = 8;
 
-/** Adds 1 again and again, by several clients at once, and reads what that has come to. */
+/** Several clients that keep adding 1 concurrently, and read the sum. */
 class Adders {
   applied = 0;
   unknown = 0;

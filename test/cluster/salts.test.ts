@@ -1,6 +1,6 @@
 /**
- * A hot key with copies on other nodes, as people have it: `salt` and `unsalt`, what the SDK reads meanwhile in both modes while the key is
- * written and a node dies, and how it is shown. How much faster anything is is not looked at.
+ * Tests a hot key with copies on other nodes: `salt` and `unsalt`, their output, and the SDK's reads in both
+ * modes while the key is written and a node dies. Speed is not measured.
  */
 import { expect, it, onTestFinished } from 'vitest';
 import type { SaltSummary } from '../../src/cli/admin/format-salts.ts';
@@ -31,11 +31,11 @@ async function saltsOf(cluster: OperatedCluster): Promise<readonly SaltSummary[]
   return (JSON.parse(await ok(cluster.run(['status', '--json']))) as { salts: SaltSummary[] }).salts;
 }
 
-/** Who writes a number, one greater each time, and who reads it; all of them until they are stopped. */
+/** A writer of increasing numbers and their readers, which run until they are stopped. */
 class Traffic {
   reads = 0;
   writes = 0;
-  /** What a read that begins now may not fall behind. */
+  /** The lowest value that a read which starts now may return. */
   private floor: number;
   private stopped = false;
   private readonly running: Promise<void>[] = [];
@@ -94,7 +94,7 @@ async function allHeld(cluster: OperatedCluster): Promise<SaltSummary> {
   });
 }
 
-it('is read linearizably at copies of a hot key too, in both modes, while it is written and a node dies', async () => {
+it('a hot key is read linearizably at its copies too, in both modes, while it is written and a node dies', async () => {
   const cluster = await openCluster({ partitions: 6, metrics: true });
   const { url, nodes } = cluster;
   const patient = { requestTimeoutMs: 60_000 };
@@ -181,7 +181,7 @@ it('refuses one salted key too many without retrying, and accepts it after an un
   expect((await db.admin.salt('{tag}more', options)).copies).toHaveLength(1);
 });
 
-it('says what is wrong with a command', async () => {
+it('explains an invalid command', async () => {
   const cluster = await openCluster({ nodes: 1, partitions: 4 });
   const wrong = [
     ['salt'],

@@ -1,4 +1,7 @@
-/** The faults of `ringkeep/testing`: each is in effect when its call has resolved, and over when that of its remedy has. */
+/**
+ * Tests the faults of `ringkeep/testing`. Each is in effect once its call has resolved, and over once the
+ * call that undoes it has.
+ */
 import { describe, expect, it } from 'vitest';
 import { eventually, openCluster } from '../support/cluster.ts';
 
@@ -6,7 +9,7 @@ const BRIEF = { timeoutMs: 300 };
 const PATIENT = { requestTimeoutMs: 60_000 };
 
 describe.each(['memory', 'disk'] as const)('in %s', (storage) => {
-  it('a killed leader is replaced, and all nodes come back with what was acknowledged', async () => {
+  it('a killed leader is replaced, and all nodes come back with the acknowledged writes', async () => {
     const cluster = await openCluster({ storage });
     const db = cluster.connect(PATIENT);
     const first = await db.put('a', 1);
@@ -34,7 +37,7 @@ describe.each(['memory', 'disk'] as const)('in %s', (storage) => {
 });
 
 describe.each(['routed', 'direct'] as const)('for a %s client', (mode) => {
-  it('a paused node answers nothing, and takes what was sent when it goes on', async () => {
+  it('a paused node answers nothing, and processes the queued requests when it resumes', async () => {
     const cluster = await openCluster({ nodes: 1 });
     const db = cluster.connect({ mode });
     await db.increment('n');
@@ -45,7 +48,7 @@ describe.each(['routed', 'direct'] as const)('for a %s client', (mode) => {
     expect((await waiting).value).toBe(2);
   });
 
-  it('the larger side of a split goes on, and the other one catches up', async () => {
+  it('the larger side of a split keeps working, and the other side catches up', async () => {
     const cluster = await openCluster();
     const db = cluster.connect({ ...PATIENT, mode });
     await db.put('a', 1);
@@ -61,7 +64,7 @@ describe.each(['routed', 'direct'] as const)('for a %s client', (mode) => {
     expect(await db.put('a', 4, { ack: 'all' })).toMatchObject({ durability: 'all' });
   });
 
-  it('a lost reply leaves one write in effect and unknown', async () => {
+  it('a lost reply leaves one write applied, with an unknown outcome', async () => {
     const cluster = await openCluster();
     const db = cluster.connect({ mode });
     await cluster.loseNextReply();
@@ -76,7 +79,7 @@ describe.each(['routed', 'direct'] as const)('for a %s client', (mode) => {
   });
 });
 
-it('a side without a quorum takes no write, though the router is with it', async () => {
+it('a side without a quorum accepts no write, even if the router is on that side', async () => {
   const cluster = await openCluster();
   const db = cluster.connect();
   await cluster.split(['n1', 'router'], ['n2', 'n3']);
@@ -86,7 +89,7 @@ it('a side without a quorum takes no write, though the router is with it', async
   expect(await db.put('a', 2)).toMatchObject({ applied: true });
 });
 
-it('a slow node takes its time each way, until the heal', async () => {
+it('a slow node delays messages in both directions until it is healed', async () => {
   const cluster = await openCluster({ nodes: 1 });
   const db = cluster.connect();
   await cluster.slow('n1', 100);
@@ -99,7 +102,7 @@ it('a slow node takes its time each way, until the heal', async () => {
   expect(await waiting).toMatchObject({ applied: true });
 });
 
-it('nodes that are added take over all that drained ones had, under writes', async () => {
+it('added nodes take over all replicas of drained nodes, during writes', async () => {
   const cluster = await openCluster({ nodes: 1 });
   const db = cluster.connect({ requestTimeoutMs: 60_000 });
   // So much log for so few rows that these are sent instead.

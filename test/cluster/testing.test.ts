@@ -1,4 +1,7 @@
-/** `ringkeep/testing`: options, time, `clear` and `close`. What it does under other runners is in test/release. */
+/**
+ * Tests the options, the time, `clear` and `close` of `ringkeep/testing`. test/release tests it under other
+ * test runners.
+ */
 import { existsSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
@@ -21,7 +24,7 @@ describe('startCluster', () => {
     expect(await cluster.topology()).toMatchObject({ protocolGate: PROTOCOL_MAX });
   });
 
-  it('makes clusters side by side, of the shape and the seed that are asked for', async () => {
+  it('starts several clusters at once, with the requested shape and seed', async () => {
     const shape = { nodes: 4, replicationFactor: 2, partitions: 7, ack: 'all', seed: 5 } as const;
     const [one, other] = await Promise.all([openCluster(shape), openCluster(shape)]);
     expect(await one.connect().put('a', 1)).toMatchObject({ durability: 'all' });
@@ -43,7 +46,7 @@ describe('startCluster', () => {
     await expect(startCluster(options as ClusterOptions)).rejects.toThrow(text);
   });
 
-  it('gives a cluster that refuses what makes no sense, and goes on', async () => {
+  it('returns a cluster that refuses invalid arguments and keeps working', async () => {
     const cluster = await openCluster();
     await expect(cluster.advance(-1)).rejects.toThrow(/milliseconds from 0/);
     await expect(cluster.slow('n9', 1)).rejects.toThrow(/only n1, n2, n3/);
@@ -53,7 +56,7 @@ describe('startCluster', () => {
   });
 });
 
-it('says why it stands still if node:test has mocked the timers before it was loaded', async () => {
+it('explains why it stalls if node:test has mocked the timers before it was loaded', async () => {
   const source = `require('node:test').mock.timers.enable();
     require('ringkeep/testing').startCluster();
     process.on('warning', ({ message }) => message.includes('ringkeep') && process.exit());`;
@@ -63,7 +66,7 @@ it('says why it stands still if node:test has mocked the timers before it was lo
 });
 
 describe('advance', () => {
-  it('ends what is due and nothing else, without a failover, and clients write on', async () => {
+  it('expires only the values that are due, without a failover, and clients keep writing', async () => {
     const cluster = await openCluster();
     const db = cluster.connect();
     await db.putMany(
@@ -78,7 +81,7 @@ describe('advance', () => {
     expect(await db.put('long', 2)).toMatchObject({ epoch });
   });
 
-  it('lets a lock be renewed in short steps and lost in a long one, whoever has made the client', async () => {
+  it('lets a lock be renewed in short steps and lost in a long one, however the client was created', async () => {
     const [cluster, other] = await Promise.all([openCluster(), openCluster({ nodes: 1 })]);
     await using db = connect(cluster.url.replace('127.0.0.1', 'localhost'));
     const lock = await db.lock('job', { ttlMs: 100_000 });
@@ -93,7 +96,7 @@ describe('advance', () => {
     expect(await db.tryLock('job')).not.toBeNull();
   });
 
-  it('waits for a failover that is under way, and not for what cannot be', async () => {
+  it('waits for a running failover, but not for one that cannot complete', async () => {
     const cluster = await openCluster();
     const db = cluster.connect();
     await db.put('a', 1, { ttlMs: HOUR });
@@ -141,7 +144,7 @@ describe('clear', () => {
     },
   );
 
-  it('ends all faults, and removes what they had held up', async () => {
+  it('ends all faults, and removes the writes that they had delayed', async () => {
     const cluster = await openCluster();
     const db = cluster.connect();
     await db.put('a', 1);
@@ -159,7 +162,7 @@ describe('clear', () => {
 
 describe('close', () => {
   it.each(['memory', 'disk'])(
-    'leaves no handle, timer or file in %s, whatever was going on',
+    'leaves no handle, timer or file in %s, whatever was running',
     async (storage) => {
       const { status, stdout, stderr } = await run(`
       import { createHook } from 'node:async_hooks';
@@ -187,7 +190,7 @@ describe('close', () => {
     },
   );
 
-  it('can be called again, and nothing else can', async () => {
+  it('can be called again, while all other methods fail', async () => {
     const cluster = await openCluster({ nodes: 1 });
     const db = cluster.connect();
     await cluster.close();
@@ -196,7 +199,7 @@ describe('close', () => {
   });
 
   it.each(['process.exit()', 'process.kill(process.pid)'])(
-    'that was forgotten is told at %s',
+    'that was forgotten is reported at %s',
     async (end) => {
       const { stdout, stderr } = await run(`const { url, nodes } = await startCluster({ storage: 'disk' });
       console.log(url, nodes[0].directory); ${end};`);

@@ -56,7 +56,7 @@ async function start() {
   return { cluster, db, spans, below, named, instrumentWith, clientSpans: () => exporter.getFinishedSpans() };
 }
 
-it('leads from every sampled call of a coalesced write to the spans of router, leader, WAL and followers', async () => {
+it('links every sampled call of a coalesced write to the spans of router, leader, WAL and followers', async () => {
   const { db, spans, below, named, instrumentWith, clientSpans } = await start();
   const burst = (isSampled: (n: number) => boolean) =>
     Promise.all(
@@ -90,7 +90,7 @@ it('leads from every sampled call of a coalesced write to the spans of router, l
   );
 });
 
-it('leads from every get that a router merges to the span of the node', async () => {
+it('links every get that a router merges to the span of the node', async () => {
   const { db, spans, below, named, instrumentWith } = await start();
   instrumentWith();
   await Promise.all(Array.from({ length: 40 }, (_, n) => within(n, true, () => db.get('warm'))));

@@ -15,7 +15,7 @@ import { runCommand } from '../support/command.ts';
 
 const ANY_PORT = '127.0.0.1:0';
 
-it('leads from the zone that is preferred, over a restart of the router and the loss of that zone', async () => {
+it('keeps leaders in the preferred zone across a router restart and the loss of that zone', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'ringkeep-zones-'));
   const running: { kill(): Promise<void> }[] = [];
   onTestFinished(async () => {

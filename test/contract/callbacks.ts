@@ -1,6 +1,6 @@
 /**
- * Promises around callback interfaces, and virtual time that runs by itself, so that one contract suite can
- * drive real and simulated implementations alike. For tests only; owns no behaviour that is under test.
+ * Wraps callback interfaces in promises, and advances virtual time automatically, so that one contract suite
+ * can drive both real and simulated implementations.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { Callback } from '../../src/disk/disk.ts';
 import { World } from '../sim/world.ts';
 
-/** Resolves or rejects with what `start` hands to its callback. */
+/** Resolves or rejects with the result that `start` passes to its callback. */
 export function call<T>(start: (done: Callback<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     start((error, result) => (error === null ? resolve(result as T) : reject(error)));

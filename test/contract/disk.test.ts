@@ -72,7 +72,7 @@ describe.each(implementations)('%s', (_, make) => {
     expect(plain(disk.readSync('a'))).toEqual([1, 2, 9, 4, 0, 0, 7]);
   });
 
-  test('takes more chunks than one system call does', async () => {
+  test('accepts more chunks than one system call does', async () => {
     const file = make().openSync('a', true);
     const chunks = Array.from({ length: 5000 }, (_, index) => bytes(index & 255, index >> 8));
     await write(file, 4, ...chunks);
@@ -92,7 +92,7 @@ describe.each(implementations)('%s', (_, make) => {
     file.closeSync();
   });
 
-  test('truncates both ways', async () => {
+  test('truncates to a shorter and to a longer size', async () => {
     const file = make().openSync('a', true);
     await write(file, 0, bytes(1, 2, 3, 4));
     file.truncateSync(2);
@@ -129,7 +129,7 @@ describe.each(implementations)('%s', (_, make) => {
     expect(disk.existsSync('d/a')).toBe(false);
   });
 
-  test('replaces contents whole and leaves nothing beside', () => {
+  test('replaces the contents of a file atomically and leaves no temporary file', () => {
     const disk = make();
     disk.replaceSync('a', bytes(1, 2, 3));
     disk.replaceSync('a', bytes(4));
@@ -139,7 +139,7 @@ describe.each(implementations)('%s', (_, make) => {
     expect(disk.listSync('')).toEqual(['a', 'empty']);
   });
 
-  test('an open handle outlives the name', async () => {
+  test('keeps an open handle usable after the file is removed', async () => {
     const disk = make();
     const file = disk.openSync('a', true);
     await write(file, 0, bytes(1));
@@ -148,7 +148,7 @@ describe.each(implementations)('%s', (_, make) => {
     file.closeSync();
   });
 
-  test('tells free bytes', () => {
+  test('reports the free bytes', () => {
     const disk = make();
     expect(disk.freeBytesSync()).toBeGreaterThan(0);
     expect(disk.totalBytesSync()).toBeGreaterThanOrEqual(disk.freeBytesSync());

@@ -1,6 +1,6 @@
 /**
- * What is particular to LevelStore: what is on disk after a kill, with a damaged log or damaged metadata, and
- * its figures. The behaviour that it shares with the simulated store is in `store.test.ts`.
+ * Tests the behaviour specific to LevelStore: its files after a kill, a damaged log or damaged metadata, and
+ * its statistics. `store.test.ts` tests the behaviour that it shares with the simulated store.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -55,7 +55,7 @@ describe('LevelStore on disk', () => {
     return last;
   };
 
-  it('gives the space of a removed range back, and tells the sizes of ranges', async () => {
+  it('frees the space of a removed range, and reports the sizes of ranges', async () => {
     const store = await open(directory.path);
     const rows = 40_000;
     for (const prefix of ['a', 'b'])
@@ -83,7 +83,7 @@ describe('LevelStore on disk', () => {
     await close(store);
   });
 
-  it('gives the space of few long rows back, and of rows that an earlier process had removed', async () => {
+  it('frees the space of a few long rows, and of rows that an earlier process has removed', async () => {
     let store = await open(directory.path);
     for (const prefix of ['a', 'b', 'c'])
       for (let at = 0; at < 100; at += 1)
@@ -184,7 +184,7 @@ describe('LevelStore on disk', () => {
     },
   );
 
-  it('syncs amid constant writes, though LevelDB may swallow what asks it to switch its log', async () => {
+  it('syncs during constant writes, although LevelDB may ignore a request to switch its log', async () => {
     const store = await open(directory.path);
     let writing = true;
     let n = 0;
@@ -211,7 +211,7 @@ describe('LevelStore on disk', () => {
     }
   };
 
-  it('holds everything synced without any log, and no later batch behind a hole in the log', async () => {
+  it('keeps all synced data without any log, and no later batch after a hole in the log', async () => {
     const store = await open(directory.path);
     let last = 0;
     const writeMore = async (count: number): Promise<void> => {
@@ -254,7 +254,7 @@ describe('LevelStore on disk', () => {
     await expect(close(store)).rejects.toMatchObject({ code: 'EIO' });
   });
 
-  it('tries no write after a failed one, fails syncs, and goes on reading', async () => {
+  it('attempts no write after a failed one, fails syncs, and keeps serving reads', async () => {
     const store = await open(directory.path);
     await write(store, put('a', '1'));
     const batch = vi.spyOn(Level.prototype, 'batch');
@@ -290,7 +290,7 @@ describe('LevelStore on disk', () => {
     await expect(open(directory.path)).rejects.toMatchObject({ code: 'EIO' });
   });
 
-  it('is not opened with a flipped bit in what rows are looked up by, which would hide them', async () => {
+  it('refuses to open with a flipped bit in its lookup structures, which would hide rows', async () => {
     const COUNT = 400;
     const store = await open(directory.path);
     for (let n = 0; n < COUNT; n += 1) await write(store, put(`k${n}`, `${n}`.repeat(40)));
@@ -312,7 +312,7 @@ describe('LevelStore on disk', () => {
       writeFileSync(path, bad);
       try {
         const opened = await open(directory.path);
-        // What is not refused is among the rows: nothing else is looked up any other way than before.
+        // The flips that are not refused lie in the rows, so all other lookups are unchanged.
         expect(refused).toEqual([]);
         await close(opened);
       } catch (error) {
@@ -337,7 +337,7 @@ describe('LevelStore on disk', () => {
     await close(await open(directory.path));
   });
 
-  it('tells how loaded it is', async () => {
+  it('reports its load', async () => {
     const store = await open(directory.path);
     const noise = randomBytes(100_000);
     const writes = Array.from({ length: 40 }, (_, n) =>

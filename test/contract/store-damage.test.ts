@@ -1,6 +1,6 @@
 /**
- * The store's own reader against a model, through flushes and compactions; and what it makes of damaged files: at rest, while it is
- * open, and after a compaction has read them.
+ * Compares the store's own table reader with a model, through flushes and compactions. Also tests its
+ * handling of damaged files: at rest, while it is open, and after a compaction has read them.
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
@@ -119,7 +119,10 @@ class Bench {
     fs.writeFileSync(path, contents, { flag: 'r+' });
   }
 
-  /** Opens the store, and expects every key outside of what it calls lost to be right. Resolves with the number of the others. */
+  /**
+   * Opens the store, and expects every key outside its lost ranges to be correct. Resolves with the number of
+   * the other keys.
+   */
   async expectRight(what = '', model = this.model): Promise<number> {
     const store = await this.open();
     const { lost } = store.checked;
@@ -137,7 +140,7 @@ class Bench {
 
 describe('the reader of the store', () => {
   it.each([1, 2, 3])(
-    'shows what was written, in views too, through flushes and compactions (seed %i)',
+    'returns the written rows, also in views, through flushes and compactions (seed %i)',
     async (seed) => {
       const bench = new Bench(seed);
       const sizes = {
@@ -184,7 +187,7 @@ describe('the reader of the store', () => {
 });
 
 describe('a damaged store', { timeout: 180_000 }, () => {
-  it('is opened with every row right that it does not call lost, and LevelDB reads the same of it', async () => {
+  it('opens with every row correct that it does not report as lost, and LevelDB reads the same rows', async () => {
     const bench = new Bench(4);
     await bench.fill();
     const whole = bench.files();
@@ -223,7 +226,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
     },
   );
 
-  it('answers right or with EIO while it is open, and finds what nobody reads', async () => {
+  it('answers correctly or with EIO while it is open, and finds damage in rows that are never read', async () => {
     const bench = new Bench(6);
     await bench.fill();
     const whole = bench.files();
@@ -256,7 +259,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
     expect(refused).toBeGreaterThan(0);
   });
 
-  it('does not take over what a compaction has made of a damaged key, also not after a crash', async () => {
+  it('does not adopt the output of a compaction for a damaged key, even after a crash', async () => {
     const bench = new Bench(7);
     await bench.fill();
     const { store, level } = await bench.openUnwatched();
@@ -276,7 +279,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
     expect(await bench.expectRight()).toBeGreaterThan(0);
   });
 
-  it('does not take over what a compaction makes of a new table after that was found damaged', async () => {
+  it('does not adopt the output of a compaction of a new table that was found damaged', async () => {
     const bench = new Bench(10);
     await bench.fill();
     const synced = new Map(bench.model);
@@ -290,7 +293,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
     expect(await bench.expectRight('', synced)).toBe(0);
   });
 
-  it('tells the same loss after a crash at any step of mending, until it is told to forget it', async () => {
+  it('reports the same loss after a crash at any step of the repair, until it is told to forget it', async () => {
     const bench = new Bench(8);
     await bench.fill();
     bench.flip(2, 5_000);
@@ -316,7 +319,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
     await close(again);
   });
 
-  it('goes by LevelDB where another build has had the store meanwhile', async () => {
+  it('trusts LevelDB if another build has used the store meanwhile', async () => {
     const bench = new Bench(9);
     await bench.fill();
     const level = new Level(bench.folder);

@@ -1,6 +1,6 @@
 /**
- * The process that `store.test.ts` kills: writes numbered batches to the store below its first argument for
- * ever, syncs now and then, and tells its parent the number of the last batch that the finished sync covers.
+ * The process that `store.test.ts` kills. It endlessly writes numbered batches to the store under its first
+ * argument, syncs now and then, and sends its parent the number of the last batch that each sync covers.
  */
 import { join } from 'node:path';
 import { NodeDisk } from '../../src/disk/node-disk.ts';

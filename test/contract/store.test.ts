@@ -1,6 +1,6 @@
 /**
- * The contract of `Store`, run on LevelDB, in memory and on the simulator's store, and the faults of the simulated one.
- * What a crash leaves of the real one is in `level-store.test.ts`.
+ * Runs the contract of `Store` on LevelDB, in memory and on the simulated store, and tests the faults of the
+ * simulated store. `level-store.test.ts` tests crashes of the real one.
  */
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -100,7 +100,7 @@ describe.each([
     directory.remove();
   });
 
-  it('returns what was written, and undefined for what is absent, deleted or a prefix', async () => {
+  it('returns written values, and undefined for an absent key, a deleted key or a prefix', async () => {
     await write(store, put('a', '1'), put('ab', ''), put('b', '3'));
     await write(store, del('b'), del('never'));
     expect(await get(store, 'a')).toBe('1');
@@ -141,7 +141,7 @@ describe.each([
     expect(await readAll(store)).toHaveLength(201);
   });
 
-  it('never calls back inside the call', async () => {
+  it('never calls back synchronously', async () => {
     let inside = true;
     const calls = [
       call<void>((done) =>
@@ -188,7 +188,7 @@ describe.each([
     await Promise.all(jobs);
   });
 
-  it('gives a view all earlier write calls, finished or not, and nothing later', async () => {
+  it('shows a view all earlier writes, finished or not, and no later ones', async () => {
     const views: Promise<string[]>[] = [];
     for (let n = 1; n <= 30; n += 1) {
       store.write([put('n', `${n}`), put(`k${`${n}`.padStart(2, '0')}`, '')], (error) =>
@@ -202,7 +202,7 @@ describe.each([
     }
   });
 
-  it('keeps a view as it was while rows change, go and are cleared', async () => {
+  it('keeps a view unchanged while rows are changed, deleted and cleared', async () => {
     await write(store, put('a', '1'), put('b', '2'), put('c', '3'));
     const view = await openView(store);
     await write(store, put('a', 'changed'), del('b'), put('d', 'new'));
@@ -226,7 +226,7 @@ describe.each([
     view.close();
   });
 
-  it('reads from the last row to the first, and so many rows at most', async () => {
+  it('reads in reverse order, up to a limit of rows', async () => {
     await write(store, put('a', ''), put('b', ''), put('c', ''), put('d', ''));
     const view = await openView(store);
     const keys = async (more: Pick<PageRange, 'rowsMax' | 'reverse'>, to = 'd') => {
@@ -277,7 +277,7 @@ describe.each([
     expect(many.map(text)).toEqual(['v1', undefined, 'v3']);
   });
 
-  it('clears exactly the range, after earlier writes, while others go on', async () => {
+  it('clears exactly the range, after earlier writes, while other writes continue', async () => {
     const rows = Array.from({ length: 3000 }, (_, n) => put(`b${`${n}`.padStart(5, '0')}`, 'x'));
     store.write([put('a', ''), put('az', ''), ...rows, put('c', '')], (error) => expect(error).toBeNull());
     let cleared = false;
@@ -298,7 +298,7 @@ describe.each([
     await clearing;
   });
 
-  it('finishes syncs, concurrent ones and ones with nothing to do', async () => {
+  it('completes concurrent syncs, and syncs with nothing to do', async () => {
     const sync = () => call<void>((done) => store.sync(done));
     await Promise.all([sync(), write(store, put('a', '1')), sync(), sync()]);
     await sync();
@@ -366,7 +366,7 @@ describe('SimStore faults', () => {
     expect(trace(7)).not.toEqual(trace(8));
   });
 
-  it('flips one bit for good, also across a crash, and leaves open views alone', async () => {
+  it('flips one bit permanently, also across a crash, and leaves open views unchanged', async () => {
     const { world, schedule } = selfRunningWorld(3);
     const store = new SimStore({ schedule, random: () => world.random.next() });
     await write(store, put('a', 'value'));
@@ -382,7 +382,7 @@ describe('SimStore faults', () => {
     expect(Math.log2(flipped[0]!) % 1).toBe(0);
   });
 
-  it('fails writes and syncs with the injected code, changes nothing, and goes on reading', async () => {
+  it('fails writes and syncs with the injected code, changes nothing, and keeps serving reads', async () => {
     const { world, schedule } = selfRunningWorld(4);
     const store = new SimStore({ schedule, random: () => world.random.next() });
     await write(store, put('a', '1'));

@@ -1,4 +1,7 @@
-/** The contract of `TopologyStore` as tests, for every store, and the entries and calls that they are made of. */
+/**
+ * The contract tests of `TopologyStore`, which every store must pass, with the entries and calls that they
+ * use.
+ */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { RingkeepError } from '../../src/common/errors.ts';
 import { createRandom } from '../../src/common/random.ts';
@@ -90,14 +93,14 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     directory.remove();
   });
 
-  it('starts empty, at revision 0, with an id of its own', async () => {
+  it('starts empty, at revision 0, with a unique id', async () => {
     const state = await load(store);
     expect(state.storeId).not.toBe('');
     expect(state.revision).toBe(0);
     expect([...state.entries]).toEqual([]);
   });
 
-  it('gives back what was written, of every kind', async () => {
+  it('returns the written entries of every kind', async () => {
     const changes = [cluster, node('a', 0), partition(0, 0), partition(4095, 0)];
     expect(await cas(store, ...changes)).toEqual({ status: 'ok', revision: 1 });
     const { entries, revision } = await load(store);
@@ -109,7 +112,7 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     ]);
   });
 
-  it('refuses a change at another revision, and tells what is there', async () => {
+  it('refuses a change at another revision, and returns the current entry', async () => {
     await cas(store, partition(1, 0));
     expect(await cas(store, partition(1, 0))).toEqual({
       status: 'conflict',
@@ -127,7 +130,7 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     expect((await load(store)).entries.size).toBe(1);
   });
 
-  it('lets a writer skip revisions, and holds it to the one that it chose', async () => {
+  it('lets a writer skip revisions, and then requires the revision that it chose', async () => {
     expect(await cas(store, node('a', 0, 1000))).toMatchObject({ status: 'ok' });
     expect(await cas(store, node('a', 1))).toMatchObject({ status: 'conflict' });
     expect(await cas(store, node('a', 1000))).toMatchObject({ status: 'ok' });
@@ -163,7 +166,7 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     }
   });
 
-  it('tells a watcher every commit once, in order, until it ends the watch', async () => {
+  it('reports every commit to a watcher once, in order, until the watch ends', async () => {
     await cas(store, cluster);
     const seen: StoreCommit[] = [];
     const other: number[] = [];
@@ -180,7 +183,7 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     expect(seen).toHaveLength(30);
   });
 
-  it('lets a watcher that loads afterwards miss nothing', async () => {
+  it('delivers every commit to a watcher that loads the state afterwards', async () => {
     const random = createRandom(5);
     const jobs: Promise<unknown>[] = [];
     for (let n = 0; n < 20; n += 1) jobs.push(cas(store, partition(n, 0)));

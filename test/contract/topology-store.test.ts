@@ -1,6 +1,6 @@
 /**
- * The contract of `TopologyStore`, run on the embedded store and on the simulated one; then what is
- * particular to each: durability and damage of the former, unknown outcomes and restores of the latter.
+ * Runs the contract of `TopologyStore` on the embedded store and on the simulated one. Also tests durability
+ * and damage of the former, and unknown outcomes and restores of the latter.
  */
 import { promises, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
@@ -67,7 +67,7 @@ describe('EmbeddedTopologyStore on disk', () => {
   };
   const KEY = Buffer.from('entry/partition/1');
 
-  it('keeps its id and everything acknowledged over a restart, also many revisions of a key', async () => {
+  it('keeps its id and all acknowledged writes across a restart, also with many revisions of a key', async () => {
     const store = await open();
     await Promise.all(Array.from({ length: 300 }, (_, n) => cas(store, partition(n % 7, Math.floor(n / 7)))));
     await cas(store, cluster, node('a', 0));
@@ -95,7 +95,7 @@ describe('EmbeddedTopologyStore on disk', () => {
     await close(again);
   });
 
-  it('writes what waits as one synced batch', async () => {
+  it('writes all waiting changes as one synced batch', async () => {
     const store = await open();
     const batch = vi.spyOn(Level.prototype, 'batch');
     await Promise.all(Array.from({ length: 100 }, (_, n) => cas(store, partition(n, 0))));
@@ -113,7 +113,7 @@ describe('EmbeddedTopologyStore on disk', () => {
     await close(store);
   });
 
-  it('answers unknown after a failed write, goes silent, says so, and is right after reopening', async () => {
+  it('answers unknown after a failed write, stops answering, reports the failure, and is correct after reopening', async () => {
     const failures: RingkeepError[] = [];
     const store = await openEmbeddedTopologyStore(directory.path, {
       onFailed: (error) => failures.push(error),
@@ -215,7 +215,7 @@ describe('EmbeddedTopologyStore on disk', () => {
     return join(directory.path, readdirSync(directory.path).find((name) => name.endsWith('.log'))!);
   };
 
-  it('does not go on without a log that cannot be opened, and has its rows once it can', async () => {
+  it('does not continue without a log that cannot be opened, and has its rows once it can be', async () => {
     const log = await writeToLog();
     renameSync(log, `${log}.away`);
     // A link to itself stops root too, which permissions do not.
@@ -227,7 +227,7 @@ describe('EmbeddedTopologyStore on disk', () => {
     await close(store);
   });
 
-  it('takes a log that the disk cannot read for damage, and one that has just gone for none', async () => {
+  it('treats an unreadable log as damage, but not one that has just been removed', async () => {
     const log = await writeToLog();
     const { readFile } = promises;
     let code = 'EIO';
@@ -279,7 +279,7 @@ describe('SimTopologyStore faults', () => {
     },
   );
 
-  it('drops a late write whose key has moved on', async () => {
+  it('drops a late write whose key has changed since', async () => {
     let fate: CasOutcome = 'applied-late';
     const { world, schedule } = selfRunningWorld(9);
     const store = new SimTopologyStore({
@@ -306,7 +306,7 @@ describe('SimTopologyStore faults', () => {
     expect(await cas(store, cluster)).toMatchObject({ status: 'ok' });
   });
 
-  it('tells commits to the invariants before anybody else', async () => {
+  it('reports commits to the invariant checks first', async () => {
     const order: string[] = [];
     const store = simStore(9, { committed: ({ revision }) => order.push(`commit ${revision}`) });
     store.watch(({ revision }) => order.push(`watch ${revision}`));
@@ -314,7 +314,7 @@ describe('SimTopologyStore faults', () => {
     await vi.waitFor(() => expect(order).toEqual(['commit 1', 'watch 1']), 60_000);
   });
 
-  it('rolls back to a backup and forgets the calls under way', async () => {
+  it('rolls back to a backup and forgets the pending calls', async () => {
     const { world, schedule } = selfRunningWorld(9);
     const store = new SimTopologyStore({ schedule, random: () => world.random.next() });
     await cas(store, node('a', 0));

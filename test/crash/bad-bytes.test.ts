@@ -1,6 +1,6 @@
 /**
- * Every port of a router and a node against bytes that make no sense: each connection or call ends with an error, the
- * process lives on under the same pid, and what was stored is untouched.
+ * Sends invalid bytes to every port of a router and a node. Each connection or call must end with an error,
+ * the process must keep running under the same pid, and the stored data must be unchanged.
  */
 import { createHash } from 'node:crypto';
 import { connect as connectTcp } from 'node:net';
@@ -42,7 +42,7 @@ function noise(outputLength: number, seed = 0): Buffer {
   return createHash('shake256', { outputLength }).update(String(seed)).digest();
 }
 
-/** What is sent to a bare port. */
+/** The byte sequences that are sent over plain TCP. */
 const TCP: Readonly<Record<string, Uint8Array>> = {
   nothing: Buffer.alloc(0),
   'random bytes': noise(64 * 1024),
@@ -149,7 +149,7 @@ async function expectAlive(cluster: ProcessCluster, pids: readonly number[]): Pr
   }
 }
 
-it('nonsense on any port ends its connection or call, and nothing else', { timeout: 600_000 }, async () => {
+it('garbage on any port ends only its own connection or call', { timeout: 600_000 }, async () => {
   const cluster = await startCluster({ partitions: 4 });
   const client = connect(cluster.url);
   try {
@@ -186,7 +186,7 @@ function sendFramesUntilClosed(address: string, messages: readonly Buffer[]): Pr
   });
 }
 
-it('a request to drain n10 that is cut off is refused, and drains no other node', async () => {
+it('a truncated request to drain n10 is refused, and drains no other node', async () => {
   const cluster = await startCluster({ partitions: 4 });
   const client = new BrokenClient(cluster.router.address);
   const { path, requestSerialize } = methods.moves;
@@ -211,7 +211,7 @@ it('a request to drain n10 that is cut off is refused, and drains no other node'
   }
 });
 
-it('a put whose message is cut off writes nothing, by gRPC or by frames', async () => {
+it('a truncated put writes nothing, by gRPC or by frames', async () => {
   const cluster = await startCluster({ partitions: 1 });
   const { address } = cluster.router;
   const client = connect(cluster.url);

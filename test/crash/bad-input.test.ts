@@ -1,6 +1,6 @@
 /**
- * Handshakes, addresses and directories that are wrong: each is refused with its code, nothing of it is applied, and the
- * processes live on. Requests beyond their limits are in test/e2e/limits.test.ts.
+ * Tests wrong handshakes, addresses and directories. Each is refused with its code, nothing is applied, and
+ * the processes keep running. test/e2e/limits.test.ts tests requests beyond their limits.
  */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
@@ -116,7 +116,7 @@ async function nodeEnd(id: string, data: string, router: string): Promise<string
   return (JSON.parse(last) as { error: { code: string } }).error.code;
 }
 
-it('a directory of another version, node or cluster is left alone, and says so', async () => {
+it('a directory of another version, node or cluster is refused and left unchanged', async () => {
   const cluster = await startCluster(ONE);
   await withClient(connect(cluster.url), (client) => client.put('k', 'v').then(() => {}));
   const { clusterId } = await cluster.topology();

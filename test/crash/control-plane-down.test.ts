@@ -127,7 +127,7 @@ function expectNoQuorum(what: string, errors: readonly unknown[], isWrite: boole
 }
 
 it(
-  'a minority refuses writes and linearizable reads with NO_QUORUM, and recovers by itself',
+  'a minority refuses writes and linearizable reads with NO_QUORUM, and recovers automatically',
   withClients(async () => {
     const cluster = await startCluster({ partitions: PARTITIONS });
     const ways = { routed: routed(cluster), direct: direct(cluster) };
@@ -183,7 +183,7 @@ it(
 );
 
 it(
-  'a router with an empty directory makes no new cluster of one old node and enough empty ones',
+  'a router with an empty directory forms no new cluster from one old node and enough empty ones',
   withClients(async () => {
     const cluster = await startCluster({ partitions: PARTITIONS });
     const client = routed(cluster);
@@ -234,7 +234,7 @@ it('a second router on the same directory is refused', async () => {
   expect((await cluster.status()).json).toContain('"id":"router"');
 });
 
-it('a second router with a store of its own is refused by the nodes, ends, and disturbs nobody', async () => {
+it('a second router with its own store is refused by the nodes, exits, and does not disturb the cluster', async () => {
   const second = `127.0.0.1:${await freePort()}`;
   const cluster = await startCluster({ partitions: PARTITIONS, nodeFlags: ['--router', second] });
   const client = connect(cluster.url);

@@ -20,7 +20,7 @@ async function putAll(client: RingkeepClient, values: ReadonlyMap<string, string
   expect(results.filter(({ ok }) => !ok)).toEqual([]);
 }
 
-/** Every read shows what was written. A read that fails shows nothing; it fails the test as well. */
+/** Expects every read to succeed and to return the written value. */
 async function expectAll(client: RingkeepClient, values: ReadonlyMap<string, string>): Promise<void> {
   const found = await client.getMany<string>(values.keys(), { timeoutMs: 60_000 });
   const wrong = [...values.keys()].filter((key, index) => found[index] !== values.get(key));
@@ -108,7 +108,7 @@ it('replaces replicas whose stored values have flipped bits', { timeout: 300_000
   await victim.kill('SIGTERM');
   await victim.start();
   await cluster.whenHealthy();
-  // What a follower has not applied yet is in its WAL alone.
+  // Entries that a follower has not applied yet are only in its WAL.
   await expectEqualReplicas(cluster, PARTITIONS);
   await victim.kill('SIGTERM');
   const damaged = [0, 2, 5];
@@ -119,7 +119,7 @@ it('replaces replicas whose stored values have flipped bits', { timeout: 300_000
   await expectReplaced(cluster, client, values, victim, before, damaged);
 });
 
-it('finds a flipped bit that nobody reads while it runs, mends it in the same process, and tells of it', async () => {
+it('finds a flipped bit in unread data while it runs, repairs it without a restart, and reports it', async () => {
   const { cluster, client, values, victim } = await setUp([
     '--table-check-interval-ms',
     '1000',
@@ -148,7 +148,7 @@ it('finds a flipped bit that nobody reads while it runs, mends it in the same pr
   );
 });
 
-it('sets a store aside that cannot be opened, joins anew, and removes it when space is needed', async () => {
+it('quarantines a store that cannot be opened, rejoins, and removes the store when space is needed', async () => {
   const { cluster, client, values, victim } = await setUp();
   await victim.kill('SIGTERM');
   const folder = join(victim.data, 'store');

@@ -1,6 +1,6 @@
 /**
- * Nodes join, are drained and leave under load, with and without kills of everybody that takes part: no client sees an error that it
- * would not see otherwise, nothing acknowledged is lost, and every move comes to its end.
+ * Nodes join, are drained and leave under load, with and without kills of every process involved. Clients
+ * must see no additional errors, no acknowledged write may be lost, and every move must finish.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -23,7 +23,7 @@ async function drain(cluster: ProcessCluster, name: string): Promise<void> {
   await cluster.moves({ order: 'MOVES_MEMBERSHIP', node: name, membership: 'NODE_LEAVING' });
 }
 
-it('3 nodes become 5 and 3 again under load, and nobody notices', { timeout: 400_000 }, async () => {
+it('3 nodes become 5 and 3 again under load, without errors for clients', { timeout: 400_000 }, async () => {
   const cluster = await startCluster({ nodes: 3, spares: 2, partitions: PARTITIONS });
   const load = new Load({ url: cluster.url, partitions: PARTITIONS, writers: 4, valueBytes: 2_000 });
   await load.start();
@@ -65,7 +65,7 @@ it('3 nodes become 5 and 3 again under load, and nobody notices', { timeout: 400
   expect([...load.failures.keys()]).toEqual([]);
 });
 
-it('every move ends though its source, its target and the controller are killed, one after the other', {
+it('every move finishes although its source, its target and the controller are killed in turn', {
   timeout: 400_000,
 }, async () => {
   const cluster = await startCluster({ nodes: 3, spares: 2, partitions: PARTITIONS });

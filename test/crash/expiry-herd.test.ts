@@ -61,7 +61,7 @@ it('removes a herd of expired values, and fails no other write', { timeout: 300_
   }
   expect(await writes).toEqual([]);
 
-  // What is gone stays gone, at every level. A stale read may show the state of up to 900 ms ago.
+  // Expired keys stay absent at every level. A stale read may show the state of up to 900 ms ago.
   await delay(1_000);
   for (const options of [
     { read: 'quorum' },

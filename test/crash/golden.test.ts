@@ -1,7 +1,7 @@
 /**
- * Data directories that an earlier build has left, killed in the middle of its work, and their upgrade: under the protocol version of
- * their makers and then process after process to the present one, under load; and straight with the present build. Everything that the
- * manifest names is read, and the replicas agree.
+ * Upgrades data directories that earlier builds left when they were killed. One test starts them at their own
+ * protocol version and upgrades one process at a time under load; another starts the current build directly.
+ * Every key in the manifest must be readable, and the replicas must agree.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -42,7 +42,7 @@ const TIMEOUT_MS = 240_000;
 const POINTER_BYTES = 28;
 /** Often enough for scrubs between any two versions. */
 const SCRUB_MS = '2000';
-/** What would say that a good replica was taken for a bad one. */
+/** The events that would show that an intact replica was mistaken for a damaged one. */
 const CONDEMNING = ['scrub_differs', 'scrub_damaged', 'replica_damaged', 'node_rolled_back'];
 
 async function unpacked(golden: Golden): Promise<{ cluster: ProcessCluster; files: string[] }> {
@@ -111,12 +111,12 @@ async function restart(process: ClusterProcess, cluster: ProcessCluster): Promis
   await cluster.whenHealthy();
 }
 
-it('there is a directory of every format number up to the present one', () => {
+it('there is a directory of every format number up to the current one', () => {
   const numbers = Array.from({ length: FORMAT_VERSION }, (_, at) => at + 1);
   expect(GOLDEN.map(({ format }) => format)).toEqual(numbers);
 });
 
-it.each(GOLDEN)('format $format has tables, and a log that holds what was written last', async (golden) => {
+it.each(GOLDEN)('format $format has tables, and a log with the last writes', async (golden) => {
   const { cluster, files } = await unpacked(golden);
   const tail = golden.entries.filter((entry) => entry.tail === true);
   expect(tail.length).toBeGreaterThan(20);
@@ -133,7 +133,7 @@ it.each(GOLDEN)('format $format has tables, and a log that holds what was writte
     const missing = tail.filter(
       ({ key, version }) => !held.has(`${partitionOf(Buffer.from(key), golden.partitions)}/${version}`),
     );
-    // What a quorum has acknowledged, one of the others may not have had when it was killed.
+    // A replica outside the quorum may have lacked an acknowledged write when it was killed.
     expect(missing.length, name).toBeLessThan(tail.length / 2);
     // Heads were dropped: the tables alone hold the rest.
     expect(Math.min(...records.filter(({ kind }) => kind === 'segment').map(segment))).toBeGreaterThan(1);
@@ -206,7 +206,7 @@ function segment(record: Record<string, unknown>): number {
 }
 
 it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
-  'format $format is upgraded process after process, without an error under load',
+  'format $format is upgraded one process at a time, without an error under load',
   { timeout: TIMEOUT_MS },
   async (golden) => {
     const { cluster } = await unpacked(golden);
@@ -253,7 +253,7 @@ it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
       await restart(process, cluster);
       expect(await cluster.fetchProtocol(process)).toBe(PROTOCOL_MAX);
       if (process.name !== 'n2') continue;
-      // Half way: who is through, and who is not.
+      // Halfway through, only some of the processes are upgraded.
       expect(new Set(await peerProtocols(cluster))).toEqual(new Set([golden.protocol, PROTOCOL_MAX]));
       expect(await shownProtocols(cluster)).toEqual([
         golden.protocol,
@@ -278,7 +278,7 @@ it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
 );
 
 it.each(GOLDEN)(
-  'format $format is started by the present build at once',
+  'format $format is started directly by the current build',
   { timeout: TIMEOUT_MS },
   async (golden) => {
     const { cluster } = await unpacked(golden);

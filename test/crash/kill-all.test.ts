@@ -1,4 +1,7 @@
-/** Every process dies at once under load, twice in a row, and starts again on its directory: nothing acknowledged is gone. */
+/**
+ * Every process is killed at once under load, twice in a row, and restarts on its directory. No acknowledged
+ * write may be lost.
+ */
 import { expect, it } from 'vitest';
 import { Load } from '../support/generators/load.ts';
 import { eventually, startCluster } from '../support/processes.ts';

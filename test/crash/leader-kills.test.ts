@@ -1,6 +1,7 @@
 /**
- * The node that leads most partitions is killed again and again under load, and comes back. Nothing acknowledged may be
- * missing, nothing refused may be present. Failover times are printed, and only their absence is a failure.
+ * The node that leads most partitions is repeatedly killed and restarted under load. No acknowledged write
+ * may be missing, and no refused write may be present. Failover times are printed, and the test fails only if
+ * there are none.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';

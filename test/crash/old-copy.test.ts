@@ -1,6 +1,7 @@
 /**
- * A node's data directory is copied while it is stopped, and put back after the node has run on: the copy has forgotten
- * promises and writes. It answers nothing, is found out, counts as lost, and its replicas are replaced under new ids.
+ * A stopped node's data directory is copied, and restored after the node has run further, so the copy lacks
+ * promises and writes. The node must answer nothing and be detected. Its replicas count as lost, and are
+ * replaced under new ids.
  */
 import { cp, rm } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
@@ -18,7 +19,7 @@ async function votersOn(cluster: ProcessCluster, node: ClusterProcess): Promise<
     .map(({ id }) => id);
 }
 
-it('takes an old copy of a directory for a lost one, and loses nothing', { timeout: 240_000 }, async () => {
+it('treats an old copy of a directory as lost, and loses no write', { timeout: 240_000 }, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS });
   const node = cluster.node('n2');
   const client = connect(cluster.url);

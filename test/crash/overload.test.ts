@@ -1,7 +1,8 @@
 /**
- * Clients that send without reading, and clients that flood without regard for credit, against eight ordinary ones:
- * memory stays bounded (G9), no ordinary operation fails, and what is refused says so and is not applied.
- * src/wire/server/fair-shares.test.ts checks each client's share, and `npm run bench:overload` measures the throughput that is left.
+ * Clients that send without reading, and clients that flood without regard for credit, against eight ordinary
+ * ones: memory stays bounded (G9), no ordinary operation fails, and refused requests get an error and are not
+ * applied. src/wire/server/fair-shares.test.ts checks each client's share, and `npm run bench:overload`
+ * measures the throughput that is left.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
@@ -38,7 +39,7 @@ afterEach(() => {
   children.clear();
 });
 
-/** A running flood; `stop` resolves with what it was told. */
+/** A running flood. `stop` resolves with the replies that it got. */
 class FloodProcess {
   readonly #child: ChildProcess;
   #text = '';
@@ -102,7 +103,7 @@ class MemoryWatch {
   }
 }
 
-/** Eight ordinary clients that count what they got done. */
+/** Eight ordinary clients that count their completed operations. */
 class OrdinaryClients {
   readonly #clients: RingkeepClient[];
   #running = true;
@@ -190,7 +191,7 @@ it(
 );
 
 it(
-  'a client that floods is refused what is beyond its share, with nothing of that applied',
+  'a flooding client has its requests beyond its share refused, and none of those is applied',
   async () => {
     const cluster = await startCluster({ partitions: PARTITIONS });
     const pids = cluster.processes.map(({ pid }) => pid);

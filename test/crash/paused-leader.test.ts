@@ -1,6 +1,7 @@
 /**
- * A leader is paused for 10 s with requests queued in its sockets, and goes on when others lead: it must acknowledge
- * nothing, at no level, and serve no linearizable read for the epoch it has lost. No clock may be needed for that.
+ * A leader is paused for 10 s with requests queued in its sockets, and resumes after it was replaced. It must
+ * acknowledge nothing at any level, and serve no linearizable read for its old epoch. This must not depend on
+ * any clock.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';

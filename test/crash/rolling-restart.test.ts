@@ -1,6 +1,6 @@
 /**
- * Every node is stopped in good order and started again, one after the other, under load at all three acknowledgement
- * levels: no error reaches the client with the default options, and nothing is lost at any level.
+ * Every node in turn is shut down gracefully and restarted, under load at all three acknowledgement levels.
+ * With the default options no error may reach the client, and no write may be lost at any level.
  */
 import { expect, it } from 'vitest';
 import { REQUEST_TIMEOUT_MS } from '../../src/common/limits.ts';

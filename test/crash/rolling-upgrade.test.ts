@@ -27,7 +27,9 @@ async function expectPresent(cluster: ProcessCluster): Promise<void> {
   for (const process of cluster.processes) expect(await cluster.fetchProtocol(process)).toBe(PROTOCOL_MAX);
 }
 
-it('leaves every process at the present version when it is broken off', { timeout: TIMEOUT_MS }, async () => {
+it('leaves every process at the current version when it is interrupted', {
+  timeout: TIMEOUT_MS,
+}, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS });
   const random = createRandom(1);
   const context = { cluster, random, holdMs: 60_000, partitions: PARTITIONS, keyspace: '' };
@@ -46,7 +48,7 @@ it('leaves every process at the present version when it is broken off', { timeou
   await expectPresent(cluster);
 });
 
-it('scrubs between versions by interval, and on demand as far as leaders know of it', {
+it('scrubs between versions periodically, and on demand if the leaders support it', {
   timeout: TIMEOUT_MS,
 }, async () => {
   const cluster = await prepareCluster({

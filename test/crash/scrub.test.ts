@@ -1,6 +1,7 @@
 /**
- * `ringkeep scrub` on real processes: it finds a flipped bit that nobody reads, waits until the replica has been replaced
- * from the others, and says what it could not compare. The scrubs that begin by themselves are hours away here.
+ * Tests `ringkeep scrub` on real processes. It finds a flipped bit in unread data, waits until the replica
+ * has been replaced, and reports the replicas that it could not compare. Automatic scrubs are hours away in
+ * these tests.
  */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -42,7 +43,8 @@ it('finds a flipped bit, waits for the repair, and finds nothing afterwards', {
   expect(fine).toMatchObject({ status: 0, shown: { counts: { agreed: PARTITIONS }, bad: 0 } });
   expect(fine.shown.rows).toBeGreaterThanOrEqual(values.size);
   const victim = cluster.node('n2');
-  // The store writes its log into a table when it is opened again; what is not applied yet is in the WAL alone.
+  // The store writes its log into a table when it is reopened. Entries that are not applied yet are only in
+  // the WAL.
   await victim.kill('SIGTERM');
   await victim.start();
   await cluster.whenHealthy();
@@ -78,7 +80,7 @@ it('finds a flipped bit, waits for the repair, and finds nothing afterwards', {
   await expectEqualReplicas(cluster, PARTITIONS);
 });
 
-it('says which replica it could not compare, and begins anew with another router', {
+it('says which replica it could not compare, and starts again with another router', {
   timeout: 200_000,
 }, async () => {
   const { cluster } = await setUp();

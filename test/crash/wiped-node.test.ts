@@ -1,6 +1,7 @@
 /**
- * A node loses its directory: it comes back under new replica ids, is filled by snapshots, votes only when it is level, and
- * then holds what the others hold. Nothing acknowledged is lost, also when another node dies afterwards.
+ * A node loses its directory. It comes back under new replica ids, is filled by snapshots, votes only once it
+ * has caught up, and then has the same data as the others. No acknowledged write is lost, even if another
+ * node dies afterwards.
  */
 import { rm } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
@@ -83,7 +84,7 @@ it('fills a wiped node by snapshots before it votes, and loses nothing', { timeo
   await putBulk(client, 1);
 
   const victim = cluster.node('n2');
-  // Only what is left of their WALs is in the others' memory then, so that an empty replica needs a snapshot.
+  // After their restart the others have only the rest of their WALs, so an empty replica needs a snapshot.
   for (const name of ['n1', 'n3']) {
     await cluster.whenHealthy();
     await cluster.node(name).kill('SIGTERM');

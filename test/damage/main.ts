@@ -1,7 +1,8 @@
 /**
- * `npm run test:damage -- --at-rest 1..2000 --running 1..200 --alone 1..300 [--jobs N] [--lanes N]`: seeded damages of real clusters,
- * in `jobs` processes with `lanes` clusters each. Without a course, the quick one of CI. A seed repeats its choices; the bytes that
- * they meet differ a little between runs. Exits with 1 unless every trial has ended, and well.
+ * `npm run test:damage -- --at-rest 1..2000 --running 1..200 --alone 1..300 [--jobs N] [--lanes N]`: applies
+ * seeded damage to real clusters, in `jobs` processes with `lanes` clusters each. Without a course, it runs
+ * the quick one of CI. A seed repeats its choices, but the bytes that they hit differ a little between runs.
+ * Exits with 1 unless every trial finishes and passes.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,7 @@
-/** One damage from beginning to end: a copy of a prepared cluster, the damage, all answers, whole again, a restart, all answers again. */
+/**
+ * Runs one damage trial: copies a prepared cluster, damages it, checks all answers, waits for the repair,
+ * restarts, and checks all answers again.
+ */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -46,7 +49,7 @@ async function withRunningCluster(
   }
 }
 
-/** Leaves `stopped`, `crashed` and `earlier` in a directory; resolves with what the first two hold. */
+/** Leaves `stopped`, `crashed` and `earlier` in a directory. Resolves with the contents of the first two. */
 async function prepare(directory: string, nodes: number): Promise<Model> {
   const cluster = new InProcessCluster(join(directory, 'stopped'), nodes);
   const copyTo = (name: string): void =>
@@ -56,7 +59,7 @@ async function prepare(directory: string, nodes: number): Promise<Model> {
   for (const [round, share] of [1, 0.6, 0.15].entries()) {
     await withRunningCluster(cluster, async (db) => {
       await cluster.waitUntilHealthy();
-      // What the last round writes is in no table of a crashed node.
+      // The writes of the last round are in no table of a crashed node.
       await delay(CHECKPOINT_MS);
       await writeRound(db, model, random, share);
       await delay(2 * CHECKPOINT_MS);

@@ -1,4 +1,7 @@
-/** What is written before the damage, and every kind of operation held against it afterwards. A wrong answer throws. */
+/**
+ * Writes the data before the damage, and checks every kind of operation against it afterwards. A wrong answer
+ * throws.
+ */
 import { deepStrictEqual as assertEqual } from 'node:assert';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LostRange } from '../../src/common/damage.ts';
@@ -109,7 +112,10 @@ function isReportedLost(lost: readonly LostRange[], key: string): boolean {
   return lost.some((range) => range.partition === partition && !range.internal && has(range));
 }
 
-/** Of a node alone: exactly what it names is refused, and all else is right. Resolves with the keys that it names. */
+/**
+ * Checks that a sole node refuses exactly the keys that it reports as lost, and answers all others correctly.
+ * Resolves with those keys.
+ */
 export async function checkRefusals(
   db: RingkeepClient,
   model: Model,

@@ -1,4 +1,7 @@
-/** Gives the command line of a node, router or gateway to the parser and the checks that a real start meets, and starts nothing. */
+/**
+ * Passes the command line of a node, router or gateway to the parser and checks of a real start, without
+ * starting anything.
+ */
 import { buildProgram } from '../../src/cli/main.ts';
 import { settingsOf } from '../../src/router/router-options.ts';
 import { checkOwnAddresses, parseAddress } from '../../src/wire/dial/index.ts';
@@ -17,7 +20,7 @@ export interface ServerFlags {
   readonly initialNodes?: number;
 }
 
-/** Resolves with the options of `ringkeep ARGS`. Rejects with what the command would say against them. */
+/** Resolves with the options of `ringkeep ARGS`. Rejects with the error that the command would report. */
 export async function parseServer(args: readonly string[]): Promise<ServerFlags> {
   const argv = ['node', 'ringkeep', ...args];
   const program = await buildProgram(argv, () => {});

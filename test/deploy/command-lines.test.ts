@@ -1,4 +1,4 @@
-/** The command lines of the compose files and of the systemd units are ones that `ringkeep` takes. */
+/** Tests that `ringkeep` accepts the command lines of the compose files and the systemd units. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -14,7 +14,7 @@ it.each([
   ['compose.yaml', 4],
   ['compose/compose.yaml', 5],
   ['compose-secure/compose.yaml', 5],
-])('takes those of %s', async (path, count) => {
+])('accepts the command lines of %s', async (path, count) => {
   const own = Object.values(servicesOf(path)).filter(
     ({ image, command }) => image === 'ringkeep' && ['node', 'router'].includes(command[0]!),
   );
@@ -22,7 +22,7 @@ it.each([
   for (const { command } of own) expect((await parseServer(command)).httpListen).toBe('0.0.0.0:9400');
 });
 
-it('takes that of the gateway, whose port is checked, and published only on loopback', async () => {
+it('accepts the command line of the gateway, whose port is checked, and published only on loopback', async () => {
   const { gateway } = servicesOf('compose.yaml');
   expect(await parseServer(gateway!.command)).toMatchObject({ listen: '0.0.0.0:7480', insecure: true });
   expect(gateway).toMatchObject({
@@ -34,7 +34,7 @@ it('takes that of the gateway, whose port is checked, and published only on loop
 it.each([
   ['node', 1],
   ['router', 2],
-])('takes the examples of the unit of a %s', async (kind, count) => {
+])('accepts the examples in the unit of a %s', async (kind, count) => {
   const text = read(`systemd/ringkeep-${kind}.service`);
   const [, start = '', variable] = /^ExecStart=\S+ ringkeep (.*) \$(\w+)$/m.exec(text) ?? [];
   const examples = [...text.matchAll(new RegExp(`^# +${variable}=(.*)$`, 'gm'))];

@@ -1,4 +1,7 @@
-/** The manifests of deploy/kubernetes, without a cluster: their form, what they refer to, and that broken copies are found out. */
+/**
+ * Checks the manifests of deploy/kubernetes without a cluster: their schema, their references, and that
+ * broken copies are detected.
+ */
 import { describe, expect, it } from 'vitest';
 import { DRAIN_MS } from '../../src/common/limits.ts';
 import { manifestFiles, ofKind, parseManifests, schemaProblems } from './manifests.ts';
@@ -15,8 +18,8 @@ function broken(name: string, right: string, wrong: string): string {
   return files.get(name)!.replace(right, () => wrong);
 }
 
-describe('the form', () => {
-  it.each([...files])('of %s is that of its kinds', (_, text) => {
+describe('the schema check', () => {
+  it.each([...files])('passes for %s', (_, text) => {
     expect(parseManifests(text).flatMap(schemaProblems)).toEqual([]);
   });
 
@@ -33,13 +36,13 @@ describe('the form', () => {
     ['budgets.yaml', 'kind: PodDisruptionBudget', 'kind: DisruptionBudget', /the kind DisruptionBudget/],
     ['network-policies.yaml', '"true"', 'true', /client must be string/],
     ['network-policies.yaml', '  ingress:', '  ingres:', /spec\/ingres is not known/],
-  ])('of %s is found wrong with %j as %j', (name, right, wrong, problem) => {
+  ])('fails for %s with %j as %j', (name, right, wrong, problem) => {
     expect(parseManifests(broken(name, right, wrong)).flatMap(schemaProblems).join('\n')).toMatch(problem);
   });
 });
 
-describe('what they refer to', () => {
-  it('is there', async () => {
+describe('the reference check', () => {
+  it('passes for the shipped manifests', async () => {
     expect(await referenceProblems(all)).toEqual([]);
   });
 
@@ -69,14 +72,14 @@ describe('what they refer to', () => {
     ['etcd.yaml', 'readinessProbe', 'lifecycle', 'etcd-0 lacks a probe'],
     ['network-policies.yaml', 'component: router', 'component: node', 'router-a-0 may not connect to etcd-0.etcd:2379'],
     ['network-policies.yaml', ', { port: 7401 }', '', 'router-a-0 may not connect to node-a-0'],
-  ])('is missed in %s with %j as %j', async (name, right, wrong, problem) => {
+  ])('fails for %s with %j as %j', async (name, right, wrong, problem) => {
     const copy = new Map(files).set(name, broken(name, right, wrong));
     expect((await referenceProblems([...copy.values()].flatMap(parseManifests))).join('\n')).toContain(problem);
   });
 });
 
 describe('the cluster that they describe', () => {
-  it('has a member of etcd, a router and a node for each of three zones, which are alike', () => {
+  it('has the same etcd member, router and node in each of three zones', () => {
     expect(pods.map(({ name }) => name).join(' ')).toBe(
       'etcd-0 etcd-1 etcd-2 router-a-0 node-a-0 router-b-0 node-b-0 router-c-0 node-c-0',
     );
@@ -93,7 +96,7 @@ describe('the cluster that they describe', () => {
     expect(all[0]).toBe(ofKind(all, 'Namespace')[0]);
   });
 
-  it('restarts no router or node for a change, and leaves each the time to drain', () => {
+  it('restarts no router or node because of a change, and gives each time to drain', () => {
     for (const { name, set } of servers) {
       expect(set.spec!.updateStrategy, name).toEqual({ type: 'OnDelete' });
       expect(set.spec!.template.spec!.terminationGracePeriodSeconds! * 1_000, name).toBeGreaterThan(
@@ -112,7 +115,7 @@ describe('the cluster that they describe', () => {
     }
   });
 
-  it('lets no other pod in, and no node to etcd', () => {
+  it('admits no other pod, and lets no node reach etcd', () => {
     const node = pods.find(({ name }) => name === 'node-a-0')!;
     for (const to of pods)
       for (const { containerPort } of to.container.ports!) {

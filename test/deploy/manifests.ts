@@ -1,6 +1,7 @@
 /**
- * Reads the manifests of deploy/kubernetes and holds each to the schema of its kind, by `kubernetes-models`. That finds wrong types
- * and missing fields, and passes over fields that it does not know; so these are found by its not minding any value in their place.
+ * Reads the manifests of deploy/kubernetes and validates each against the schema of its kind, with
+ * `kubernetes-models`. That library finds wrong types and missing fields, but ignores unknown fields. A field
+ * is therefore reported as unknown if the library accepts any value for it.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { StatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
@@ -28,7 +29,7 @@ export function manifestFiles(): Map<string, string> {
   return new Map(names.sort().map((name) => [name, readFileSync(new URL(name, FOLDER), 'utf8')]));
 }
 
-/** Throws on what is no YAML, such as a key that is there twice. */
+/** Throws on invalid YAML, such as a duplicate key. */
 export function parseManifests(text: string): Manifest[] {
   return parseAllDocuments(text).map((document) => {
     if (document.errors.length > 0) throw document.errors[0];
@@ -66,7 +67,7 @@ function unknownFields(manifest: Manifest, kind: Kind, value: unknown, path: str
   });
 }
 
-/** What is wrong with the form of a manifest. */
+/** Returns the schema violations of a manifest. */
 export function schemaProblems(manifest: Manifest): string[] {
   if (!Object.hasOwn(MODELS, manifest.kind)) return [`the kind ${manifest.kind} is not known`];
   const kind = manifest.kind as Kind;

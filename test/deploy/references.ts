@@ -1,6 +1,7 @@
 /**
- * What no schema knows of manifests: that selectors find pods, that ports, volumes, variables and hosts which are named exist, that
- * `ringkeep` takes the command lines, and that the network policies let through what these need.
+ * Checks the properties of manifests that no schema covers: selectors match pods, the named ports, volumes,
+ * variables and hosts exist, `ringkeep` accepts the command lines, and the network policies allow the
+ * necessary traffic.
  */
 import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import type { IContainer } from 'kubernetes-models/v1/Container';
@@ -171,7 +172,7 @@ async function serverProblems(all: readonly Manifest[], servers: readonly Pod[])
   return problems;
 }
 
-/** What is wrong between manifests whose form is right. */
+/** Returns the broken references between manifests that match their schemas. */
 export async function referenceProblems(all: readonly Manifest[]): Promise<string[]> {
   const pods = podsOf(all);
   const namespace = ofKind(all, 'Namespace')[0]?.metadata?.name;

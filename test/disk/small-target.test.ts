@@ -1,6 +1,6 @@
 /**
- * A node joins whose disk has no room for its share: clients are not refused anything for that, what does not fit waits and says why, and
- * comes when there is room.
+ * A node joins whose disk has no room for its share. No client request is refused because of it. The replicas
+ * that do not fit wait with a reason, and are moved once there is room.
  */
 
 import { randomBytes } from 'node:crypto';

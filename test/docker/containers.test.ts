@@ -1,7 +1,8 @@
 /**
- * The image of deploy/Dockerfile and the services of deploy/compose.yaml on a Docker network: what the containers are, and that
- * the cluster goes on while one of them is cut off, paused, killed or restarted under a load that is recorded and checked.
- * A write must come through within the time that a client waits for it; how fast is no matter here.
+ * Tests the image of deploy/Dockerfile and the services of deploy/compose.yaml on a Docker network. Checks
+ * how the containers are set up, and that the cluster keeps working under a recorded and checked load while
+ * one of them is cut off, paused, killed or restarted. A write must succeed within the client's timeout.
+ * Speed is not measured.
  */
 import { fileURLToPath } from 'node:url';
 import { getContainerRuntimeClient } from 'testcontainers';
@@ -69,7 +70,7 @@ describe('containers of deploy/compose.yaml', () => {
     console.log(`${what}: ${keys.length} partitions that it led take writes within ${took} ms`);
   }
 
-  it('forms a cluster whose health checks are content, and serves the published port', async () => {
+  it('form a cluster whose health checks pass, and serve the published port', async () => {
     const { nodes } = await cluster.whenHealthy();
     expect(nodes.map(({ id, address }) => `${id} ${address}`).sort()).toEqual(
       NODES.map((name) => `${name} ${name}:7401`),
@@ -78,7 +79,7 @@ describe('containers of deploy/compose.yaml', () => {
     expect(await client.getEntry('user:1')).toMatchObject({ value: { name: 'Ada' }, version });
   });
 
-  it('runs as a user of its own, with Node.js as process 1, and a health check without a shell', async () => {
+  it('run as a dedicated user, with Node.js as process 1 and a health check without a shell', async () => {
     for (const { docker } of cluster.containers.values()) {
       const { Config, State } = await docker.inspect();
       expect(Config.User).toBe('10001:10001');
@@ -101,7 +102,7 @@ describe('containers of deploy/compose.yaml', () => {
     });
   });
 
-  it('has the command line inside', async () => {
+  it('contain the command line', async () => {
     const { status, output } = await cluster.container('router').run('ringkeep', 'status');
     expect(status, output).toBe(0);
     expect(output).toMatch(/n2 +n2:7401 .* up$/m);
@@ -124,7 +125,7 @@ describe('containers of deploy/compose.yaml', () => {
       await load.start();
     });
 
-    it('goes on while a node is off the network, which comes back under its name', {
+    it('keep working while a node is off the network, which comes back under its name', {
       repeats: REPEATS,
     }, async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
@@ -134,7 +135,7 @@ describe('containers of deploy/compose.yaml', () => {
       await cluster.whenHealthy();
     });
 
-    it('goes on while a node is paused', { repeats: REPEATS }, async () => {
+    it('keep working while a node is paused', { repeats: REPEATS }, async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
       await victim.docker.pause();
       await writeTo(led, partitions, `${victim.name} paused`);
@@ -142,7 +143,9 @@ describe('containers of deploy/compose.yaml', () => {
       await cluster.whenHealthy();
     });
 
-    it('goes on while a node is killed, which recovers from its volume', { repeats: REPEATS }, async () => {
+    it('keep working while a node is killed, which recovers from its volume', {
+      repeats: REPEATS,
+    }, async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
       await victim.docker.kill();
       await writeTo(led, partitions, `${victim.name} killed`);
@@ -151,7 +154,7 @@ describe('containers of deploy/compose.yaml', () => {
       await victim.whenHealthy();
     });
 
-    it('goes on while a node is stopped, which hands over and ends within the grace period', {
+    it('keep working while a node is stopped, which hands over and exits within the grace period', {
       repeats: REPEATS,
     }, async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
@@ -165,7 +168,9 @@ describe('containers of deploy/compose.yaml', () => {
       await cluster.whenHealthy();
     });
 
-    it('goes on after the router was restarted, and after it was killed', { repeats: REPEATS }, async () => {
+    it('keep working after the router is restarted, and after it is killed', {
+      repeats: REPEATS,
+    }, async () => {
       const router = cluster.container('router');
       const ended = async () =>
         (await router.logEvents()).filter(({ event }) => event === 'router_stopped').length;
@@ -181,7 +186,7 @@ describe('containers of deploy/compose.yaml', () => {
       expect(await ended()).toBe(before + 1);
     });
 
-    it('has lost nothing and shown nothing that is not linearizable', async () => {
+    it('have lost no write, and their history is linearizable', async () => {
       await load.stop();
       await load.verify();
       console.log(load.summary());

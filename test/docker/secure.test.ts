@@ -73,7 +73,7 @@ afterAll(async () => {
   rmSync(home, { recursive: true });
 });
 
-it('serves the administrator on the host, and nobody without credentials', async () => {
+it('serves the administrator on the host, and no caller without credentials', async () => {
   expect(statSync(join(home, 'ringkeep-admin/user-admin.key')).mode & 0o777).toBe(0o600);
   await outputOf(ringkeep('put', 'greeting', '7'));
   expect(await outputOf(ringkeep('get', 'greeting'))).toBe('7\n');

@@ -1,7 +1,8 @@
 /**
- * The services of deploy/compose/compose.yaml in containers: three members of etcd, two routers and three nodes. Clients on the host,
- * routed and direct, go on under a load that is recorded and checked while the controller, a node and a member are lost.
- * A write must come through within the time that a client waits for it; how fast is no matter here.
+ * Tests the services of deploy/compose/compose.yaml in containers: three etcd members, two routers and three
+ * nodes. Routed and direct clients on the host keep working under a recorded and checked load while the
+ * controller, a node and a member fail. A write must succeed within the client's timeout. Speed is not
+ * measured.
  */
 import { fileURLToPath } from 'node:url';
 import { getContainerRuntimeClient } from 'testcontainers';
@@ -71,7 +72,7 @@ describe('containers of deploy/compose/', () => {
     console.log(`${what}: all partitions take writes within ${Math.round(performance.now() - began)} ms`);
   }
 
-  it('forms a cluster in three zones that serves the host, routed and direct', async () => {
+  it('form a cluster in three zones that serves routed and direct clients on the host', async () => {
     const topology = await whenWhole();
     const told = [...topology.routers, ...topology.nodes].map(
       ({ id, zone, address, clientAddress }) => `${id} ${zone} ${address} ${clientAddress}`,
@@ -84,7 +85,7 @@ describe('containers of deploy/compose/', () => {
     await writeEverywhere(topology, 'formed');
   });
 
-  it('publishes the ports of routers and nodes on loopback, and nothing else', async () => {
+  it('publish the ports of routers and nodes on loopback, and nothing else', async () => {
     for (const { name, docker } of cluster.containers.values()) {
       const bound = Object.values((await docker.inspect()).NetworkSettings.Ports).flatMap((all) => all ?? []);
       const port = ports.get(name);
@@ -92,7 +93,7 @@ describe('containers of deploy/compose/', () => {
     }
   });
 
-  it('serves a client inside the network, to which the addresses for the host mean nothing', async () => {
+  it('serve a client inside the network, which cannot use the addresses for the host', async () => {
     const url = '--url=ringkeep://r1:7400,r2:7400';
     const put = await cluster.container('n1').run('ringkeep', 'put', 'inside', '7', url);
     expect(put.status, put.output).toBe(0);
@@ -102,7 +103,7 @@ describe('containers of deploy/compose/', () => {
     });
   });
 
-  it('has the probes of deploy/kubernetes in the image', async () => {
+  it('have the probes of deploy/kubernetes in the image', async () => {
     const probe = ['node', '/opt/ringkeep/deploy/kubernetes/probe.mjs'];
     const node = cluster.container('n3');
     expect(await node.run(...probe, 'alive', '127.0.0.1:9400')).toEqual({ status: 0, output: '' });
@@ -128,7 +129,7 @@ describe('containers of deploy/compose/', () => {
       await load.start();
     });
 
-    it("goes on when the controller's container is killed, and then a node's", async () => {
+    it("keep working when the controller's container is killed, and then a node's", async () => {
       const topology = await whenWhole();
       const router = cluster.container(topology.routers.find(({ controller }) => controller)!.id);
       const node = cluster.container(
@@ -141,7 +142,7 @@ describe('containers of deploy/compose/', () => {
       await whenWhole();
     });
 
-    it('goes on when the zone of the controller is killed, with its member of etcd', async () => {
+    it('keep working when the zone of the controller is killed, with its etcd member', async () => {
       const topology = await whenWhole();
       const number = topology.routers.find(({ controller }) => controller)!.id.slice(1);
       const zone = ['etcd', 'r', 'n'].map((kind) => cluster.container(`${kind}${number}`));
@@ -152,7 +153,7 @@ describe('containers of deploy/compose/', () => {
       await Promise.all(zone.map((container) => container.whenHealthy()));
     });
 
-    it('has lost nothing and shown nothing that is not linearizable', async () => {
+    it('have lost no write, and their history is linearizable', async () => {
       await load.stop();
       await load.verify();
       console.log(load.summary());

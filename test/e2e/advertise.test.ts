@@ -1,6 +1,6 @@
 /**
- * Addresses that nodes advertise and that are wrong, with real processes: the router's log, the node's log and `ringkeep status` say
- * what is wrong; and it is over when the node comes back with the right one.
+ * Tests nodes that advertise a wrong address, with real processes. The router's log, the node's log and
+ * `ringkeep status` report the problem, until the node restarts with the right address.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -34,9 +34,10 @@ async function start(name: string, address: string, ...args: string[]): Promise<
   return process;
 }
 
-it('tells where an advertised address leads nowhere, or to another node', async () => {
+it('reports an advertised address that is unreachable or belongs to another node', async () => {
   const [at, first, second, third, nowhere] = addresses as [string, string, string, string, string];
-  // One more node than there will be: what is wrong shows before there is a cluster.
+  // The router waits for one more node than there will be, so the problem must show before the cluster is
+  // formed.
   const router = await start('router', at, 'router', '--initial-nodes', '4');
   const node = (name: string, address: string, ...args: string[]): Promise<ClusterProcess> =>
     start(name, address, 'node', '--id', name, '--router', at, ...args);
@@ -84,7 +85,7 @@ it('tells where an advertised address leads nowhere, or to another node', async 
   expect(after.map((one) => one.node)).toEqual(['n3']);
 });
 
-it('does not start a node that would tell others a wildcard', async () => {
+it('does not start a node that would advertise a wildcard', async () => {
   const [at, first] = addresses as [string, string];
   const port = first.split(':')[1];
   const data = join(directory, 'n1');

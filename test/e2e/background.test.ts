@@ -41,7 +41,7 @@ async function up(...args: string[]): Promise<UpReady> {
   return ready;
 }
 
-it('runs apart from its terminal until down, and logs follows it', { timeout: TEST_MS }, async () => {
+it('runs detached from its terminal until down, and logs follows it', { timeout: TEST_MS }, async () => {
   const { url } = await up();
   const db = connect(url, { requestTimeoutMs: 60_000 });
   await db.put('k', 'v').finally(() => db.close());
@@ -79,7 +79,7 @@ it('stops by itself when its directory is deleted', { timeout: TEST_MS }, async 
   await allGone(pids);
 });
 
-it('takes the cluster with it when its start is interrupted', { timeout: TEST_MS }, async () => {
+it('stops the cluster when its start is interrupted', { timeout: TEST_MS }, async () => {
   const command = spawn(process.execPath, [PROGRAM, ...UP], { cwd, stdio: 'ignore' });
   pids = [await eventually('the pid of up', () => readPid(data))];
   command.kill('SIGINT');

@@ -1,4 +1,7 @@
-/** `ringkeep bench` on secure clusters: that its load is let in, and that no credentials get into what it writes. */
+/**
+ * Tests `ringkeep bench` on secure clusters: its load is authenticated, and its output contains no
+ * credentials.
+ */
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,11 +27,13 @@ async function bench(args: readonly string[], env: NodeJS.ProcessEnv = {}): Prom
   return document;
 }
 
-it('spawns one, in which its user may insert and scan', { timeout: TIMEOUT_MS }, async () => {
+it('starts a secure cluster in which its user may insert and scan', { timeout: TIMEOUT_MS }, async () => {
   await bench(['--spawn', '--secure', '--partitions', '4', '--workload', 'e', '--mode', 'direct']);
 });
 
-it('measures a running one as a user who is no administrator', { timeout: TIMEOUT_MS }, async () => {
+it('measures a running cluster as a user without the right to administer', {
+  timeout: TIMEOUT_MS,
+}, async () => {
   const cluster = await prepareProcesses({ nodes: 1, partitions: 4, secure: true });
   onTestFinished(() => cluster.stop());
   await cluster.start();

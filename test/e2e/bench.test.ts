@@ -1,6 +1,6 @@
 /**
- * `ringkeep bench` with real processes: that nothing is lost between the operations and the reports, and that nothing of it is
- * left behind. How fast anything is, is not looked at.
+ * Tests `ringkeep bench` with real processes: the reports account for every operation, and nothing is left
+ * behind. Speed is not checked.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -88,7 +88,7 @@ describe('ringkeep bench', () => {
     expect(readdirSync(root)).toEqual([]);
   });
 
-  it('marks a kill and what follows on the timeline of an open loop', async () => {
+  it('marks a kill and the following events on the timeline of an open loop', async () => {
     const flags = ['--target', '200', '--maxexecutiontime', '12', '--kill', 'leader@2s'];
     const document = await bench('--spawn', '--partitions', '6', ...flags);
     const run = document.steps[0]!.runs[0]!;
@@ -115,7 +115,7 @@ describe('ringkeep bench', () => {
     if (process.platform === 'linux') expect(document.cluster.sampled).toEqual(['n1', 'router']);
   });
 
-  it('raises the rate over those given, and names the knee', async () => {
+  it('steps through the given rates, and names the knee', async () => {
     const flags = ['--sweep', '20,40', '--maxexecutiontime', '1', '--workload', 'c'];
     const { steps, sweep } = await bench('--spawn', '1', '--partitions', '2', ...flags);
     expect(steps.map(({ rate }) => rate)).toEqual([20, 40].slice(0, steps.length));

@@ -1,4 +1,7 @@
-/** A burst at its full size, with default options; its rules are tried on virtual time in src/client/engine/backlog.timers.test.ts. */
+/**
+ * Tests a full-size burst with default options. src/client/engine/backlog.timers.test.ts tests its rules on
+ * virtual time.
+ */
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 

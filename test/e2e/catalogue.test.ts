@@ -1,6 +1,7 @@
 /**
- * Real records in, the same records out: this machine's own package catalogue through `import` and `export`, on a quiet
- * cluster and on one whose busiest leader is killed on the way; and through a consumer group while transactions update it.
+ * Passes this machine's package catalogue through `import` and `export`, on a quiet cluster and on one whose
+ * busiest leader is killed meanwhile, and through a consumer group while transactions update it. The records
+ * must come out unchanged.
  */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -130,7 +131,7 @@ async function untilCommitted(cluster: ProcessCluster, part: number): Promise<vo
 
 describe('a package catalogue', () => {
   it(
-    'comes out as it went in',
+    'is exported as it was imported',
     async () => {
       const cluster = await startCluster();
       expectComplete('import', await importCatalogue(cluster));
@@ -165,7 +166,7 @@ describe('a package catalogue', () => {
   );
 
   it(
-    'is delivered whole to a consumer group with a snapshot, while transactions update some records',
+    'is delivered whole to a consumer group with an initial scan, while transactions update some records',
     async () => {
       const cluster = await startCluster();
       expectComplete('import', await importCatalogue(cluster));

@@ -1,4 +1,4 @@
-/** The checker as it ships: the command with its threads, on a history too long for one of them. */
+/** Tests the shipped `check-history` command, with a history that is long enough to need several threads. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

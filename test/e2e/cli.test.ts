@@ -1,4 +1,6 @@
-/** The commands against a real cluster, as a user types them: values in, the same values out, statuses and errors. */
+/**
+ * Runs the commands against a real cluster as a user types them, and checks values, exit statuses and errors.
+ */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,7 +16,7 @@ import { requireLinux } from '../support/programs.ts';
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const PARTITIONS = 8;
 const RECORDS = 3_000;
-/** A port of which nobody answers: it needs privileges and belongs to no service here. */
+/** No server listens on this port: it needs privileges, and no service here uses it. */
 const NOWHERE = 'ringkeep://127.0.0.1:1';
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
@@ -51,7 +53,7 @@ function sortedLines(text: string): string[] {
 }
 
 describe('put, get and del', () => {
-  it('give back what was put, in the form in which it was put', async () => {
+  it('return each value in the form in which it was put', async () => {
     ok(await cluster.run(['put', 'json', '{"name":"Ada","n":[1,2]}']));
     expect(ok(await cluster.run(['get', 'json']))).toBe('{"name":"Ada","n":[1,2]}\n');
     ok(await cluster.run(['put', 'text', 'plain text']));
@@ -66,7 +68,7 @@ describe('put, get and del', () => {
     });
   });
 
-  it('keep keyspaces apart, and tell an absent key by the status', async () => {
+  it('keep keyspaces apart, and report an absent key by the exit status', async () => {
     const written = JSON.parse(ok(await cluster.run(['put', 'k', 'here', '--keyspace', 'one', '--json'])));
     expect(written).toMatchObject({ key: 'k', durability: 'quorum', duplicate: false });
     expect(written.version).toBeGreaterThan(0);
@@ -81,7 +83,7 @@ describe('put, get and del', () => {
     expect(absent).toEqual({ status: 1, stdout: '', stderr: 'k is absent\n' });
   });
 
-  it('let values go after a time, and stay', async () => {
+  it('set and remove a time to live', async () => {
     ok(await cluster.run(['put', 'brief', 'x', '--ttl', '900ms']));
     ok(await cluster.run(['put', 'kept', 'x', '--ttl', '5m']));
     const { expiresAt } = JSON.parse(ok(await cluster.run(['get', 'kept', '--json'])));
@@ -102,7 +104,7 @@ describe('put, get and del', () => {
     expect((await cluster.run(['expire', 'k', '0s'])).status).toBe(2);
   });
 
-  it('count, in all of 64 bits', async () => {
+  it('increment counters in all 64 bits', async () => {
     expect(ok(await cluster.run(['incr', 'n']))).toBe('1\n');
     expect(ok(await cluster.run(['incr', 'n', '--by', '9223372036854775806']))).toBe('9223372036854775807\n');
     expect(ok(await cluster.run(['get', 'n']))).toBe('9223372036854775807\n');
@@ -121,7 +123,7 @@ describe('put, get and del', () => {
     expect((await cluster.run(['incr', 'n', '--by', '1.5'])).status).toBe(2);
   });
 
-  it('write several keys of one hash tag at once, or none', async () => {
+  it('write several keys of one hash tag atomically', async () => {
     const lines = (...operations: object[]): string =>
       operations.map((one) => JSON.stringify(one)).join('\n');
     const order = { type: 'put', key: 'order:{tea}', value: { amount: 2 }, ifAbsent: true };
@@ -155,7 +157,7 @@ describe('put, get and del', () => {
     expect(JSON.parse(ok(await cluster.run(counted)))).toMatchObject({ value: 1, repeated: true });
   });
 
-  it('write only if a condition holds, and tell by the status', async () => {
+  it('write only if a condition holds, and report it by the exit status', async () => {
     expect(ok(await cluster.run(['put', 'c', '1', '--if-absent']))).toMatch(/^wrote c /);
     const { version } = JSON.parse(ok(await cluster.run(['get', 'c', '--json'])));
     expect(await cluster.run(['put', 'c', '2', '--if-absent'])).toEqual({
@@ -195,7 +197,7 @@ describe('scan and watch', () => {
     expect(JSON.parse(await scan('b', '--json'))).toMatchObject({ key: 'b', value: 'text' });
   });
 
-  it('tell what is there and what changes, and go on from a token', async () => {
+  it('print existing entries and changes, and resume from a token', async () => {
     const keyspace = ['--keyspace', 'watched'];
     ok(await cluster.run(['put', 'a', '1', ...keyspace]));
     const first = ok(await cluster.run(['watch', '--snapshot', '--limit', '1', '--json', ...keyspace]));
@@ -230,7 +232,7 @@ describe('status', () => {
     expect(Math.max(...status.partitions.map(({ commitIndex }) => commitIndex!))).toBeGreaterThan(0);
   });
 
-  it('has what storage costs, as every node says of itself', async () => {
+  it('includes the storage statistics that each node reports', async () => {
     ok(await cluster.run(['put', 'stored', 'x'.repeat(100), '--ack', 'all']));
     const nodes = await eventually('every node to have the write in its store', async (missing) => {
       const status = JSON.parse(ok(await cluster.run(['status', '--json']))) as StatusSummary;
@@ -246,7 +248,7 @@ describe('status', () => {
     }
   });
 
-  it('is a table for people', async () => {
+  it('prints a readable table', async () => {
     const text = ok(await cluster.run(['status', '--partitions']));
     expect(text).toContain(`${PARTITIONS} of ${PARTITIONS} partitions take writes`);
     expect(text).toMatch(/^n3 +127\.0\.0\.1:\d+ .* up$/m);
@@ -272,7 +274,7 @@ describe('import and export', () => {
     });
   });
 
-  it('give back the same records, byte for byte', async () => {
+  it('round-trip records byte for byte', async () => {
     const file = join(root, 'records.jsonl');
     writeFileSync(file, `\ufeff${lines.join('\r\n')}`);
     const flags = ['--key', 'id', '--keyspace', 'records'];
@@ -302,7 +304,7 @@ describe('import and export', () => {
     ]);
   });
 
-  it('report bad lines by number, import the rest, and say so by the status', async () => {
+  it('report bad lines by number, import the rest, and signal it by the exit status', async () => {
     const input = '{"id":"a"}\nnonsense\n\n{"no":"key"}\n{"id":"b"}\n';
     const flags = ['--key', 'id', '--keyspace', 'bad'];
     const told = await run(['import', '-', ...flags], input);
@@ -320,7 +322,7 @@ describe('import and export', () => {
     expect(JSON.parse(strict.stdout)).toMatchObject({ complete: false, bad: 1 });
   });
 
-  it('go on where an import was interrupted, and only for the same input', async () => {
+  it('resume an interrupted import, but only for the same input', async () => {
     const checkpoint = join(root, 'checkpoint');
     const flags = ['--key', 'id', '--keyspace', 'resumed', '--resume', checkpoint, '--json'];
     const text = `${lines.join('\n')}\n`;
@@ -351,7 +353,7 @@ describe('import and export', () => {
     expect(sortedLines(await exportOf('resumed'))).toEqual([...lines].sort());
   });
 
-  it('remember over a resumption the bad lines that an earlier run has left out', async () => {
+  it('remember the bad lines of an earlier run after resuming', async () => {
     const file = join(root, 'resumed-bad.jsonl');
     writeFileSync(file, 'nonsense\n{"id":1}\nnonsense\n{"id":2}\n');
     const flags = ['import', file, '--key', 'id', '--keyspace', 'resumed-bad', '--json'];
@@ -369,7 +371,7 @@ describe('import and export', () => {
     expect(ended.status).toBe(1);
   });
 
-  it('leave no half file behind, and end quietly when nobody reads on', async () => {
+  it('leave no partial file behind, and exit quietly when the reader closes the pipe', async () => {
     const target = join(root, 'none', 'exported.jsonl');
     const { status, stderr } = await run(['export', target, '--json']);
     expect(status).toBe(1);
@@ -390,7 +392,7 @@ describe('import and export', () => {
 });
 
 describe('waldump', () => {
-  it('prints the records of a running node’s log, those of one partition if asked', async () => {
+  it('prints the records of a running node’s log, optionally for one partition', async () => {
     const data = cluster.node('n1').directory!;
     const { stdout } = await cluster.run(['waldump', data, '--partition', '3', '--json']);
     const records = stdout
@@ -406,8 +408,8 @@ describe('waldump', () => {
   });
 });
 
-describe('a command line that makes no sense', () => {
-  it('is refused with status 2 and what is wrong with it', async () => {
+describe('an invalid command line', () => {
+  it('is refused with status 2 and an explanation', async () => {
     for (const [args, text] of [
       [['get', 'k', '--frobnicate'], /unknown option '--frobnicate'/],
       [['frobnicate'], /unknown command 'frobnicate'/],
@@ -435,8 +437,8 @@ describe('a command line that makes no sense', () => {
   });
 });
 
-describe('a cluster that is not there', () => {
-  it('is an operating error with its code and status, for every command', async () => {
+describe('an unreachable cluster', () => {
+  it('gives an operational error with its code and status, for every command', async () => {
     const file = join(root, 'one.jsonl');
     writeFileSync(file, '{"id":1}\n');
     for (const args of [
@@ -459,7 +461,7 @@ describe('a cluster that is not there', () => {
     );
   });
 
-  it('is told apart from a node, at which no router answers', async () => {
+  it('is distinguished from the address of a node, where no router answers', async () => {
     const url = `ringkeep://${cluster.node('n1').address}`;
     const { status, stderr } = await runCommand(['get', 'k', '--url', url]);
     expect(status).toBe(4);

@@ -84,7 +84,7 @@ async function expectAll(value: string): Promise<void> {
 }
 
 describe('a router with three nodes', () => {
-  it('forms a cluster, spreads its leaders, and reads what was written', async () => {
+  it('forms a cluster, spreads its leaders, and reads back written values', async () => {
     await writeAll('first');
     await expectAll('first');
     const leaders = ({ topology }: StatusReply) =>
@@ -96,7 +96,7 @@ describe('a router with three nodes', () => {
     expect(figures).toMatchObject({ mode: 'active', waitingFor: '', unavailable: [] });
   });
 
-  it('says so over HTTP', async () => {
+  it('reports its state over HTTP', async () => {
     const health = await fetch(`http://${router.httpAddress}/healthz`);
     expect([health.status, await health.json()]).toMatchObject([200, { mode: 'active' }]);
     const metrics = await (await fetch(`http://${router.httpAddress}/metrics`)).text();
@@ -120,7 +120,7 @@ describe('a router with three nodes', () => {
     await expectAll('third');
   });
 
-  it('goes on where it was when the router starts again, and rebuilds a lost topology store', async () => {
+  it('continues after a router restart, and rebuilds a lost topology store', async () => {
     const { address, clusterId } = router;
     await router.stop(1_000);
     router = await openRouter(address);

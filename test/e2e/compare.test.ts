@@ -55,7 +55,7 @@ describe('the comparison', () => {
     const stalled = document.measurements.some(({ throughput }) => throughput === 0);
     if (!stalled)
       for (const [name, ratio] of Object.entries(document.ratios)) expect(ratio, name).not.toBeNull();
-    // What the tools count has happened, and what was read was right.
+    // The operations that the tools count have happened, and all reads were correct.
     for (const { system, name, errors } of document.measurements) {
       expect(errors ?? 0, `${system} ${name}`).toBe(0);
     }

@@ -1,6 +1,6 @@
 /**
- * Default acknowledgement levels through the real program: set by `ringkeep ack`, looked up by the leaders, the same for
- * every client, and still there after everything was killed.
+ * Tests default acknowledgement levels with real processes. `ringkeep ack` sets them, the leaders apply them
+ * to every client, and they survive a kill of all processes.
  */
 import { expect, it } from 'vitest';
 import { connect, type Receipt, type RingkeepClient } from '../../src/client/index.ts';
@@ -75,7 +75,7 @@ it('a default holds for every client that names no level, and a call may name an
   await acknowledgedAt(cluster, 'orders', 'leader');
 });
 
-it('what makes no sense is refused', async () => {
+it('invalid arguments are refused', async () => {
   const cluster = await openCluster({ partitions: 1, nodes: 1 });
   const run = (...args: string[]) => runCommand(['ack', ...args, '--url', cluster.url]);
   expect((await run('most')).status).toBe(2);

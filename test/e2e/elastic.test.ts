@@ -1,6 +1,7 @@
 /**
- * Nodes that come and go as people let them: `scale` on a running `up`, `drain`, `rebalance`, `status --explain`, `node --join`, and
- * the mistakes one makes with them. What clients see meanwhile is test/crash/elastic.test.ts and `npm run bench:moves`.
+ * Tests the commands that add and remove nodes, and common mistakes with them: `scale` on a running `up`,
+ * `drain`, `rebalance`, `status --explain` and `node --join`. test/crash/elastic.test.ts and `npm run
+ * bench:moves` cover the effect on clients.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -67,7 +68,7 @@ async function expectFilled(up: Commands): Promise<void> {
 }
 
 describe('ringkeep scale', () => {
-  it('makes 3 nodes 5 and 3 again, and keeps every key; the next `up` runs as many', async () => {
+  it('goes from 3 nodes to 5 and back, keeps every key, and the next `up` runs the same number', async () => {
     const data = newDirectory();
     const up = await startUp(['--data', data, '--partitions', '6']);
     await fill(up);
@@ -92,7 +93,7 @@ describe('ringkeep scale', () => {
     expect(nodes).toBe(3);
     expect(moves.state).toBe('done');
     expect(await votesOf(up)).toEqual({ n1: 6, n2: 6, n3: 6 });
-    // Who has left is not shown as down.
+    // Nodes that have left are not shown as down.
     expect((await statusOf(up)).nodes.map(({ id }) => id)).toEqual(['n1', 'n2', 'n3']);
     await expectFilled(up);
     await eventually('the end of n4 and n5', (missing) => {
@@ -120,7 +121,7 @@ describe('ringkeep scale', () => {
     await expectFilled(again);
   });
 
-  it('remembers nodes before they run: an `up` that is killed while it starts them is followed by one that has them all', async () => {
+  it('records nodes before they run, so that all of them start after an `up` is killed while it starts them', async () => {
     const data = newDirectory();
     const up = await startUp(['--data', data, '--partitions', '2']);
     const scaling = runCommand(['scale', '--nodes', '5', '--data', data]);
@@ -144,7 +145,7 @@ describe('ringkeep scale', () => {
 });
 
 describe('a node that is drained', () => {
-  it('gives everything away, gets nothing back until --undo, and may be restarted meanwhile', async () => {
+  it('gives away all replicas, gets none back until --undo, and may be restarted meanwhile', async () => {
     const up = await openCluster({ nodes: 4, partitions: 6 });
     await fill(up);
     expect(await ok(up.run(['drain', 'n4']))).toBe('n4 has no replicas any more and can be stopped.\n');
@@ -163,7 +164,7 @@ describe('a node that is drained', () => {
     await expectFilled(up);
   });
 
-  it('keeps what nobody else can take, and says so', async () => {
+  it('keeps the replicas that no other node can take, and reports them', async () => {
     const up = await openCluster({ partitions: 4 });
     const { status, stdout } = await up.run(['drain', 'n3']);
     expect(status).toBe(3);
@@ -187,12 +188,12 @@ describe('a node that is drained', () => {
 });
 
 describe('ringkeep rebalance', () => {
-  it('shows before it moves, moves when told to, and ends at a safe point', async () => {
+  it('previews the moves, runs them on request, and stops at a safe point', async () => {
     const cluster = await startCluster({ nodes: 3, spares: 1, partitions: 6 });
     const env = { ...process.env, RINGKEEP_URL: cluster.url };
     const run = (...args: string[]) => runCommand(args, { env });
     await ok(run('rebalance', '--automatic', 'off', '--rate', '1MiB', '--per-node', '1'));
-    // So much that the nodes have it in tables, which is what they know the size of.
+    // Enough data for the nodes to write tables, from which they estimate sizes.
     const value = randomBytes(200_000).toString('base64');
     const client = connect(cluster.url);
     for (let at = 0; at < 200; at += 1) await client.put(`big${at}`, value);
@@ -200,7 +201,7 @@ describe('ringkeep rebalance', () => {
     await cluster.join();
     const plan = await eventually('a plan', async (missing) => {
       const text = await ok(run('rebalance', '--plan'));
-      // The nodes tell what they have every few seconds.
+      // The nodes report their sizes every few seconds.
       return /^partition \d: n\d to n4, \d.*MiB$/m.test(text) ? text : missing(text);
     });
     expect(plan).toMatch(/moves, [\d.]+ MiB, about \d+ s at 1(\.0)? MiB\/s per node, 1 at a time/);
@@ -227,7 +228,7 @@ describe('ringkeep rebalance', () => {
     );
     expect(await ok(run('rebalance'))).toMatch(/^Done: \d moves?, .* \(on request\)\.$/m);
     expect(await ok(run('rebalance', '--plan'))).toBe('No replicas need to move.\n');
-    // Not what was done before.
+    // The earlier moves are not reported again.
     expect(await ok(run('rebalance'))).toBe('No replicas need to move.\n');
     expect(await ok(run('rebalance', '--abort'))).toBe('No moves are under way.\n');
     expect(await ok(run('get', 'big7'))).toBe(`${value}\n`);
@@ -244,7 +245,7 @@ describe('ringkeep rebalance', () => {
     expect(await ok(run('status'))).not.toMatch(/^n4 /m);
   });
 
-  it('refuses what makes no sense', async () => {
+  it('refuses invalid arguments', async () => {
     const up = await openCluster({ partitions: 2 });
     const refused = async (args: string[], text: string, expected = 1): Promise<void> => {
       const { status, stderr } = await up.run(args);
@@ -264,7 +265,7 @@ describe('ringkeep rebalance', () => {
 });
 
 describe('npm run bench:moves', () => {
-  it('measures both ways, and leaves nothing behind', async () => {
+  it('measures moves in both directions, and leaves nothing behind', async () => {
     const data = newDirectory();
     const output = join(root, 'moves.json');
     const program = join(import.meta.dirname, '../../dist/bench/moves/main.js');

@@ -1,6 +1,6 @@
 /**
- * Every program of examples/ runs against one real cluster, as its head comment says, and ends well by itself. Each checks its
- * own outcome. What is added to the folder is run as well.
+ * Runs every program of examples/ against one real cluster, as its head comment describes. Each checks its
+ * own outcome and must exit successfully. New programs in the folder are run automatically.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +38,7 @@ it.each(files.filter((file) => !ELSEWHERE.has(file)))('%s', { timeout: 2 * DEADL
   expect({ status, stderr }, stdout).toEqual({ status: 0, stderr: '' });
 });
 
-it('what is not run here is there, and is tested elsewhere', () => {
+it('the examples that are not run here exist, and are tested elsewhere', () => {
   for (const [file, where] of ELSEWHERE) {
     expect(files).toContain(file);
     expect(existsSync(join(ROOT, where)), where).toBe(true);

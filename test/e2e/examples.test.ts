@@ -1,4 +1,7 @@
-/** Every example in the docstrings of the SDK and of what is built on it, and in the README, runs, as written, against a real cluster. */
+/**
+ * Runs every example of the README and of the docstrings of the SDK and its adapters, as written, against a
+ * real cluster.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,9 +12,9 @@ import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-/** What users import from. */
+/** The folders that users import from. */
 const SOURCES = ['src/client', 'src/keyv', 'src/level', 'src/testing'];
-/** What an example may use without saying where it comes from. */
+/** The names that an example may use without importing them. */
 const PRELUDE = `import { connect } from 'ringkeep';
 const ada = { name: 'Ada' };
 const alan = { name: 'Alan' };
@@ -55,7 +58,7 @@ function programOf({ code }: Example, url: string): string {
     opens || closes ? '' : 'await db.close();',
   ].join('\n');
   const { outputText } = ts.transpileModule(source, {
-    // Only types go: syntax that this Node.js lacks fails as it does for who copies the example.
+    // Only types are removed, so syntax that this Node.js lacks fails as it would for a user.
     compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ESNext },
   });
   return outputText;
@@ -70,7 +73,10 @@ const examples = [
   ...readmeExamples(),
 ];
 
-/** Runs a program; returns what it wrote to standard error, or why it could not run. Empty: all went well. */
+/**
+ * Runs a program, and returns its standard error or the reason why it could not run. An empty string means
+ * success.
+ */
 async function complaintOf(path: string): Promise<string> {
   try {
     return (await promisify(execFile)(process.execPath, [path], { timeout: 60_000 })).stderr;
@@ -82,7 +88,7 @@ async function complaintOf(path: string): Promise<string> {
 it('the examples of docstrings and README run as written', async () => {
   expect(examples.length).toBeGreaterThan(8);
   const cluster = await openCluster({ partitions: 4 });
-  // Inside the package, so that the package's own name resolves to what was built.
+  // The directory is inside the package, so that the package's own name resolves to the build.
   const directory = mkdtempSync(join(ROOT, 'dist', 'examples-'));
   try {
     for (const [at, example] of examples.entries()) {

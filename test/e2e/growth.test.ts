@@ -1,6 +1,7 @@
 /**
- * `npm run bench:growth` with real processes, as short as it can be: that points are measured and written, that a cluster that
- * goes on is loaded with what it lacks, and that nothing is left behind. How anything grows is not looked at.
+ * Runs `npm run bench:growth` with real processes, as briefly as possible. Points must be measured and
+ * written, a reused cluster must be loaded with the missing records, and nothing may be left behind. The
+ * measured growth is not checked.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

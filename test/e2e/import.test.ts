@@ -1,4 +1,4 @@
-/** `import` and `batch` with the files, pipes and folders that people have. */
+/** Tests `import` and `batch` with realistic files, pipes and folders. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-it('keeps rejected lines once over a resumption, in a file that the same options import', async () => {
+it('keeps each rejected line once across a resumption, in a file that the same options can import', async () => {
   writeFileSync(file, 'Customers\nid;name\n1;Zoë;x\n2;Ada\n3;"Ré\nmy";x\n', 'latin1');
   const flags = ['--key', 'id', '--encoding', 'windows-1252'];
   expect((await cluster.run(['import', file, ...flags, '--max-errors', '1'])).stdout).toContain(
@@ -82,7 +82,7 @@ it('keeps the rejected rows of a table without a header as they were', async () 
   expect(await cluster.run([...args, '--quotes'])).toMatchObject({ status: 2 });
 });
 
-it('says so when nothing can be written beside the input', async () => {
+it('reports that it cannot write next to the input', async () => {
   // These obstacles stop root too, as a mode would not. The checkpoint's name has the maximum of 255 bytes,
   // so the name of its temporary file is too long.
   file = join(folder, 'x'.repeat(255 - '.ringkeep-import'.length));
@@ -107,7 +107,7 @@ it('shows the first records in a dry run, and the columns without a key', async 
   expect([await cluster.connect().count(), readdirSync(folder)]).toEqual([0, ['input']]);
 });
 
-it('takes what a named pipe brings at once, and can be interrupted while it is silent', async () => {
+it('imports data from a named pipe as it arrives, and can be interrupted while the pipe is silent', async () => {
   requireLinux();
   execFileSync('mkfifo', [file]);
   const program = join(import.meta.dirname, '../../bin/ringkeep.js');

@@ -1,4 +1,4 @@
-/** The commands for keys as scripts and people at a terminal meet them: what is printed, what is asked, and the status. */
+/** Tests the output, prompts and exit statuses of the commands for keys, in scripts and at a terminal. */
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CODEC_TAGS, type RingkeepClient } from '../../src/client/index.ts';
@@ -27,7 +27,7 @@ it('get, scan and watch print the numbers that are stored', async () => {
   }
 });
 
-it('an error is status 4 where 1 is an answer, and else 1', async () => {
+it('an error gives status 4 if status 1 is a regular answer, and 1 otherwise', async () => {
   const statuses = {
     'get k': 4,
     'put k v --if-absent': 4,
@@ -50,7 +50,7 @@ it('an error is status 4 where 1 is an answer, and else 1', async () => {
   expect((await run('get absent')).status).toBe(1);
 });
 
-it('del and clear ask no script, and take no missing prefix for all', async () => {
+it('del and clear do not prompt in a script, and do not treat a missing prefix as all keys', async () => {
   await db.keyspace('s').putMany(['a', 'b', 'c', 'p1', 'p2', 'q'].map((key) => [key, 1]));
   const there = (...args: string[]) => cluster.run([...args, '--keyspace', 's']);
   for (const args of [
@@ -67,7 +67,7 @@ it('del and clear ask no script, and take no missing prefix for all', async () =
   expect((await there('clear', '--all')).stdout).toBe('deleted 1 key\n');
 });
 
-it('del and clear tell a person how many, and ask', async () => {
+it('del and clear show the number of keys at a terminal, and ask for confirmation', async () => {
   requirePackages('bsdutils');
   const typed = (line: string, input: string) =>
     runProgram(

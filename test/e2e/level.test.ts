@@ -1,5 +1,6 @@
 /**
- * `ringkeep/level` on a cluster of three nodes: the official suite of abstract-level, and beside it what that does not ask. One cluster for all.
+ * Tests `ringkeep/level` on one shared cluster of three nodes, with the official suite of abstract-level and
+ * with cases that it does not cover.
  */
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
@@ -85,7 +86,7 @@ const step = fc.oneof(
 type Step = typeof step extends fc.Arbitrary<infer S> ? S : never;
 type Database = RingkeepLevel<Buffer, string> | MemoryLevel<Buffer, string>;
 
-/** What a step comes to. `spread`: writes one key at a time. */
+/** Returns the outcome of a step. A spread database is written one key at a time. */
 async function outcomeOf(either: Database, taken: Step, isSpread: boolean): Promise<unknown> {
   // Of a union, batch() has no type that can be called.
   const db = either as RingkeepLevel<Buffer, string>;
@@ -109,7 +110,7 @@ async function outcomeOf(either: Database, taken: Step, isSpread: boolean): Prom
 }
 
 describe.each([false, true])('a database that is spread: %s', (spread) => {
-  it('shows what a database in memory shows', { timeout: 180_000 }, async () => {
+  it('behaves like a database in memory', { timeout: 180_000 }, async () => {
     const encodings = { keyEncoding: 'buffer', valueEncoding: 'utf8' };
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 4, maxLength: 12 }), async (steps) => {
@@ -126,7 +127,7 @@ describe.each([false, true])('a database that is spread: %s', (spread) => {
 });
 
 describe('a database with one hash tag', () => {
-  it('shows a read what was there when it was called, whatever is written behind it at once', async () => {
+  it('shows a read the state at the time of its call, even if writes follow at once', async () => {
     const db = create();
     await db.open();
     for (let n = 0; n < 40; n++) {
@@ -158,7 +159,7 @@ describe('a database with one hash tag', () => {
     await db.close();
   });
 
-  it('has its batches seen as a whole, by readers with other clients too', async () => {
+  it('shows batches atomically, also to readers with other clients', async () => {
     const db = create();
     const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
     const other = new RingkeepLevel(url, { name: `test-${databases}` });
@@ -187,7 +188,7 @@ describe('a database with one hash tag', () => {
     await Promise.all([db.close(), other.close()]);
   });
 
-  it('keeps no read view for what one page tells, and gives up the others', async () => {
+  it('keeps no read view for a result that fits one page, and closes the other views', async () => {
     const db = create();
     await db.batch(['a', 'b', 'c'].map((key) => ({ type: 'put', key, value: key })));
     const many = Array.from({ length: READ_VIEWS_MAX + 20 }, () => db.iterator({ gte: 'b' }));
@@ -201,7 +202,7 @@ describe('a database with one hash tag', () => {
     await db.close();
   });
 
-  it('clears what was there when that was called, however much it is', async () => {
+  it('clears the keys that existed when it was called, however many there are', async () => {
     const db = create();
     for (let part = 0; part < 3; part++) {
       const keys = Array.from({ length: BATCH_OPERATIONS_MAX }, (_, n) => `${part}-${n}`);
@@ -214,7 +215,7 @@ describe('a database with one hash tag', () => {
     await db.close();
   });
 
-  it('refuses what is too large with nothing written, by names of abstract-level where it has some', async () => {
+  it('refuses oversized writes without writing anything, with the error codes of abstract-level where they exist', async () => {
     const db = create();
     const keys = Array.from({ length: BATCH_OPERATIONS_MAX + 1 }, (_, n) => `key-${n}`);
     const batch = db.batch(keys.map((key) => ({ type: 'put', key, value: '' })));
@@ -230,7 +231,7 @@ describe('a database with one hash tag', () => {
   });
 });
 
-it('a database that is spread refuses batches over several hash tags, and takes those of one', async () => {
+it('a database that is spread refuses batches over several hash tags, and accepts batches over one', async () => {
   const db = create({ spread: true });
   const entries = ['a', 'b', 'c'].map((key) => ({ type: 'put' as const, key, value: key }));
   await expect(db.batch(entries)).rejects.toThrow(/^CROSS_PARTITION: .*the same \{tag\}/);
@@ -241,7 +242,7 @@ it('a database that is spread refuses batches over several hash tags, and takes 
   await db.close();
 });
 
-it('closes the client that it has made, and no other', async () => {
+it('closes a client that it has created, and no other', async () => {
   const db = create();
   await db.put('a', '1');
   await db.close();

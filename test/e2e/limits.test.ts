@@ -1,7 +1,8 @@
 /**
- * Every limit that a client meets, at the limit and one beyond it: through the SDK, and past its checks through a plain gRPC
- * stream to the router and to the node. What is beyond is refused with its code, nothing of it is applied, and all
- * processes live on. The numbers themselves are in docs/reference/limits.md. One cluster for all, of one node.
+ * Tests every limit that a client meets, at the limit and one beyond it. Requests go through the SDK, and
+ * also bypass its checks on a plain gRPC stream to the router and to the node. A request beyond a limit is
+ * refused with its code, nothing is applied, and all processes keep running. docs/reference/limits.md has the
+ * numbers. All tests share one cluster of one node.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
@@ -88,7 +89,7 @@ class Prober {
     return this.session.send({ operation: 'get', key, keyspace, get: LINEARIZABLE_GET });
   }
 
-  /** Length of the value of a key; -1: it is absent; else what was answered. */
+  /** Returns the length of a key's value, -1 if it is absent, or else the error. */
   async length(key: Uint8Array): Promise<number | string> {
     const reply = await this.get(key);
     if (reply === 'ended' || !reply.value) return describeReply(reply);
@@ -133,7 +134,7 @@ describe('keys, keyspaces and values', () => {
     if (length % 2 === 0) expect(await verdictOf(db.get('é'.repeat(length / 2)))).toBe(verdict);
   });
 
-  it('the name of a keyspace has 1 to 64 bytes; on the wire, none is the default one', async () => {
+  it('the name of a keyspace has 1 to 64 bytes, and on the wire an empty name means the default', async () => {
     const names = ['k'.repeat(limits.KEYSPACE_BYTES_MAX), 'é'.repeat(limits.KEYSPACE_BYTES_MAX / 2)];
     await onEach(async (prober) => {
       for (const keyspace of names) {
@@ -152,7 +153,7 @@ describe('keys, keyspaces and values', () => {
       expect(() => db.keyspace(name)).toThrow(/^INVALID_ARGUMENT/);
   });
 
-  it('a value has at most 1 MiB unless the nodes are told otherwise', async () => {
+  it('a value has at most 1 MiB unless the nodes are configured otherwise', async () => {
     const longest = limits.VALUE_BYTES_MAX;
     await onEach(async (prober, name) => {
       const [at, over] = [Buffer.from(`${name} at`), Buffer.from(`${name} over`)];
@@ -163,7 +164,7 @@ describe('keys, keyspaces and values', () => {
       expect(await prober.put(at, Buffer.alloc(0))).toBe('receipt');
       expect(await prober.length(at)).toBe(0);
     });
-    // A client that has met nobody yet lets the cluster refuse.
+    // A client that has not connected yet leaves the refusal to the cluster.
     const fresh = connect(cluster.ready.url, { codec: 'bytes' });
     expect(await verdictOf(fresh.put('over', Buffer.alloc(longest + 1)))).toBe(TOO_LARGE_VALUE);
     fresh.destroy();
@@ -172,7 +173,7 @@ describe('keys, keyspaces and values', () => {
     expect(await verdictOf(db.put('at', Buffer.alloc(longest)))).toBe('taken');
   });
 
-  it('nodes take values of up to 8 MiB if they are told so, and are told nothing longer', async () => {
+  it('nodes can be configured for values of up to 8 MiB, and no more', async () => {
     const longest = limits.VALUE_BYTES_CEILING;
     const node = ['node', '--id', 'n', '--data', 'nowhere', '--router', '127.0.0.1:1'];
     const refused = await runCommand([...node, '--value-bytes-max', `${longest + 1}`]);
@@ -197,7 +198,7 @@ describe('keys, keyspaces and values', () => {
     }
   });
 
-  it('a batch has up to 1,024 operations and 8 MiB of keys and values, each no longer than by itself', async () => {
+  it('a batch has up to 1,024 operations and 8 MiB of keys and values, each within its own limit', async () => {
     const item = (n: number, length: number): BatchItem => ({
       key: Buffer.from(`{b}${n}`.padEnd(8)),
       operation: 'put',
@@ -247,7 +248,7 @@ describe('keys, keyspaces and values', () => {
 });
 
 describe('times', () => {
-  it('a time to live has 1 ms to ten years; on the wire, 0 is none', async () => {
+  it('a time to live is 1 ms to ten years, and on the wire 0 means none', async () => {
     const longest = limits.TTL_MS_MAX;
     await onEach(async (prober, name) => {
       const one = Buffer.from(`living ${name}`);
@@ -280,7 +281,7 @@ describe('times', () => {
     expect(entry!.expiresAt! - Date.now()).toBeGreaterThan(longest - 600_000);
   });
 
-  it('a request has up to five minutes', async () => {
+  it('a request may take up to five minutes', async () => {
     const longest = limits.REQUEST_TIMEOUT_MS_MAX;
     for (const [timeoutMs, verdict] of [
       [0, INVALID],
@@ -299,7 +300,7 @@ describe('times', () => {
     });
   });
 
-  it('a bound of staleness is an uint32', async () => {
+  it('a staleness bound is a uint32', async () => {
     for (const [maxStalenessMs, verdict] of [
       [0, INVALID],
       [1, 'taken'],
@@ -407,7 +408,7 @@ describe('messages and streams', () => {
     await expectAlive();
   });
 
-  it('a stream is told its credit of 2,048, and refused what is beyond twice that', async () => {
+  it('a stream gets a credit of 2,048, and requests beyond twice that are refused', async () => {
     const most = 2 * limits.STREAM_IN_FLIGHT_MAX;
     for (const { address } of servers()) {
       const client = openClient(address);
@@ -441,7 +442,7 @@ describe('messages and streams', () => {
   });
 });
 
-it('the shape of a cluster has limits that the commands hold to', async () => {
+it('the commands enforce the limits on the shape of a cluster', async () => {
   const router = ['router', '--data', 'nowhere'];
   const wrong = [
     ['--partitions', `${limits.PARTITIONS_MAX + 1}`],

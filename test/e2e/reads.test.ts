@@ -1,6 +1,7 @@
 /**
- * `npm run bench:reads` with real processes, as short as it can be: that every level is measured in every condition and written,
- * that what is paused goes on, and that nothing is left behind. How fast anything is is not looked at.
+ * Runs `npm run bench:reads` with real processes, as briefly as possible. Every level must be measured and
+ * written in every condition, paused processes must be resumed, and nothing may be left behind. Speed is not
+ * checked.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,7 @@
-/** Each released build as it was packed, in one cluster with the present one: nodes, routers, clients and commands of both. */
+/**
+ * Runs each released package in one cluster with the current build, with nodes, routers, clients and commands
+ * of both.
+ */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -82,7 +85,7 @@ let released: string;
 
 cleanUpAfterEach();
 
-/** Runs Node in the released package, then in the present one; resolves with what each has printed. */
+/** Runs Node in the released package and then in the current one. Resolves with the output of each. */
 async function inBoth(...args: string[]): Promise<[string, string]> {
   return [await runIn(released, process.execPath, args), await runIn(ROOT, process.execPath, args)];
 }
@@ -233,7 +236,7 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
     await expectEqualReplicas(cluster, PARTITIONS);
   });
 
-  it('goes back to the released build with runs in the log', { timeout: 300_000 }, async () => {
+  it('goes back to the released build with coalesced requests in the log', { timeout: 300_000 }, async () => {
     const cluster = await prepareCluster({ partitions: PARTITIONS });
     let isBack = false;
     for (const member of cluster.processes)

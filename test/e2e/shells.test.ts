@@ -1,4 +1,7 @@
-/** Completion and quoting in the real shells. bash and zsh are typed into, on a terminal that zsh makes; fish tells what it would offer. */
+/**
+ * Tests completion and quoting in real shells. Input is typed into bash and zsh on a terminal that zsh
+ * provides, and fish lists its completions.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +10,7 @@ import { shellQuote } from '../../src/tools/shared/format-text.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { requirePackages } from '../support/programs.ts';
 
-/** What is typed behind `ringkeep`, and its last word after a Tab. */
+/** The text typed after `ringkeep`, and its last word after a Tab. */
 const CASES = {
   sta: 'status',
   '--vers': '--version',

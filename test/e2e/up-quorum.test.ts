@@ -38,7 +38,7 @@ it('starts without a node that fails or hangs, keeps trying, and fails without a
   );
   await up.end('SIGTERM');
 
-  // Reading a pipe that nobody writes to never ends.
+  // Reading a pipe without a writer never ends.
   rmSync(join(data, 'n2', 'FORMAT'));
   execFileSync('mkfifo', [join(data, 'n2', 'FORMAT')]);
   up = await start();

@@ -1,4 +1,7 @@
-/** `ringkeep up` with several routers, with the embedded store and with etcd, and what `status` and `upgrade` tell of them. */
+/**
+ * `ringkeep up` with several routers, with the embedded store and with etcd, and how `status` and `upgrade`
+ * report them.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -89,7 +92,7 @@ it('runs routers that follow the first, through a restart, scale, down and the n
 });
 
 describe('with etcd', () => {
-  it('makes all routers candidates, says when etcd is away, and takes no keys of another cluster', async () => {
+  it('makes all routers candidates, reports when etcd is down, and refuses the keys of another cluster', async () => {
     const etcd = await startEtcd(true);
     const { ca, cert, key } = etcd.tls!;
     for (const [name, file] of Object.entries({ CA: ca, CERT: cert, KEY: key }))
@@ -123,7 +126,7 @@ describe('with etcd', () => {
     expect(second).toMatchObject({ status: 1, stderr: expect.stringContaining(up.ready.clusterId) });
   });
 
-  it('comes up again where the topology was moved to', async () => {
+  it('restarts with the store to which the topology was migrated', async () => {
     const etcd = await startEtcd();
     const [data, store] = [join(root, 'moved'), etcd.freshUrl()];
     let up = await startUp([...SMALL, '--routers', '2', '--data', data]);

@@ -1,6 +1,6 @@
 /**
- * `ringkeep up` with real processes: what it says, what it survives, and that nothing of it is left behind, however it
- * ends. Few partitions: this is about processes.
+ * Tests `ringkeep up` with real processes: its output, the faults that it survives, and that it leaves
+ * nothing behind however it ends. The clusters have few partitions, because the tests are about processes.
  */
 import {
   cpSync,
@@ -55,7 +55,7 @@ async function get(cluster: UpCluster, key: string): Promise<string> {
 }
 
 describe('ringkeep up', () => {
-  it('says where everything is once writes are taken, and removes a throw-away cluster at SIGTERM', async () => {
+  it('prints its addresses once writes are accepted, and removes an ephemeral cluster on SIGTERM', async () => {
     const cluster = await startUp([...SMALL, '--ephemeral']);
     const { url, nodes, routers, data, ephemeral } = cluster.ready;
     expect(url).toMatch(/^ringkeep:\/\/127\.0\.0\.1:\d+$/);
@@ -90,7 +90,7 @@ describe('ringkeep up', () => {
     await expectStopInTime(cluster, 'SIGTERM');
   });
 
-  it('runs a single node, without a copy, and ends at Ctrl-C', async () => {
+  it('runs a single node without replication, and exits on Ctrl-C', async () => {
     const cluster = await startUp([...SMALL, '--ephemeral', '--nodes', '1']);
     await put(cluster, 'k', 'v');
     const { stdout } = await cluster.run(['status', '--json']);
@@ -114,7 +114,7 @@ describe('ringkeep up', () => {
     expect(readdirSync(data)).toContain('up.json');
   });
 
-  it('keeps the cluster over an orderly restart', async () => {
+  it('keeps the cluster across a graceful restart', async () => {
     const data = newDirectory();
     const first = await startUp([...SMALL, '--data', data]);
     await put(first, 'k', 'kept');
@@ -123,7 +123,7 @@ describe('ringkeep up', () => {
     expect(await get(second, 'k')).toBe('kept\n');
   });
 
-  it('starts a node and a router that were killed again, where they were, and says why they ended', async () => {
+  it('restarts a killed node and router at their old addresses, and says why they exited', async () => {
     const cluster = await startUp([...SMALL, '--ephemeral']);
     await put(cluster, 'k', 'v');
     const victims = [cluster.node('n3'), cluster.ready.routers[0]!];
@@ -141,14 +141,14 @@ describe('ringkeep up', () => {
     await expectStopInTime(cluster, 'SIGTERM');
   });
 
-  it('ends at once at a second signal, with nothing left', async () => {
+  it('exits at once on a second signal, and leaves nothing behind', async () => {
     const cluster = await startUp([...SMALL, '--ephemeral']);
     process.kill(cluster.pid, 'SIGTERM');
     await expectStopInTime(cluster, 'SIGTERM');
     expect(existsSync(cluster.ready.data)).toBe(false);
   });
 
-  it('ends in order when it is told to while it starts', async () => {
+  it('shuts down gracefully on a signal during its start', async () => {
     const data = newDirectory();
     const cluster = launchUp(['--port', '0', ...SMALL, '--data', data]);
     await eventually('the directory of the router', () => existsSync(join(data, 'router')) || null);
@@ -169,7 +169,7 @@ describe('ringkeep up refuses', () => {
   it.each([
     ['router', 1_000],
     ['node', 15_000],
-  ])('a %s that never says that it listens, after --start-timeout', async (kind, limitMs) => {
+  ])('a %s that never reports that it listens, after --start-timeout', async (kind, limitMs) => {
     const mute = join(root, `mute-${kind}.cjs`);
     writeFileSync(mute, `if (process.argv[2] === '${kind}') process.stdout.write('a line without its end');`);
     const args = ['up', '--ephemeral', '--port', '0', '--nodes', '1', '--start-timeout', `${limitMs}`];
@@ -179,7 +179,7 @@ describe('ringkeep up refuses', () => {
     expect(status).toBe(1);
   });
 
-  it('a port that is taken', async () => {
+  it('a port that is in use', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const address = server.address();
@@ -191,7 +191,7 @@ describe('ringkeep up refuses', () => {
     }
   });
 
-  it('a directory that is a file, somebody else’s, in use, or of a newer version', async () => {
+  it('a directory that is a file, has foreign files, is in use, or is of a newer version', async () => {
     const file = newDirectory();
     writeFileSync(file, '');
     await expectRefused(['--port', '0', '--data', file], 'INVALID_ARGUMENT');
@@ -220,7 +220,7 @@ describe('ringkeep up refuses', () => {
     await expectRefused(['--port', '0', '--data', one], 'WRONG_CLUSTER');
   });
 
-  it('more copies than nodes, and options that exclude each other', async () => {
+  it('more replicas than nodes, and options that exclude each other', async () => {
     await expectRefused(['--ephemeral', '--nodes', '2', '--replication-factor', '3'], 'INVALID_ARGUMENT');
     const { status } = await runCommand(['up', '--ephemeral', '--data', newDirectory()]);
     expect(status).toBe(2);

@@ -1,4 +1,7 @@
-/** `ringkeep upgrade` on real processes of the released builds, which nothing but its answers brings to the present one. */
+/**
+ * Tests `ringkeep upgrade` on real processes of the released builds, which are upgraded only by following its
+ * output.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -79,7 +82,7 @@ describe.each(RELEASES)('from $commit', (release) => {
     await expectEqualReplicas(cluster, PARTITIONS);
   }, 120_000);
 
-  it('says no while a node or the router is away, and with --wait what it waits for', async () => {
+  it('refuses while a node or the router is down, and with --wait says what it waits for', async () => {
     const { cluster, run } = await startReleased();
     const n3 = cluster.node('n3');
     await n3.kill('SIGKILL');

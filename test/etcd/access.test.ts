@@ -31,7 +31,7 @@ describe('an etcd with TLS and users', () => {
     return () => etcd.stop();
   });
 
-  it('lets a router in that has the rights for its prefix, also when its token is gone', async () => {
+  it('admits a router that has the rights for its prefix, even after its token is gone', async () => {
     const site = new InProcessCluster();
     await site.router('r1', { topology: urlOf('ours'), etcd: { ...etcd.tls, ...USER } });
     await site.startNodes(['r1']);
@@ -60,7 +60,7 @@ describe('an etcd with TLS and users', () => {
     });
   });
 
-  it('is not trusted under another authority, which the router says while it waits', async () => {
+  it('is not trusted under another CA, which the router reports while it waits', async () => {
     const site = new InProcessCluster();
     const { ca } = await makeCertificates(site.directory, 'stranger');
     await site.router('r1', { topology: urlOf('ours'), etcd: { ...etcd.tls, ...USER, ca } });
@@ -93,7 +93,7 @@ describe('an etcd with TLS and users', () => {
     ],
     [['--topology', 'etcd://127.0.0.1:1', '--etcd-ca', import.meta.filename], /is not in PEM/],
     [['--topology', 'etcd://127.0.0.1:1', '--etcd-key', import.meta.filename], /must be given together/],
-  ])('the command names what is wrong with %j', async (flags, message) => {
+  ])('the command explains the problem with %j', async (flags, message) => {
     const { status, stderr } = await runCommand(['router', '--listen', '127.0.0.1:0', ...flags]);
     expect(stderr).toMatch(message);
     expect(stderr).not.toContain('secret');

@@ -1,4 +1,7 @@
-/** `ringkeep topology move`: into a real etcd and back under load, what it refuses, and a crash at each of its steps. */
+/**
+ * Tests `ringkeep topology move` into a real etcd and back under load, its refusals, and a crash at each of
+ * its steps.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -40,7 +43,7 @@ describe('topology move', () => {
     return () => etcd.stop();
   });
 
-  it('goes to etcd, to another router and to etcd again while clients go on, and no leader changes', async () => {
+  it('migrates to etcd, to another router and to etcd again while clients keep working, and no leader changes', async () => {
     const [site, url] = [await startSite(), etcd.freshUrl()];
     await site.router('r2', { topology: site.url('r1') });
     const { records } = (await site.status('r1')).topology!;
@@ -113,7 +116,7 @@ describe('topology move', () => {
     expect(site.logged('record_rebuilt')).toEqual([]);
   });
 
-  it('finishes by itself after a crash just behind the write that decides it', async () => {
+  it('finishes automatically after a crash just after the deciding write', async () => {
     const [site, url] = [await startSite(), etcd.freshUrl()];
     const moving = move(site, 'r1', url);
     const arriving = await soon(async () => (await headOf(url)).match(/.*arriving.*/)![0]);
@@ -127,7 +130,7 @@ describe('topology move', () => {
     expect(await headOf(url)).not.toContain('arriving');
   });
 
-  it('leaves a copy, which nodes refuse while etcd is in use and take when it is lost', async () => {
+  it('leaves a copy, which nodes refuse while etcd is in use and accept when etcd is lost', async () => {
     const [site, url] = [await startSite(), etcd.freshUrl()];
     await move(site, 'r1', url);
     await site.router('r2', { topology: url });

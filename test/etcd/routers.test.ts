@@ -1,4 +1,7 @@
-/** Two routers, three nodes and a real etcd of three members: who is the controller, and what goes on without one. */
+/**
+ * Tests the election of the controller, and operation without one, with two routers, three nodes and a real
+ * etcd of three members.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { EtcdKeys } from '../../src/router/store/index.ts';
@@ -31,7 +34,7 @@ describe('routers with etcd', () => {
     return () => etcd.stop();
   });
 
-  it('all serve, list each other, pass orders on, and write nothing while nothing happens', async () => {
+  it('all serve, list each other, forward commands, and write nothing while idle', async () => {
     const { site, topology } = await startSite();
     await site.client('r1').put('key', 'value');
     await soon(async () => expect(await site.client('r2').get('key')).toBe('value'));
@@ -90,7 +93,7 @@ describe('routers with etcd', () => {
     await soon(async () => expect(await admin.health()).toEqual({ health: 'healthy', problems: [] }));
   });
 
-  it('hand the seat over at once when the controller stops, and no leader changes for it', async () => {
+  it('elect a new controller at once when the old one stops, without a change of any leader', async () => {
     // No lease runs out, and no router looks by itself, while this test waits.
     const { site } = await startSite(120);
     const [before, end] = [await epochs(site, 'r1'), site.load('r2')];
@@ -122,7 +125,7 @@ describe('routers with etcd', () => {
     expect(await site.waitUntilSettled('r3', 'n1')).toBe('r3');
   });
 
-  it('give the seat up when they cannot read the store, and say what to do', async () => {
+  it('resign when they cannot read the store, and say what to do', async () => {
     const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
     const prefix = `/${topology.split('/').at(-1)}`;
     await etcd.ctl('put', `${prefix}/store/entry/cluster`, 'mine');
@@ -137,9 +140,9 @@ describe('routers with etcd', () => {
     await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
   });
 
-  it('leave the seat to one that hears the nodes', async () => {
+  it('yield to a router that the nodes can reach', async () => {
     const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
-    // Nobody listens where it says that it is.
+    // No server listens at its advertised address.
     await site.router('deaf', { topology, advertise: '127.0.0.1:1' });
     await soon(() => expect(site.logged('controller_started')).toHaveLength(1));
     await site.router('r2', { topology });
@@ -168,7 +171,7 @@ describe('routers with etcd', () => {
     expect(await site.client('r2').get('key')).toBe('value');
   });
 
-  it('follow a new controller that they are told of, not the last one that etcd has listed to them', async () => {
+  it('follow a new controller that they are told of, instead of the last one that etcd has listed', async () => {
     const [site, topology] = [new InProcessCluster(), etcd.freshUrl()];
     const leader = await etcd.leader();
     const only = etcd.members.find((member) => member !== leader)!;
@@ -191,7 +194,7 @@ describe('routers with etcd', () => {
     );
   });
 
-  it('notice a restored etcd, fence what it has forgotten, say who is missing, and go on', async () => {
+  it('detect a restored etcd, fence the partitions that it has forgotten, name the missing nodes, and continue', async () => {
     const { site } = await startSite();
     const restore = await etcd.backup();
     await site.kill('n1');
@@ -216,7 +219,7 @@ describe('routers with etcd', () => {
       expect(epoch).toBeGreaterThanOrEqual(before[partition]!);
   });
 
-  it('notice an older topology at once, also where the revision of etcd has not gone back', async () => {
+  it('detect an older topology at once, even if the revision of etcd has not decreased', async () => {
     const { site, topology } = await startSite();
     const client = new EtcdClient(parseEtcdUrl(topology));
     onTestFinished(() => client.close());

@@ -1,4 +1,7 @@
-/** A secure cluster with its topology in etcd: the routers' own certificates open that too, and users outlast the controller. */
+/**
+ * Tests a secure cluster with its topology in etcd. The routers' own certificates also work for etcd, and
+ * users survive a change of controller.
+ */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import { issue } from '../../src/tools/certs/index.ts';

@@ -1,4 +1,7 @@
-/** The topology store against a real etcd of three members: the contract, then what is particular to it. */
+/**
+ * Tests the topology store against a real etcd of three members: the contract, and the behaviour specific to
+ * etcd.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -100,7 +103,7 @@ describe('EtcdTopologyStore', () => {
     await soon(() => expect(told.at(-1)).toMatchObject({ revision: 20, entries: [{ revision: 20 }] }));
   });
 
-  it('writes for a controller only while the seat is of its term', async () => {
+  it('writes for a controller only while the controller key has its term', async () => {
     const client = clientOf();
     const term = await write(client, '/seat/controller', 'r1');
     const fence = { createRevision: term, lease: 0 };
@@ -150,13 +153,13 @@ describe('EtcdTopologyStore', () => {
     },
   );
 
-  it('lets calls that wait go before a mark', async () => {
+  it('runs waiting calls before a mark', async () => {
     const store = await open();
     const [answer, { entries }] = await Promise.all([cas(store, node('a', 0)), store.rewriteHead()]);
     expect([answer.status, entries.size]).toEqual(['ok', 1]);
   });
 
-  it('opens what format 1 has stored', async () => {
+  it('opens a store of format 1', async () => {
     const client = clientOf();
     const golden = JSON.parse(
       readFileSync(join(import.meta.dirname, '../golden/etcd-format-1.json'), 'utf8'),
@@ -180,7 +183,7 @@ describe('EtcdTopologyStore', () => {
     await expect(open(client)).rejects.toMatchObject({ code });
   });
 
-  it('goes on when the member that it asks is lost, whichever that is, and loses nothing that it has confirmed', async () => {
+  it('continues when the member that it uses fails, whichever it is, and loses no confirmed write', async () => {
     const store = await open(clientOf(), { timeoutMs: 1_000 });
     for (const [n, member] of etcd.members.entries()) {
       await etcd.kill(member);

@@ -9,7 +9,7 @@ async function run(plan: Partial<Plan>): Promise<Report[]> {
 
 const kindsOf = ({ findings }: Report): string[] => findings.map(({ kind }) => kind);
 
-it('what reads bytes from outside takes or refuses them, and nothing else', async () => {
+it('every reader of external bytes either accepts or refuses them', async () => {
   const reports = await run({ cases: [0, 299] });
   expect(reports.flatMap(({ findings }) => findings)).toEqual([]);
   for (const { target, accepted, refused } of reports) {
@@ -21,7 +21,7 @@ it('what reads bytes from outside takes or refuses them, and nothing else', asyn
 describe('the fuzzer', () => {
   const table = new URL('planted.ts', import.meta.url);
 
-  it('finds a crash, goes on, and repeats it by its case alone', async () => {
+  it('finds a crash, continues, and reproduces it from its case alone', async () => {
     const [report] = await run({ table, targets: ['crash'], cases: [0, 99] });
     const text = expect.stringContaining('RangeError');
     expect(report).toMatchObject({ cases: 100, findings: [{ kind: 'crash', text }] });
@@ -32,17 +32,17 @@ describe('the fuzzer', () => {
     ]);
   });
 
-  it('finds leaks of heap and of buffers, and takes garbage for none', async () => {
+  it('finds leaks of heap and of buffers, and does not mistake garbage for a leak', async () => {
     const reports = await run({ table, targets: ['heap-leak', 'buffer-leak', 'garbage'], cases: [0, 99] });
     expect(reports.map(kindsOf)).toEqual([['leak'], ['leak'], []]);
   });
 
-  it('finds a rejection that nobody handles, and a huge allocation', async () => {
+  it('finds an unhandled rejection, and a huge allocation', async () => {
     const reports = await run({ table, targets: ['unhandled', 'allocation'], cases: [0, 0] });
     expect(reports.map(kindsOf)).toEqual([['crash'], ['allocation']]);
   });
 
-  it('finds an endless loop, and goes on', async () => {
+  it('finds an endless loop, and continues', async () => {
     const reports = await run({ table, targets: ['loop'], cases: [0, 1], hangMs: 50 });
     expect(reports).toMatchObject([{ cases: 2, findings: [{ kind: 'hang' }] }]);
   });

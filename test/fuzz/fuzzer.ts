@@ -1,7 +1,8 @@
 /**
- * Fuzzes the targets of a table one after the other, in a thread of this process, and collects what is found. It watches the thread
- * from outside, since an endless loop or a full heap cannot be caught within.
- * INVARIANT: no finding ends a run: a thread that hangs or dies is replaced, and the new one takes the next case.
+ * Fuzzes the targets of a table one after the other, in a thread of this process, and collects the findings.
+ * It watches the thread from outside, since an endless loop or a full heap cannot be caught within.
+ * INVARIANT: no finding ends a run: a thread that hangs or dies is replaced, and the new one takes the next
+ * case.
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
@@ -13,7 +14,7 @@ const LOOKS = 10;
 /** The stack is that of a main thread; the default of 4 MiB would hide overflows. */
 const LIMITS = { maxOldGenerationSizeMb: 1024, stackSizeMb: 1.15 };
 
-/** What to try. It ends with the cases or with the time, whichever is first. */
+/** The work of one fuzzing run. It ends after its cases or its time, whichever comes first. */
 export interface Plan {
   /** The module that exports `TARGETS`; targets.ts by default. */
   readonly table?: URL;
@@ -27,7 +28,7 @@ export interface Plan {
   readonly hangMs?: number;
 }
 
-/** What came of one target. */
+/** The results for one target. */
 export interface Report {
   readonly target: string;
   readonly cases: number;

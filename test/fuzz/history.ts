@@ -1,4 +1,4 @@
-/** History files as `check-history` reads them, and the check of what was read, as far as a few steps go. */
+/** Fuzzes the reading of history files by `check-history`, and the first few steps of checking them. */
 import { readHistory } from '../../lab/check/history-file.ts';
 import { checkKey } from '../../lab/check/key-check.ts';
 import { checkTransactions, formatTransactionReport } from '../../lab/check/transactions/check.ts';

@@ -1,4 +1,7 @@
-/** Inputs that lead a library astray, each spelled out: a seed means other bytes as soon as a sample changes. */
+/**
+ * Tests inputs that have misled a library. Each is spelled out, because a seed gives other bytes as soon as a
+ * sample changes.
+ */
 import { expect, it } from 'vitest';
 import { CODEC_TAGS, decodeValue } from '../../src/client/calls/codec.ts';
 import { Session } from '../../src/client/calls/session.ts';
@@ -15,7 +18,7 @@ it('a message that ends early is malformed, whichever codec reads it', () => {
   expect(() => methods.session.requestDeserialize(inHello)).toThrow('INVALID_ARGUMENT: malformed message');
 });
 
-it('MessagePack with references is no value and no token', () => {
+it('MessagePack with references is refused as a value and as a token', () => {
   const holdsItself = 'd6690000000191d67000000001';
   expect(() => decodeValue(CODEC_TAGS.msgpack, Buffer.from(holdsItself, 'hex'))).toThrow(
     'cannot be decoded with codec 4',

@@ -1,4 +1,4 @@
-/** Files as `import` reads them, and values as `put -` does. */
+/** Fuzzes the reading of files by `import`, and of values by `put -`. */
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { encodeInput } from '../../src/cli/keys/input-value.ts';

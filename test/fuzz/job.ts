@@ -1,4 +1,4 @@
-/** What the fuzzer and its thread tell each other. */
+/** The messages between the fuzzer and its thread. */
 
 /** Places in the shared counters, which outlive a thread that hangs or dies. `reading` is 1 while the case `next - 1` is read. */
 export const COUNTER = { next: 0, reading: 1, accepted: 2, refused: 3 } as const;
@@ -19,7 +19,7 @@ export interface Finding {
   readonly cases: readonly [first: number, last: number];
 }
 
-/** What is held after garbage collection. */
+/** The memory in use after garbage collection. */
 export interface Memory {
   readonly heapBytes: number;
   readonly bufferBytes: number;

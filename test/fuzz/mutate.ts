@@ -1,6 +1,8 @@
 /**
- * The bytes of a case: a valid sample with a few mutations. Knows the edges of integers and of JSON, but no format of Ringkeep.
- * INVARIANT: a case depends on the samples, the seed and its number alone, so it is repeated without those before it.
+ * Generates the bytes of a case: a valid sample with a few mutations. It knows the edge cases of integers and
+ * JSON, but no format of Ringkeep.
+ * INVARIANT: a case depends only on the samples, the seed and its number, so it can be repeated without the
+ * earlier ones.
  */
 import { createRandom, type Random } from '../../src/common/random.ts';
 
@@ -35,7 +37,7 @@ const JSON_VALUES = [
 /** A value without another of its kind inside. */
 const JSON_VALUE = /(?<=[:,[])(?:"[^"]*"|[\w.-]+|\[[^[\]]*\]|\{[^{}]*\})(?=[,\]}])/g;
 
-/** What a mutation works with: it is to change `bytes` at `at`, and may draw on the `other` sample. */
+/** The input of a mutation, which changes `bytes` at `at` and may copy from the `other` sample. */
 interface Site {
   readonly bytes: Buffer;
   readonly at: number;
@@ -89,7 +91,7 @@ const MUTATIONS: readonly ((site: Site) => Splice)[] = [
 export function caseOf(samples: readonly Uint8Array[], seed: number, number: number): Buffer {
   const random = createRandom(createRandom(seed).integer(2 ** 21) * 2 ** 32 + number);
   let bytes = Buffer.from(pick(random, samples));
-  // A few kinds for each case, or the coarse ones would hide what several fine ones do together.
+  // Each case uses only a few kinds, or coarse mutations would hide the combined effect of fine ones.
   const kinds = [pick(random, MUTATIONS), pick(random, MUTATIONS)];
   for (let left = size(random, 3); left > 0; left--) {
     const site = { bytes, at: random.integer(bytes.length + 1), other: pick(random, samples), random };

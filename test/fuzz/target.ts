@@ -1,4 +1,7 @@
-/** What the fuzzer needs to know of a reader; apart from the table, so that the fuzzer loads no reader that it does not try. */
+/**
+ * The fuzzer's interface to a reader. It is separate from the table, so that the fuzzer loads only the
+ * readers that it tries.
+ */
 
 /** Something that reads bytes from outside. */
 export interface Target {
@@ -12,7 +15,7 @@ export interface Target {
   ) => Error;
 }
 
-/** Targets by name: what the module of a table exports as `TARGETS`. */
+/** Targets by name, as the module of a table exports them in `TARGETS`. */
 export type Targets = Readonly<Record<string, Target>>;
 
 /** Returns one target of several, among which the first byte chooses. */

@@ -1,4 +1,4 @@
-/** Everything that reads bytes from outside, by the name that `--target` takes. */
+/** Lists every reader of external bytes, by the name that `--target` takes. */
 import { history } from './history.ts';
 import { imports } from './imports.ts';
 import type { Targets } from './target.ts';

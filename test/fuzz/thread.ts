@@ -1,6 +1,6 @@
 /**
- * Runs and judges cases in a thread, whose heap holds nothing but the readers. What a thread cannot tell of itself, that it hangs or
- * has died, is seen by fuzzer.ts.
+ * Runs and judges cases in a thread whose heap holds only the readers. fuzzer.ts detects a hang or death of
+ * the thread, which cannot report these itself.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
@@ -58,7 +58,7 @@ async function judge(target: Target, bytes: Buffer, number: number, counters: Ui
   const allocated = total(used()) - before;
   if (allocated > ALLOCATED_BYTES_MAX)
     found('allocation', `${allocated} bytes to read ${bytes.length}`, number);
-  // A rejection that nobody handles belongs to this case.
+  // An unhandled rejection belongs to this case.
   await nextTurn();
   Atomics.store(counters, COUNTER.reading, 0);
 }

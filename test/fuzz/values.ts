@@ -47,7 +47,7 @@ const STORED = {
   value: Buffer.from('value'),
 } as const;
 
-/** A row of a node's store: what passes its checksum is what was stored. */
+/** A row of a node's store. A row that passes its checksum must equal the stored one. */
 export const rows: Target = {
   samples: () => [layout.encodeValue(ROW, STORED)],
   read: (bytes) => deepStrictEqual(layout.decodeValue(ROW, bytes), STORED),
@@ -59,7 +59,10 @@ const POSITIONS = new Map([
   [47, { index: 300, skip: 0, cursor: Buffer.from('key') }],
 ]);
 
-/** Mutated below their base64, which would only drop what is not of its alphabet. */
+/**
+ * Tokens are mutated before their base64 encoding, because decoding only drops characters outside its
+ * alphabet.
+ */
 export const tokens = oneOf([
   {
     samples: () => [pack([1, [[0, 2 ** 40, [], true]]]), pack([1, [[47, 300, [[301, 2]], false]]])],

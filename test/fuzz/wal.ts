@@ -1,7 +1,8 @@
 /**
- * A WAL directory, as `waldump` and a recovery read it. A case is all of its files in a row, each behind `<<name>>`.
- * Checksums stop nearly every mutation at the door, so the second target mutates a form without them, and without lengths and
- * padding, and makes these right afterwards: a log as a writer with a bug would leave it.
+ * Fuzzes a WAL directory, as `waldump` and a recovery read it. A case is all of its files in sequence, each
+ * after `<<name>>`. Checksums reject nearly every mutation, so the second target mutates a form without
+ * checksums, lengths and padding, and adds correct ones afterwards. That gives a log as a writer with a bug
+ * would leave it.
  */
 import { dumpText } from '../../src/cli/services/waldump.ts';
 import { crc32c } from '../../src/common/crc32c.ts';
@@ -115,7 +116,7 @@ function read(form: Form, bytes: Buffer): void {
     JSON.stringify(line);
   }
   const [problem] = recoverAndRead(machine);
-  // What a recovery has written is the input of the next one.
+  // The output of one recovery is the input of the next.
   recoverAndRead(machine);
   if (problem !== undefined) throw new RingkeepError('DAMAGED', problem);
 }

@@ -1,4 +1,7 @@
-/** What comes over the wire: every message of every method, the checks that stand behind the codecs, and replicated entries. */
+/**
+ * Fuzzes the input from the wire: every message of every method, the validation after decoding, and
+ * replicated entries.
+ */
 
 import { fileURLToPath } from 'node:url';
 import { loadSync } from '@grpc/proto-loader';
@@ -35,7 +38,7 @@ const NODE = {
 
 const draw = <T>(arbitrary: fc.Arbitrary<T>, numRuns: number): T[] =>
   fc.sample(arbitrary, { seed: 1, numRuns });
-/** In a long one most mutations would hit a value, which nobody reads. */
+/** In a long sample, most mutations would hit a value, which is never parsed. */
 const isShort = (bytes: Uint8Array): boolean => bytes.length < 2_000;
 
 function validRequests(): Request[] {
@@ -113,14 +116,14 @@ function validRequests(): Request[] {
 const sent = (hello: Hello | null, one: Request): Buffer =>
   clientMessage.serialize({ hello, requests: [one], cancels: [7], credits: [{ id: 8, replies: 2 }] });
 
-/** Does what a router and a node do before a request meets any state. */
+/** Runs the checks of a router and a node that come before any state is touched. */
 function admit(hello: Hello | null, asked: readonly Request[]): void {
   if (hello !== null) answerHello(hello, NODE);
   for (const one of asked) {
     const problem = checkRequest(one, NODE.valueBytesMax) ?? checkClient(one, one.clientId);
     const unfit = checkForwarded(one, NODE.partitions);
     if (unfit !== '') throw new RingkeepError('INVALID_ARGUMENT', unfit);
-    // A router passes on what only the node refuses.
+    // A router forwards requests that only the node refuses.
     sent(null, one);
     if (problem !== null) throw problem;
     const misplaced = checkPartitions(one, partitionOfRequest(one, NODE.partitions), NODE.partitions);
@@ -210,7 +213,7 @@ export const messages = oneOf([
   ...everyMethod(),
 ]);
 
-/** What a follower is sent, and what the payloads of the WAL hold. */
+/** The log entries that followers receive, and that WAL payloads contain. */
 export const logEntries: Target = {
   samples: () => draw(entries, 60).map((entry) => encodeEntry(entry)),
   read: decodeEntry,

@@ -100,7 +100,7 @@ describe('a scan', () => {
 });
 
 describe('a watch', () => {
-  it('sends a snapshot and then changes, each on one line', async () => {
+  it('sends the existing entries and then changes, each on one line', async () => {
     await db.put('live:1', { a: 1 });
     const { next, headers } = await http.events('/v1/watch?prefix=live:&snapshot=true');
     const nextChange = async () => JSON.parse((await next())!.data);

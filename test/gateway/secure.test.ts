@@ -27,7 +27,7 @@ async function start(options: Partial<GatewayOptions> = {}) {
   return { cluster, gateway, http: gateway.http, addUser };
 }
 
-it("acts with its caller's rights, and never with credentials from its surroundings", async () => {
+it("acts with its caller's rights, and never with credentials from its environment", async () => {
   const { cluster, http } = await start();
   const ada = await cluster.user('ada', CART);
   const token = (await cluster.accessCommand({ order: 'createToken', user: 'admin', ttlMs: null, note: '' }))
@@ -106,7 +106,7 @@ it('refuses a pooled password as soon as it is changed', async () => {
 });
 
 describe('wrong passwords', () => {
-  it('lock out nobody but their sender', async () => {
+  it('lock out only their sender', async () => {
     const { http, addUser } = await start();
     await Promise.all(['ada', 'bob'].map(addUser));
     const attempt = (user: string, password: string) => http.send('GET', '/v1/keys/k', basic(user, password));

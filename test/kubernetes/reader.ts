@@ -1,4 +1,4 @@
-/** Starts what a reader of the manual's pages on Kubernetes has. */
+/** Starts the environment that the manual's pages on Kubernetes assume. */
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFailed, onTestFinished } from 'vitest';
@@ -6,7 +6,7 @@ import { ManualReader } from '../support/manual-examples.ts';
 import { ControlPlane, ROOT } from './control-plane.ts';
 import { Kubelet } from './kubelet.ts';
 
-/** Starts a Kubernetes cluster, with a reader in a checkout who administers it. */
+/** Starts a Kubernetes cluster, and sets up a reader in a checkout as its administrator. */
 export async function startKubernetes() {
   const plane = await ControlPlane.start();
   onTestFinished(() => plane.stop());

@@ -1,6 +1,6 @@
 /**
- * Separates what a write is from how it is sent, so that other features can send any write with an idempotency key,
- * with a fence, or just before `close`.
+ * Separates the content of a write from how it is sent, so that other features can send any write with an
+ * idempotency key, with a fence, or just before `close`.
  */
 import type { Actor } from './actor.ts';
 import { type Action, type Call, ignoring, type World, type Writer } from './world.ts';

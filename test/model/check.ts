@@ -1,7 +1,7 @@
 /**
  * Checks the history of a run against its journal:
  *
- * 1. Every write is in the journal once, and has made of the state before it what the model says.
+ * 1. Every write is in the journal once, and has changed the previous state as the model says.
  * 2. Every other change is the expiry of a short-lived value, or a delete by a call that reports no version.
  * 3. Every read has seen a state that its key had during the call.
  * 4. All steps fit into one sequence that agrees with real time, so they are strictly serializable.
@@ -191,7 +191,7 @@ class Checker implements Model {
   }
 }
 
-/** Adds to the history's findings what contradicts the journal, and returns the model. */
+/** Adds all contradictions of the journal to the history's findings, and returns the model. */
 export function checkHistory(history: History, journal: ReadonlyMap<string, readonly Entry[]>): Model {
   const checker = new Checker(history, journal);
   checker.run();

@@ -1,6 +1,6 @@
 /**
- * Records what the calls of a run claim to have read and written, and what was found to be wrong. check.ts compares
- * the claims with the changes that the cluster reports.
+ * Records the reads and writes that the calls of a run report, and the violations found. check.ts compares
+ * these records with the changes that the cluster reports.
  */
 import { type Life, lifeOf, type Slot, tokenOf, type Value } from './keys.ts';
 
@@ -20,7 +20,7 @@ export interface State {
 /** A claim about the state of a key. */
 export interface Read {
   readonly slot: Slot;
-  /** What was seen, for the text of a finding. */
+  /** The observed result, for the text of a finding. */
   readonly saw: string;
   accepts(state: State): boolean;
 }
@@ -35,7 +35,7 @@ export interface Write {
   readonly isBlind: boolean;
   /** True if the write makes no change when the key is absent. */
   readonly skipsAbsent?: boolean;
-  /** Returns what the write makes of a state, or undefined if it cannot be applied to that state. */
+  /** Returns the state after the write, or undefined if the write cannot be applied to that state. */
   next(before: State): Content | null | undefined;
 }
 
@@ -83,7 +83,7 @@ export function seenByWrites(state: State): State[] {
   return state.content?.life === 'short' ? [state, ABSENT] : [state];
 }
 
-/** What a read returns for a key. What it lacks is not compared. */
+/** The result of a read for one key. Missing fields are not compared. */
 export interface Seen {
   readonly value?: unknown;
   readonly version?: number;

@@ -1,4 +1,7 @@
-/** The model of scans: draws ranges with tiny pages and limits, and says what their rows claim about each key. */
+/**
+ * The model of scans. Draws ranges with tiny pages and limits, and derives from their rows the state of each
+ * key.
+ */
 import type { ScannedKey } from '../../src/client/index.ts';
 import type { Actor } from './actor.ts';
 import { type History, type Read, sawEntry } from './history.ts';
@@ -45,7 +48,10 @@ export function optionsOf({ bounds, paging }: Query): Query['bounds'] & Query['p
   return { ...bounds, ...paging };
 }
 
-/** Checks the order and the number of a scan's rows. Returns what it claims about each key that it has passed. */
+/**
+ * Checks the order and the number of a scan's rows. Returns the state that it shows for each key that it has
+ * passed.
+ */
 export function sawRows(history: History, label: string, query: Query, rows: readonly ScannedKey[]): Read[] {
   const { slots, paging } = query;
   const places = rows.map(({ key }) => slots.findIndex((slot) => slot.key === key));

@@ -26,7 +26,7 @@ const POLL_MS_MAX = 80;
 /** The time after which a run counts as hung. */
 export const RUN_MS_MAX = 3 * TIMEOUT_MS;
 
-/** What to run. */
+/** The options of one run. */
 export interface RunOptions {
   readonly seed: number;
   readonly cluster: ClusterKind;

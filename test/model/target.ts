@@ -1,4 +1,7 @@
-/** What the model test runs against: the SDK, the command and a cluster of one build, which need not be this checkout. */
+/**
+ * The system under the model test: the SDK, the command and a cluster of one build, which need not be this
+ * checkout.
+ */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { prepareProcesses } from '../../lab/chaos/cluster/process-cluster.ts';

@@ -1,4 +1,4 @@
-/** What a feature of the model test is, and what it works with. */
+/** Defines a feature of the model test, and the environment in which it runs. */
 import type { ConnectOptions, FencedOptions, Keyspace, RingkeepClient } from '../../src/client/index.ts';
 import type { TestCluster } from '../../src/testing/index.ts';
 import type { Actor } from './actor.ts';
@@ -24,7 +24,7 @@ export interface World {
   fail(label: string, error: unknown): void;
 }
 
-/** Something that an actor does. It records what it has read and written in the history. */
+/** One action of an actor. It records its reads and writes in the history. */
 export interface Action {
   /** How often it is chosen, relative to the other actions. */
   readonly weight: number;
@@ -43,7 +43,10 @@ export interface Call<R = unknown> {
   send(options: FencedOptions): Promise<R>;
   /** Records the result of a call that has just ended. */
   record(result: R, began: number): void;
-  /** Returns what a repeat with the same idempotency key must return too, or undefined if a repeat runs again. */
+  /**
+   * Returns the result that a repeat with the same idempotency key must also give, or undefined if a repeat
+   * runs again.
+   */
   summarize?(result: R): unknown;
 }
 
@@ -70,7 +73,7 @@ export interface Copy extends Period {
 /** A feature's part in a run. The members are listed in the order in which they are used. */
 export interface Feature {
   start?(actor: Actor): Promise<void>;
-  /** What the actors choose from. The run lasts until each action has succeeded. */
+  /** The actions that the actors choose from. The run lasts until each has succeeded. */
   readonly actions?: Readonly<Record<string, Action>>;
   /** Its calls that write. Each is an action too, and other features combine them with their own options. */
   readonly writers?: Readonly<Record<string, Writer>>;

@@ -1,7 +1,8 @@
 /**
- * The child process of a simulated mutant: `node --import typescript-loader.mjs child.ts TASK`, with the mutant in the environment,
- * or none. Simulates seeds until one fails for the reason that is meant, and prints all failures as JSON. Whatever is thrown
- * besides a failure of the simulation ends the process: that is no catch.
+ * The child process of a simulated mutant: `node --import typescript-loader.mjs child.ts TASK`, with or
+ * without a mutant in the environment. Simulates seeds until one fails for the expected reason, and prints
+ * all failures as JSON. Any error other than a failure of the simulation ends the process, and does not count
+ * as catching the mutant.
  */
 import { simulate } from '../sim/run.ts';
 import { SimulationFailure } from '../sim/world.ts';

@@ -1,4 +1,4 @@
-/** Deliberate bugs on the way of a write: acknowledgements, retries, outcomes, conditions and bounds. */
+/** Deliberate bugs in the path of a write: acknowledgements, retries, outcomes, conditions and bounds. */
 import type { Mutant } from './mutant.ts';
 
 /** A part of list.ts. */
@@ -58,7 +58,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     reason: /committed is|invariant 11|invariant 6/,
   },
   {
-    name: 'what sub-counters have come to is added before all are closed',
+    name: 'the totals of sub-counters are added before all are closed',
     breaks: ['G4', 11],
     edits: [
       { in: 'HomeCounters.fold', read: 'partitions.length', to: 'Math.max(1, salted.finalValues.size)' },
@@ -66,7 +66,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     test: 'continues at the next leader, which finds a closed sub-counter',
   },
   {
-    name: 'a deposed leader reports not applied for what it had appended',
+    name: 'a deposed leader reports not applied for a write that it had appended',
     breaks: ['G5', 11],
     edits: [
       { in: 'WritePath.end', read: 'fail', to: "(handle) => this.#refuse(handle, 'INTERNAL', 'deposed')" },
@@ -75,7 +75,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     reason: /invariant 11: .* was told not_applied/,
   },
   {
-    name: 'a router tells a write whose connection broke that it was not applied',
+    name: 'a router reports a write whose connection broke as not applied',
     breaks: ['G5', 11],
     edits: [{ in: 'Dispatcher.onLost', call: 'isWrite', to: 'false' }],
     test: 'leaves a sent write unknown and a read not applied when its connection breaks',
@@ -87,19 +87,19 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     test: 'is unknown if one attempt was lost',
   },
   {
-    name: 'any version will do for a condition on one',
+    name: 'a version condition accepts any version',
     breaks: ['G2'],
     edits: [{ in: 'conditionHolds', read: 'condition.version', to: 'current.version' }],
     test: 'decides and stores the same as a simple model, whenever the store answers',
   },
   {
-    name: 'a batch writes what it can although a condition fails',
+    name: 'a batch applies some writes although a condition fails',
     breaks: ['G2'],
     edits: [{ in: 'applyBatch', read: 'result.kind', to: "$ === 'condition' ? 'applied' : $" }],
     test: 'decides and stores the same as a simple model, whenever the store answers',
   },
   {
-    name: 'a fence holds whoever has the lock',
+    name: 'a fence passes regardless of the holder of the lock',
     breaks: ['G2'],
     edits: [
       {
@@ -117,7 +117,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     test: 'refuses a session beyond the bound',
   },
   {
-    name: 'what is refused with OVERLOADED is handed on all the same',
+    name: 'a request that is refused with OVERLOADED is still forwarded',
     breaks: ['G9'],
     edits: [
       { in: 'ServerRequestStream.dispatch', call: 'overloaded', to: 'accepted.push(request), $' },
@@ -130,7 +130,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     test: 'hands over at most twice the credit',
   },
   {
-    name: 'a direct client does not turn to nodes for the topology',
+    name: 'a direct client does not ask nodes for the topology',
     breaks: ['G10'],
     edits: [{ in: 'DirectRoutes.onTopology', call: 'addresses', to: '[]' }],
     test: 'goes on when all routers are gone',

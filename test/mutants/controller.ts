@@ -1,4 +1,7 @@
-/** Deliberate bugs of the controller: failover, changes of voters, and a topology store that is lost or put back. */
+/**
+ * Deliberate bugs of the controller: failover, changes of voters, and a topology store that is lost or rolled
+ * back.
+ */
 import type { Mutant } from './mutant.ts';
 
 /** A part of list.ts. */
@@ -53,7 +56,7 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     test: 'stays fenced, and names the missing nodes, until a quorum has reported',
   },
   {
-    name: 'epochs are reserved over a record that was found before its voters are heard',
+    name: 'epochs are reserved above a stored record before its voters have reported',
     breaks: ['G1', 3],
     edits: [{ in: 'checkLoadedRecord', call: 'missingReports', to: "''" }],
     test: 'reserves no epoch above its records before a quorum has reported, however often it starts',
@@ -65,7 +68,7 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     test: 'is not formed from nodes that were started to join one, because the store may be lost and the others cut off',
   },
   {
-    name: 'a planned change asks the old leader neither to pause nor for what it has',
+    name: 'a planned change neither pauses the old leader nor asks for its log position',
     breaks: ['G7'],
     edits: [
       { in: 'stepPrepare', read: 'prepareMs', to: '0' },
@@ -79,13 +82,13 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     test: 'reports that the old leader does not answer the Seal of a planned change',
   },
   {
-    name: 'a plan of moves goes on although its nodes are others',
+    name: 'a plan of moves continues although its nodes have changed',
     breaks: [],
     edits: [{ in: 'sameGoal', returns: 'true' }],
     test: 'is remade around the running moves when a target is lost permanently',
   },
   {
-    name: 'a voter is given up though another one has died since it was chosen',
+    name: 'a voter is removed although another one has died since it was chosen',
     breaks: ['G7'],
     edits: [{ in: 'unhealthyVoter', returns: 'null' }],
     test: 'waits while another voter is dead, even if it was planned while all were healthy',

@@ -1,7 +1,8 @@
 /**
- * Finds the places of a mutant in the syntax trees of src/, by names alone: that of a function or of a member of a class, and that of
- * something in it. Paths, layout, comments and the rest of a line play no part; a rename does. Runs nothing: trials.ts does.
- * INVARIANT: an edit that does not find its place, or could mean another one as well, throws.
+ * Finds the places of a mutant in the syntax trees of src/, by two names: that of a function or class member,
+ * and that of something in it. Paths, layout, comments and the rest of a line do not matter, but a rename
+ * does. trials.ts runs the result.
+ * INVARIANT: an edit throws if it does not find its place, or if it is ambiguous.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,12 +13,13 @@ import type { Splice } from '../support/typescript-source.mjs';
 export const ROOT = join(import.meta.dirname, '../..');
 
 /**
- * A change `in` a declaration, `function` or `Class.member`. `to` is an expression, in which `$` is the one that it replaces.
- * What is called or read is named by as much of its end as tells it from others: `tick`, `expiry.tick`.
+ * A change `in` a declaration, `function` or `Class.member`. `to` is an expression, in which `$` stands for
+ * the replaced one. A callee or property is named by a suffix that is long enough to be unique: `tick`,
+ * `expiry.tick`.
  */
 export type Edit = { readonly in: string } & (
   | { /** Statements that run before its own. */ readonly first: string }
-  | { /** What it returns, without doing anything. */ readonly returns: string }
+  | { /** The value that it returns, without doing anything else. */ readonly returns: string }
   | {
       /** The first value of the one variable of this name. */ readonly variable: string;
       readonly to: string;
@@ -116,7 +118,7 @@ function findExpressions(edit: Extract<Edit, { to: string }>, body: ts.Block): t
   return declarations.flatMap((node) => (nameOf(node.name) === name ? (node.initializer ?? []) : []));
 }
 
-/** Says what these edits replace in these sources. */
+/** Returns the replacements that these edits make in these sources. */
 export function computeSplices(edits: readonly Edit[], sources: Sources): Splice[] {
   return edits.flatMap((edit) => {
     const description = `the place of ${JSON.stringify(edit)}`;

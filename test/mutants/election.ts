@@ -7,7 +7,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     name: 'a write to etcd names no term',
     breaks: [14],
     edits: [{ in: 'EtcdTopologyStore.commit', call: 'compare.push', to: '0' }],
-    test: 'writes for a controller only while the seat is of its term',
+    test: 'writes for a controller only while the controller key has its term',
   },
   {
     name: 'a lease is counted from the answer, not from the question',

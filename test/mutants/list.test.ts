@@ -1,4 +1,7 @@
-/** What can be told of the mutants without running one: that they find their places and their tests, and that no promise is without one. */
+/**
+ * Checks the mutants without running them: each finds its places and its test, and every guarantee has a
+ * mutant.
+ */
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import ts from 'typescript';
@@ -37,11 +40,11 @@ async function filesOfCi(): Promise<string[]> {
 }
 
 describe('every mutant', () => {
-  it('has a name of its own', () => {
+  it('has a unique name', () => {
     expect(new Set(BUGS.map(({ name }) => name)).size).toBe(BUGS.length);
   });
 
-  it('finds its places in what is tested, and the same ones in a file that is moved and laid out anew', () => {
+  it('finds its places in the tested code, and the same ones after a file is moved and reformatted', () => {
     for (const { name, edits } of BUGS) {
       for (const edit of edits) {
         const { file } = computeSplices([edit], SOURCES)[0]!;
@@ -119,12 +122,12 @@ describe('an edit', () => {
     [{ in: 'A.m', property: 'p', to: '0' }, 0],
     [{ in: 'A.m', call: 'abs', to: '-$' }, -3],
     [{ in: 'A.m', read: 'size', to: '9' }, 10],
-  ])('does the same however the lines are worded: %j', (edit, result) => {
+  ])('has the same effect however the lines are written: %j', (edit, result) => {
     for (const text of [PLAIN, REWORDED])
       expect(new Function(`${edited(text, edit)}; return new A().m({ size: 2 }).p`)()).toBe(result);
   });
 
-  it('is refused if its place is not there, is there twice, or is within that of another one', () => {
+  it('is refused if its place is missing, is ambiguous, or lies within that of another edit', () => {
     const call = { in: 'A.m', call: 'abs', to: '0' };
     expect(() => edited(PLAIN, { ...call, in: 'A.gone' })).toThrow('is there 0 times');
     expect(() => edited(PLAIN, { in: 'A.m', read: 'gone', to: '0' })).toThrow('is there 0 times');

@@ -1,6 +1,7 @@
 /**
- * All mutants: at least one for each guarantee and each numbered invariant of the simulation, and one for a rule, not one for each
- * way to break it. One that survives means that its check, or the fault that brings it out, is gone.
+ * Lists all mutants. There is at least one for each guarantee and each numbered invariant of the simulation,
+ * and one for each rule rather than for each way to break it. If a mutant survives, its check or the fault
+ * that exposes it is gone.
  */
 import { BACKUP_MUTANTS } from './backups.ts';
 import { CLIENT_MUTANTS } from './clients.ts';

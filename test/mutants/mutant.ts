@@ -1,7 +1,8 @@
 /**
- * What a mutant is: a deliberate bug, the promises that it breaks, and what has to catch it. That is a unit test where there is one;
- * the simulation where one of its own checks is to be shown at work, or where it takes a cluster to bring the bug out.
- * Which mutants there are is list.ts, how their places are found edits.ts, how they are tried trials.ts.
+ * Defines a mutant: a deliberate bug, the guarantees that it breaks, and the test that must catch it. That is
+ * a unit test if possible. It is the simulation if one of the simulation's own checks is to be shown working,
+ * or if the bug needs a cluster. list.ts lists the mutants, edits.ts finds their places, and trials.ts runs
+ * them.
  */
 import type { Guarantee } from '../../lab/chaos/workload/harness.ts';
 import type { SimulationOptions } from '../sim/run.ts';
@@ -15,7 +16,7 @@ export interface Bug {
   readonly edits: readonly Edit[];
 }
 
-/** A deliberate bug and what catches it. */
+/** A deliberate bug and the test that catches it. */
 export type Mutant = Bug & {
   /** Guarantees, and invariants by the numbers that they have in the messages of the simulation. `ringkeep chaos` does not judge G12. */
   readonly breaks: readonly (Guarantee | 'G12' | number)[];
@@ -33,7 +34,7 @@ const SPLITS: SimulationOptions = {
   faults: { split: 20, crash: 4, pause: 4, wipe: 0, damage: 0, store: 0, drain: 0, move: 0 },
 };
 
-/** Simulations that bring out soon what the plain nemesis brings out rarely. */
+/** Simulations that quickly expose bugs which the default faults expose only rarely. */
 export const SCENARIOS = {
   plain: { leased: false },
   crashes: { leased: false, faultEveryMs: 60, shape: { nodes: 3 }, faults: { crash: 20 } },

@@ -1,7 +1,7 @@
 /**
- * Puts each mutant of list.ts in, and expects what is named to catch it; the code as it is passes the same.
- * No seed is on record, since every change of the protocol changes what a seed does: the simulation is given only mutants that
- * many seeds catch, and tries them from 1 on.
+ * Applies each mutant of list.ts, and expects its test to fail with it and to pass without it. No seed is
+ * recorded, because every change of the protocol changes the effect of a seed. The simulation is given only
+ * mutants that many seeds catch, and tries the seeds from 1 upwards.
  */
 import { afterAll, describe, expect, it } from 'vitest';
 import type { Run } from './child.ts';
@@ -38,7 +38,7 @@ describe('is caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
   }, TRIAL_TIMEOUT_MS);
 });
 
-describe('is no catch:', { timeout: TRIAL_TIMEOUT_MS }, () => {
+describe('does not count as caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
   it.each([
     ['a syntax error', ')'],
     ['a name that is not there', 'nowhere()'],

@@ -29,14 +29,14 @@ export const READ_MUTANTS: readonly Mutant[] = [
     test: 'count no voter that has promised another configuration',
   },
   {
-    name: 'a quorum read does not wait until what was found is decided',
+    name: 'a quorum read does not wait until the entries that it found are decided',
     breaks: ['G2', 10],
     edits: [{ in: 'QuorumReads.tryCompleteRound', read: 'read.requiredIndex', to: '0' }],
     simulation: 'splits',
     reason: /invariant 10/,
   },
   {
-    name: 'a session read does not wait for what the session has seen',
+    name: 'a session read does not wait for the index that the session has seen',
     breaks: ['session'],
     edits: [{ in: 'LocalReads.tryCompleteSession', read: 'decidedIndex', to: 'Infinity' }],
     test: 'waits for undecided entries, and is redirected if they do not arrive',
@@ -48,13 +48,13 @@ export const READ_MUTANTS: readonly Mutant[] = [
     test: 'reports a lost write if another entry has its index, or none can have it',
   },
   {
-    name: 'a leader echoes clocks that came after it had asked a quorum',
+    name: 'a leader echoes clocks that arrived after it had asked a quorum',
     breaks: ['stale', 12],
     edits: [{ in: 'FollowerClock.echoFor', first: 'contactAt = Infinity' }],
     test: 'is echoed only if it arrived before the quorum was asked',
   },
   {
-    name: 'the bound of a stale read is told in seconds',
+    name: 'the bound of a stale read is sent in seconds',
     breaks: ['stale', 12],
     edits: [
       {
@@ -123,7 +123,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     reason: /after its own write/,
   },
   {
-    name: 'a watch passes over one entry in ten',
+    name: 'a watch skips one entry in ten',
     breaks: ['ranges'],
     edits: [{ in: 'Watches.addChanges', call: 'changesOf', to: 'index % 10 === 0 ? [] : $' }],
     simulation: 'plain',

@@ -147,6 +147,6 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'a block of a table is read whatever its checksum is',
     breaks: ['G8'],
     edits: [{ in: 'verifyBlockChecksum', call: 'maskCrc', to: 'checksum' }],
-    test: 'does not take over what a compaction has made of a damaged key',
+    test: 'does not adopt the output of a compaction for a damaged key, even after a crash',
   },
 ];

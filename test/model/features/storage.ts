@@ -1,6 +1,6 @@
 /**
- * Checks what the nodes store, through `ringkeep scrub`: the replicas must agree, and the rows that disappear with the
- * long-lived values must be no more than the model allows.
+ * Checks the stored data through `ringkeep scrub`: the replicas must agree, and the rows that disappear with
+ * the long-lived values must be no more than the model allows.
  */
 import type { CommandResult } from '../../support/command.ts';
 import type { Model } from '../history.ts';

@@ -1,4 +1,7 @@
-/** Watches with and without a snapshot, which start amid transactions, and often stop and resume from their token. */
+/**
+ * Watches with and without an initial scan, which start amid transactions, and often stop and resume from
+ * their token.
+ */
 import type { Actor } from '../actor.ts';
 import { amid } from '../calls.ts';
 import { Feed } from '../feeds.ts';
