@@ -7,9 +7,6 @@
  * INVARIANT: only entries that are committed and locally durable are decided; decidedIndex >= appliedIndex.
  * INVARIANT: `#overlay` holds exactly the decided writes that the store has not completed, so lookups check
  * it first.
- * INVARIANT: a value that was fetched from the store and cached is current: it is replaced or discarded when
- * a write of its key reaches the store, and the result of a read that overlapped a write of its key is not
- * cached.
  * INVARIANT: the bytes of stored values that entries read or copy count towards the node's `ValueBudget`.
  */
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
@@ -68,12 +65,13 @@ import { NewExpiries } from './new-expiries.ts';
 import { encodeOutcome, type KeyEffect, type Outcomes, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
 import { PendingReads } from './pending-reads.ts';
+import { Prefetcher } from './prefetcher.ts';
 import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
 import type { SaltSets } from './salt-sets.ts';
 import { applySessionCommand, deleteExpiredResults, type SessionState } from './session-archive.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
 import type { TransactionState } from './transaction-state.ts';
-import { FetchedValues, type ValueBudget } from './value-budget.ts';
+import type { ValueBudget } from './value-budget.ts';
 
 /** The callbacks that the state machine needs from its replica. */
 export interface MachineHooks {
@@ -142,18 +140,6 @@ interface Batch {
   readonly rewrittenBytes: number;
 }
 
-interface Fetch {
-  /**
-   * True if the key was written while its value was being read from the store. The value read is then
-   * discarded.
-   */
-  stale: boolean;
-  /** True if the value's bytes are needed in addition to its metadata. */
-  needsBytes: boolean;
-  /** True if the next entry to be decided needs those bytes. */
-  isAwaited: boolean;
-}
-
 /**
  * A store batch is written without waiting for the next timer tick only if it has this many rows, or
  * `BATCH_BYTES_MIN` bytes of values. Each batch costs a round trip to the store's thread, and an extra row
@@ -161,8 +147,6 @@ interface Fetch {
  */
 const BATCH_ROWS_MIN = 1_024;
 const BATCH_BYTES_MIN = 256 * 1024;
-
-const FETCH_AHEAD_ENTRIES = 64;
 
 /**
  * Startup must replay the log from the index at which the dedup table was last stored. To shorten that
@@ -175,14 +159,6 @@ const DEDUP_ENTRIES_BASE = 16;
 
 function resultName(client: string, sequence: number): string {
   return `${client}${sequence}`;
-}
-
-/**
- * Returns a stored value without its bytes, unless it is a counter. Conditions need only a value's metadata,
- * and increments only a counter's bytes.
- */
-function stripValueBytes(stored: StoredValue | null): StoredValue | null {
-  return stored === null || stored.kind === 'counter' ? stored : { ...stored, value: NO_BYTES };
 }
 
 /**
@@ -205,17 +181,7 @@ export class Machine {
   readonly #hooks: MachineHooks;
   readonly #sessions: SessionState;
   readonly #overlay = new Overlay<ValueWrite>();
-  /**
-   * The values that were read from the store because undecided entries depend on them, by key. Their bytes
-   * are omitted unless an entry needs them and the budget has room. Null means that the key is absent.
-   */
-  readonly #fetched: FetchedValues;
-  /**
-   * The number of undecided entries that depend on each key. It is only a hint: a wrong count can cause an
-   * extra store read, but never a wrong value.
-   */
-  readonly #dependentCounts = new Map<string, number>();
-  readonly #fetching = new Map<string, Fetch>();
+  readonly #prefetcher: Prefetcher;
   readonly #pendingReads = new PendingReads();
   readonly #values: ExpiringValues = {
     current: (key) => this.#current(key),
@@ -247,8 +213,6 @@ export class Machine {
   /** The index of the last entry whose effects have been submitted to the store. */
   #submittedIndex: number;
   #isWaiting = false;
-  /** The decided index at which the values for later entries were last requested. */
-  #fetchedAheadAt = -1;
   #closed = false;
   /** The index, epoch and log time of the last decided entry. */
   mark: AppliedMark;
@@ -270,7 +234,17 @@ export class Machine {
     this.#submittedIndex = state.mark.index;
     this.checkpointIndex = state.checkpointIndex;
     this.#hooks = hooks;
-    this.#fetched = new FetchedValues(hooks.budget);
+    this.#prefetcher = new Prefetcher(hooks.budget, this.#overlay, {
+      read: (key, done) => hooks.read({ kind: 'get', key: this.keyOf(TABLE_VALUES, key), done }),
+      decode: (key, bytes) => this.#decodeOrReportDamage(decodeValue, key, bytes),
+      onReadError: (error) => {
+        this.endTurn();
+        hooks.onReadError(error);
+      },
+      onRead: () => {
+        if (this.#isWaiting) hooks.resume();
+      },
+    });
     this.#sessions = {
       dedup: state.dedup,
       values: this.#values,
@@ -304,7 +278,7 @@ export class Machine {
   /** Closes the machine. The results of its pending store operations are ignored from now on. */
   close(): void {
     this.#closed = true;
-    this.#fetched.clear();
+    this.#prefetcher.close();
     this.endTurn();
     this.#countRewritten(-this.#rewritten.bytes);
   }
@@ -316,13 +290,7 @@ export class Machine {
 
   /** Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. */
   prefetch(entry: Pick<Entry, 'command' | 'checksExpiry' | 'removesExpiryRows'>): void {
-    // The row that a `finish` needs was written just before, and is usually still in memory.
-    if (entry.command.kind === 'finish') return;
-    for (const { key, needsBytes } of entryDependencies(entry)) {
-      const name = toLatin1(key);
-      this.#dependentCounts.set(name, (this.#dependentCounts.get(name) ?? 0) + 1);
-      this.#ensureFetched(name, key, needsBytes, false);
-    }
+    this.#prefetcher.prefetch(entry);
   }
 
   /**
@@ -330,8 +298,7 @@ export class Machine {
    * Values that are still needed are fetched again.
    */
   clearFetched(): void {
-    this.#fetched.clear();
-    this.#dependentCounts.clear();
+    this.#prefetcher.clear();
   }
 
   /**
@@ -350,9 +317,9 @@ export class Machine {
         this.#isWaiting = true;
         return;
       }
-      if (dependencies.length > 0 && !this.#ensureAllFetched(dependencies)) {
+      if (dependencies.length > 0 && !this.#prefetcher.ensureAllFetched(dependencies)) {
         this.#isWaiting = true;
-        return this.#fetchAhead(log, Math.min(limit, entry.index + FETCH_AHEAD_ENTRIES));
+        return this.#prefetcher.fetchAhead(log, entry.index, limit);
       }
       if (dependencies.length > 0 && lacksPreparedRow(entry, this.#values, this.transactions))
         return this.#hooks.onDamaged('the store has lost the prepared writes of a transaction');
@@ -365,7 +332,7 @@ export class Machine {
         this.#countRewritten(this.#dirtyBytes - dirtyBefore);
         this.endTurn();
       }
-      for (const { key } of dependencies) this.#release(toLatin1(key));
+      for (const { key } of dependencies) this.#prefetcher.release(toLatin1(key));
       this.#hooks.onDecided(entry, result);
       // Release the decoded entry, which for a small entry uses more memory than its encoding. The encoded
       // bytes may stay in memory for followers.
@@ -394,77 +361,6 @@ export class Machine {
   }
 
   /**
-   * While the next entry waits for a store read, starts the reads that the entries after it need, up to index
-   * `limit`. This matters for entries recovered at startup, whose values were never prefetched.
-   */
-  #fetchAhead(log: ReplicaLog, limit: number): void {
-    // Every value that arrives resumes the machine. Going through the entries each time would take quadratic time.
-    if (this.#fetchedAheadAt === this.mark.index) return;
-    this.#fetchedAheadAt = this.mark.index;
-    for (let index = this.mark.index + 2; index <= limit; index++)
-      this.#ensureAllFetched(
-        entryDependencies(entryOf(log.at(index)!)).filter(({ needsBytes }) => !needsBytes),
-      );
-  }
-
-  /**
-   * Records that one entry fewer depends on a key, and evicts the key's prefetched value if no other entry
-   * needs it.
-   */
-  #release(name: string): void {
-    const left = (this.#dependentCounts.get(name) ?? 1) - 1;
-    if (left > 0) this.#dependentCounts.set(name, left);
-    else {
-      this.#dependentCounts.delete(name);
-      this.#fetched.delete(name);
-    }
-  }
-
-  /** Returns true if the values of all dependencies are in memory. Starts fetching those that are not. */
-  #ensureAllFetched(dependencies: readonly Dependency[]): boolean {
-    let allFetched = true;
-    for (const { key, needsBytes } of dependencies)
-      if (!this.#ensureFetched(toLatin1(key), key, needsBytes, needsBytes)) allFetched = false;
-    return allFetched;
-  }
-
-  #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): boolean {
-    if (this.#overlay.get(name) !== undefined) return true;
-    const fetched = this.#fetched.get(name);
-    if (fetched !== undefined && (!needsBytes || fetched === null || fetched.value !== NO_BYTES)) return true;
-    this.#fetch(name, key, needsBytes, isAwaited);
-    return false;
-  }
-
-  #fetch(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): void {
-    const running = this.#fetching.get(name);
-    if (running !== undefined) {
-      running.needsBytes ||= needsBytes;
-      running.isAwaited ||= isAwaited;
-      return;
-    }
-    const fetch: Fetch = { stale: false, needsBytes, isAwaited };
-    this.#fetching.set(name, fetch);
-    const done: StoreRead['done'] = (error, bytes) => {
-      if (this.#closed) return;
-      this.#fetching.delete(name);
-      if (error !== null) {
-        this.endTurn();
-        return this.#hooks.onReadError(error);
-      }
-      if (!fetch.stale) {
-        const value = this.#decodeOrReportDamage(decodeValue, key, bytes);
-        if (value === 'damaged') return;
-        // Bytes for which the budget has no room are read again when their entry can be decided.
-        const keepsBytes = fetch.isAwaited || (fetch.needsBytes && this.#hooks.budget.mayPrefetch);
-        this.#fetched.set(name, keepsBytes ? value : stripValueBytes(value));
-      }
-      if (this.#isWaiting) this.#hooks.resume();
-    };
-    this.#hooks.read({ kind: 'get', key: this.keyOf(TABLE_VALUES, key), done });
-  }
-
-  /**
    * Returns the current value of a key, which must have a decided write that is still in memory (`#overlay`),
    * or have been read from the store already. A value from the store includes its bytes only if they were
    * requested.
@@ -473,7 +369,7 @@ export class Machine {
     const name = toLatin1(key);
     const written = this.#overlay.get(name);
     if (written !== undefined) return written.stored;
-    const fetched = this.#fetched.get(name);
+    const fetched = this.#prefetcher.get(name);
     assert(fetched !== undefined, 'a value is fetched before a write that depends on it is decided');
     return fetched;
   }
@@ -572,7 +468,7 @@ export class Machine {
   /** Returns true if large `bytes` are those of a key's current value, so that writing them changes only its metadata. */
   #hasBytes(name: string, bytes: Uint8Array): boolean {
     if (bytes.length < VALUE_LOG_BYTES_MIN) return false;
-    return (this.#overlay.get(name)?.stored ?? this.#fetched.get(name))?.value === bytes;
+    return (this.#overlay.get(name)?.stored ?? this.#prefetcher.get(name))?.value === bytes;
   }
 
   #writeValue(key: Uint8Array, stored: StoredValue | null): void {
@@ -581,8 +477,7 @@ export class Machine {
     const write = { key, stored, isRenewal: stored !== null && this.#hasBytes(name, stored.value) };
     this.#overlay.waiting.set(name, write);
     this.#pendingReads.recordWrite(name, this.mark.index, stored);
-    const fetch = this.#fetching.size === 0 ? undefined : this.#fetching.get(name);
-    if (fetch !== undefined) fetch.stale = true;
+    this.#prefetcher.onWriteDecided(name);
     this.#effects?.push(write);
     this.#dirtyBytes += stored?.value.length ?? 0;
     if (!isBookkeepingKey(key)) this.#hooks.countClientBytes(key.length + (stored?.value.length ?? 0));
@@ -705,22 +600,10 @@ export class Machine {
     this.#results.finish(results);
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
-    if (this.#dependentCounts.size + this.#fetched.size > 0) this.#refreshFetched(values);
+    this.#prefetcher.onBatchWritten(values);
     this.#hooks.onApplied(index);
     this.#countRewritten(-rewrittenBytes);
     this.flushIfLarge();
-  }
-
-  /**
-   * Updates the prefetched values after the store has written a batch, whose values are then no longer kept
-   * in memory. Values that were read earlier for the batch's keys are outdated, and undecided entries may
-   * depend on the new ones.
-   */
-  #refreshFetched(values: Batch['values']): void {
-    for (const [name, { stored }] of values) {
-      if (this.#dependentCounts.has(name)) this.#fetched.set(name, stripValueBytes(stored));
-      else this.#fetched.delete(name);
-    }
   }
 
   // ---------------------------------------------------------------- reads
