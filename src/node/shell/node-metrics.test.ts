@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { StorageStats } from '../../disk/storage-stats.ts';
-import { BatchTimes } from '../store/level-store.ts';
 import { computeStorageStats } from '../store/storage-stats.ts';
+import { BatchTimes } from '../store/write-queue.ts';
 import { NodeMetrics, type NodeStats } from './node-metrics.ts';
 
 const STATS: NodeStats = {

@@ -4,7 +4,6 @@
  */
 export * from './contract.ts';
 export {
-  BatchTimes,
   LevelStore,
   type LevelStoreStats,
   type NodeStore,
@@ -14,3 +13,4 @@ export type { LevelStoreOptions } from './options.ts';
 export { closedError } from './range-removal.ts';
 export { computeStorageStats } from './storage-stats.ts';
 export { EMPTY_VIEW_STATS } from './views.ts';
+export { BatchTimes } from './write-queue.ts';

@@ -1,6 +1,6 @@
 /**
- * Implements the node's `Store` on LevelDB. It owns the order of operations, crash durability and the
- * throttling of `clear`, and does not interpret keys. LevelDB only writes and compacts. All reads go through
+ * Implements the node's `Store` on LevelDB. It owns crash durability and the throttling of `clear`, and does
+ * not interpret keys. write-queue.ts orders its writes. LevelDB only writes and compacts. All reads go through
  * reader.ts, which verifies checksums (docs/internals/store.md). Large values are kept in values/.
  * INVARIANT: LevelDB's own log is never trusted, and is deleted when the store is opened. It is written
  * without fsync, and after a power failure LevelDB skips unreadable blocks and continues after them
@@ -18,8 +18,6 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../common/errors.ts';
-import { Fifo } from '../../common/fifo.ts';
-import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { type Callback, DiskError } from '../../disk/disk.ts';
 import { type LevelStats, toDiskError } from '../../disk/leveldb.ts';
 import type { BatchStats, ViewStats } from '../../disk/storage-stats.ts';
@@ -42,25 +40,10 @@ import { asDamage, bytesOfBatches, LevelWriter } from './level-writer.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
-import { Collector, openValueLog, type ValueHost, WritePause, withoutFileRows } from './values/index.ts';
+import { Collector, openValueLog, type ValueHost, withoutFileRows } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View } from './views.ts';
-
-/** Accumulates the number, size and duration of a store's write batches. */
-export class BatchTimes {
-  readonly stats = { batches: 0, batchBytes: 0, slowBatches: 0, slowBatchMs: 0, longestBatchMs: 0 };
-
-  /** Records a batch of `bytes` that took `ms` milliseconds to write. */
-  add(bytes: number, ms: number): void {
-    const { stats } = this;
-    stats.batches += 1;
-    stats.batchBytes += bytes;
-    stats.longestBatchMs = Math.max(stats.longestBatchMs, ms);
-    if (ms <= SLOW_BATCH_MS) return;
-    stats.slowBatches += 1;
-    stats.slowBatchMs += ms;
-  }
-}
+import { type WriteDone, WriteQueue } from './write-queue.ts';
 
 /** The statistics of a LevelDB store: table sizes, batch durations, open views and queued writes. */
 export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
@@ -74,20 +57,6 @@ export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
   /** False if it is certain that no pointer has a head (values/heads.ts). */
   readonly mayHaveHeads: boolean;
 }
-
-interface WriteJob {
-  readonly batch: readonly StoreWrite[];
-  readonly bytes: number;
-  readonly done: Callback;
-  /** False for the store's own writes, which the value log's garbage collection may be waiting for. */
-  readonly mayPause: boolean;
-}
-
-/**
- * A callback in the write queue. It runs after every earlier write has finished and before any later write
- * starts.
- */
-type Barrier = () => void;
 
 interface PendingGet {
   readonly key: Uint8Array;
@@ -190,13 +159,7 @@ export class LevelStore implements Store {
   readonly #writer: LevelWriter;
   readonly #reader: StoreReader;
   readonly #options: LevelStoreOptions;
-  /** The writes and barriers that have not started, in call order. */
-  readonly #queue = new Fifo<WriteJob | Barrier>();
-  #queuedBytes = 0;
-  readonly #batchTimes = new BatchTimes();
-  #writing = false;
-  #pumping = false;
-  readonly #pause = new WritePause();
+  readonly #queue: WriteQueue;
   #failure: DiskError | null = null;
   #closing = false;
   #flushing = false;
@@ -224,11 +187,15 @@ export class LevelStore implements Store {
     this.#reader = reader;
     this.#options = options;
     this.checked = checked;
+    this.#queue = new WriteQueue(options.mergeBytesMax, (batches, bytes, done) =>
+      this.#startWrite(batches, bytes, done),
+    );
     this.#valueHost = {
       getStored: (key) => reader.getStored(key, false),
       pageStored: (range) => reader.pageStored(range, reader.state()),
       // The queue `step` keeps rewrites from a range that a deletion is compacting.
-      rewrite: (prepare) => this.#runQueued('step', () => this.#runExclusively(() => this.#rewrite(prepare))),
+      rewrite: (prepare) =>
+        this.#runQueued('step', () => this.#queue.runExclusively(() => this.#rewrite(prepare))),
       sync: () => new Promise((resolve, reject) => this.sync((error) => (error ? reject(error) : resolve()))),
       hasSnapshot: () => reader.views.hasSnapshot,
       recordLost: (ranges) => reader.tables.recordLost(ranges),
@@ -262,12 +229,12 @@ export class LevelStore implements Store {
     if (!this.#isWritable()) return;
     const reader = this.#reader;
     try {
-      if (this.#writer.isBehind) await this.#runExclusively(() => this.#catchUp());
+      if (this.#writer.isBehind) await this.#queue.runExclusively(() => this.#catchUp());
       if (await this.#collector.step()) reader.views.enforceCaps();
     } catch (error) {
       reader.fail(error);
     } finally {
-      if (!this.#collector.isBehind) this.#pause.cancel();
+      if (!this.#collector.isBehind) this.#queue.endPause();
     }
   }
 
@@ -333,7 +300,7 @@ export class LevelStore implements Store {
   openView(done: Callback<StoreView>, scope?: ViewScope): void {
     // Open the view from the write queue, between two writes. No write is in flight then, so no table has a
     // row that is newer than the view.
-    this.#enqueue(() => {
+    this.#queue.addBarrier(() => {
       if (this.#closing) return done(closedError());
       const view = this.#reader.views.open(scope);
       done(null, {
@@ -359,7 +326,7 @@ export class LevelStore implements Store {
     const range = withoutFileRows({ from, to });
     const deferredUntil = performance.now() + this.#options.clearDeferMs;
     this.#clearing.add(range);
-    this.#enqueue(() => {
+    this.#queue.addBarrier(() => {
       settle(this.#scheduleClear(range, deferredUntil), 'clear', (error) => {
         this.#clearing.delete(range);
         done(error);
@@ -377,9 +344,9 @@ export class LevelStore implements Store {
     this.#closing = true;
     // Close after all queued writes. Flushing the memtable saves the next start from replaying its writes
     // from the WAL. The flush fails if an earlier write has failed.
-    this.#enqueue(() =>
+    this.#queue.addBarrier(() =>
       this.sync((flushError) => {
-        this.#pause.cancel();
+        this.#queue.endPause();
         settle(this.#close(), 'close', (error) => done(error ?? flushError));
       }),
     );
@@ -400,7 +367,7 @@ export class LevelStore implements Store {
 
   /** Returns the store's current statistics. It is cheap, but should not be called for every operation. */
   stats(): LevelStoreStats {
-    const { stats } = this.#batchTimes;
+    const { stats } = this.#queue.times;
     const views = this.#reader.views.stats();
     const { set, writtenBytes } = this.#reader.values;
     const valueLog = {
@@ -409,7 +376,7 @@ export class LevelStore implements Store {
       valueLogFiles: set.byNumber.size,
       mayHaveHeads: this.#collector.mayHaveHeads,
     };
-    return { ...this.#writer.stats(), ...stats, ...views, ...valueLog, queuedBytes: this.#queuedBytes };
+    return { ...this.#writer.stats(), ...stats, ...views, ...valueLog, queuedBytes: this.#queue.bytes };
   }
 
   /** The bytes of finished batches that are only in memory, because the disk has been full. */
@@ -440,77 +407,17 @@ export class LevelStore implements Store {
       queueMicrotask(() => done(closedError()));
       return;
     }
-    const bytes = bytesOfBatches([batch]);
-    this.#queuedBytes += bytes;
-    this.#enqueue({ batch, bytes, done, mayPause });
+    this.#queue.addWrite(batch, done, mayPause);
   }
 
-  #enqueue(job: WriteJob | Barrier): void {
-    this.#queue.push(job);
-    this.#pumpSoon();
-  }
-
-  #pumpSoon(): void {
-    if (this.#writing || this.#pumping) return;
-    this.#pumping = true;
-    // Start writing in a microtask, so that all batches from the current event loop callback are merged into
-    // one LevelDB write.
-    queueMicrotask(() => {
-      this.#pumping = false;
-      this.#pump();
-    });
-  }
-
-  #pump(): void {
-    while (!this.#writing) {
-      const job = this.#queue.first;
-      if (job === undefined) return;
-      if (typeof job === 'function') {
-        this.#queue.shift();
-        job();
-      } else {
-        this.#startWrite();
-      }
-    }
-  }
-
-  /**
-   * Merges the batches at the front of the queue into one LevelDB write and starts it. Merging stops at
-   * `mergeBytesMax` bytes, or at a queued callback (a barrier) that must run between two writes.
-   */
-  #startWrite(): void {
-    const group: WriteJob[] = [];
-    let bytes = 0;
-    for (let job = this.#queue.first; typeof job === 'object'; job = this.#queue.first) {
-      if (group.length > 0 && bytes + job.bytes > this.#options.mergeBytesMax) break;
-      this.#queue.shift();
-      group.push(job);
-      bytes += job.bytes;
-    }
-    this.#writing = true;
-    const startedAt = performance.now();
+  #startWrite(batches: Batches, bytes: number, done: WriteDone): void {
     const { values } = this.#reader;
     const appendedBefore = values.writtenBytes;
     const written =
-      this.#failure === null
-        ? this.#writeBatches(
-            group.map(({ batch }) => batch),
-            bytes,
-          )
-        : Promise.reject(this.#failure);
+      this.#failure === null ? this.#writeBatches(batches, bytes) : Promise.reject(this.#failure);
     settle(written, 'write', (error) => {
-      if (error === null) this.#batchTimes.add(bytes, performance.now() - startedAt);
       this.#failure ??= error;
-      this.#writing = false;
-      this.#queuedBytes -= bytes;
-      let pauseMs = this.#collector.writePauseMs(values.writtenBytes - appendedBefore);
-      this.#pump();
-      for (const { done, mayPause } of group) {
-        if (mayPause) {
-          this.#pause.add(pauseMs, () => done(error));
-          pauseMs = 0;
-        } else done(error);
-      }
+      done(error, this.#collector.writePauseMs(values.writtenBytes - appendedBefore));
     });
   }
 
@@ -547,7 +454,7 @@ export class LevelStore implements Store {
   /** Resolves once LevelDB has all finished writes, and room to flush them. */
   async #waitForRoom(): Promise<void> {
     const hasRoom = (): boolean => this.#writer.mayWrite(0);
-    if (!hasRoom()) await this.#retryUntil(hasRoom, () => this.#runExclusively(() => this.#catchUp()));
+    if (!hasRoom()) await this.#retryUntil(hasRoom, () => this.#queue.runExclusively(() => this.#catchUp()));
   }
 
   /** Calls `catchUp`, with pauses, until the disk has had enough room. Rejects with ENOSPC if the store is closed before. */
@@ -648,7 +555,7 @@ export class LevelStore implements Store {
     recent.endSlab();
     const newest = Math.max(...listLogs(this.#options).keys());
     let remainingLogs = await this.#compactLogs();
-    if (remainingLogs.length > 0) remainingLogs = await this.#runExclusively(() => this.#compactLogs());
+    if (remainingLogs.length > 0) remainingLogs = await this.#queue.runExclusively(() => this.#compactLogs());
     if (remainingLogs.length > 0) {
       // LevelDB reports a failed compaction's error, which may indicate damage, only to a write. Issue a
       // dummy write to obtain it.
@@ -675,23 +582,6 @@ export class LevelStore implements Store {
     const after = listLogs(this.#options);
     if (after.size === 0) throw new DiskError('EIO', 'the log file of the store is missing');
     return [...before.keys()].filter((number) => after.has(number));
-  }
-
-  /** Runs `task` between two writes, ahead of those that are waiting. */
-  #runExclusively<T>(task: () => Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const run = (): void => {
-        this.#writing = true;
-        task()
-          .then(resolve, reject)
-          .finally(() => {
-            this.#writing = false;
-            this.#pump();
-          });
-      };
-      this.#queue.unshift(run);
-      this.#pumpSoon();
-    });
   }
 }
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
-import { BatchTimes } from './level-store.ts';
 import { computeStorageStats } from './storage-stats.ts';
 import { EMPTY_VIEW_STATS } from './views.ts';
+import { BatchTimes } from './write-queue.ts';
 
 const EMPTY = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
 
