@@ -8,51 +8,30 @@
 
 import { resolve } from 'node:path';
 import { formatHotJson, toHotFigures } from '../admin/reports/index.ts';
-import { RingkeepError } from '../common/errors.ts';
+import type { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log, type LogFields } from '../common/log.ts';
-import {
-  PROTOCOL_MAX,
-  RENEWAL_PROTOCOL,
-  UNGATED_PROTOCOL,
-  VALUE_LOG_PROTOCOL,
-} from '../common/protocol-versions.ts';
+import { PROTOCOL_MAX, UNGATED_PROTOCOL, VALUE_LOG_PROTOCOL } from '../common/protocol-versions.ts';
 import { onSlowTick } from '../common/slow-tick.ts';
 import { StallMonitor } from '../common/stall-monitor.ts';
 import { SLOW_TICK_MS } from '../common/ticks.ts';
 import { makeTopologyChange, type StoredAccess, type Topology } from '../common/topology.ts';
-import { VERSION } from '../common/version.ts';
-import { DiskError } from '../disk/disk.ts';
 import { withPath } from '../disk/error-path.ts';
-import { hostReporter } from '../disk/host-report.ts';
-import type { StorageStats } from '../disk/storage-stats.ts';
 import type { StoreDamage } from '../disk/tables/index.ts';
-import { ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/index.ts';
+import { ClusterGuard, exposeSecurity } from '../wire/auth/index.ts';
 import {
   advertisedLoopback,
   checkOwnAddresses,
   grpcConnector,
-  isExposed,
   mayListenAnywhere,
 } from '../wire/dial/index.ts';
-import {
-  type Connector,
-  type ControllerMessage,
-  type Heartbeat,
-  type Hello,
-  makeHello,
-  type NodeStatus,
-  type ServerIdentity,
-  type Services,
-  type Welcome,
-} from '../wire/protocol/index.ts';
+import type { Connector, ControllerMessage } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
-import { holdsLargeValue, NodeCore } from './core/index.ts';
-import { decideRollback, Findings } from './damage/index.ts';
-import { type Format, RENEWAL_FORMAT, TopologyFile, VALUE_LOG_FORMAT } from './meta/index.ts';
+import { NodeCore } from './core/index.ts';
+import { Findings } from './damage/index.ts';
+import { type Format, TopologyFile } from './meta/index.ts';
 import {
   AccessRelay,
-  adminService,
   areOnlyOthersCopying,
   buildHotReply,
   ControllerLinks,
@@ -60,26 +39,24 @@ import {
   coreOptions,
   DamageService,
   drain,
-  FormatUpgrader,
-  formatOfStore,
+  FormatRules,
   NodeDirectory,
   NodeLatency,
   NodeMetrics,
   type NodeOptions,
+  NodeReporter,
   NodeSpans,
+  nodeServices,
   type OpenedNode,
   PeerLinks,
   ReplicaStatsSampler,
   type RunnerOutputs,
   type RunningNode,
-  randomId,
   startWithReopening,
   TopologyWatchers,
   VitalsSampler,
-  whyNotCaughtUp,
   withDirectoryInAlarms,
 } from './shell/index.ts';
-import { computeStorageStats } from './store/index.ts';
 
 export type { RunningNode };
 
@@ -99,7 +76,6 @@ class NodeShell {
   readonly #directory: NodeDirectory;
   readonly #guard: ClusterGuard | null;
   readonly #connector: Connector;
-  readonly #isExposed: boolean;
   #damage!: DamageService;
   #replicaStats!: ReplicaStatsSampler;
   #vitals!: VitalsSampler;
@@ -112,7 +88,9 @@ class NodeShell {
   /** The node's metrics. Null if the node has no HTTP listener to serve them. */
   #metrics: NodeMetrics | null = null;
   #topologyFile!: TopologyFile;
-  #formatUpgrader!: FormatUpgrader;
+  #reporter!: NodeReporter;
+  /** Undefined until the WAL has been recovered. */
+  #formatRules!: FormatRules;
   readonly #stopTimers: (() => void)[] = [];
   #draining = false;
   #stopping: Promise<void> | null = null;
@@ -130,7 +108,6 @@ class NodeShell {
     this.#guard = security ? new ClusterGuard(security, { role: 'node', name }, dataDirectory, log) : null;
     if (this.#guard !== null) this.#guard.waitingFor = () => 'a controller of a formed cluster';
     this.#connector = this.#guard?.connector ?? grpcConnector;
-    this.#isExposed = isExposed(options);
     this.#directory = new NodeDirectory(options, log, findings);
     this.failed = new Promise((resolve) => {
       this.#fail = resolve;
@@ -147,8 +124,9 @@ class NodeShell {
       await this.#directory.open(unrepairable, {
         shouldDeferClear: () => this.#shouldDeferRemovals(),
         onDamage: (damage) => this.#onDamage(damage),
-        maySeparate: (row) => holdsLargeValue(row) && this.#mayStoreUse(VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT),
-        mayStoreHeads: () => this.#mayStoreUse(RENEWAL_PROTOCOL, RENEWAL_FORMAT),
+        // The repairs at startup come before the rules, and use no newer format.
+        maySeparate: (row) => this.#formatRules?.maySeparate(row) ?? false,
+        mayStoreHeads: () => this.#formatRules?.mayStoreHeads() ?? false,
         inlinesValues: this.#protocolMax < VALUE_LOG_PROTOCOL,
       });
       this.#createRunner();
@@ -229,11 +207,7 @@ class NodeShell {
     const outputs: RunnerOutputs = {
       sendController: (part) => this.#controllers?.send(part),
       topologyChanged: (change) => this.#onTopologyChange(change),
-      beforeAppend: (record) => {
-        this.#formatUpgrader.beforeAppend(record);
-        // This record may switch the replica to the state of a snapshot.
-        if (record.type === 'meta') this.#noteStateFormat(record.partition);
-      },
+      beforeAppend: (record) => this.#formatRules.beforeAppend(record),
       event: (event) => {
         const { level, event: name, ...fields } = event;
         this.log[level](name, fields as LogFields);
@@ -260,19 +234,30 @@ class NodeShell {
       walBytes: () => this.#directory.openedWal.wal.bytes(),
       damage: () => this.#damage.reportFromMemory(),
     });
+    this.#reporter = new NodeReporter({
+      options,
+      protocolMax: this.#protocolMax,
+      directory: this.#directory,
+      runner: this.#runner,
+      guard: this.#guard,
+      damage: this.#damage,
+      vitals: this.#vitals,
+      isDraining: () => this.#draining,
+      isAttached: () => this.#controllers?.attached ?? false,
+    });
     this.#peers = new PeerLinks({
       connector: this.#connector,
       nodeId: options.id,
       overrides: options.peers ?? new Map(),
-      hello: (expectedNode) => this.#hello(expectedNode),
+      hello: (expectedNode) => this.#reporter.hello(expectedNode),
       runner: this.#runner,
       log: this.log,
     });
     if (options.httpListen !== undefined) {
       this.#metrics = new NodeMetrics(
         options.id,
-        () => this.#collectStats(),
-        () => this.#storageStats(),
+        () => this.#reporter.stats(),
+        () => this.#reporter.storageStats(),
         this.#runner.replies,
       );
       this.#metrics.addLatency(latency);
@@ -333,7 +318,7 @@ class NodeShell {
     });
     const { openedWal: opened, store, topology } = this.#directory;
     const { wal, replicas, entries, lastLsn } = opened;
-    this.#formatUpgrader = new FormatUpgrader(this.#format, replicas, this.#protocolMax, this.log);
+    this.#formatRules = new FormatRules(this.#directory, runner, this.#protocolMax, this.log);
     runner.attachWal(wal);
     runner.run((core) => core.restore({ replicas, entries, store, lastLsn, topology }));
     this.#measureSpace();
@@ -355,46 +340,22 @@ class NodeShell {
 
   async #listen(): Promise<void> {
     const { options } = this;
-    const directory = options.hooks?.memory ? undefined : options.dataDirectory;
-    const host = hostReporter(options.id, directory, options.hooks?.wallClock);
-    const services: Services = {
-      keyValue: {
-        onStream: (peer, stream) => {
-          if (peer.hello.router) this.#controllers?.mergeRouters([peer.hello.router]);
-          return this.#runner.serve(peer, stream);
-        },
-      },
+    const services = nodeServices({
+      runner: this.#runner,
+      store: this.#directory.store,
+      reporter: this.#reporter,
+      damage: this.#damage,
+      vitals: this.#vitals,
       topology: this.#watchers.service,
       replication: this.#peers.service,
-      admin: {
-        ...adminService(
-          this.#runner,
-          this.#directory.store,
-          () => this.#status(),
-          () => ({
-            ...this.#collectStats(),
-            storage: this.#storageStats(),
-            damage: this.#damage.report(),
-            host: { ...host(), fsync: this.#runner.latency.writeStages.fsync.toData() },
-          }),
-          (partitions) => this.#damage.abandonLostKeys(partitions),
-          () => this.#vitals.partitionLags,
-        ),
-        ...(this.#guard && {
-          tellAccess: async (_peer, access) => {
-            if (access === null) throw new RingkeepError('INVALID_ARGUMENT', 'the policy is missing');
-            if (!this.#applyAccess(access))
-              throw new RingkeepError('NOT_READY', 'the node has not received a topology yet');
-            return {};
-          },
-        }),
-      },
-    };
+      controllers: () => this.#controllers,
+      applyAccess: this.#guard && ((access) => this.#applyAccess(access)),
+    });
     const listenerOptions = { insecure: mayListenAnywhere(options), guard: this.#guard ?? undefined };
     this.#server = await createServer({
       listen: options.listen,
       ...listenerOptions,
-      identity: () => this.#identity(),
+      identity: () => this.#reporter.identity(),
       services: options.hooks?.intercept(services) ?? services,
     });
     this.#server.setServing(true);
@@ -403,15 +364,8 @@ class NodeShell {
       listen: options.httpListen,
       ...listenerOptions,
       registry: this.#metrics.registry,
-      health: () => {
-        // The response is a flat object.
-        const { transactionConflicts: _, ...stats } = this.#collectStats();
-        return { healthy: !this.#draining, ...stats };
-      },
-      whyNotReady: () =>
-        this.#controllers?.attached
-          ? whyNotCaughtUp(this.#runner.core, performance.now())
-          : 'the node has no controller',
+      health: () => this.#reporter.health(),
+      whyNotReady: () => this.#reporter.whyNotReady(),
       pages: { '/hot': async () => formatHotJson(toHotFigures(buildHotReply(this.#runner, { limit: 0 }))) },
     });
   }
@@ -430,23 +384,14 @@ class NodeShell {
       this.options,
       this.log,
       {
-        hello: () => this.#hello(''),
+        hello: () => this.#reporter.hello(''),
         opening: () => ({
-          register: {
-            address: this.#address,
-            clientAddress: this.#clientAddress,
-            zone: this.options.zone ?? '',
-            pid: process.pid,
-            admittedBoot: this.#format.admittedBoot,
-            runs: this.#format.runs,
-            durableLsn: this.#format.reportedLogEnd(this.#directory.openedWal.wal.durableLsn()),
-            joins: this.options.joins ?? false,
-          },
+          register: this.#reporter.registration(this.#address, this.#clientAddress),
           reports: this.#runner.core.initialReports(),
           topology: this.#runner.core.topology(),
         }),
-        heartbeat: (sequence) => this.#heartbeat(sequence),
-        acceptWelcome: (welcome) => this.#acceptWelcome(welcome),
+        heartbeat: (sequence) => this.#reporter.heartbeat(sequence, this.#replicaStats),
+        acceptWelcome: (welcome) => this.#formatRules.acceptWelcome(welcome),
         onMessage: (message) => this.#onControllerMessage(message),
         onRefused: (error, router) => this.#onRefused(error, router),
       },
@@ -466,7 +411,7 @@ class NodeShell {
     const relay = new AccessRelay({
       connector: this.#connector,
       overrides: this.options.peers,
-      hello: (expectedNode) => this.#hello(expectedNode),
+      hello: (expectedNode) => this.#reporter.hello(expectedNode),
       otherNodes: () => this.#runner.core.topology()?.nodes.filter(({ id }) => id !== this.options.id) ?? [],
       onAccess: (access) => this.#applyAccess(access),
     });
@@ -497,142 +442,17 @@ class NodeShell {
 
   // ---------------------------------------------------------------- running
 
-  #hello(expectedNode: string): Hello {
-    const { incarnation, boot, clusterId } = this.#format;
-    const own = { role: 'node', nodeId: this.options.id, incarnation, boot, clusterId } as const;
-    return makeHello({ ...own, expectedNode, protocolMax: this.#protocolMax });
-  }
-
-  #identity(): ServerIdentity {
-    return {
-      clusterId: this.#format.clusterId,
-      role: 'node',
-      nodeId: this.options.id,
-      boot: this.#format.boot,
-      partitions: this.#runner.core.topology()?.partitions ?? 0,
-      keyBytesMax: limits.KEY_BYTES_MAX,
-      valueBytesMax: this.options.valueBytesMax ?? limits.VALUE_BYTES_MAX,
-      protocolMax: this.#protocolMax,
-    };
-  }
-
-  #heartbeat(sequence: number): Heartbeat {
-    const { diskBytes, diskFull, draining, security } = this.#status();
-    const durableLsn = this.#format.reportedLogEnd(this.#directory.openedWal.wal.durableLsn());
-    const { isExhausted: full } = this.#runner.core.diskHeadroom;
-    const figures = this.#replicaStats.takeUpdates();
-    const vitals = this.#vitals.takeUpdate();
-    return {
-      sequence,
-      draining,
-      diskBytes,
-      diskFull: diskFull || full,
-      durableLsn,
-      figures,
-      ...(vitals && { vitals }),
-      ...(security && { security }),
-    };
-  }
-
-  #status(): NodeStatus {
-    const { tableBytes, valueLogBytes } = this.#directory.store.stats();
-    const diskBytes = this.#directory.openedWal.wal.bytes() + tableBytes + valueLogBytes;
-    const { diskFull } = this.#runner.core;
-    const security = securityStatus(this.#guard, this.#isExposed);
-    return {
-      id: this.options.id,
-      diskBytes,
-      diskFull,
-      draining: this.#draining,
-      vitals: this.#vitals.latest,
-      ...(security && { security }),
-    };
-  }
-
-  #collectStats() {
-    const { core } = this.#runner;
-    return {
-      ...core.stats(),
-      pid: process.pid,
-      version: VERSION,
-      protocol: this.#protocolMax,
-      walBytes: this.#directory.openedWal.wal.bytes(),
-      clearing: this.#directory.store.clearing,
-      sessions: this.#runner.streams.size,
-      peers: this.#runner.peers.size,
-      controllerAttached: this.#controllers?.attached ?? false,
-    };
-  }
-
-  #storageStats(): StorageStats {
-    return computeStorageStats(
-      this.#runner.core.clientBytes,
-      this.#directory.openedWal.wal.writtenBytes(),
-      this.#directory.store.stats(),
-    );
-  }
-
-  #acceptWelcome(welcome: Welcome): boolean {
-    const { clusterId } = this.#format;
-    return clusterId === '' || welcome.clusterId === '' || clusterId === welcome.clusterId;
-  }
-
-  /**
-   * Records in the FORMAT file that the controller has admitted (accepted) this process start. The file then
-   * no longer needs the ids of earlier starts. A full disk only postpones this write. Any other error, such
-   * as a failed fsync, stops the node.
-   */
-  #recordAdmission(): void {
-    try {
-      this.#format.markAdmitted();
-    } catch (error) {
-      if (!(error instanceof DiskError) || error.code !== 'ENOSPC') return this.#runner.fail(error);
-      this.log.warn('admission_not_noted', { error });
-    }
-  }
-
   #onRefused(error: RingkeepError, router: string): void {
     this.log.error('controller_refused', { router, error });
-    if (error.code === 'ROLLED_BACK') this.#onRollback(error);
-  }
-
-  /**
-   * Handles the controller's ROLLED_BACK refusal, which means that the data directory holds less than the
-   * node previously reported. Depending on the result of `decideRollback`, the node either reopens its data
-   * directory or fails, which ends the process.
-   */
-  #onRollback(error: RingkeepError): void {
-    try {
-      const action = decideRollback({
-        hasOnlySoleVoters: this.#damage.hasOnlySoleVoters(),
-        isLogEndLost: this.#format.isLogEndLost,
-      });
-      if (action === 'mark-log-end-lost') {
-        this.#format.markLogEndLost();
-        return this.#onDamage(error);
-      }
-      this.#format.renewIncarnation(randomId());
-    } catch (cause) {
-      // The FORMAT file could not be updated. It is safe to stop, because the controller will detect the
-      // rollback again at the next start.
-      return this.#runner.fail(cause);
-    }
-    this.#runner.fail(error);
+    if (error.code === 'ROLLED_BACK')
+      this.#formatRules.onRollback(error, this.#damage, () => this.#onDamage(error));
   }
 
   #onControllerMessage(message: ControllerMessage): void {
     const { topology } = message;
-    if (topology !== null && topology.clusterId !== '') {
-      try {
-        this.#format.setClusterId(topology.clusterId);
-      } catch (error) {
-        this.log.error('topology_of_another_cluster', { error: error as Error });
-        return;
-      }
-    }
-    if (topology !== null && this.#runner.core.isAdmittedBy(topology)) this.#recordAdmission();
+    if (topology !== null && !this.#formatRules.acceptTopology(topology)) return;
     this.#runner.run((core) => {
-      if ((topology?.protocolGate ?? 0) > UNGATED_PROTOCOL) this.#formatUpgrader.onGateRaised();
+      if ((topology?.protocolGate ?? 0) > UNGATED_PROTOCOL) this.#formatRules.onGateRaised();
       if (topology !== null) core.onTopology(topology);
       for (const seal of message.seals) core.seal(seal);
       for (const prepare of message.prepares) core.prepare(prepare);
@@ -647,17 +467,6 @@ class NodeShell {
     this.#guard?.applyPolicy(full.access);
     this.#controllers?.setRouters(full.routers ?? []);
     this.#topologyFile.save(full);
-  }
-
-  /** Returns whether the store may use a data format that needs this protocol gate. It may not during the repairs at startup. */
-  #mayStoreUse(gate: number, format: number): boolean {
-    return (this.#runner?.core.protocolGate ?? 0) >= gate && this.#formatUpgrader?.permit(format) === true;
-  }
-
-  #noteStateFormat(partition: number): void {
-    const replica = this.#runner.core.replicas.byPartition.get(partition);
-    if (replica !== undefined)
-      this.#formatUpgrader.noteState(partition, replica.machine.protocolOfState, replica.log.lastIndex);
   }
 
   /** Reports the free disk space to the core, and returns it. */
@@ -679,8 +488,7 @@ class NodeShell {
     this.#runner.run((core) => {
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
       core.archiveRetention.check((floors) => wal.tailBytes(floors));
-      for (const partition of core.replicas.byPartition.keys()) this.#noteStateFormat(partition);
-      this.#formatUpgrader.check(wal, core, formatOfStore(this.#directory.store.stats()));
+      this.#formatRules.check();
     });
     this.#vitals.onSpaceChecked(performance.now(), free);
   }

@@ -73,9 +73,9 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
       name: 'a node answers only while it is connected to a router',
       edits: [
         {
-          in: 'NodeShell.listen',
+          in: 'nodeServices',
           call: 'runner.serve',
-          to: 'this.#runner.serve(peer, { reply: (all) => this.#controllers?.attached && stream.reply(all) })',
+          to: 'runner.serve(peer, { reply: (all) => controllers()?.attached && stream.reply(all) })',
         },
       ],
     },

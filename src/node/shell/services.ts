@@ -1,25 +1,25 @@
 /**
- * Implements a node's services other than key-value requests: the topology watch for directly connected
- * clients, and administration.
+ * Assembles a node's services, and implements two of them: the topology watch for directly connected clients,
+ * and administration.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { hotLimit } from '../../admin/reports/index.ts';
-import type { LocalSample, PartitionLag } from '../../admin/samples/index.ts';
+import type { LocalSample } from '../../admin/samples/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { SETTLE_MS_MAX } from '../../common/limits.ts';
 import { TICK_MS } from '../../common/ticks.ts';
-import type { Topology } from '../../common/topology.ts';
+import type { StoredAccess, Topology } from '../../common/topology.ts';
 import {
   type AdminHandler,
   addRepairStatus,
   type Hello,
   type HotCall,
   type HotReply,
-  type NodeStatus,
   type SaltedKey,
   type ScrubCall,
   type ScrubReply,
+  type Services,
   type SettleReply,
   type SettleRequest,
   slowLimit,
@@ -28,8 +28,51 @@ import {
   toSlowReply,
 } from '../../wire/protocol/index.ts';
 import type { Store } from '../store/index.ts';
+import type { ControllerLinks } from './controller-links.ts';
 import type { CoreRunner } from './core-runner.ts';
+import type { DamageService } from './damage-service.ts';
+import type { NodeReporter } from './node-reporter.ts';
 import { hashPartition } from './partition-hash.ts';
+import type { VitalsSampler } from './vitals.ts';
+
+/** The parts of a node that answer its calls. */
+export interface ServedParts extends Required<Pick<Services, 'topology' | 'replication'>> {
+  readonly runner: CoreRunner;
+  readonly store: Store;
+  readonly reporter: NodeReporter;
+  readonly damage: DamageService;
+  readonly vitals: VitalsSampler;
+  /** Returns null until the node has begun to connect to routers. */
+  readonly controllers: () => ControllerLinks | null;
+  /** Applies an access policy, or returns false if the node has no topology yet. Null unless the cluster is secure. */
+  readonly applyAccess: ((access: StoredAccess) => boolean) | null;
+}
+
+/** Creates all services of a node. */
+export function nodeServices(parts: ServedParts): Services {
+  const { runner, topology, replication, controllers, applyAccess } = parts;
+  return {
+    keyValue: {
+      onStream: (peer, stream) => {
+        if (peer.hello.router) controllers()?.mergeRouters([peer.hello.router]);
+        return runner.serve(peer, stream);
+      },
+    },
+    topology,
+    replication,
+    admin: {
+      ...adminService(parts),
+      ...(applyAccess && {
+        tellAccess: async (_peer, access) => {
+          if (access === null) throw new RingkeepError('INVALID_ARGUMENT', 'the policy is missing');
+          if (!applyAccess(access))
+            throw new RingkeepError('NOT_READY', 'the node has not received a topology yet');
+          return {};
+        },
+      }),
+    },
+  };
+}
 
 /** Serves topology watches. Each watcher receives the full topology first, and then every change. */
 export class TopologyWatchers {
@@ -135,21 +178,14 @@ function listSaltedKeys(core: CoreRunner['core']): SaltedKey[] {
  * Creates the node's admin service, which handles status, partition hashes, hot keys, slow requests,
  * samples, transactions, scrubs, and an operator's acceptance that damaged keys are lost.
  */
-export function adminService(
-  runner: CoreRunner,
-  store: Store,
-  getStatus: () => NodeStatus,
-  getStats: () => object,
-  abandonLostKeys: (partitions: readonly number[]) => Promise<number>,
-  getPartitionLags: () => readonly PartitionLag[],
-): AdminHandler {
+function adminService({ runner, store, reporter, damage, vitals }: ServedParts): AdminHandler {
   return {
-    giveUp: async (_peer, partitions) => ({ ranges: await abandonLostKeys(partitions) }),
+    giveUp: async (_peer, partitions) => ({ ranges: await damage.abandonLostKeys(partitions) }),
     status: async () => ({
       topology: runner.core.topology(),
-      nodes: [getStatus()],
+      nodes: [reporter.status()],
       replicas: runner.core.reportAll(),
-      json: JSON.stringify(getStats()),
+      json: JSON.stringify(reporter.details()),
     }),
     hashPartition: async (_peer, partition) => {
       const replica = runner.core.replicas.byPartition.get(partition);
@@ -177,13 +213,13 @@ export function adminService(
     slow: async (_peer, limit) => toSlowReply(runner.latency.slow.latest(slowLimit(limit))),
     sample: async ({ hello }, { hotKeys, partitionCounts, partitionLags }) => {
       requireRouter(hello, 'sample the cluster');
-      const { counters, ...rest } = runner.sampler.sample(runner.latency.requests, getStatus());
+      const { counters, ...rest } = runner.sampler.sample(runner.latency.requests, reporter.status());
       const sample: LocalSample = {
         ...rest,
         counters: partitionCounts
           ? { ...counters, partitions: runner.core.hotKeys.partitionCounts() }
           : counters,
-        ...(partitionLags && { partitionLags: getPartitionLags() }),
+        ...(partitionLags && { partitionLags: vitals.partitionLags }),
       };
       const hot = hotKeys === 0 ? null : buildHotReply(runner, { limit: hotKeys });
       return { json: JSON.stringify(sample), hot, events: [] };
