@@ -173,9 +173,9 @@ export const PURE = [
   '^lab/check/transactions/',
   '^lab/chaos/(plan|stats|bounds|violations|verdict|summary|text-report|cluster/health)\\.ts$',
   '^bench/(load/(arrivals|gaps|histogram|recorder|tail)|profile/cpu-shares|servers/sample)\\.ts$',
-  '^bench/compare/(chart|document|etcd-requests|h2load-log|measurements|page|redis-benchmark|resp)\\.ts$',
+  '^bench/compare/(etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
   '^bench/growth/(checks|dimensions|figures|memory)\\.ts$',
-  '^bench/reads/(conditions|document|page|results)\\.ts$',
+  '^bench/reads/(conditions|results)\\.ts$',
   '^bench/study/(render|report)\\.ts$',
 ];
 const library = (names) => `(^|/)node_modules/(${names})/`;

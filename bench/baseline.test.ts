@@ -48,6 +48,7 @@ describe('readBaseline', () => {
     ['is truncated', Buffer.from(`\ufeff${LINE}`, 'utf16le').subarray(0, 901)],
     ['is an HTML page', renderBenchmark(DOCUMENT)],
     ['is the result of a study', JSON.stringify({ format: 1, machine: DOCUMENT.machine, rows: [] })],
+    ['is the result of a study', JSON.stringify({ format: 2, machine: DOCUMENT.machine, sections: [] })],
     ['is some other JSON', '{"name":"ringkeep"}'],
     ['is a list', `[\n${LINE}]`],
     ['has format 2', changed({ format: 2 })],

@@ -197,11 +197,11 @@ function findDocument(content: string): Fields {
 
 function checkKind(document: Fields): void {
   const { format } = document;
-  if (typeof format === 'number' && format !== FORMAT) {
+  const isStudy = 'machine' in document && (format === FORMAT || 'sections' in document);
+  if (typeof format === 'number' && format !== FORMAT && !isStudy) {
     throw new BaselineError(`has format ${format}, and this version of Ringkeep reads format ${FORMAT}`);
   }
   if (format === FORMAT && ('steps' in document || 'durability' in document)) return;
-  const isStudy = format === FORMAT && 'machine' in document;
   const description = isStudy ? 'the result of a study such as bench:compare' : 'some other JSON';
   throw new BaselineError(`is ${description}, not the result of ringkeep bench; ${SAVE_HINT}`);
 }

@@ -22,7 +22,6 @@ import {
   type Testbed,
 } from '../study/index.ts';
 import type { Commands } from './commands.ts';
-import type { Judged } from './targets.ts';
 
 /** The flags of the part `latency`. */
 export interface LatencyFlags {
@@ -94,14 +93,14 @@ async function measureWithService(
   return { values: { ...values, lagSeconds: median, lagSecondsMax: max } };
 }
 
-/** Measures the part `latency`, and returns its targets. */
+/** Measures the part `latency`. */
 export async function measureLatency(
   { rounds, seconds, warmup, quick }: LatencyFlags,
   context: SectionContext,
   commands: Commands,
-): Promise<Judged[]> {
+): Promise<void> {
   const options = { seconds, warmUpSeconds: warmup, processes: 1 };
-  const [results] = await runCases([SIZE], { ...context, options }, async (testbed) => {
+  await runCases([SIZE], { ...context, options }, async (testbed) => {
     await testbed.load(SIZE);
     return context.runSection({
       name: 'latency',
@@ -115,9 +114,4 @@ export async function measureLatency(
         each === WITHOUT ? measurePuts(testbed, null) : measureWithService(testbed, context, commands),
     });
   });
-  const { comparison, summary } = results!.cases[1]!;
-  return [
-    { label: 'p99 with / without backup run', limit: 1.5, measured: comparison.p99Ms?.median ?? null },
-    { label: 'largest lag of the archive, s', limit: 10, measured: summary.lagSecondsMax!.max },
-  ];
 }

@@ -1,15 +1,14 @@
 /**
  * `npm run bench:backup`: measures the speed, size and memory of backups and restores, and the latency that
- * continuous archiving adds, against their targets. docs/verify/benchmarks.md describes the method.
+ * continuous archiving adds. bench/README.md describes the method.
  */
 import { Command } from 'commander';
-import { integerParser, print } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal, subsetParser } from '../options.ts';
-import { runSectionStudy } from '../study/index.ts';
+import { runStudy } from '../study/index.ts';
 import { Commands } from './commands.ts';
 import { type LatencyFlags, measureLatency } from './latency.ts';
 import { measureSize, type SizeFlags } from './size.ts';
-import { formatTargets, type Judged } from './targets.ts';
 
 /** The latency comes first, because the disk is still busy for a while after the part `size`. */
 const PART_NAMES = ['latency', 'size'] as const;
@@ -20,7 +19,7 @@ interface Flags extends SizeFlags, LatencyFlags {
 }
 
 const command = new Command()
-  .description('measure backups, restores and continuous archiving against their targets')
+  .description('measure backups, restores and continuous archiving')
   .option('--only <parts>', 'parts to measure, separated by commas', subsetParser(PART_NAMES), [
     ...PART_NAMES,
   ])
@@ -31,15 +30,13 @@ const command = new Command()
   .option('--seconds <n>', 'latency: duration of each window', decimal(600), 10)
   .option('--warmup <s>', 'latency: seconds of warm-up before each window', decimal(60), 1.5);
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'backup',
   title: 'Backups and restores',
   command,
   quick: { megabytes: 2, rounds: 1, seconds: 1, warmup: 0.2 },
   async run(flags, context) {
     const commands = new Commands(context);
-    const judged: Judged[] = [];
-    for (const name of flags.only) judged.push(...(await PARTS[name](flags, context, commands)));
-    await print(`\n${formatTargets(judged)}`);
+    for (const name of flags.only) await PARTS[name](flags, context, commands);
   },
 });

@@ -9,10 +9,9 @@ import { connect, type Keyspace } from '#src/client/index.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
 import { measureIdle } from '../servers/idle.ts';
 import { readProcessStats } from '../servers/sampler.ts';
-import type { Measurement, Metric, SectionContext } from '../study/index.ts';
+import type { Measurement, Metric, Ratio, SectionContext } from '../study/index.ts';
 import type { Commands } from './commands.ts';
 import { changeRecords, checkRecords, type DataSet, loadRecords, type Order } from './records.ts';
-import type { Judged } from './targets.ts';
 
 /** The flags of the part `size`. */
 export interface SizeFlags {
@@ -36,8 +35,20 @@ const METRICS: readonly Metric[] = [
   { key: 'storedMB', label: 'stored, MB' },
 ];
 
-/** Peak memory counts as the same up to this ratio, because it varies with the timing of garbage collections. */
-const SAME_MEMORY_RATIO = 1.25;
+const RATIOS: readonly Ratio[] = (
+  [
+    ['time', 'seconds', 'create', 'export'],
+    ['time', 'seconds', 'restore', 'import'],
+    ['size', 'storedMB', 'incremental', 'create'],
+  ] as const
+).map(([quantity, metric, numerator, denominator]) => ({
+  name: `${numerator}_vs_${denominator}`,
+  label: `${quantity} of ${numerator} / ${denominator}`,
+  metric,
+  numerator,
+  denominator,
+}));
+
 /** A cluster is idle below this percentage of one core. The study waits a limited time for that. */
 const IDLE_PERCENT = 25;
 const IDLE_WINDOW = { settleSeconds: 0, seconds: 0.5 };
@@ -101,13 +112,8 @@ class SizePart {
     return { values: { ...usage, serverCpuSeconds: cpuSecondsOf(cluster) - before, ...stored }, notes };
   }
 
-  /** Measures the steps on a cluster that has the records, and returns a function that looks a result up. */
-  async measure(
-    name: string,
-    source: Site,
-    dataSet: DataSet,
-    steps: readonly Step[],
-  ): Promise<(step: Step, metric: string) => number> {
+  /** Measures the steps on a cluster that has the records. */
+  async measure(name: string, source: Site, dataSet: DataSet, steps: readonly Step[]): Promise<void> {
     const files = mkdtempSync(join(this.#context.directory, 'files-'));
     const [target, exported] = [join(files, 'backups'), join(files, 'export.jsonl')];
     const timeOn = (site: Site, ...args: string[]) => this.#time(site, [...args, '--url', site.cluster.url]);
@@ -126,24 +132,20 @@ class SizePart {
         }),
       import: () => this.withCluster((site) => timeOn(site, 'import', exported)),
     };
-    const { cases } = await this.#context.runSection({
+    await this.#context.runSection({
       name,
       description: `${dataSet.records} records of ${dataSet.valueBytes} bytes; nodes: ${this.#flags.nodes}`,
       tables: [{ title: 'command', metrics: METRICS }],
+      ratios: RATIOS,
       cases: steps.map((step) => ({ name: step })),
       measure: (step) => measures[step.name](),
     });
     rmSync(files, { recursive: true });
-    return (step, metric) => cases[steps.indexOf(step)]!.summary[metric]!.median;
   }
 }
 
-/** Measures the part `size`, and returns its targets. */
-export function measureSize(
-  flags: SizeFlags,
-  context: SectionContext,
-  commands: Commands,
-): Promise<Judged[]> {
+/** Measures the part `size`. */
+export function measureSize(flags: SizeFlags, context: SectionContext, commands: Commands): Promise<void> {
   const part = new SizePart(flags, context, commands);
   const valueBytes = flags.valueSize;
   const records = Math.ceil((flags.megabytes * 1e6) / valueBytes);
@@ -166,22 +168,7 @@ export function measureSize(
       return dataSet;
     };
     const tenth = Math.ceil(records / 10);
-    const small = await part.measure('a tenth of the size', source, await grow(0, tenth), BACKUP_STEPS);
-    const full = await part.measure('full size', source, await grow(tenth, records), STEPS);
-    const ratio = (step: Step, other: Step, metric: string) => full(step, metric) / full(other, metric);
-    return [
-      { label: 'time of create / export', limit: 1, measured: ratio('create', 'export', 'seconds') },
-      { label: 'time of restore / import', limit: 1, measured: ratio('restore', 'import', 'seconds') },
-      {
-        label: 'size of incremental / full, %',
-        limit: 5,
-        measured: 100 * ratio('incremental', 'create', 'storedMB'),
-      },
-      ...BACKUP_STEPS.map((step) => ({
-        label: `peak RSS of ${step}, full size / a tenth`,
-        limit: SAME_MEMORY_RATIO,
-        measured: full(step, 'peakMiB') / small(step, 'peakMiB'),
-      })),
-    ];
+    await part.measure('a tenth of the size', source, await grow(0, tenth), BACKUP_STEPS);
+    await part.measure('full size', source, await grow(tenth, records), STEPS);
   });
 }

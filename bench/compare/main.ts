@@ -1,19 +1,14 @@
 /**
- * `npm run bench:compare`: compares Ringkeep with etcd and Redis on this machine, in interleaved rounds. It
- * reports progress on stderr, prints medians and ratios on stdout, and writes all results as one JSON
- * document, with an HTML page and an SVG chart beside it. docs/verify/benchmarks.md describes the method. The exit status is 0 if everything was measured,
- * regardless of the ratios, and 1 if something failed to run.
+ * `npm run bench:compare`: compares Ringkeep with etcd and Redis on this machine, in interleaved rounds.
+ * bench/README.md describes the method.
  */
-import { writeFileSync } from 'node:fs';
 import { Command, Option } from 'commander';
 import { integerParser, printNote } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
-import { drawRatios } from './chart.ts';
-import { type CompareDocument, createDocument, formatDocument, formatSkipped } from './document.ts';
 import { etcdSystem } from './etcd.ts';
-import { runComparison } from './measure.ts';
+import { planComparison } from './measure.ts';
 import {
   APPLICATION_NAMES,
   type CompareOptions,
@@ -23,10 +18,9 @@ import {
   type SystemName,
   systemsFor,
 } from './measurements.ts';
-import { renderComparison } from './page.ts';
 import { redisSystem } from './redis.ts';
 import { ringkeepSystem } from './ringkeep.ts';
-import { partitionByInstalled, type SkippedSystem, type SystemUnderTest } from './system.ts';
+import { formatSkipped, partitionByInstalled, type SystemUnderTest } from './system.ts';
 
 interface Flags {
   readonly rounds: number;
@@ -37,12 +31,10 @@ interface Flags {
   readonly measure?: readonly string[];
   readonly applications?: boolean;
   readonly fill?: number;
-  readonly smoke: boolean;
+  readonly quick: boolean;
 }
 
 const ALL: readonly SystemUnderTest[] = [etcdSystem, redisSystem, ringkeepSystem];
-/** The settings of `--smoke`: a run that checks that everything works and is too short to measure speed. */
-const SMOKE: CompareOptions = { rounds: 1, seconds: 1, warmUpSeconds: 0.2, records: 1_000 };
 const MINUTES_MAX = 30;
 
 const command = new Command()
@@ -66,15 +58,13 @@ const command = new Command()
     'before the large-value measurements, fill Ringkeep with this much data and overwrite it until its disk space is steady',
     integerParser(1, 1e6),
   )
-  .option('--smoke', 'a short run that only shows that the study works', false);
+  .addOption(new Option('--smoke', 'the same as --quick').implies({ quick: true }));
 
 function logPlan(
   systems: readonly SystemUnderTest[],
-  skipped: readonly SkippedSystem[],
   names: readonly string[],
   options: CompareOptions,
 ): void {
-  for (const system of skipped) printNote(formatSkipped(system));
   const minutes =
     estimateSeconds(
       systems.map(({ name }) => name),
@@ -86,14 +76,15 @@ function logPlan(
     printNote(`this takes more than ${MINUTES_MAX} minutes; lower --rounds or --seconds to shorten it`);
 }
 
-await runStudy<Flags, CompareDocument>({
+await runStudy<Flags>({
   name: 'compare',
+  title: 'Ringkeep compared with etcd and Redis',
   command,
-  suffix: ({ smoke, only, measure, applications }) =>
-    smoke || measure || applications || only.length < SYSTEMS.length ? '-part' : '',
-  page: renderComparison,
-  async run(flags, context, output) {
-    const { only, smoke, rounds, seconds, warmup, records, fill } = flags;
+  quick: { rounds: 1, seconds: 1, warmup: 0.2, records: 1_000 },
+  isPartial: ({ only, measure, applications }) =>
+    Boolean(measure || applications) || only.length < SYSTEMS.length,
+  async run(flags, context) {
+    const { only, rounds, seconds, warmup, records, fill } = flags;
     const measure = flags.applications ? APPLICATION_NAMES : (flags.measure ?? NAMES);
     const wanted = systemsFor(only, measure);
     if (wanted.length === 0) {
@@ -101,18 +92,16 @@ await runStudy<Flags, CompareDocument>({
     }
     const { systems, skipped } = partitionByInstalled(ALL.filter(({ name }) => wanted.includes(name)));
     const options = {
-      ...(smoke ? SMOKE : { rounds, seconds, warmUpSeconds: warmup, records }),
+      rounds,
+      seconds,
+      warmUpSeconds: warmup,
+      records,
       ...(fill !== undefined && { fillMegabytes: fill }),
     };
-    const compared = systems.map(({ name, setting, versions }) => ({ name, versions: versions(), setting }));
-    logPlan(systems, skipped, measure, options);
-    const comparison = await runComparison(systems, measure, options, context);
-    const document = createDocument(comparison, options, {
-      ...output.environment(),
-      skipped,
-      systems: compared,
-    });
-    writeFileSync(output.file.replace(/(\.json)?$/, '.svg'), drawRatios(document));
-    await output.publish(document, formatDocument(document));
+    const skipNotes = skipped.map(formatSkipped);
+    for (const note of skipNotes) printNote(note);
+    logPlan(systems, measure, options);
+    const plan = planComparison(systems, measure, options, context);
+    await context.runSection({ ...plan, notes: [...plan.notes, ...skipNotes] });
   },
 });

@@ -1,104 +1,122 @@
 /**
- * Runs the rounds of a comparison. In every round, each system in turn is started in an empty directory,
+ * Plans the section of a comparison. In every round, each system in turn is started in an empty directory,
  * loaded with records, measured and stopped, so that changes in machine conditions affect all systems alike.
  * INVARIANT: only one system runs at a time, and its processes and directory are removed even on failure.
  */
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Context, rotateForRound } from '../study/index.ts';
+import {
+  type Context,
+  rotateForRound,
+  type Sequence,
+  type SequencePlan,
+  type Table,
+} from '../study/index.ts';
 import {
   type CompareOptions,
+  caseNameOf,
   IDLE,
+  type Measurement,
   type MeasurementResult,
-  type RoundResult,
+  RATIOS,
   selectMeasurements,
+  VALUE_BYTES,
 } from './measurements.ts';
 import { Processes } from './processes.ts';
 import type { RunningSystem, SystemUnderTest } from './system.ts';
 
-/** An error that prevented a system from being measured in one round. */
-export interface RoundFailure {
-  readonly round: number;
-  readonly system: string;
-  /** The name of the measurement that failed. Null if the system failed to start. */
-  readonly measurement: string | null;
-  readonly message: string;
+const TABLES: readonly Table[] = [
+  {
+    metrics: [
+      { key: 'throughput', label: 'ops/s' },
+      { key: 'mean', label: 'mean ms' },
+      { key: 'p50', label: 'p50 ms' },
+      { key: 'p99', label: 'p99 ms' },
+      { key: 'errors', label: 'errors' },
+    ],
+  },
+  {
+    title: 'disk',
+    metrics: [
+      { key: 'writtenPerValueByte', label: 'bytes written per byte of value and node' },
+      { key: 'storeOverLiveData', label: 'store / live data' },
+      { key: 'spaceOverLiveData', label: 'store and WAL / live data' },
+    ],
+  },
+  { title: 'without load', metrics: [{ key: 'cpuPercent', label: 'CPU, % of a core' }] },
+];
+
+/** A fixed-rate (open-loop) measurement that achieves less than this fraction of its rate gets a note. */
+const ACHIEVED_MIN = 0.95;
+
+function notesOf({ rate }: Measurement, { errors, p50, throughput }: MeasurementResult): string[] {
+  const notes: string[] = [];
+  if (errors) notes.push(`${errors} errors, which do not count towards the throughput`);
+  if (p50 === null) notes.push('no operation succeeded in the measured period');
+  if (rate !== null && throughput < ACHIEVED_MIN * rate)
+    notes.push(`achieved only ${throughput.toFixed(0)} of ${rate} operations per second`);
+  return notes;
 }
 
-export interface Comparison {
-  readonly measured: readonly RoundResult[];
-  /** CPU usage of the idle Ringkeep cluster in percent of one core, for each round that measured it. */
-  readonly idle: readonly { readonly round: number; readonly cpuPercent: number }[];
-  readonly failures: readonly RoundFailure[];
+function caseNamesOf({ name: system }: SystemUnderTest, names: readonly string[]): string[] {
+  const { measurements, idle } = selectMeasurements(system, names);
+  return [...measurements, ...(idle ? [IDLE] : [])].map(({ name }) => caseNameOf(system, name));
 }
 
-/** Formats the result of a measurement as one line of progress output. */
-function formatResult({ throughput, p50, p99, errors }: MeasurementResult): string {
-  const failed = errors === null || errors === 0 ? '' : `, ${errors} errors`;
-  const latency =
-    p50 === null || p99 === null
-      ? 'no latency measured'
-      : `p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms`;
-  return `${Math.round(throughput)} operations per second, ${latency}${failed}`;
+function describeSystem({ name, versions, setting }: SystemUnderTest): string {
+  const versionList = Object.entries(versions()).map(([program, version]) => `${program} ${version}`);
+  return `${name} (${versionList.join(', ')}): ${setting}`;
 }
 
 /**
- * Runs all rounds of the measurements listed in `names`. If a system fails, the failure is recorded and the
- * system's remaining measurements in that round are skipped. Rejects only if the abort signal
- * `context.stopped` fires, with its reason.
+ * Returns the plan that runs the measurements listed in `names`. If a system fails, its remaining measurements in
+ * that round are skipped.
  */
-export async function runComparison(
+export function planComparison(
   systems: readonly SystemUnderTest[],
   names: readonly string[],
   options: CompareOptions,
-  context: Context,
-): Promise<Comparison> {
-  const { stopped, log, failed } = context;
-  const processes = new Processes();
-  const measured: RoundResult[] = [];
-  const idle: Comparison['idle'][number][] = [];
-  const failures: RoundFailure[] = [];
-
-  async function measureSystem(system: SystemUnderTest, round: number, directory: string): Promise<void> {
-    const chosen = selectMeasurements(system.name, names);
-    let running: RunningSystem | null = null;
-    let measurement: string | null = null;
-    try {
-      running = await system.start({ directory, processes, options, seed: round, stopped, log });
-      for (const next of chosen.measurements) {
-        stopped.throwIfAborted();
-        measurement = next.name;
-        const figures = await running.measure(next);
-        measured.push({ round, system: system.name, name: next.name, figures });
-        log(`  ${system.name} ${next.name}: ${formatResult(figures)}`);
-      }
-      measurement = IDLE.name;
-      const cpuPercent = chosen.idle ? ((await running.idle?.()) ?? null) : null;
-      if (cpuPercent !== null) {
-        idle.push({ round, cpuPercent });
-        log(`  ${system.name} ${IDLE.name}: ${cpuPercent.toFixed(2)} % of a core`);
-      }
-    } catch (error) {
-      const message = failed(`  ${system.name} ${measurement ?? 'start'}`, error);
-      failures.push({ round, system: system.name, measurement, message });
-    } finally {
-      await running?.stop();
-      await processes.stopServers();
-    }
-  }
-
-  for (let round = 1; round <= options.rounds; round += 1) {
-    for (const system of rotateForRound(systems, round)) {
-      stopped.throwIfAborted();
-      log(`round ${round} of ${options.rounds}: ${system.name}`);
-      const directory = join(context.directory, `${system.name}-${round}`);
-      mkdirSync(directory);
+  { directory: parent, stopped, log }: Context,
+): SequencePlan & { readonly notes: readonly string[] } {
+  const sequenceOf = (system: SystemUnderTest, round: number): Sequence => ({
+    names: caseNamesOf(system, names),
+    async run(record) {
+      const { measurements, idle } = selectMeasurements(system.name, names);
+      const directory = mkdtempSync(join(parent, `${system.name}-`));
+      const processes = new Processes();
+      let running: RunningSystem | null = null;
       try {
-        await measureSystem(system, round, directory);
+        running = await system.start({ directory, processes, options, seed: round, stopped, log });
+        for (const measurement of measurements) {
+          stopped.throwIfAborted();
+          const result = await running.measure(measurement);
+          record(caseNameOf(system.name, measurement.name), {
+            values: { ...result },
+            notes: notesOf(measurement, result),
+          });
+        }
+        if (idle)
+          record(caseNameOf(system.name, IDLE.name), {
+            values: { cpuPercent: (await running.idle?.()) ?? null },
+          });
       } finally {
+        await running?.stop();
+        await processes.stopServers();
         rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
       }
-    }
-  }
-  return { measured, idle, failures };
+    },
+  });
+  const { rounds, seconds, fillMegabytes } = options;
+  const fill = fillMegabytes === undefined ? '' : `; large values on a store that holds ${fillMegabytes} MB`;
+  return {
+    name: 'comparison',
+    description: `measurements of ${seconds} s, values of ${VALUE_BYTES} bytes unless stated${fill}`,
+    tables: TABLES,
+    ratios: RATIOS,
+    notes: systems.map(describeSystem),
+    cases: systems.flatMap((system) => caseNamesOf(system, names)).map((name) => ({ name })),
+    rounds,
+    continueOnFailure: true,
+    sequences: (round) => rotateForRound(systems, round).map((system) => sequenceOf(system, round)),
+  };
 }

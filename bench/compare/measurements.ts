@@ -1,12 +1,10 @@
 /**
  * Defines the measurements of each compared system (Ringkeep, etcd and Redis) and the ratios between their
  * results. All systems use the same value size, number of records and operations in flight.
- * docs/verify/benchmarks.md lists where the setups still differ, and which system each difference favours.
- * INVARIANT: a ratio is computed from results of the same round; the overall value is the median of the
- * per-round ratios.
+ * bench/README.md lists where the setups still differ, and which system each difference favours.
  */
 import type { DependentWrite } from '../load/messages.ts';
-import { type Spread, spreadIfAny } from '../report/spread.ts';
+import type { Ratio } from '../study/index.ts';
 
 /** The systems, in the order in which the first round starts them. */
 export const SYSTEMS = ['etcd', 'redis', 'ringkeep'] as const;
@@ -17,7 +15,7 @@ export const VALUE_BYTES = 100;
 /** The value size at which disk use is measured, and with which `--fill` fills Ringkeep. */
 export const LARGE_VALUE_BYTES = 16 * 1_024;
 /** The target rate of the open-loop measurements, in operations per second. */
-export const OPEN_LOOP_RATE = 2_000;
+const OPEN_LOOP_RATE = 2_000;
 
 /** One measurement of one system. */
 export interface Measurement {
@@ -56,14 +54,6 @@ export interface MeasurementResult extends DiskUse {
   readonly mean: number | null;
   readonly p50: number | null;
   readonly p99: number | null;
-}
-
-/** The result of one measurement of one system in one round. Rounds are numbered from 1. */
-export interface RoundResult {
-  readonly round: number;
-  readonly system: SystemName;
-  readonly name: string;
-  readonly figures: MeasurementResult;
 }
 
 const closedLoop = (name: string, operation: Measurement['operation'], inFlight: number): Measurement => ({
@@ -136,34 +126,19 @@ export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> 
   ],
 };
 
-/**
- * The idle measurement, which runs last: the CPU usage of Ringkeep's servers without clients. `required` and
- * `goal` are upper bounds in percent of one core.
- */
-export const IDLE = { name: 'idle', system: 'ringkeep', required: 3, goal: 1 } as const;
-
-/** The figures of disk use. `required` and `goal` are upper bounds, and null where there is none. */
-export const DISK_FIGURES = [
-  {
-    key: 'writtenPerValueByte',
-    label: 'bytes written per byte of value and node, at 16 KiB',
-    required: 2.5,
-    goal: 1.2,
-  },
-  { key: 'storeOverLiveData', label: 'disk space of the store over live data', required: 2, goal: null },
-  {
-    key: 'spaceOverLiveData',
-    label: 'disk space of the store and the WAL over live data',
-    required: null,
-    goal: null,
-  },
-] as const;
+/** The idle measurement, which runs last: the CPU usage of Ringkeep's servers without clients. */
+export const IDLE = { name: 'idle', system: 'ringkeep' } as const;
 
 /** All measurement names that `--measure` accepts. */
 export const NAMES: readonly string[] = [
   ...new Set(SYSTEMS.flatMap((system) => MEASUREMENTS[system].map(({ name }) => name))),
   IDLE.name,
 ];
+
+/** Returns the name that a measurement of a system has as a case of the report, and in `selectMeasurements`. */
+export function caseNameOf(system: SystemName, measurement: string): string {
+  return `${system}:${measurement}`;
+}
 
 /**
  * Returns the measurements of a system that `names` selects, and whether to measure its idle CPU. A name of the
@@ -175,7 +150,7 @@ export function selectMeasurements(
 ): { readonly measurements: readonly Measurement[]; readonly idle: boolean } {
   return {
     measurements: MEASUREMENTS[system].filter(
-      ({ name }) => names.includes(name) || names.includes(`${system}:${name}`),
+      ({ name }) => names.includes(name) || names.includes(caseNameOf(system, name)),
     ),
     idle: system === IDLE.system && names.includes(IDLE.name),
   };
@@ -189,180 +164,65 @@ export function systemsFor(systems: readonly SystemName[], names: readonly strin
   });
 }
 
-interface Operand {
-  readonly system: SystemName;
-  readonly name: string;
-}
+const ringkeep = (name: string): string => caseNameOf('ringkeep', name);
+const etcd = (name: string): string => caseNameOf('etcd', name);
+const redis = (name: string): string => caseNameOf('redis', name);
 
-/** Defines a ratio between the same metric of two measurements, and the bound that the ratio must meet. */
-export interface RatioPlan {
-  readonly name: string;
-  /** Describes the ratio in the chart and on the HTML page. */
-  readonly label: string;
-  readonly figure: 'throughput' | 'p50' | 'p99';
-  readonly numerator: Operand;
-  readonly denominator: Operand;
-  /**
-   * The bound that the ratio must meet: a minimum for a throughput ratio, a maximum for a latency ratio. It
-   * only sets the `met` field of the JSON document.
-   */
-  readonly required: number;
-  /** A stricter target for the ratio than the bound in `required`. Null if there is none. */
-  readonly goal: number | null;
-}
-
-const ringkeep = (name: string): Operand => ({ system: 'ringkeep', name });
-const etcd = (name: string): Operand => ({ system: 'etcd', name });
-const redis = (name: string): Operand => ({ system: 'redis', name });
-
-const ratio = (
-  [name, label]: readonly [name: string, label: string],
-  figure: RatioPlan['figure'],
-  numerator: Operand,
-  denominator: Operand,
-  [required, goal]: readonly [required: number, goal: number | null],
-): RatioPlan => ({ name, label, figure, numerator, denominator, required, goal });
-
-const throughputVsEtcd = (
+function ratio(
   name: string,
   label: string,
-  bounds: readonly [required: number, goal: number],
-): RatioPlan => ratio([`${name}_vs_etcd`, label], 'throughput', ringkeep(name), etcd(name), bounds);
+  numerator: string,
+  denominator: string,
+  metric = 'throughput',
+): Ratio {
+  return { name, label, metric, numerator, denominator };
+}
+
+/** Defines the ratio of Ringkeep's result of a measurement to etcd's result of the same measurement. */
+function toEtcd(measurement: string, label: string, name = measurement, metric?: string): Ratio {
+  return ratio(`${name}_vs_etcd`, `${label} / etcd`, ringkeep(measurement), etcd(measurement), metric);
+}
+
+/** Defines the ratio of Ringkeep's throughput in a measurement to etcd's with 256 puts in flight. */
+function toEtcdPuts(measurement: string, label: string): Ratio {
+  return ratio(`${measurement}_vs_etcd`, `${label} / etcd's puts`, ringkeep(measurement), etcd('put_256'));
+}
+
+/** Defines the ratio of Ringkeep's put throughput to that of Redis's SET with WAIT. */
+function toRedis(name: string, inFlight: number, connections: number): Ratio {
+  const label = `direct puts, ${inFlight} in flight / Redis with ${connections}`;
+  return ratio(name, label, ringkeep(`put_${inFlight}`), redis(`set_wait_${connections}`));
+}
 
 /** The ratios of the loads that applications typically have. */
-const APPLICATION_RATIOS: readonly RatioPlan[] = [
-  throughputVsEtcd(PUT_16KIB.name, 'puts of 16 KiB, 64 in flight', [1, 2]),
-  throughputVsEtcd(PUT_1KIB.name, 'puts of 1 KiB, 256 in flight', [1.4, 3]),
-  throughputVsEtcd('routed_put_256_32_clients', 'puts of 100 B, 32 clients with 8 in flight each', [1.4, 3]),
-  throughputVsEtcd('routed_put_64_32_clients', 'puts of 100 B, 32 clients with 2 in flight each', [1.2, 2]),
-  ratio(
-    ['routed_put_256_vs_etcd', 'puts of 100 B, one client with 256 in flight'],
-    'throughput',
-    ringkeep('routed_put_256'),
-    etcd('put_256'),
-    [2, 4],
-  ),
-  ratio(
-    ['put_p99_at_2000_vs_etcd', 'p99 at 2,000 puts/s, direct'],
-    'p99',
-    ringkeep('put_at_2000'),
-    etcd('put_at_2000'),
-    [1.2, 0.5],
-  ),
+const APPLICATION_RATIOS: readonly Ratio[] = [
+  toEtcd(PUT_16KIB.name, 'routed puts of 16 KiB, 64 in flight'),
+  toEtcd(PUT_1KIB.name, 'routed puts of 1 KiB, 256 in flight'),
+  toEtcd('routed_put_256_32_clients', 'routed puts, 32 clients with 8 in flight each'),
+  toEtcd('routed_put_64_32_clients', 'routed puts, 32 clients with 2 in flight each'),
+  toEtcdPuts('routed_put_256', 'routed puts, 256 in flight'),
+  toEtcd('put_at_2000', 'p99 at 2,000 direct puts/s', 'put_p99_at_2000', 'p99'),
 ];
 
 /** The measurements that `--applications` selects, in the form that `selectMeasurements` takes. */
-export const APPLICATION_NAMES: readonly string[] = APPLICATION_RATIOS.flatMap(({ numerator, denominator }) =>
-  [numerator, denominator].map(({ system, name }) => `${system}:${name}`),
+export const APPLICATION_NAMES: readonly string[] = APPLICATION_RATIOS.flatMap(
+  ({ numerator, denominator }) => [numerator, denominator],
 );
 
-/** The ratios to compute, with the names that they have in the JSON document. */
-export const RATIOS: readonly RatioPlan[] = [
+/** The ratios to compute. */
+export const RATIOS: readonly Ratio[] = [
   ...APPLICATION_RATIOS,
-  ratio(
-    ['put_quorum_256_vs_etcd', 'direct puts, 256 in flight'],
-    'throughput',
-    ringkeep('put_256'),
-    etcd('put_256'),
-    [2, 4],
-  ),
-  ratio(
-    ['put_quorum_1024_vs_etcd', 'direct puts, 1,024 in flight'],
-    'throughput',
-    ringkeep('put_1024'),
-    etcd('put_1024'),
-    [3, 5],
-  ),
-  ratio(
-    ['get_linearizable_256_vs_etcd', 'direct gets, 256 in flight'],
-    'throughput',
-    ringkeep('get_256'),
-    etcd('get_256'),
-    [3, 8],
-  ),
-  ratio(
-    ['put_1_p50_vs_etcd', 'p50 of one put at a time, direct'],
-    'p50',
-    ringkeep('put_1'),
-    etcd('put_1'),
-    [1.2, 1],
-  ),
-  ratio(
-    ['put_quorum_256_vs_redis_wait', 'direct puts, 256 in flight, to Redis with 256'],
-    'throughput',
-    ringkeep('put_256'),
-    redis('set_wait_256'),
-    [1, 2],
-  ),
-  ratio(
-    ['put_quorum_256_vs_redis_wait_64', 'direct puts, 256 in flight, to Redis with 64'],
-    'throughput',
-    ringkeep('put_256'),
-    redis('set_wait_64'),
-    [1, 2],
-  ),
-  ratio(
-    ['put_quorum_64_vs_redis_wait_64', 'direct puts, 64 in flight, to Redis with 64'],
-    'throughput',
-    ringkeep('put_64'),
-    redis('set_wait_64'),
-    [1, 2],
-  ),
-  ratio(
-    ['routed_vs_direct', 'routed puts to direct puts'],
-    'throughput',
-    ringkeep('routed_put_256'),
-    ringkeep('put_256'),
-    [0.45, null],
-  ),
-  ratio(
-    ['if_version_256_vs_etcd', 'direct ifVersion on one partition'],
-    'throughput',
-    ringkeep('if_version_256'),
-    etcd('put_256'),
-    [0.8, 1.2],
-  ),
-  ratio(
-    ['increment_256_vs_etcd', 'direct increment on one partition'],
-    'throughput',
-    ringkeep('increment_256'),
-    etcd('put_256'),
-    [0.8, 1.2],
-  ),
+  toEtcd('put_256', 'direct puts, 256 in flight', 'put_quorum_256'),
+  toEtcd('put_1024', 'direct puts, 1,024 in flight', 'put_quorum_1024'),
+  toEtcd('get_256', 'direct gets, 256 in flight', 'get_linearizable_256'),
+  toEtcd('put_1', 'p50 of one direct put at a time', 'put_1_p50', 'p50'),
+  toRedis('put_quorum_256_vs_redis_wait', 256, 256),
+  toRedis('put_quorum_256_vs_redis_wait_64', 256, 64),
+  toRedis('put_quorum_64_vs_redis_wait_64', 64, 64),
+  ratio('routed_vs_direct', 'routed puts / direct puts', ringkeep('routed_put_256'), ringkeep('put_256')),
+  toEtcdPuts('if_version_256', 'direct ifVersion on one partition'),
+  toEtcdPuts('increment_256', 'direct increment on one partition'),
 ];
-
-/** A ratio summarized over all rounds in which both its numerator and its denominator were measured. */
-export interface RatioResult extends Spread {
-  /** The ratio in each round. An entry is null if the numerator or denominator is missing, or the denominator is 0. */
-  readonly byRound: readonly (number | null)[];
-  readonly met: boolean;
-}
-
-/** Returns whether the ratio `value` meets the bound in its plan's `required` field. */
-export function isMet({ figure, required }: RatioPlan, value: number): boolean {
-  return figure === 'throughput' ? value >= required : value <= required;
-}
-
-/**
- * Computes a ratio in each of `rounds` rounds and summarizes it. Returns null if no round measured both the
- * numerator and the denominator.
- */
-export function computeRatio(
-  plan: RatioPlan,
-  measured: readonly RoundResult[],
-  rounds: number,
-): RatioResult | null {
-  const find = ({ system, name }: Operand, round: number) =>
-    measured.find((item) => item.system === system && item.name === name && item.round === round)?.figures[
-      plan.figure
-    ] ?? null;
-  const byRound = Array.from({ length: rounds }, (_, at) => {
-    const [numerator, denominator] = [find(plan.numerator, at + 1), find(plan.denominator, at + 1)];
-    return numerator === null || denominator === null || denominator === 0 ? null : numerator / denominator;
-  });
-  const spread = spreadIfAny(byRound);
-  return spread === null ? null : { ...spread, byRound, met: isMet(plan, spread.median) };
-}
 
 /** The options of a comparison: the number of rounds, the durations and the number of records. */
 export interface CompareOptions {

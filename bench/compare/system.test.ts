@@ -4,12 +4,11 @@ import { delimiter, join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
 import { OperationGenerator } from '../workload/workload.ts';
-import { formatSkipped } from './document.ts';
 import { etcdSystem, h2loadShape, parseReadCount, requestBodyOf } from './etcd.ts';
 import { MEASUREMENTS } from './measurements.ts';
 import { redisSystem } from './redis.ts';
 import { ringkeepSystem, settingsOf } from './ringkeep.ts';
-import { missingPrograms, partitionByInstalled } from './system.ts';
+import { formatSkipped, missingPrograms, partitionByInstalled } from './system.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(root, { recursive: true }));

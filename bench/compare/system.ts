@@ -97,6 +97,11 @@ export function partitionByInstalled(
   return { systems: wanted.filter(({ name }) => !skipped.some(({ system }) => system === name)), skipped };
 }
 
+/** Formats one line that names the missing programs of a skipped system and how to install them. */
+export function formatSkipped({ system, missing, install }: SkippedSystem): string {
+  return `${system} is skipped: ${missing.join(' and ')} not found; install: ${install}`;
+}
+
 /** Runs `program --version` and returns the first capture group of `pattern`, or else the first line. */
 export function versionOf(program: string, pattern: RegExp): string {
   const output = execFileSync(program, ['--version'], {

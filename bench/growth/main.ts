@@ -7,7 +7,7 @@
 import { Command } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal, subsetParser } from '../options.ts';
-import { runSectionStudy } from '../study/index.ts';
+import { runStudy } from '../study/index.ts';
 import { CHECKS, type Check } from './checks.ts';
 import { PARTS, type Part } from './dimensions.ts';
 import { runCheck, runDimension, runMemory } from './measure.ts';
@@ -51,7 +51,7 @@ function partsOf({ only, checks }: Flags): Part[] {
   return PARTS.filter((part) => only?.includes(part) || (part === 'checks' && checks !== undefined));
 }
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'growth',
   title: 'Growth, one dimension at a time',
   command,

@@ -1,11 +1,11 @@
 /**
  * `npm run bench:moves`: measures what clients see while a cluster grows from three nodes to five and shrinks
- * again. docs/verify/benchmarks.md describes the method.
+ * again. bench/README.md describes the method.
  */
 import { Command } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
-import { LATENCY_CURVES, runCases, runSectionStudy, type StudyContext, type Table } from '../study/index.ts';
+import { LATENCY_CURVES, runCases, runStudy, type StudyContext, type Table } from '../study/index.ts';
 import { type MovesOptions, NODES_LARGE, NODES_SMALL, type Phase, PhaseRunner, sizeOf } from './measure.ts';
 
 interface Flags {
@@ -77,7 +77,7 @@ const command = new Command()
   )
   .option('--processes <n>', 'client processes', integerParser(1, 64), 1);
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'moves',
   title: 'While replicas move',
   command,

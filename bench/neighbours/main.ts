@@ -1,7 +1,7 @@
 /**
  * `npm run bench:neighbours`: measures the latency of a user with a light load on a secure cluster, while a
  * noisy neighbour uses the same cluster. The neighbour is another user who sends as many requests as
- * possible, or a client that guesses passwords. docs/verify/benchmarks.md describes the method.
+ * possible, or a client that guesses passwords. bench/README.md describes the method.
  * INVARIANT: a run counts only if no operation of a user has failed and no wrong password was accepted.
  */
 import { randomUUID } from 'node:crypto';
@@ -24,7 +24,7 @@ import {
   type NamedCase,
   rotateForRound,
   runCases,
-  runSectionStudy,
+  runStudy,
   type Size,
   type Testbed,
 } from '../study/index.ts';
@@ -149,7 +149,7 @@ const command = new Command()
   .option('--rounds <n>', 'number of runs with each kind of neighbour', integerParser(1, 100), 5)
   .option('--seconds <n>', 'duration of each run', decimal(600), 4);
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'neighbours',
   title: 'A modest user beside others',
   command,

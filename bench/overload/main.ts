@@ -1,39 +1,26 @@
 /**
  * `npm run bench:overload`: measures the throughput of eight ordinary clients while another client floods the
- * router or never reads its replies. docs/verify/benchmarks.md describes the method.
+ * router or never reads its replies. bench/README.md describes the method.
  * INVARIANT: a run counts only if no operation of an ordinary client has failed.
  */
 import { Command } from 'commander';
 import { LARGE_VALUE_KEY, startAbusiveClient } from '#lab/chaos/faults/index.ts';
-import { alignColumns } from '#lab/report/index.ts';
 import { integerParser } from '#src/cli/shared/index.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { VALUE_BYTES_MAX } from '#src/common/limits.ts';
 import { formatAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
 import { decimal } from '../options.ts';
-import { formatSpread, type Spread, spreadOf } from '../report/spread.ts';
-import type { Environment } from '../servers/machine.ts';
-import { rotateForRound, runStudy, type Size, Testbed } from '../study/index.ts';
+import { rotateForRound, runCases, runStudy, type Size, type Testbed } from '../study/index.ts';
 
 const NEIGHBOURS = ['nobody', 'flood', 'slow-reader'] as const;
 type Neighbour = (typeof NEIGHBOURS)[number];
+const CASES = NEIGHBOURS.map((name) => ({ name, baseline: name === 'nobody' ? undefined : 'nobody' }));
 
 interface Flags {
   readonly rounds: number;
   readonly seconds: number;
   readonly quick: boolean;
-}
-
-interface Result {
-  readonly neighbour: Neighbour;
-  /** Operations per second of the well-behaved clients, which run beside the abusive one. */
-  readonly throughput: Spread;
-}
-
-interface OverloadDocument extends Environment {
-  readonly seconds: number;
-  readonly results: readonly Result[];
 }
 
 const SIZE: Size = { records: 1_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 32, clients: 8 };
@@ -70,43 +57,32 @@ async function measure(testbed: Testbed, neighbour: Neighbour): Promise<number> 
   }
 }
 
-function formatResults(results: readonly Result[]): string {
-  const alone = results[0]!.throughput.median;
-  const rows = results.map(({ neighbour, throughput }) => [
-    neighbour,
-    formatSpread(throughput, (value) => value.toFixed(0)),
-    `${((100 * throughput.median) / alone).toFixed(0)} %`,
-  ]);
-  return alignColumns([['abusive client', 'operations/s', 'relative to no abuse'], ...rows]).join('\n');
-}
-
 const command = new Command()
   .description('measure ordinary clients while another floods the router or never reads its replies')
   .option('--rounds <n>', 'number of runs with each kind of abusive client', integerParser(1, 100), 5)
-  .option('--seconds <n>', 'duration of each run', decimal(600), 8)
-  .option('--quick', 'a short run that only shows that the study works', false);
+  .option('--seconds <n>', 'duration of each run', decimal(600), 8);
 
-await runStudy<Flags, OverloadDocument>({
+await runStudy<Flags>({
   name: 'overload',
+  title: 'Beside an abusive client',
   command,
   quick: { rounds: 1, seconds: 1 },
-  suffix: ({ quick }) => (quick ? '-quick' : ''),
-  async run({ rounds, seconds }, context, output) {
+  async run({ rounds, seconds }, context) {
     const options = { seconds, warmUpSeconds: seconds / 2, processes: 1 };
-    const testbed = await Testbed.open(SIZE, { ...context, options });
-    try {
+    await runCases([SIZE], { ...context, options }, async (testbed) => {
       await testbed.load(SIZE);
       await writeLongValue(testbed.cluster.url);
-      const runs = new Map<Neighbour, number[]>(NEIGHBOURS.map((neighbour) => [neighbour, []]));
-      for (let round = 1; round <= rounds; round += 1) {
-        context.log(`round ${round} of ${rounds}`);
-        for (const neighbour of rotateForRound(NEIGHBOURS, round))
-          runs.get(neighbour)!.push(await measure(testbed, neighbour));
-      }
-      const results = [...runs].map(([neighbour, all]) => ({ neighbour, throughput: spreadOf(all) }));
-      await output.publish({ ...output.environment(), seconds, results }, formatResults(results));
-    } finally {
-      await testbed.close();
-    }
+      await context.runSection({
+        name: 'overload',
+        description: `${SIZE.clients} routed clients with ${SIZE.inFlight} operations in flight, half of them puts; runs of ${seconds} s`,
+        tables: [
+          { title: 'abusive client', metrics: [{ key: 'throughput', label: 'ops/s', compare: 'ratio' }] },
+        ],
+        cases: CASES,
+        rounds,
+        order: (round) => rotateForRound(CASES, round),
+        measure: async ({ name }) => ({ values: { throughput: await measure(testbed, name) } }),
+      });
+    });
   },
 });

@@ -1,12 +1,5 @@
 /** Defines the parts of the queues study that measure throughput and latency, and runs them in alternating rounds. */
-import {
-  type Judged,
-  type Measurement,
-  rotateForRound,
-  type SectionContext,
-  type Table,
-  type Target,
-} from '../study/index.ts';
+import { type Measurement, rotateForRound, type SectionContext, type Table } from '../study/index.ts';
 import type { Broker, Channel } from './broker.ts';
 import { PAYLOAD_BYTES } from './ledger.ts';
 import { measureLatency, measureThroughput } from './measure.ts';
@@ -40,7 +33,6 @@ interface Part {
   readonly table: Table;
   /** Whether BullMQ takes part, as the baseline. */
   readonly isCompared: boolean;
-  readonly targets?: readonly Target[];
   /** Whether Ringkeep's handlers call `complete`. */
   readonly completes?: boolean;
   measure(channel: Channel): Promise<Measurement>;
@@ -64,12 +56,6 @@ function createParts(flags: ComparisonFlags): Record<PartName, Part> {
     ...alone(concurrency),
     table: { metrics: [{ key: 'throughput', label: 'messages/s', compare: 'ratio' }, ...COUNTS] },
     isCompared: true,
-    targets: Object.entries({ target: 0.5, goal: 2 }).map(([name, ratio]) => ({
-      label: `messages/s / BullMQ's at concurrency ${concurrency} (${name})`,
-      metric: 'throughput',
-      bound: 'at least' as const,
-      ratio,
-    })),
   });
   const percentiles = ['p50', 'p99'].map((name) => ({
     key: `${name}Ms`,
@@ -90,27 +76,27 @@ function createParts(flags: ComparisonFlags): Record<PartName, Part> {
   };
 }
 
-/** Measures one part on all systems that can run it, and returns the results that have a target. */
+/** Measures one part on all systems that can run it. */
 export async function runComparisonPart(
   name: PartName,
   { ringkeep, bullmq }: Brokers,
   flags: ComparisonFlags,
   context: SectionContext,
-): Promise<Judged[]> {
-  const { description, table, isCompared, targets = [], completes, measure } = createParts(flags)[name];
+): Promise<void> {
+  const { description, table, isCompared, completes, measure } = createParts(flags)[name];
   const baseline = isCompared ? bullmq : null;
   const cases = [
     ...ringkeep.map((broker) => ({ name: broker.name, baseline: baseline?.name })),
     ...(baseline === null ? [] : [{ name: baseline.name }]),
   ];
-  if (cases.length === 0) return [];
+  if (cases.length === 0) return;
   let windows = 0;
   const open = (system: string): Channel => {
     const queue = `${name}-${++windows}`;
     const own = ringkeep.find((broker) => broker.name === system);
     return completes ? own!.openCompleting(queue) : (own ?? baseline!).open(queue);
   };
-  const results = await context.runSection({
+  await context.runSection({
     name,
     cases,
     tables: [table],
@@ -126,7 +112,4 @@ export async function runComparisonPart(
       return measurement;
     },
   });
-  return results.cases
-    .filter((result) => result.baseline !== undefined)
-    .flatMap((result) => targets.map((target) => ({ target, mode: result.name, result })));
 }

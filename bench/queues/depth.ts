@@ -5,13 +5,7 @@
  */
 import { monotonicMs } from '../load/monotonic.ts';
 import { spreadOf } from '../report/spread.ts';
-import {
-  type Judged,
-  type Measurement,
-  type Metric,
-  rotateForRound,
-  type SectionContext,
-} from '../study/index.ts';
+import { type Measurement, type Metric, rotateForRound, type SectionContext } from '../study/index.ts';
 import type { RingkeepBroker } from './ringkeep.ts';
 import { Traffic } from './traffic.ts';
 
@@ -24,8 +18,6 @@ export interface DepthFlags {
 
 /** The number of waiting messages in the baseline queue. */
 export const SHALLOW_DEPTH = 1_000;
-/** The bound on the ratio of a cost to that in the baseline queue. */
-const RATIO_MAX = 2;
 /** The number of new clients in each round. Each one yields only one time to the first message. */
 const STARTS = 5;
 /** Enough concurrency to give each of a queue's 12 shards full batches of 128 messages. */
@@ -119,12 +111,12 @@ async function logBulk(
   logRate();
 }
 
-/** Prepares the three queues, measures them, and returns the results that have a target. */
+/** Prepares the three queues and measures them. */
 export async function runDepthPart(
   broker: RingkeepBroker,
   { depth, take, rounds }: DepthFlags,
   context: SectionContext,
-): Promise<Judged[]> {
+): Promise<void> {
   const shallow = new DepthQueue(broker, 'shallow', SHALLOW_DEPTH);
   const deep = new DepthQueue(broker, 'deep', depth);
   const used = new DepthQueue(broker, 'used', SHALLOW_DEPTH);
@@ -143,7 +135,7 @@ export async function runDepthPart(
   ];
   const queueOf = (studyCase: (typeof cases)[number]): DepthQueue =>
     [shallow, deep, used][cases.indexOf(studyCase)]!;
-  const results = await context.runSection({
+  await context.runSection({
     name: 'depth',
     cases,
     rounds,
@@ -174,16 +166,4 @@ export async function runDepthPart(
       return { values: { statsMs: monotonicMs() - from } };
     },
   });
-  return results.cases.slice(1).flatMap((result) =>
-    COSTS.map(({ key, label }) => ({
-      target: {
-        label: `${label} / that with ${baseline}`,
-        metric: key,
-        bound: 'at most' as const,
-        ratio: RATIO_MAX,
-      },
-      mode: result.name,
-      result,
-    })),
-  );
 }

@@ -1,19 +1,19 @@
 /**
  * `npm run bench:queues`: measures the throughput and latency of queues beside BullMQ on Redis, and whether a
- * queue's depth affects the cost of taking a message. docs/verify/benchmarks.md describes the method.
+ * queue's depth affects the cost of taking a message. bench/README.md describes the method.
  * INVARIANT: the study fails if a message is lost, stays in its queue after it was handled, or overtakes its group.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { integerParser, print } from '#src/cli/shared/index.ts';
+import { integerParser } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { CONSUMER_CONCURRENCY_MAX } from '#src/common/limits.ts';
 import { Processes } from '../compare/processes.ts';
 import { unlessStopped } from '../experiment.ts';
 import { decimal, subsetParser } from '../options.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
-import { formatTargets, type Judged, runSectionStudy, type SectionContext } from '../study/index.ts';
+import { runStudy, type SectionContext } from '../study/index.ts';
 import { startBullmq } from './bullmq.ts';
 import { type Brokers, COMPARISON_PARTS, type ComparisonFlags, runComparisonPart } from './comparison.ts';
 import { type DepthFlags, runDepthPart, SHALLOW_DEPTH } from './depth.ts';
@@ -30,12 +30,10 @@ interface Flags extends ComparisonFlags, DepthFlags {
 
 async function runParts(brokers: Brokers, flags: Flags, context: SectionContext): Promise<void> {
   const [first] = brokers.ringkeep;
-  const judged: Judged[] = [];
   for (const name of flags.only) {
-    if (name !== 'depth') judged.push(...(await runComparisonPart(name, brokers, flags, context)));
-    else if (first !== undefined) judged.push(...(await runDepthPart(first, flags, context)));
+    if (name !== 'depth') await runComparisonPart(name, brokers, flags, context);
+    else if (first !== undefined) await runDepthPart(first, flags, context);
   }
-  if (judged.length > 0) await print(formatTargets(judged));
 }
 
 async function run(flags: Flags, context: SectionContext): Promise<void> {
@@ -104,7 +102,7 @@ const command = new Command()
     300,
   );
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'queues',
   title: 'Queues',
   command,

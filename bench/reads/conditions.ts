@@ -1,17 +1,16 @@
 /**
  * Defines the conditions under which the read levels are measured: a healthy cluster, a saturated cluster, a
- * slow follower and a paused leader. It also defines the latency limits that quorum reads must meet while the
- * leader is paused. This file performs no measurements.
+ * slow follower and a paused leader.
  */
 import type { ReadLevel } from '#src/client/index.ts';
 import type { Size, StudyOptions } from '../study/index.ts';
 
 /**
- * The states of the cluster in which reads are measured, in their order within a round. `full` means
- * saturated with reads, `slow` has a slow follower, and `paused` a paused leader. `paused` is last because it
- * changes the leader.
+ * The states of the cluster in which reads are measured, in the order of their sections. `full` means saturated
+ * with reads, `slow` has a slow follower, and `paused` a paused leader. `pending` is like `paused`, but some keys
+ * have a write in flight. These two come last because they change the leader.
  */
-export const CONDITIONS = ['healthy', 'full', 'slow', 'paused'] as const;
+export const CONDITIONS = ['healthy', 'full', 'slow', 'paused', 'pending'] as const;
 
 export type Condition = (typeof CONDITIONS)[number];
 
@@ -32,7 +31,6 @@ export interface ReadStudyOptions extends StudyOptions {
    */
   readonly rate: number;
   readonly records: number;
-  readonly quick: boolean;
 }
 
 /** How long and how often a follower is paused with SIGSTOP to simulate a slow follower. */
@@ -43,15 +41,10 @@ export const SATURATED_IN_FLIGHT = 256;
 export const PENDING_KEYS = 16;
 
 /**
- * The limits that quorum reads must meet while the leader is paused, for keys with no write in flight: the
- * p99 latency, and the longest time without a successful read.
- */
-export const PAUSED_LEADER_LIMITS = { p99MsMax: 50, gapMsMax: 200 } as const;
-/**
  * A read counts as having waited for a new leader if it takes longer than this. It applies to keys that had a
  * write in flight when the leader was paused.
  */
-export const WAITED_MS_MIN = PAUSED_LEADER_LIMITS.gapMsMax;
+export const WAITED_MS_MIN = 200;
 
 /** Returns the cluster size for the study. It has one partition, so that all keys have the same leader. */
 export function sizeOf({ records }: ReadStudyOptions): Size {
@@ -69,5 +62,7 @@ export function describeCondition(condition: Condition, { rate, seconds }: ReadS
       return `a follower paused for ${SLOW_FOLLOWER_CYCLE.stoppedMs} of every ${SLOW_FOLLOWER_CYCLE.periodMs} ms, ${rate} reads/s`;
     case 'paused':
       return `the leader paused for ${seconds} s, ${rate} reads/s`;
+    case 'pending':
+      return `the leader paused for ${seconds} s while ${PENDING_KEYS} keys were being written, ${rate} reads/s of other keys`;
   }
 }

@@ -1,8 +1,7 @@
 /**
  * `npm run bench:reads`: measures the throughput and latency of the four read levels on a healthy cluster, a
- * saturated one, one with a slow follower and one with a paused leader. It reports progress on stderr, prints
- * tables on stdout, and writes a JSON document and an HTML page. docs/verify/benchmarks.md describes the method. The
- * exit status is 0 if everything was measured, regardless of the results, and 1 if something failed to run.
+ * saturated one, one with a slow follower and one with a paused leader.
+ * bench/README.md describes the method.
  */
 import { Command, Option } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';
@@ -10,10 +9,7 @@ import type { ReadLevel } from '#src/client/index.ts';
 import { READ_LEVELS } from '../load/target.ts';
 import { decimal, subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
-import type { ReadStudyOptions } from './conditions.ts';
-import { createDocument, formatDocument, type ReadDocument } from './document.ts';
 import { measureReads } from './measure.ts';
-import { renderReads } from './page.ts';
 
 interface Flags {
   readonly only: readonly ReadLevel[];
@@ -45,34 +41,16 @@ const command = new Command()
     new Option('--mode <mode>', 'straight to the nodes, or through the router')
       .choices(['direct', 'routed'])
       .default('direct'),
-  )
-  .option('--quick', 'a short run that only shows that the study works', false);
+  );
 
-await runStudy<Flags, ReadDocument>({
+await runStudy<Flags>({
   name: 'reads',
+  title: 'Read levels',
   command,
   quick: { rounds: 1, seconds: 0.5, warmup: 0.3, rate: 200, records: 500 },
-  suffix: ({ quick, only }) => (quick || only.length < READ_LEVELS.length ? '-part' : ''),
-  page: renderReads,
-  async run(flags, context, output) {
-    const { rounds, seconds, rate, records, processes, mode, quick } = flags;
-    const { only: levels, warmup: warmUpSeconds } = flags;
-    const options: ReadStudyOptions = {
-      levels,
-      rounds,
-      seconds,
-      warmUpSeconds,
-      rate,
-      records,
-      processes,
-      mode,
-      quick,
-    };
-    const document = createDocument(
-      await measureReads({ ...context, options }),
-      options,
-      output.environment(),
-    );
-    await output.publish(document, formatDocument(document));
+  isPartial: ({ only }) => only.length < READ_LEVELS.length,
+  run({ only: levels, rounds, seconds, warmup: warmUpSeconds, rate, records, processes, mode }, context) {
+    const options = { levels, rounds, seconds, warmUpSeconds, rate, records, processes, mode };
+    return measureReads({ ...context, options });
   },
 });

@@ -1,19 +1,32 @@
 /**
- * Runs the read-level study. Every round measures each read level in each state of the cluster that
- * conditions.ts defines, and then quorum reads of keys that have a write in flight when the leader is paused.
- * All cases share a cluster of three nodes with one partition. A case that fails is recorded, and the next
- * one starts on a new cluster.
- * INVARIANT: only one cluster runs at a time.
+ * Runs the read-level study, which has one section for each state of the cluster that conditions.ts defines. All
+ * cases share a cluster of three nodes with one partition. A case that fails is recorded, and the next one starts
+ * on a new cluster.
  */
-import { type Case, rotateForRound, runCases, type StudyContext, type Testbed } from '../study/index.ts';
-import { CONDITIONS, type ReadStudyOptions, SLOW_FOLLOWER_CYCLE, sizeOf } from './conditions.ts';
-import { type Failure, formatProgress, type ReadResults } from './document.ts';
+import type { ReadLevel } from '#src/client/index.ts';
+import { curveOf } from '../load/histogram.ts';
+import {
+  LATENCY_CURVES,
+  type Measurement,
+  rotateForRound,
+  type SectionContext,
+  type StudyContext,
+  type Testbed,
+  TestbedHolder,
+} from '../study/index.ts';
+import {
+  CONDITIONS,
+  type Condition,
+  describeCondition,
+  type ReadStudyOptions,
+  SLOW_FOLLOWER_CYCLE,
+  sizeOf,
+} from './conditions.ts';
 import { pauseLeader, slowFollower } from './faults.ts';
 import { PendingKeys } from './pending.ts';
-import { computeReadStats, type PendingReads, type RoundResult } from './results.ts';
+import { computePendingStats, computeReadStats, TABLES } from './results.ts';
 
-type ReadStudyContext = StudyContext<ReadStudyOptions>;
-type ReadCase = Case & Omit<Failure, 'message'>;
+type ReadStudyContext = SectionContext & StudyContext<ReadStudyOptions>;
 
 /**
  * The maximum number of reads in flight per client process in a fixed-rate (open-loop) run. The limit only
@@ -21,66 +34,62 @@ type ReadCase = Case & Omit<Failure, 'message'>;
  */
 const OPEN_LOOP_IN_FLIGHT_MAX = 16_384;
 
-/** Yields the cases of all rounds, and logs the start of each round. */
-function* casesOf({ options, log }: ReadStudyContext): Generator<ReadCase> {
-  const { rounds, levels } = options;
-  for (let round = 1; round <= rounds; round += 1) {
-    log(`round ${round} of ${rounds}`);
-    const shared = { ...sizeOf(options), goesOn: true, round };
-    for (const condition of CONDITIONS)
-      for (const level of rotateForRound(levels, round)) yield { ...shared, level, condition };
-    if (levels.includes('quorum')) yield { ...shared, level: 'quorum', condition: 'pending' };
-  }
-}
-
 async function measureCase(
   testbed: Testbed,
-  readCase: ReadCase,
+  level: ReadLevel,
+  condition: Condition,
   { options, stopped }: ReadStudyContext,
-): Promise<RoundResult | PendingReads> {
-  const { round, level, condition } = readCase;
+): Promise<Measurement> {
   const { mode, rate, processes } = options;
   const { cluster } = testbed;
-  await testbed.load(readCase);
+  const size = sizeOf(options);
+  await testbed.load(size);
   await cluster.waitUntilHealthy();
   const openLoop = condition === 'full' ? {} : { rate, inFlightMax: OPEN_LOOP_IN_FLIGHT_MAX * processes };
   const keys = condition === 'pending' ? new PendingKeys(cluster.url, mode) : null;
   let window = { from: 0, to: 0 };
-  let leaderBackMs: number | null = null;
-  let stoppedShare: number | null = null;
+  const fault: { stoppedShare?: number | null; leaderBackMs?: number | null } = {};
   try {
-    const result = await testbed.run(readCase, 0, { read: level, mode, ...openLoop }, async (run) => {
+    const result = await testbed.run(size, 0, { read: level, mode, ...openLoop }, async (run) => {
       window = { from: run.measureFrom, to: run.endAt };
-      if (condition === 'slow') stoppedShare = await slowFollower(cluster, run, stopped, SLOW_FOLLOWER_CYCLE);
+      if (condition === 'slow')
+        fault.stoppedShare = await slowFollower(cluster, run, stopped, SLOW_FOLLOWER_CYCLE);
       if (condition === 'paused' || condition === 'pending')
-        leaderBackMs = await pauseLeader(cluster, run, stopped, () => keys?.onLeaderPaused());
+        fault.leaderBackMs = await pauseLeader(cluster, run, stopped, () => keys?.onLeaderPaused());
     });
-    const figures = computeReadStats(result, window);
-    if (condition === 'pending') return { round, ...(await keys!.end()), leaderBackMs, others: figures };
-    return { round, level, condition, figures, latencies: result.all, leaderBackMs, stoppedShare };
+    const pending = keys === null ? {} : computePendingStats(await keys.end());
+    return {
+      values: { ...computeReadStats(result, window), ...fault, ...pending },
+      curves: [{ name: level, points: curveOf(result.all) }],
+    };
   } finally {
     await keys?.close();
   }
 }
 
-/** Measures all rounds of the read-level study. Rejects only if the abort signal `study.stopped` fires. */
-export async function measureReads(study: ReadStudyContext): Promise<ReadResults> {
-  study.log(formatProgress(null));
-  const failures: Failure[] = [];
-  const results = await runCases(
-    casesOf(study),
-    study,
-    async (testbed, readCase) => {
-      const result = await measureCase(testbed, readCase, study);
-      study.log(formatProgress(result));
-      return result;
-    },
-    ({ round, level, condition }, error) =>
-      failures.push({ round, level, condition, message: study.failed(`${level} ${condition}`, error) }),
-  );
-  return {
-    measured: results.filter((result) => 'figures' in result),
-    pending: results.filter((result) => 'others' in result),
-    failures,
-  };
+/** Measures all sections of the read-level study. Rejects if the abort signal `study.stopped` fires. */
+export async function measureReads(study: ReadStudyContext): Promise<void> {
+  const { options } = study;
+  const size = { ...sizeOf(options), goesOn: true };
+  const holder = new TestbedHolder(study);
+  try {
+    for (const condition of CONDITIONS) {
+      const levels = options.levels.filter((level) => condition !== 'pending' || level === 'quorum');
+      const cases = levels.map((name) => ({ name }));
+      if (cases.length === 0) continue;
+      await study.runSection({
+        name: condition,
+        description: `${describeCondition(condition, options)}; ${options.records} records, ${options.mode}`,
+        tables: TABLES,
+        curveChart: LATENCY_CURVES,
+        cases,
+        rounds: options.rounds,
+        order: (round) => rotateForRound(cases, round),
+        continueOnFailure: true,
+        measure: ({ name }) => holder.use(size, (testbed) => measureCase(testbed, name, condition, study)),
+      });
+    }
+  } finally {
+    await holder.close();
+  }
 }

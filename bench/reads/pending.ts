@@ -10,6 +10,7 @@ import { connect, type RingkeepClient } from '#src/client/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { describeFailure } from '../load/target.ts';
 import { PENDING_KEYS } from './conditions.ts';
+import type { PendingLatencies } from './results.ts';
 
 /**
  * Reads are started for this long after the leader is paused, which is too short for a new leader to take
@@ -19,12 +20,6 @@ const READ_DURATION_MS = 240;
 const READ_INTERVAL_MS = 20;
 const REQUEST_TIMEOUT_MS = 30_000;
 const KEYS = Array.from({ length: PENDING_KEYS }, (_, number) => `pending:${number}`);
-
-/** The latencies of the successful reads in ms, and the number of failed reads. */
-export interface PendingLatencies {
-  readonly latenciesMs: readonly number[];
-  readonly errors: number;
-}
 
 export class PendingKeys {
   readonly #writer: RingkeepClient;

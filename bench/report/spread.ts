@@ -21,9 +21,9 @@ export function spreadOf(values: readonly number[]): Spread {
   };
 }
 
-/** Returns the spread of the values that are not null, or null if there are none. */
+/** Returns the spread of the finite values, or null if there are none. */
 export function spreadIfAny(values: readonly (number | null)[]): Spread | null {
-  const known = values.filter((value) => value !== null);
+  const known = values.filter((value): value is number => Number.isFinite(value));
   return known.length === 0 ? null : spreadOf(known);
 }
 

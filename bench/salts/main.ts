@@ -1,17 +1,11 @@
 /**
  * `npm run bench:salts`: measures what reads of hot keys gain from key copies, and what a write of such a key
- * costs. docs/verify/benchmarks.md describes the method.
+ * costs. bench/README.md describes the method.
  */
 import { Command, Option } from 'commander';
 import { integerParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
-import {
-  LATENCY_CURVES,
-  type Metric,
-  runCases,
-  runSectionStudy,
-  type SectionContext,
-} from '../study/index.ts';
+import { LATENCY_CURVES, type Metric, runCases, runStudy, type SectionContext } from '../study/index.ts';
 import { type CopiesCase, HotKeyLoads, LOADS, type SaltsOptions } from './measure.ts';
 
 interface Flags {
@@ -102,7 +96,7 @@ const command = new Command()
       .default('direct'),
   );
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'salts',
   title: 'Hot keys with and without copies',
   command,

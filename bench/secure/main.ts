@@ -2,7 +2,7 @@
  * `npm run bench:secure`: measures the cost of TLS, a token and access rights. An open cluster (without TLS
  * and authentication) and a secure cluster run side by side. Each load runs on one of them and directly
  * afterwards on the other, so that other activity on the machine affects the two runs alike. The cluster that
- * is not being measured is idle. docs/verify/benchmarks.md describes the method.
+ * is not being measured is idle. bench/README.md describes the method.
  * INVARIANT: a run counts only if no operation has failed.
  */
 import { mkdirSync } from 'node:fs';
@@ -19,7 +19,7 @@ import {
   type Measurement,
   type NamedCase,
   rotateForRound,
-  runSectionStudy,
+  runStudy,
   type Size,
   type Table,
   Testbed,
@@ -119,7 +119,7 @@ const command = new Command()
   .option('--rounds <n>', 'pairs of runs (open and secure) for each load', integerParser(1, 100), 15)
   .option('--seconds <n>', 'duration of each run', decimal(600), 1);
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'secure',
   title: 'The cost of security',
   command,

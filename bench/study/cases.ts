@@ -43,27 +43,20 @@ export class TestbedHolder {
 }
 
 /**
- * Resolves with the result of `measure` for each case. If `onFailure` is given, it receives the
- * error of a failed case, and the next case starts on a new cluster. Otherwise the first failure rejects.
- * Also rejects if the abort signal `study.stopped` fires.
+ * Resolves with the result of `measure` for each case.
+ * Rejects at the first failure, or if the abort signal `study.stopped` fires.
  */
 export async function runCases<C extends Case, R>(
   cases: Iterable<C>,
   study: StudyContext,
   measure: (testbed: Testbed, studyCase: C) => Promise<R>,
-  onFailure?: (studyCase: C, error: unknown) => void,
 ): Promise<R[]> {
   const results: R[] = [];
   const holder = new TestbedHolder(study);
   try {
     for (const studyCase of cases) {
       study.stopped.throwIfAborted();
-      try {
-        results.push(await holder.use(studyCase, (testbed) => measure(testbed, studyCase)));
-      } catch (error) {
-        if (onFailure === undefined || study.stopped.aborted) throw error;
-        onFailure(studyCase, error);
-      }
+      results.push(await holder.use(studyCase, (testbed) => measure(testbed, studyCase)));
     }
     return results;
   } finally {

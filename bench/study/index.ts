@@ -1,7 +1,7 @@
 /**
- * Code that the benchmark studies (`npm run bench:NAME`) share. runner.ts provides a study's command line and
- * output, testbed.ts and cases.ts provide its clusters, and sections.ts measures lists of cases for the
- * common report format (report.ts, render.ts).
+ * Code that the benchmark studies (`npm run bench:NAME`) share. runner.ts provides a study's command line,
+ * testbed.ts and cases.ts provide its clusters, sections.ts measures its cases, and output.ts writes its report
+ * (report.ts, render.ts).
  */
 export { type Case, rotateForRound, runCases, TestbedHolder } from './cases.ts';
 export {
@@ -10,11 +10,11 @@ export {
   type Measurement,
   type Metric,
   type NamedCase,
+  type Ratio,
   type Report,
   type SectionResults,
   type Table,
 } from './report.ts';
-export { type Context, type Output, runStudy } from './runner.ts';
-export { runSectionStudy, type SectionContext } from './sections.ts';
-export { formatTargets, type Judged, type Target } from './targets.ts';
+export { runStudy, type SectionContext } from './runner.ts';
+export type { Context, Sequence, SequencePlan } from './sections.ts';
 export { type LoadStats, type Size, type StudyContext, type StudyOptions, Testbed } from './testbed.ts';

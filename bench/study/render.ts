@@ -24,14 +24,17 @@ function cellsOf({ summary, comparison }: CaseResult, { key, compare }: Metric):
 }
 
 /** Returns the header and rows of each table in a section of the report. Tables without rows are omitted. */
-function tablesOf({ tables, cases }: Section): { head: string[]; rows: string[][] }[] {
-  return tables.flatMap(({ title = '', metrics }) => {
+function tablesOf({ tables, cases, ratios }: Section): { head: string[]; rows: string[][] }[] {
+  const metricTables = tables.map(({ title = '', metrics }) => {
     const labels = metrics.flatMap(({ label, compare }) => (compare ? [label, compare] : [label]));
     const rows = cases
       .filter(({ summary }) => metrics.some(({ key }) => key in summary))
       .map((result) => [result.name, ...metrics.flatMap((metric) => cellsOf(result, metric))]);
-    return rows.length === 0 ? [] : [{ head: [title, ...labels], rows }];
+    return { head: [title, ...labels], rows };
   });
+  // A section that was kept from an earlier report may have no list of ratios.
+  const ratioRows = (ratios ?? []).map((ratio) => [ratio.label, formatCell(ratio, formatRatio)]);
+  return [...metricTables, { head: ['', 'ratio'], rows: ratioRows }].filter(({ rows }) => rows.length > 0);
 }
 
 /** Names the metrics that other rounds of a case measured, and a round with these `values` did not. */
@@ -47,7 +50,7 @@ function missingOf(
   return [`not measured, and left out of the medians: ${missing.map(({ label }) => label).join(', ')}`];
 }
 
-function notesOf({ tables, cases, warnings }: Section): string[] {
+function notesOf({ tables, cases, warnings, notes: sectionNotes = [] }: Section): string[] {
   const rounds = Math.max(0, ...cases.map(({ samples }) => samples.length));
   const notes = cases.flatMap((result) =>
     result.samples.flatMap(({ round, values, notes = [] }) =>
@@ -57,11 +60,13 @@ function notesOf({ tables, cases, warnings }: Section): string[] {
     ),
   );
   const legend = rounds > 1 ? [`cells show the median and the range of ${rounds} rounds`] : [];
-  return [...legend, ...notes, ...warnings.map((warning) => `note: ${warning}`)];
+  return [...legend, ...sectionNotes, ...notes, ...warnings.map((warning) => `note: ${warning}`)];
 }
 
 function failuresOf({ failures }: Section): string[] {
-  return failures.map(({ name, message }) => `failed: ${name}: ${message}`);
+  return failures.map(
+    ({ name, round, message }) => `failed: ${name}${round > 1 ? `, round ${round}` : ''}: ${message}`,
+  );
 }
 
 /** Formats one measurement as progress output, with one line for each table that it has values for. */

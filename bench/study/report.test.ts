@@ -8,6 +8,7 @@ import {
   type Report,
   type Section,
   summarizeCases,
+  summarizeRatios,
   type Table,
 } from './report.ts';
 
@@ -43,6 +44,7 @@ function section(open: Measurement[], secure: Measurement[], changes: Partial<Se
     environment: ENVIRONMENT,
     flags: { quick: false },
     cases: summarizeCases(CASES, TABLES, samples),
+    ratios: [],
     ...changes,
   };
 }
@@ -70,6 +72,33 @@ describe('summarizeCases', () => {
     const sample = (round: number, value: number) => ({ round, values: { cpu: value } });
     const samples = new Map(Object.entries({ open: [sample(2, 10)], secure: [sample(1, 7), sample(2, 30)] }));
     expect(summarizeCases(CASES, TABLES, samples)[1]!.comparison.cpu).toEqual({ median: 3, min: 3, max: 3 });
+  });
+});
+
+describe('summarizeRatios', () => {
+  const ratio = {
+    name: 'cost',
+    label: 'secure / open',
+    metric: 'cpu',
+    numerator: 'secure',
+    denominator: 'open',
+  };
+  const summarize = (open: Measurement[], secure: Measurement[]) =>
+    summarizeRatios(
+      [ratio],
+      new Map(section(open, secure).cases.map(({ name, samples }) => [name, samples])),
+    );
+
+  it('takes the median of the ratios within each round, and prints it', () => {
+    const ratios = summarize(cpu(1_000, 100, 10), cpu(300, 300, 40));
+    expect(ratios).toEqual([{ ...ratio, median: 3, min: 0.3, max: 4 }]);
+    expect(formatSection(section([], [], { ratios }))).toMatch(/^secure \/ open +3.00 \(0.30–4.00\)$/m);
+  });
+
+  it('counts a numerator of 0, and skips a round with a missing value or a denominator of 0', () => {
+    expect(summarize(cpu(100, 100, 100), cpu(0, 0, 300))).toMatchObject([{ median: 0, max: 3 }]);
+    expect(summarize(cpu(100, 100, 0), cpu(null, 500, 900))).toMatchObject([{ min: 5, max: 5 }]);
+    expect(summarize(cpu(0), cpu(0))).toEqual([]);
   });
 });
 
@@ -107,11 +136,11 @@ describe('formatSection', () => {
   });
 
   it('prints differences, notes, warnings and failures', () => {
-    const changes = { warnings: ['busy'], failures: [{ name: 'large', message: 'disk full' }] };
+    const changes = { warnings: ['busy'], failures: [{ name: 'large', round: 2, message: 'disk full' }] };
     const secure = { values: { p50: 4.5 }, notes: ['2 timeouts'] };
     const text = formatSection(section([{ values: { p50: 4 } }], [secure], changes));
     expect(text).toMatch(/^secure +4.5 +\+0.50$/m);
-    expect(text).toContain('secure: 2 timeouts\nnote: busy\nfailed: large: disk full');
+    expect(text).toContain('secure: 2 timeouts\nnote: busy\nfailed: large, round 2: disk full');
   });
 });
 
@@ -122,7 +151,7 @@ describe('renderReport', () => {
       section([{ values: { cpu: 10 }, curves }], [], {
         xAxis: { label: 'keys', kind: 'log' },
         curveChart: LATENCY_CURVES,
-        failures: [{ name: 'secure', message: 'no <space>' }],
+        failures: [{ name: 'secure', round: 1, message: 'no <space>' }],
       }),
       section([], [], { name: 'empty', curveChart: LATENCY_CURVES }),
     );

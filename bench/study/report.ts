@@ -1,15 +1,15 @@
 /**
- * The JSON document that the growth, moves, salts, secure, neighbours and transactions studies write. A report
- * is a list of sections, a section is a list of cases (configurations to measure), and a case has one sample per
- * round. Fields may be added, but are not renamed or removed while `format` stays the same.
+ * The JSON document that every study writes. A report is a list of sections, a section is a list of cases
+ * (configurations to measure), and a case has one sample per round. Fields may be added, but are not renamed or
+ * removed while `format` stays the same.
  * INVARIANT: a case is compared with its baseline case within each round, never median against median, so
  * that a temporary slowdown of the machine affects both sides of a comparison.
  */
 import type { Chart, Line } from '#lab/report/index.ts';
-import { type Spread, spreadOf } from '../report/spread.ts';
+import { type Spread, spreadIfAny } from '../report/spread.ts';
 import type { Environment, Machine } from '../servers/machine.ts';
 
-/** The version of the report's JSON format. In format 1, each study had a document layout of its own. */
+/** The version of the report's JSON format. */
 export const FORMAT = 2;
 
 /** One entry in a study's list of cases. Studies add their own parameters, which must be plain data. */
@@ -64,6 +64,18 @@ export interface Table {
   readonly metrics: readonly Metric[];
 }
 
+/** A ratio between the same metric of any two cases. Unlike with a baseline, a case can be in several ratios. */
+export interface Ratio {
+  /** The name of the ratio, unique within its section. */
+  readonly name: string;
+  readonly label: string;
+  /** The key of the metric. */
+  readonly metric: string;
+  /** The names of the two cases. */
+  readonly numerator: string;
+  readonly denominator: string;
+}
+
 /** Describes a section of a study's report, and the tables and charts that display it. */
 export interface Layout {
   /** The name of the section, unique within the study. */
@@ -71,6 +83,9 @@ export interface Layout {
   /** A one-sentence description of the section's load and cluster. */
   readonly description: string;
   readonly tables: readonly Table[];
+  readonly ratios?: readonly Ratio[];
+  /** Remarks on the whole section, such as the versions of other systems. */
+  readonly notes?: readonly string[];
   readonly xAxis?: Chart['x'];
   readonly curveChart?: Pick<Chart, 'title' | 'x' | 'y'>;
 }
@@ -90,10 +105,21 @@ export interface CaseResult extends NamedCase {
   readonly comparison: Readonly<Record<string, Spread>>;
 }
 
+/** A ratio with its median and range over the rounds. */
+export interface RatioResult extends Ratio, Spread {}
+
+/** A case that could not be measured in one round. */
+export interface Failure {
+  readonly name: string;
+  readonly round: number;
+  readonly message: string;
+}
+
 export interface SectionResults extends Layout {
   readonly cases: readonly CaseResult[];
-  /** Cases that could not be measured. */
-  readonly failures: readonly { readonly name: string; readonly message: string }[];
+  /** The ratios that at least one round measured. */
+  readonly ratios: readonly RatioResult[];
+  readonly failures: readonly Failure[];
 }
 
 export interface Section extends SectionResults {
@@ -117,10 +143,28 @@ export interface Report {
 function spreadsOf(keys: readonly string[], valuesOf: (key: string) => number[]): Record<string, Spread> {
   return Object.fromEntries(
     keys.flatMap((key) => {
-      const values = valuesOf(key).filter(Number.isFinite);
-      return values.length === 0 ? [] : [[key, spreadOf(values)]];
+      const spread = spreadIfAny(valuesOf(key));
+      return spread === null ? [] : [[key, spread]];
     }),
   );
+}
+
+function valueIn(sample: Sample | undefined, key: string): number {
+  return sample?.values[key] ?? Number.NaN;
+}
+
+/** Compares a metric of two cases in each round of the first. The result is not finite if a value is missing. */
+function compareByRound(
+  own: readonly Sample[],
+  other: readonly Sample[],
+  key: string,
+  compare: NonNullable<Metric['compare']>,
+): number[] {
+  return own.map((sample) => {
+    const paired = other.find(({ round }) => round === sample.round);
+    const [value, base] = [valueIn(sample, key), valueIn(paired, key)];
+    return compare === 'ratio' ? value / base : value - base;
+  });
 }
 
 /** Summarizes the samples of each case. `samples` is keyed by case name. */
@@ -131,20 +175,27 @@ export function summarizeCases(
 ): CaseResult[] {
   const metrics = tables.flatMap((table) => table.metrics);
   const comparisons = new Map(metrics.flatMap(({ key, compare }) => (compare ? [[key, compare]] : [])));
-  const valueIn = (sample: Sample | undefined, key: string) => sample?.values[key] ?? Number.NaN;
   return cases.map((studyCase) => {
     const own = samples.get(studyCase.name) ?? [];
     const baseline = studyCase.baseline === undefined ? [] : (samples.get(studyCase.baseline) ?? []);
     const keys = [...new Set(own.flatMap(({ values }) => Object.keys(values)))];
     const summary = spreadsOf(keys, (key) => own.map((sample) => valueIn(sample, key)));
     const comparison = spreadsOf([...comparisons.keys()], (key) =>
-      own.map((sample) => {
-        const paired = baseline.find(({ round }) => round === sample.round);
-        const [value, base] = [valueIn(sample, key), valueIn(paired, key)];
-        return comparisons.get(key) === 'ratio' ? value / base : value - base;
-      }),
+      compareByRound(own, baseline, key, comparisons.get(key)!),
     );
     return { ...studyCase, samples: own, summary, comparison };
+  });
+}
+
+/** Summarizes the ratios that at least one round measured. `samples` is keyed by case name. */
+export function summarizeRatios(
+  ratios: readonly Ratio[],
+  samples: ReadonlyMap<string, readonly Sample[]>,
+): RatioResult[] {
+  return ratios.flatMap((ratio) => {
+    const [own, other] = [samples.get(ratio.numerator) ?? [], samples.get(ratio.denominator) ?? []];
+    const spread = spreadIfAny(compareByRound(own, other, ratio.metric, 'ratio'));
+    return spread === null ? [] : [{ ...ratio, ...spread }];
   });
 }
 

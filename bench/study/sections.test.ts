@@ -1,12 +1,8 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
-import { captureEnvironment, describeMachine } from '../servers/machine.ts';
+import { describe, expect, it } from 'vitest';
 import { rotateForRound } from './cases.ts';
-import type { NamedCase, Report } from './report.ts';
-import type { Context, Output } from './runner.ts';
-import { createSectionContext, measureSection, type SectionPlan } from './sections.ts';
+import type { NamedCase } from './report.ts';
+import { type Context, measureSection, type SectionPlan } from './sections.ts';
 
 const CASES: NamedCase[] = [{ name: 'a' }, { name: 'b', baseline: 'a' }];
 const CONTEXT: Context = {
@@ -55,44 +51,12 @@ describe('measureSection', () => {
 
   it('records a failure and measures the next case with continueOnFailure', async () => {
     const { cases, failures } = await measureSection(plan({ continueOnFailure: true }, 'a'), CONTEXT);
-    expect(failures).toEqual([{ name: 'a', message: 'section, a: broken' }]);
+    expect(failures).toEqual([{ name: 'a', round: 1, message: 'section, a: broken' }]);
     expect(cases.map(({ samples }) => samples.length)).toEqual([0, 1]);
   });
 
   it('rejects when stopped, even with continueOnFailure', async () => {
     const context = { ...CONTEXT, stopped: AbortSignal.abort(new Error('stopped')) };
     await expect(measureSection(plan({ continueOnFailure: true }), context)).rejects.toThrow('stopped');
-  });
-});
-
-describe('createSectionContext', () => {
-  function temporaryOutput(): Output<Report> {
-    const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
-    const file = join(directory, 'report.json');
-    const environment = { ...captureEnvironment(directory)(), machine: describeMachine() };
-    return {
-      file,
-      environment: () => environment,
-      publish: async (report) => writeFileSync(file, JSON.stringify(report)),
-    };
-  }
-
-  it('keeps finished sections when a later one fails', async () => {
-    const output = temporaryOutput();
-    const context = createSectionContext('A study', { quick: true }, CONTEXT, output);
-    await context.runSection(plan({ name: 'first' }));
-    await context.runSection(plan({ name: 'second' }));
-    await expect(context.runSection(plan({ name: 'third' }, 'b'))).rejects.toThrow('broken');
-    expect(JSON.parse(readFileSync(output.file, 'utf8'))).toMatchObject({
-      title: 'A study',
-      sections: [{ name: 'first', flags: { quick: true } }, { name: 'second' }],
-    });
-  });
-
-  it('refuses to overwrite a file that is not JSON', () => {
-    const output = temporaryOutput();
-    writeFileSync(output.file, 'notes');
-    expect(() => createSectionContext('A study', { quick: true }, CONTEXT, output)).toThrow('not a study');
   });
 });

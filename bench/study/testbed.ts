@@ -18,7 +18,7 @@ import type { Settings } from '../settings.ts';
 import type { Distribution } from '../workload/choosers.ts';
 import { readParameters } from '../workload/parameters.ts';
 import type { Workload } from '../workload/workload.ts';
-import type { Context } from './runner.ts';
+import type { Context } from './sections.ts';
 
 /** The duration, warm-up and number of client processes of each run in a study. */
 export interface StudyOptions {

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:transactions`: measures transactions and snapshots against their targets, and runs the same
+ * `npm run bench:transactions`: measures transactions and snapshots, and runs the same
  * transfers on etcd. Both clusters run throughout, and the loads take turns in short windows, so that other
- * activity on the machine affects them alike. docs/verify/benchmarks.md describes the method.
+ * activity on the machine affects them alike. bench/README.md describes the method.
  * INVARIANT: the study fails if transfers have changed the total of a system's balances.
  */
 import { mkdirSync } from 'node:fs';
@@ -16,13 +16,7 @@ import { Processes } from '../compare/processes.ts';
 import { missingPrograms } from '../compare/system.ts';
 import { decimal, subsetParser } from '../options.ts';
 import { spawnCluster } from '../servers/cluster.ts';
-import {
-  formatTargets,
-  type Judged,
-  rotateForRound,
-  runSectionStudy,
-  type SectionContext,
-} from '../study/index.ts';
+import { rotateForRound, runStudy, type SectionContext } from '../study/index.ts';
 import { describeTotal, OPENING_BALANCE } from '../workload/accounts.ts';
 import { keyName } from '../workload/records.ts';
 import { EtcdBank, RingkeepBank } from './bank.ts';
@@ -87,14 +81,14 @@ function onePerStore(systems: readonly System[]): System[] {
   return systems.filter(({ name }, at) => at === 0 || name === 'etcd');
 }
 
-/** Measures one part on all systems, and returns the results that have a target. */
+/** Measures one part on all systems. */
 async function runPart(
   name: PartName,
-  { description, tables, loads, target }: Part,
+  { description, tables, loads }: Part,
   systems: readonly System[],
   { rounds, seconds, quick }: Flags,
   context: SectionContext,
-): Promise<Judged[]> {
+): Promise<void> {
   const groups = systems.map((system) =>
     loads.map((load, at) => ({
       name: `${load.name}, ${system.name}`,
@@ -103,7 +97,7 @@ async function runPart(
       load: at,
     })),
   );
-  const { cases } = await context.runSection({
+  await context.runSection({
     name,
     tables,
     rounds,
@@ -114,11 +108,6 @@ async function runPart(
     order: (round) => rotateForRound(groups, round).flatMap((group) => rotateForRound(group, round)),
     measure: ({ load, system }) => loads[load]!.measure(systems.find((each) => each.name === system)!),
   });
-  return systems.flatMap(({ name: mode }, at) =>
-    target === undefined || mode === 'etcd'
-      ? []
-      : { target, mode, result: cases[(at + 1) * loads.length - 1]! },
-  );
 }
 
 async function run(flags: Flags, context: SectionContext, cleanups: Cleanups): Promise<void> {
@@ -144,10 +133,9 @@ async function run(flags: Flags, context: SectionContext, cleanups: Cleanups): P
     warmUpMs: flags.warmup * 1_000,
     durationMs: flags.seconds * 1_000,
   });
-  const judged: Judged[] = [];
   for (const name of flags.only) {
     const able = systems.filter(({ takeSnapshot }) => name !== 'snapshot' || takeSnapshot !== null);
-    if (able.length > 0) judged.push(...(await runPart(name, parts[name], able, flags, context)));
+    if (able.length > 0) await runPart(name, parts[name], able, flags, context);
   }
   for (const { name, bank } of onePerStore(systems)) {
     const total = { before: keys.length * OPENING_BALANCE, after: await bank.total(keys) };
@@ -155,11 +143,10 @@ async function run(flags: Flags, context: SectionContext, cleanups: Cleanups): P
     if (total.after !== total.before) throw new RingkeepError('INTERNAL', text);
     await print(text);
   }
-  if (judged.length > 0) await print(`\n${formatTargets(judged)}`);
 }
 
 const command = new Command()
-  .description('measure transactions and snapshots against their targets, and the same transfers on etcd')
+  .description('measure transactions and snapshots, and the same transfers on etcd')
   .option('--only <parts>', 'parts to measure, separated by commas', subsetParser(PART_NAMES), [
     ...PART_NAMES,
   ])
@@ -177,7 +164,7 @@ const command = new Command()
   .option('--seconds <n>', 'duration of each window', decimal(600), 1.5)
   .option('--warmup <s>', 'seconds of warm-up before each window', decimal(60), 0.25);
 
-await runSectionStudy<Flags>({
+await runStudy<Flags>({
   name: 'transactions',
   title: 'Transactions and snapshots',
   command,

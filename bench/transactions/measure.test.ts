@@ -3,11 +3,9 @@ import { expect, it } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { createRandom } from '#src/common/random.ts';
-import { formatTargets, type Target } from '../study/index.ts';
 import type { Bank } from './bank.ts';
 import { measureSnapshots, measureTransfers, summarizeDelays } from './measure.ts';
 import { pairChooser } from './parts.ts';
-import { TARGETS } from './targets.ts';
 
 const WINDOW = { inFlight: 2, warmUpMs: 0, durationMs: 200, stopped: new AbortController().signal };
 
@@ -69,21 +67,4 @@ it('chooses accounts in two partitions for a commit', () => {
         .map((key) => partitionOf(Buffer.from(key), 2))
         .sort(),
     ).toEqual([0, 1]);
-});
-
-it('judges a target by the median ratio, and mentions errors', () => {
-  const verdict = (target: Target, median: number | null, errors = 0) => {
-    const comparison = median === null ? {} : { [target.metric]: { median, min: 0, max: 99 } };
-    const result = { comparison, summary: { errors: { median: 0, min: 0, max: errors } } };
-    return formatTargets([{ target, mode: 'direct', result }])
-      .split(/ {2,}/)
-      .at(-1);
-  };
-  expect([4, 4.1, null].map((ratio) => verdict(TARGETS.commit, ratio))).toEqual([
-    'met',
-    'MISSED',
-    'not measured',
-  ]);
-  expect([0.17, 0.16].map((ratio) => verdict(TARGETS.rate, ratio))).toEqual(['met', 'MISSED']);
-  expect(verdict(TARGETS.rate, 0.2, 1)).toBe('met, with errors');
 });

@@ -4,10 +4,9 @@
  */
 import { partitionOf } from '#src/common/hash.ts';
 import type { Random } from '#src/common/random.ts';
-import type { Measurement, Table, Target } from '../study/index.ts';
+import type { Measurement, Table } from '../study/index.ts';
 import type { Bank } from './bank.ts';
 import { measurePuts, measureSnapshots, measureTransfers, type Window } from './measure.ts';
-import { TARGETS } from './targets.ts';
 
 /** The names of the parts, in the order in which they run. */
 export const PART_NAMES = ['commit', 'rate', 'contention', 'snapshot'] as const;
@@ -35,8 +34,6 @@ export interface Part {
   readonly description: string;
   readonly tables: readonly Table[];
   readonly loads: readonly Load[];
-  /** The target that Ringkeep must meet with the last load. */
-  readonly target?: Target;
 }
 
 const ERRORS = { key: 'errors', label: 'errors' };
@@ -115,13 +112,11 @@ export function createParts(
       description: 'one in flight; a commit is a transfer between two partitions, without its reads',
       tables: [{ metrics: [{ key: 'p50Ms', label: 'p50 ms', compare: 'ratio' }, P99, ERRORS] }],
       loads: [puts(single), commits],
-      target: TARGETS.commit,
     },
     rate: {
       description: `${busy.inFlight} in flight, on ${keys.length} accounts`,
       tables: [{ metrics: [{ key: 'throughput', label: 'ops/s', compare: 'ratio' }, ...TRANSFER_METRICS] }],
       loads: [puts(busy), transfers(keys)],
-      target: TARGETS.rate,
     },
     contention: {
       description: `${busy.inFlight} in flight, on ${CONTENDED_ACCOUNTS} accounts`,
@@ -133,7 +128,6 @@ export function createParts(
         'one put in flight; the delay is the longest put during a snapshot, minus that in a control window',
       tables: SNAPSHOT_TABLES,
       loads: [puts(single), snapshots],
-      target: TARGETS.snapshot,
     },
   };
 }

@@ -1,8 +1,6 @@
 /**
- * `npm run bench:waits`: measures how long a user waits for CLI commands on a local cluster. It logs each
- * duration on stderr, prints a table on stdout, and writes one JSON document. docs/verify/benchmarks.md describes
- * the method. The exit status is 0 if everything was measured, regardless of the results, and 1 if something
- * failed to run.
+ * `npm run bench:waits`: measures how long a user waits for CLI commands on a local cluster.
+ * bench/README.md describes the method.
  */
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';
@@ -10,14 +8,7 @@ import { integerParser } from '#src/cli/shared/index.ts';
 import { findRoot } from '../servers/machine.ts';
 import { runStudy } from '../study/index.ts';
 import { measureRound, writeRecords } from './measure.ts';
-import {
-  formatResults,
-  RECORDS,
-  resultsOf,
-  type Sample,
-  TIMED_OPERATIONS,
-  type WaitsDocument,
-} from './table.ts';
+import { STEPS, TABLE } from './steps.ts';
 
 interface Flags {
   readonly records: number;
@@ -26,34 +17,35 @@ interface Flags {
   readonly quick: boolean;
 }
 
+const RECORDS = 2_000_000;
+
 const command = new Command()
   .description('measure how long up, import, export, scan --count and scale take')
   .option('--records <n>', 'number of records, of 126 bytes each', integerParser(1, 1e9), RECORDS)
   .option('--rounds <n>', 'number of rounds; each uses a new cluster', integerParser(1, 100), 3)
-  .option('--checkout <dir>', 'measure the build in another checkout')
-  .option('--quick', 'a short run that only shows that the study works', false);
+  .option('--checkout <dir>', 'measure the build in another checkout');
 
-await runStudy<Flags, WaitsDocument>({
+await runStudy<Flags>({
   name: 'waits',
+  title: 'Waiting for commands',
   command,
   quick: { records: 5_000, rounds: 1 },
-  suffix: ({ records, checkout }) => (records === RECORDS && checkout === undefined ? '' : '-part'),
-  async run({ records, rounds, checkout }, { directory, stopped, log, failed }, output) {
+  isPartial: ({ records, checkout }) => records !== RECORDS || checkout !== undefined,
+  async run({ records, rounds, checkout }, { directory, stopped, runSection }) {
     const program = resolve(checkout ?? findRoot(), 'bin/ringkeep.js');
     const file = join(directory, 'records.jsonl');
     await writeRecords(file, records);
-    const samples: Sample[] = [];
-    const measured = (sample: Sample): void => {
-      samples.push(sample);
-      log(`  ${TIMED_OPERATIONS[sample.wait].title}: ${sample.seconds.toFixed(2)} s`);
-    };
-    for (let round = 1; round <= rounds; round++) {
-      log(`round ${round} of ${rounds}`);
-      await measureRound({ program, directory, file, records, stopped, measured }).catch((error: unknown) =>
-        failed(`round ${round}`, error),
-      );
-    }
-    const results = resultsOf(samples, records);
-    await output.publish({ ...output.environment(), records, rounds, results }, formatResults(results));
+    const names = Object.values(STEPS);
+    await runSection({
+      name: 'commands',
+      description: `${records} records on a local cluster of three nodes${checkout === undefined ? '' : ", with another checkout's build"}`,
+      tables: [TABLE],
+      cases: names.map((name) => ({ name })),
+      rounds,
+      continueOnFailure: true,
+      sequences: () => [
+        { names, run: (record) => measureRound({ program, directory, file, records, stopped, record }) },
+      ],
+    });
   },
 });

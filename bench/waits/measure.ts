@@ -11,8 +11,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Ack, connect, type RingkeepClient } from '#src/client/index.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { createRandom, hexId } from '#src/common/random.ts';
+import type { Measurement } from '../study/index.ts';
 import { Operator } from './operator.ts';
-import type { Sample, TimedOperation } from './table.ts';
+import { measurementOf, STEPS, type Step } from './steps.ts';
 
 /** The length of a generated JSON record, excluding its newline. */
 const RECORD_BYTES = 126;
@@ -54,10 +55,10 @@ export interface Round {
   readonly file: string;
   readonly records: number;
   readonly stopped: AbortSignal;
-  measured(sample: Sample): void;
+  record(name: string, measurement: Measurement): void;
 }
 
-type Timed = (wait: TimedOperation, step: () => Promise<unknown>) => Promise<void>;
+type Timed = (step: Step, work: () => Promise<unknown>) => Promise<void>;
 
 function requireSame(label: string, found: number, expected: number): void {
   if (found !== expected) throw new Error(`${label} is ${found}, but should be ${expected}`);
@@ -136,21 +137,18 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
   await count();
 }
 
-/**
- * Times every operation that `TIMED_OPERATIONS` lists (startup, import, export and so on) once. Rejects at
- * the first one that fails.
- */
+/** Times each of the `STEPS` once. Rejects at the first one that fails. */
 export async function measureRound(round: Round): Promise<void> {
   const operator = new Operator(round.program, join(round.directory, 'cluster'), round.stopped);
-  const timed: Timed = async (wait, step) => {
+  const timed: Timed = async (step, work) => {
     const memory: number[] = [];
     const sampleMemory = () => memory.push(...[operator.memoryBytes() ?? []].flat());
     const memoryTimer = setInterval(sampleMemory, MEMORY_SAMPLE_INTERVAL_MS);
     const startedAt = performance.now();
-    await step().finally(() => clearInterval(memoryTimer));
+    await work().finally(() => clearInterval(memoryTimer));
     const seconds = (performance.now() - startedAt) / 1_000;
     sampleMemory();
-    round.measured({ wait, seconds, memoryBytes: memory.length === 0 ? null : Math.max(...memory) });
+    round.record(STEPS[step], measurementOf(step, seconds, round.records, memory));
   };
   try {
     await steps(operator, round, timed);

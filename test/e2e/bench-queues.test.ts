@@ -22,7 +22,7 @@ function prepare(): { folder: string; args: string[] } {
   return { folder, args: [program, '--quick', '--data', folder, '--output', join(folder, 'result.json')] };
 }
 
-it('measures every part, judges every target, and leaves nothing behind', async () => {
+it('measures every part, compares it with its baseline, and leaves nothing behind', async () => {
   const { folder, args } = prepare();
   const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: TIMEOUT_MS });
   expect(status, stderr).toBe(0);
@@ -45,7 +45,19 @@ it('measures every part, judges every target, and leaves nothing behind', async 
       (summary.throughput ?? summary.p50Ms ?? summary.messageMs ?? summary.statsMs)?.median,
       name,
     ).toBeGreaterThan(0);
-  expect(stdout.match(/ at (most|least) [\d.]+ +[\d.]+ +(met|MISSED)/g)).toHaveLength(8);
+  const compared = sections.flatMap(({ name, cases }) =>
+    cases.flatMap(({ comparison }) => Object.keys(comparison).map((metric) => `${name} ${metric}`)),
+  );
+  const depthRatios = ['depth messageMs', 'depth firstMs'];
+  expect(compared).toEqual([
+    'high throughput',
+    'moderate throughput',
+    'latency p50Ms',
+    'latency p99Ms',
+    ...depthRatios,
+    ...depthRatios,
+  ]);
+  expect(stdout).toMatch(/messages\/s +ratio/);
   expect(readdirSync(folder).sort()).toEqual(['result.html', 'result.json']);
   expect(processesIn(folder)).toEqual([]);
 });

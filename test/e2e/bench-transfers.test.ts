@@ -70,7 +70,7 @@ it('fails if the total changes during the run', async () => {
   expect(total!.after).toBeGreaterThan(total!.before);
 });
 
-it('bench:transactions judges every target in both modes, measures etcd, and leaves nothing behind', async () => {
+it('bench:transactions compares transactions with puts in both modes, measures etcd, and leaves nothing behind', async () => {
   requirePackages('etcd-server');
   const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -78,7 +78,7 @@ it('bench:transactions judges every target in both modes, measures etcd, and lea
   const args = [program, '--quick', '--data', folder, '--output', join(folder, 'result.json')];
   const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: TIMEOUT_MS });
   expect(status, stderr).toBe(0);
-  expect(stdout.match(/, (routed|direct) +at (most|least) /g)).toHaveLength(6);
+  expect(stdout.match(/^(commit|transfer|delay by a snapshot), (routed|direct) +[-\d]/gm)).toHaveLength(8);
   expect(stdout.match(/^transfer, etcd +\d/gm)).toHaveLength(2);
   expect(stdout.match(/^(Ringkeep|etcd): the total of all balances is unchanged \(200,000\)/gm)).toHaveLength(
     2,

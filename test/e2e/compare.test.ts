@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { CompareDocument } from '../../bench/compare/document.ts';
+import { RATIOS } from '../../bench/compare/measurements.ts';
+import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
 import { processesIn } from '../support/leftovers.ts';
 import { eventually } from '../support/processes.ts';
@@ -29,13 +30,16 @@ describe('the comparison', () => {
       { timeoutMs: TIMEOUT_MS },
     );
     expect(status, stderr + stdout).toBe(0);
-    const document = JSON.parse(readFileSync(output, 'utf8')) as CompareDocument;
-    expect(document.skipped).toEqual([]);
+    const { cases, ratios } = (JSON.parse(readFileSync(output, 'utf8')) as Report).sections[0]!;
+    expect(stdout).not.toContain('is skipped');
+    const loads = cases.slice(0, -1);
     const measured = new Map<string, string[]>();
-    for (const { system, name, p50, p99 } of document.measurements) {
-      measured.set(system, [...(measured.get(system) ?? []), name]);
-      expect(p50, `${system} ${name}`).toBeGreaterThan(0);
-      expect(p99).toBeGreaterThanOrEqual(p50!);
+    for (const { name, summary } of loads) {
+      const [system, measurement] = name.split(':') as [string, string];
+      measured.set(system, [...(measured.get(system) ?? []), measurement]);
+      expect(summary.p50?.median, name).toBeGreaterThan(0);
+      expect(summary.p99?.median, name).toBeGreaterThanOrEqual(summary.p50!.median);
+      expect(summary.errors?.max ?? 0, name).toBe(0);
     }
     const first = ['get_256', 'put_256', 'put_1024'];
     const shared = ['routed_put_256_32_clients', 'routed_put_64_32_clients', 'put_1', 'put_at_2000'];
@@ -50,17 +54,11 @@ describe('the comparison', () => {
         ...large,
       ],
     });
-    if (process.platform === 'linux') expect(document.idleCpuPercent?.median).toBeGreaterThan(0);
+    if (process.platform === 'linux') expect(cases.at(-1)!.summary.cpuPercent?.median).toBeGreaterThan(0);
     // On a machine that is busy with other things, nothing at all may end within the second that is measured.
-    const stalled = document.measurements.some(({ throughput }) => throughput === 0);
-    if (!stalled)
-      for (const [name, ratio] of Object.entries(document.ratios)) expect(ratio, name).not.toBeNull();
-    // The operations that the tools count have happened, and all reads were correct.
-    for (const { system, name, errors } of document.measurements) {
-      expect(errors ?? 0, `${system} ${name}`).toBe(0);
-    }
-    const chart = readFileSync(join(root, 'compare.svg'), 'utf8');
-    expect(readFileSync(join(root, 'compare.html'), 'utf8')).toContain(chart);
+    const stalled = loads.some(({ summary }) => summary.throughput!.median === 0);
+    if (!stalled) expect(ratios.map(({ name }) => name)).toEqual(RATIOS.map(({ name }) => name));
+    expect(readFileSync(join(root, 'compare.html'), 'utf8')).toContain('ringkeep:put_256');
     expect(readdirSync(data)).toEqual([]);
     expect(processesIn(root)).toEqual([]);
   });

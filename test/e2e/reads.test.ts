@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import type { ReadDocument } from '../../bench/reads/document.ts';
+import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
 import { eventually } from '../support/processes.ts';
 
@@ -37,27 +37,34 @@ describe('the measurement of reads', () => {
       timeoutMs: TIMEOUT_MS,
     });
     expect(status, stderr + stdout).toBe(0);
-    const { cells, pending, verdicts, failures } = JSON.parse(readFileSync(output, 'utf8')) as ReadDocument;
-    expect(failures).toEqual([]);
+    const { sections } = JSON.parse(readFileSync(output, 'utf8')) as Report;
+    expect(sections.flatMap(({ failures }) => failures)).toEqual([]);
+    const cells = sections.flatMap(({ name: condition, cases }) =>
+      cases.map(({ name: level, summary }) => ({ condition, level, summary })),
+    );
     const levels = ['linearizable', 'quorum', 'session', 'stale'];
     const expected = ['healthy', 'full', 'slow', 'paused'].flatMap((condition) =>
       levels.map((level) => [condition, level]),
     );
-    expect(cells.map(({ condition, level }) => [condition, level])).toEqual(expected);
-    for (const { level, condition, throughput, p50Ms, p999Ms, stoppedShare, errors } of cells) {
+    expect(cells.map(({ condition, level }) => [condition, level])).toEqual([
+      ...expected,
+      ['pending', 'quorum'],
+    ]);
+    for (const { level, condition, summary } of cells) {
+      const { throughput, p50Ms, p999Ms, stoppedShare, errors } = summary;
       const what = `${level}, ${condition}`;
       expect(p999Ms?.median ?? 0, what).toBeGreaterThanOrEqual(p50Ms?.median ?? 0);
       if (condition === 'slow') expect(stoppedShare?.median, what).toBeGreaterThan(0);
       // Without a leader, only these reads may fail; all others go on.
       if (condition === 'paused' && level === 'linearizable') continue;
-      expect(throughput.median, what).toBeGreaterThan(0);
+      expect(throughput?.median, what).toBeGreaterThan(0);
       expect(p50Ms?.median, what).toBeGreaterThan(0);
-      expect(errors, what).toBe(0);
+      expect(errors?.max, what).toBe(0);
     }
-    expect(pending).toMatchObject({ errors: 0 });
-    expect(pending!.reads).toBeGreaterThan(0);
-    expect(verdicts.map(({ of }) => of)).toEqual(['paused', 'pending']);
-    expect(stdout).toContain('quorum reads of keys without a pending write');
+    const { pendingReads, pendingErrors } = cells.at(-1)!.summary;
+    expect(pendingErrors?.max).toBe(0);
+    expect(pendingReads?.median).toBeGreaterThan(0);
+    expect(stdout).toContain('keys being written');
     expect(readFileSync(join(root, 'reads.html'), 'utf8')).toContain('Read levels');
     expect(readdirSync(data)).toEqual([]);
   });

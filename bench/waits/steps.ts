@@ -1,0 +1,48 @@
+/** Defines the steps that the command-duration study times, and the table that shows them. */
+import type { Measurement, Table } from '../study/index.ts';
+
+/** The name of each step in the report, in the order in which the steps run. */
+export const STEPS = {
+  up: 'up of a new cluster',
+  import: 'import',
+  upAfterBusyKill: 'up after kill -9 right after an import',
+  countAfterBusyKill: 'scan --count right after import, kill -9 and up',
+  count: 'scan --count',
+  export: 'export',
+  backup: 'export --with-keys',
+  upAfterKill: 'up after kill -9 of all processes',
+  rejoin: 'recovery of a killed node',
+  upAfterStop: 'up after a clean stop',
+  grow: 'scale from 3 nodes to 4',
+  shrink: 'scale from 4 nodes to 3',
+} as const;
+
+export type Step = keyof typeof STEPS;
+
+/** The steps that process every record, and so have a rate. */
+const STEPS_WITH_RATE: readonly Step[] = ['import', 'countAfterBusyKill', 'count', 'export', 'backup'];
+
+/** The table of the study's only section. */
+export const TABLE: Table = {
+  metrics: [
+    { key: 'seconds', label: 'seconds' },
+    { key: 'recordsPerSecond', label: 'records/s' },
+    { key: 'peakMiB', label: 'peak memory of any process, MiB' },
+  ],
+};
+
+/** Returns the result of one step. `memoryBytes` has the samples of anonymous memory, and is empty without /proc. */
+export function measurementOf(
+  step: Step,
+  seconds: number,
+  records: number,
+  memoryBytes: readonly number[],
+): Measurement {
+  return {
+    values: {
+      seconds,
+      ...(STEPS_WITH_RATE.includes(step) && { recordsPerSecond: records / seconds }),
+      peakMiB: memoryBytes.length === 0 ? null : Math.max(...memoryBytes) / 1024 ** 2,
+    },
+  };
+}
