@@ -20,7 +20,7 @@ const quick = join(__dirname, '..', 'dist', 'quick');
 
 /**
  * V8 marks all of a heap again when it has grown by a part of itself, and counts the buffers of messages and values in.
- * Heaps are small here, so with large values that was five times a second: nearly half of the CPU (docs/verify/benchmarks.md).
+ * Heaps are small here, so with large values that was five times a second: nearly half of the CPU.
  * Once a flag is set, V8 refuses code that was cached without it, that of Node's own modules too.
  */
 function letHeapGrow(percent) {
