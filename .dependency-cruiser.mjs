@@ -19,7 +19,9 @@ const DIRECTIONS = {
     telemetry: ['client', 'common'],
     gateway: ['client', 'admin', 'wire', 'access', 'common'],
     backup: ['client', 'admin', 'wire', 'access', 'disk', 'common'],
+    tools: ['backup', 'gateway', 'client', 'router', 'node', 'admin', 'wire', 'access', 'disk', 'common'],
     cli: [
+      'tools',
       'backup',
       'gateway',
       'telemetry',
@@ -72,6 +74,15 @@ const DIRECTIONS = {
     shell: ['damage', 'core', 'meta', 'wal', 'store'],
   },
 
+  'src/tools': {
+    shared: [],
+    certs: ['shared'],
+    deploy: ['certs', 'shared'],
+    doctor: ['shared'],
+    'import-export': ['shared'],
+    up: ['certs', 'shared'],
+  },
+
   'src/cli': {
     shared: [],
     keys: ['shared'],
@@ -82,9 +93,9 @@ const DIRECTIONS = {
     completion: ['shared'],
     access: ['shared'],
     certs: ['access', 'shared'],
-    deploy: ['backup', 'certs', 'shared'],
+    deploy: ['shared'],
     top: ['shared'],
-    up: ['admin', 'certs', 'shared'],
+    up: ['admin', 'shared'],
     upgrade: ['admin', 'shared'],
     doctor: ['admin', 'shared'],
   },
@@ -188,6 +199,7 @@ const OWNERS = [
   [library('abstract-level'), '^src/level/'],
   [library('snappy'), '^src/disk/tables/block'],
   [library('jose'), '^src/wire/auth/(providers|provider-keys)'],
+  [library('commander'), '^src/cli/'],
   [library('@peculiar'), '^src/tools/certs/'],
   [library('@opentelemetry'), '^src/telemetry/'],
   [library('fastify|@fastify|ajv'), '^src/gateway/'],
@@ -196,7 +208,7 @@ const OWNERS = [
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(backup/(targets/|restore/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|cli/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(backup/(targets/|restore/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|cli/|tools/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

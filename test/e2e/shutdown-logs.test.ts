@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { ClusterLogs } from '../../src/cli/up/logs.ts';
+import { ClusterLogs } from '../../src/tools/up/logs.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/in-process-cluster.ts';

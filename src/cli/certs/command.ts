@@ -9,14 +9,16 @@ import type { Command } from 'commander';
 import { ADMIN } from '../../access/policy/index.ts';
 import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
 import { type CertificateRole, certificateFiles } from '../../disk/certificate-files.ts';
-import { initCa, issue, renew } from '../../tools/certs/ca.ts';
 import {
   CERTS_DEFAULT,
   type CertificateSummary,
   fingerprintIn,
+  initCa,
+  issue,
   LOOPBACK_HOSTS,
   listCertificates,
-} from '../../tools/certs/listing.ts';
+  renew,
+} from '../../tools/certs/index.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
 import {
   collect,

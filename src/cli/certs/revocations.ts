@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { isSignedBy, keyFingerprint, parseCertificates } from '../../access/credentials/index.ts';
 import { FINGERPRINT, type Revocation } from '../../access/policy/index.ts';
-import { CERTS_DEFAULT, listCertificates, readCertificates } from '../../tools/certs/listing.ts';
+import { CERTS_DEFAULT, listCertificates, readCertificates } from '../../tools/certs/index.ts';
 import { parseIdentity } from '../../wire/dial/index.ts';
 import {
   changePolicy,

@@ -13,6 +13,7 @@ import {
   type ExportPosition,
 } from '../../tools/import-export/export-pages.ts';
 import { ExportReader } from '../../tools/import-export/export-reader.ts';
+import type { ExportOutcome, SinkFlags } from '../../tools/import-export/export-writer.ts';
 import {
   EXIT,
   escapeText,
@@ -26,7 +27,7 @@ import {
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
-import { type ExportOutcome, openSink, type Sink, type SinkFlags } from './export-sink.ts';
+import { openSink, type Sink } from './export-sink.ts';
 
 interface ExportFlags extends KeyspaceFlags, SinkFlags {}
 

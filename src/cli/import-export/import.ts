@@ -2,6 +2,7 @@
  * Implements `ringkeep import`: defines its options, and determines whether the import starts at the
  * beginning of its input or resumes from a checkpoint file.
  */
+
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BulkLoader } from '../../client/features/index.ts';
@@ -14,10 +15,11 @@ import { FORMATS, type ReaderOptions } from '../../tools/import-export/formats.t
 import type { ImporterOptions } from '../../tools/import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
 import { withMergeWarnings } from '../../tools/import-export/merge-warnings.ts';
-import { createWarnOnce, ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
+import { ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
 import {
   ackOption,
+  EXIT,
   inKeyspace,
   integerParser,
   invalidArgument,
@@ -29,6 +31,7 @@ import {
   withKeyspace,
 } from '../shared/index.ts';
 import { dryRun } from './dry-run.ts';
+import { createImportReporter, createWarnOnce } from './import-report.ts';
 
 interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
   readonly ack?: Ack;
@@ -39,6 +42,8 @@ interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFla
 const TIMEOUT_MS = 60_000;
 /** The number of keyspaces for which a `BulkLoader` is kept, which bounds the memory of a restore. */
 const LOADERS_MAX = 1_024;
+
+const STATUSES = { complete: EXIT.OK, partial: EXIT.FAILED, interrupted: EXIT.INTERRUPTED } as const;
 
 const HELP = `
 Format, gzip, UTF-16, delimiter and header are detected from the content. Cells of a table are stored as text.
@@ -138,9 +143,9 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   if (headerAt > 1) warn(`line ${headerAt} is the header; the lines above it are skipped`);
   if (flags.dryRun) return dryRun(input, flags);
   const start = await findStart(input, flags);
-  return inKeyspace(flags, (keys) => {
+  return inKeyspace(flags, async (keys) => {
     const put = withMergeWarnings(createWriter(keys, flags), keys.context, flags);
-    return new ImportRun(put, start, flags).run();
+    return STATUSES[await new ImportRun(put, start, flags, createImportReporter(flags.json)).run()];
   });
 }
 

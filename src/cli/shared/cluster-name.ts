@@ -5,10 +5,9 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { escapeText } from '../../common/text.ts';
-import { readConfig } from '../../tools/shared/config.ts';
-import { localClusterUrls } from '../../tools/shared/local-clusters.ts';
+import { addressesOf, localClusterUrls, readConfig, secureUrl } from '../../tools/shared/index.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
-import { addressesOf, type ClusterTarget, isAddressSubset, secureUrl } from './endpoint.ts';
+import { type ClusterTarget, isAddressSubset } from './endpoint.ts';
 import { printSubject } from './output.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
+import { type LoginCredentials, secureEndpoint } from '../../tools/shared/index.ts';
 import { callCluster, FIRST_REPLY_TIMEOUT_MS, unreachableError } from './connection.ts';
-import { type LoginCredentials, secureEndpoint } from './endpoint.ts';
 
 const URL = 'ringkeep://127.0.0.1:7500';
 

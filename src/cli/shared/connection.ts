@@ -6,6 +6,7 @@ import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
+import type { ClusterEndpoint } from '../../tools/shared/index.ts';
 import { formatAddress, grpcConnector, parseClusterUrl } from '../../wire/dial/index.ts';
 import {
   type Connector,
@@ -13,7 +14,7 @@ import {
   makeHello,
   type StatusReply,
 } from '../../wire/protocol/index.ts';
-import { type ClusterEndpoint, resolveCluster } from './endpoint.ts';
+import { resolveCluster } from './endpoint.ts';
 import type { ClusterOptions, KeyspaceFlags } from './options.ts';
 
 /**

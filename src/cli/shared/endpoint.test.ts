@@ -2,8 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { configFile, readSecret } from '../../tools/shared/config.ts';
-import { saveLocalCluster } from '../../tools/shared/local-clusters.ts';
+import { configFile, readSecret, saveLocalCluster } from '../../tools/shared/index.ts';
 import { resolveCluster } from './endpoint.ts';
 import { type AccessFlags, URL_DEFAULT } from './options.ts';
 

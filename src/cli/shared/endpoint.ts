@@ -8,34 +8,24 @@
  * INVARIANT: The URL of a resolved endpoint contains no credentials.
  */
 
-import { checkValidity, loadTls, pemSource } from '../../access/credentials/index.ts';
-import { type AccessOptions, credentialsOf, followingSources } from '../../client/api/index.ts';
 import {
+  addressesOf,
+  type ClusterEndpoint,
   type Context,
+  invalidArgument,
+  type LocalCluster,
+  type LoginCredentials,
+  localClusters,
+  omitUndefined,
+  plainEndpoint,
   readConfig,
-  readSecret,
   requireContext,
   type StoredCredentials,
-} from '../../tools/shared/config.ts';
-import { invalidArgument } from '../../tools/shared/format-text.ts';
-import { type LocalCluster, localClusters } from '../../tools/shared/local-clusters.ts';
-import { createConnector, formatAddress, parseClusterUrl, parseUrlAccess } from '../../wire/dial/index.ts';
-import type { Connector } from '../../wire/protocol/index.ts';
-import { type AccessFlags, omitUndefined } from './options.ts';
-
-/** The URL, credentials and connector that a command needs to connect to a cluster. */
-export interface ClusterEndpoint {
-  /** The cluster URL. It contains no credentials, so it is safe to print. */
-  readonly url: string;
-  /** The TLS and credential options to pass to `connect`. Empty for an open cluster (one without TLS). */
-  readonly access: AccessOptions;
-  /** The connector that makes admin RPCs, configured with the credentials in `access`. */
-  readonly connector: Connector;
-  /**
-   * The name of the saved context (see `ringkeep context`) that applies to this cluster. Absent if none does.
-   */
-  readonly context?: string;
-}
+  secureEndpoint,
+  secureUrl,
+} from '../../tools/shared/index.ts';
+import { parseUrlAccess } from '../../wire/dial/index.ts';
+import type { AccessFlags } from './options.ts';
 
 /**
  * The cluster that a command addresses, with the credentials and TLS settings saved for that cluster, if any.
@@ -48,23 +38,7 @@ export interface ClusterTarget {
   readonly stored?: Context;
 }
 
-/** The credentials for a login. Only one method is used: a token, a password or a client certificate. */
-export type LoginCredentials = Pick<StoredCredentials, 'token' | 'tokenFile' | 'cert' | 'key'> & {
-  readonly username?: string | undefined;
-  readonly password?: string | undefined;
-};
-
 const fromEnvironment = (name: string): string | undefined => process.env[`RINGKEEP_${name}`] || undefined;
-
-/** Returns the addresses in a cluster URL, as HOST:PORT. */
-export function addressesOf(url: string): string[] {
-  return parseClusterUrl(url).map(formatAddress);
-}
-
-/** Converts a cluster URL to its `ringkeeps://` (TLS) form, without credentials. */
-export function secureUrl(url: string): string {
-  return `ringkeeps://${addressesOf(url).join(',')}`;
-}
 
 /** Returns true if every address in `url` also appears in the URL `own`. */
 export function isAddressSubset(url: string, superset: string): boolean {
@@ -155,38 +129,6 @@ export function envCredentialsFor({ url, context }: ClusterTarget): StoredCreden
 /** Returns true if the credentials identify a user, by token, token file, user name or certificate. */
 export function hasIdentity({ token, tokenFile, username, cert }: LoginCredentials): boolean {
   return (token ?? tokenFile ?? username ?? cert) !== undefined;
-}
-
-/**
- * Builds the endpoint of a secure cluster from exactly the given settings and credentials. Environment
- * variables and saved contexts are not consulted.
- * @throws RingkeepError INVALID_ARGUMENT
- */
-export function secureEndpoint(
-  url: string,
-  { ca, servername }: StoredCredentials,
-  credentials: LoginCredentials,
-): ClusterEndpoint {
-  const { tokenFile, username, password } = credentials;
-  const token = credentials.token ?? (tokenFile === undefined ? undefined : readSecret('token', tokenFile));
-  const { cert, key } = (token ?? username) === undefined ? credentials : {};
-  const source = (name: string, value?: string) => (value === undefined ? undefined : pemSource(name, value));
-  const sources = {
-    ca: source('the CA certificate', ca),
-    cert: source('the certificate', cert),
-    key: source('the key', key),
-  };
-  // The files are checked here, so that an error names the file instead of an option of the SDK.
-  const { pems, anchors } = loadTls(sources);
-  checkValidity(sources.ca, anchors);
-  const tls = followingSources({ ...pems, ...omitUndefined({ servername }) }, sources);
-  const access = { tls, ...omitUndefined({ token, username, password }) };
-  return { url: secureUrl(url), access, connector: createConnector(credentialsOf(undefined, access)) };
-}
-
-/** Builds the endpoint of an open cluster, which uses neither TLS nor credentials. */
-export function plainEndpoint(url: string): ClusterEndpoint {
-  return { url, access: {}, connector: createConnector(null) };
 }
 
 /**

@@ -3,21 +3,7 @@
  * module defines no commands.
  */
 
-export { escapeText } from '../../common/text.ts';
-export * from '../../tools/shared/config.ts';
-export { nullIfMissing, requireFile, requireWritable } from '../../tools/shared/files.ts';
-export {
-  asError,
-  escapeJsonControls,
-  formatHelp,
-  formatTime,
-  invalidArgument,
-  plural,
-  shellQuote,
-} from '../../tools/shared/format-text.ts';
-export * from '../../tools/shared/local-clusters.ts';
-export { describeManaged, MIXED_KEYS_EFFECTS } from '../../tools/shared/managed-text.ts';
-export * from '../../tools/shared/replace-file.ts';
+export * from '../../tools/shared/index.ts';
 export { announceChanges } from './changing-commands.ts';
 export { announceCluster } from './cluster-name.ts';
 export * from './connection.ts';
@@ -25,7 +11,6 @@ export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
 export * from './endpoint.ts';
 export * from './options.ts';
 export {
-  cleanUpBeforeExit,
   confirm,
   EXIT,
   exitOnClosedOutput,
@@ -41,7 +26,6 @@ export {
   red,
   reserveExitOne,
   showStatusLine,
-  summarizeError,
   write,
 } from './output.ts';
 export {

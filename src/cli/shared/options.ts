@@ -56,16 +56,6 @@ export interface KeyspaceFlags extends ClusterOptions {
   readonly keyspace: string;
 }
 
-type Defined<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
-
-/**
- * Returns a copy of `record` without its undefined fields, for APIs whose optional fields must be absent
- * rather than undefined.
- */
-export function omitUndefined<T extends object>(record: T): Defined<T> {
-  return Object.fromEntries(Object.entries(record).filter(([, value]) => value !== undefined)) as Defined<T>;
-}
-
 /** Returns a parser of whole numbers in [min, max]. */
 export function integerParser(min: number, max: number): (text: string) => number {
   return (text) => {
@@ -188,4 +178,12 @@ export function slowRequestOption(): Option {
   return new Option('--slow-request-ms <ms>', text)
     .argParser(integerParser(1, 3_600_000))
     .env('RINGKEEP_SLOW_REQUEST_MS');
+}
+
+/**
+ * Formats the end of a command's help: an optional text, then the examples, each prefixed with `ringkeep`.
+ */
+export function formatHelp(examples: readonly string[], help = ''): string {
+  const lines = examples.map((example) => `  ringkeep ${example}\n`).join('');
+  return `${help === '' ? '' : `\n${help}\n`}\nExamples:\n${lines}`;
 }

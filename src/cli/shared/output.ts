@@ -6,16 +6,8 @@
  * quietly, but a node, a router or `up` keeps running.
  */
 
-import {
-  AssertionError,
-  type ErrorCode,
-  FailStop,
-  messageWithoutCode,
-  type Outcome,
-  RingkeepError,
-} from '../../common/errors.ts';
 import { maskSecrets } from '../../common/secrets.ts';
-import { DiskError } from '../../disk/disk.ts';
+import { exitAfterCleanUp, summarizeError } from '../../tools/shared/index.ts';
 
 /**
  * The exit statuses of commands. An operational error is an expected failure, such as an unreachable cluster,
@@ -36,16 +28,6 @@ export const EXIT = {
   INTERRUPTED: 130,
 } as const;
 
-/**
- * The printable parts of an expected error (one that is not a bug). `code` is a Ringkeep error code or, if
- * none applies, the system's code, such as EACCES.
- */
-export interface ErrorSummary {
-  readonly code: ErrorCode | string;
-  readonly message: string;
-  readonly outcome?: Outcome;
-}
-
 const REDRAW_MS = 200;
 const ERASE = '\r\u001b[K';
 
@@ -53,8 +35,6 @@ let isLineShown = false;
 /** The line that `printSubject` printed, and whether other output has followed it. */
 const subject = { line: '', isBuried: false };
 let errorStatus: number = EXIT.FAILED;
-/** The work that must be done before the process exits because its stdout has failed, if any. */
-let pendingCleanUp: (() => Promise<void>) | null = null;
 
 /**
  * Reserves exit status 1 for the command's negative answer, such as `get` finding no key. After this call, an
@@ -137,31 +117,11 @@ export function showStatusLine(text: () => string): () => void {
 /** Makes the process exit quietly when the reader of its stdout closes the pipe. */
 export function exitOnClosedOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    const exit = (): never =>
-      process.exit(error.code === 'EPIPE' ? EXIT.OK : printError(error, process.argv.includes('--json')));
-    if (pendingCleanUp === null) exit();
-    else void pendingCleanUp().then(exit);
+    exitAfterCleanUp(() =>
+      process.exit(error.code === 'EPIPE' ? EXIT.OK : printError(error, process.argv.includes('--json'))),
+    );
   });
   process.stderr.on('error', () => {});
-}
-
-/**
- * Makes the process wait for `cleanUp` before it exits because its stdout has failed, or because of one of
- * `signals`. A second signal of the same kind ends the process at once. `cleanUp` must not reject. Returns a
- * function that undoes this call.
- */
-export function cleanUpBeforeExit(
-  cleanUp: () => Promise<void>,
-  signals: readonly NodeJS.Signals[],
-): () => void {
-  const onSignal = (signal: NodeJS.Signals): void =>
-    void cleanUp().then(() => process.kill(process.pid, signal));
-  pendingCleanUp = cleanUp;
-  for (const signal of signals) process.once(signal, onSignal);
-  return () => {
-    pendingCleanUp = null;
-    for (const signal of signals) process.off(signal, onSignal);
-  };
 }
 
 /**
@@ -171,29 +131,6 @@ export function cleanUpBeforeExit(
 export function ignoreClosedOutput(): void {
   process.stdout.removeAllListeners('error');
   process.stdout.on('error', () => {});
-}
-
-const BY_ERRNO: Readonly<Record<string, ErrorCode>> = {
-  EADDRINUSE: 'ADDRESS_IN_USE',
-  ENOSPC: 'DISK_FULL',
-  ELOCKED: 'DIRECTORY_IN_USE',
-};
-
-/**
- * Returns the printable summary of an expected error: a RingkeepError, a DiskError or an error of the
- * operating system. Returns null for any other error, which indicates a bug.
- */
-export function summarizeError(error: unknown): ErrorSummary | null {
-  if (error instanceof RingkeepError) {
-    return { code: error.code, message: messageWithoutCode(error), outcome: error.outcome };
-  }
-  if (error instanceof AssertionError || error instanceof FailStop || !(error instanceof Error)) return null;
-  const { code } = error as NodeJS.ErrnoException;
-  if (error instanceof DiskError) {
-    return { code: BY_ERRNO[error.code] ?? error.code, message: error.message.slice(error.code.length + 2) };
-  }
-  if (typeof code !== 'string' || !/^E[A-Z0-9]+$/.test(code)) return null;
-  return { code: BY_ERRNO[code] ?? code, message: error.message.replace(`${code}: `, '') };
 }
 
 /** Writes an error to stderr, and returns the exit status with which the process should end because of it. */

@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { MovesSummary } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { commandFor, findCluster, withDataOption } from '../../tools/up/data-directory.ts';
+import { commandFor, findCluster } from '../../tools/up/data-directory.ts';
 import { isInUse, NODES_MAX, nodeNames, readRunning, requestScale } from '../../tools/up/layout.ts';
 import { routerEndpoint } from '../../tools/up/secure.ts';
 import { parseUrlAccess } from '../../wire/dial/index.ts';
@@ -27,6 +27,7 @@ import {
   printResult,
   withJson,
 } from '../shared/index.ts';
+import { withDataOption } from './data-option.ts';
 
 const POLL_MS = 100;
 const START_MS = 60_000;

@@ -11,10 +11,10 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { Extension, X509Certificate } from '@peculiar/x509';
 import { parsePrivateKey, pemSource } from '../../access/credentials/index.ts';
-import { PRIVATE_MODE, replaceFile } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type CertificateRole, certificateFiles } from '../../disk/certificate-files.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
+import { PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { readCertificates } from './listing.ts';
 
 /** The path and expiry of a certificate that was issued or renewed. */

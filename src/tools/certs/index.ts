@@ -3,4 +3,11 @@
  * clusters.
  */
 export { ETCD_MEMBER_NAME, type IssuedCertificate, initCa, issue, renew, writeRevocationList } from './ca.ts';
-export { LOOPBACK_HOSTS, listCertificates } from './listing.ts';
+export {
+  CERTS_DEFAULT,
+  type CertificateSummary,
+  fingerprintIn,
+  LOOPBACK_HOSTS,
+  listCertificates,
+  readCertificates,
+} from './listing.ts';

@@ -6,9 +6,10 @@
 import { isIP } from 'node:net';
 import { isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
 import { parseKeep } from '../../cli/backup/options.ts';
-import { durationParser, escapeText } from '../../cli/shared/index.ts';
+import { durationParser } from '../../cli/shared/index.ts';
 import { GATEWAY_PORT, PARTITIONS_MAX } from '../../common/limits.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
+import { escapeText } from '../shared/index.ts';
 
 /** What a host can run. */
 export const ROLES = ['node', 'router', 'gateway', 'etcd', 'backup'] as const;

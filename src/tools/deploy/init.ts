@@ -1,5 +1,5 @@
 /** Writes the first description of a cluster, with comments, from the arguments of `ringkeep deploy init`. */
-import { escapeText, invalidArgument } from '../../cli/shared/index.ts';
+import { escapeText, invalidArgument } from '../shared/index.ts';
 import { PORTS, parseDescription, ZONES_NEEDED } from './description.ts';
 
 /** The options of `ringkeep deploy init` that go into the description. */

@@ -6,15 +6,9 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import {
-  invalidArgument,
-  nullIfMissing,
-  PRIVATE_MODE,
-  readTextFile,
-  replaceFile,
-} from '../../cli/shared/index.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { DEPLOY_DESCRIPTION_BYTES_MAX } from '../../common/limits.ts';
+import { invalidArgument, nullIfMissing, PRIVATE_MODE, readTextFile, replaceFile } from '../shared/index.ts';
 import { type Description, type Mistake, parseDescription } from './description.ts';
 import { advance, type History, impossibleChanges, type Placement, without } from './history.ts';
 import { digestOf, hostFolder } from './host-folder.ts';

@@ -8,11 +8,11 @@ import { statSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { asError, cleanUpBeforeExit } from '../../cli/shared/index.ts';
 import { DISK_RESERVE_BYTES, WRITE_STALL_WARNING_MS } from '../../common/limits.ts';
 import { TEST_FILE_PREFIX } from '../../disk/disk.ts';
 import { fileSystemOf } from '../../disk/host-report.ts';
 import { NodeDisk } from '../../disk/node-disk.ts';
+import { asError, cleanUpBeforeExit } from '../shared/index.ts';
 import type { DirectoryFacts, FsyncFacts } from './host-checks.ts';
 
 /** The fsync test of a disk ends after this time or this many writes, so that it does not slow a running node. */

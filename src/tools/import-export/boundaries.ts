@@ -2,7 +2,7 @@
  * Finds where records end in each input format, without parsing them. This lets an import skip an invalid
  * record as a whole, and resume after any record.
  */
-import { invalidArgument } from '../../cli/shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 /**
  * A stateful scanner that finds the ends of records. It must see each byte of the input exactly once, in

@@ -10,11 +10,11 @@
  * loses a bad line nor counts one twice.
  */
 import { readFileSync, rmSync } from 'node:fs';
-import { invalidArgument, nullIfMissing, replaceFile } from '../../cli/shared/index.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { parseJson } from '../../common/json-source.ts';
+import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
 import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';
 

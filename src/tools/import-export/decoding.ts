@@ -6,9 +6,9 @@
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import iconv from 'iconv-lite';
-import { invalidArgument } from '../../cli/shared/index.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { detectEncoding } from '../../common/text-encoding.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { isEnoughToRecognise, refuseBinaryFormat } from './foreign-formats.ts';
 
 /** A stream of byte chunks. */

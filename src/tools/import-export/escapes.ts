@@ -4,7 +4,7 @@
  * INVARIANT: A backslash is never dropped before a letter or digit that neither database escapes. A row with
  * such a sequence is rejected, because its file was probably written without escapes.
  */
-import { invalidArgument } from '../../cli/shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 const NULL_CELL = '\\N';
 /** `\0` is always a zero byte, as in MySQL. PostgreSQL accepts octal escapes, but never writes them. */

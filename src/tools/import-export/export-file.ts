@@ -6,9 +6,9 @@
  * already written match the recorded checksum.
  */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../../cli/shared/index.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { isCount, parseFields } from '../../common/json-shape.ts';
+import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition } from './export-pages.ts';
 import { PartialFile } from './partial-file.ts';
 

@@ -7,9 +7,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gzip as gzipWithCallback } from 'node:zlib';
-import { invalidArgument, omitUndefined } from '../../cli/shared/index.ts';
 import type { RingkeepClient, ScanRow } from '../../client/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
+import { invalidArgument, omitUndefined } from '../shared/index.ts';
 import { type Row, rowLine, valueLine } from './export-row.ts';
 
 /**

@@ -6,14 +6,14 @@
  * INVARIANT: If any part of a managed keyspace was read without the snapshot, the export has a warning that names it.
  */
 
-import type { SinkFlags } from '../../cli/import-export/export-sink.ts';
-import { describeManaged, omitUndefined } from '../../cli/shared/index.ts';
 import { listKeyspaces } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { MANAGED_KINDS, type ManagedKind, managedIn } from '../../common/managed-keyspaces.ts';
+import { describeManaged, omitUndefined } from '../shared/index.ts';
 import { type ExportChunk, type ExportPosition, exportChunks, type PageSource } from './export-pages.ts';
 import { exportSnapshotChunks } from './export-snapshot.ts';
+import type { SinkFlags } from './export-writer.ts';
 
 /**
  * How long an export waits to take or read a snapshot that the user has not asked for. Each try to take it pauses the

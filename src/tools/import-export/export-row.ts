@@ -16,7 +16,6 @@
  * the same bytes.
  */
 
-import { invalidArgument } from '../../cli/shared/index.ts';
 import { CODEC_TAGS, checkKeyspaceName, decodeValue, encodeValue } from '../../client/calls/index.ts';
 import type { ScanRow } from '../../client/index.ts';
 import { asBuffer } from '../../common/bytes.ts';
@@ -24,6 +23,7 @@ import { crc32c } from '../../common/crc32c.ts';
 import { type Fields, isCount } from '../../common/json-shape.ts';
 import { fieldSource, isJson, parseExact } from '../../common/json-source.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 /** The name of the field that distinguishes a row of an export from a user's own record. */
 export const EXPORT_MARKER = '$ringkeep';

@@ -4,9 +4,9 @@
  * node retains old data for it. After SIGKILL, the nodes close it when it has been idle for a minute.
  */
 
-import { cleanUpBeforeExit } from '../../cli/shared/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { cleanUpBeforeExit } from '../shared/index.ts';
 import {
   EXPORT_START,
   type ExportChunk,

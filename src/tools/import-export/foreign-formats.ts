@@ -3,7 +3,7 @@
  * them contain readable text, parts of which would otherwise be stored as records.
  * INVARIANT: A signature is specific enough that it does not match the start of a table or of JSON.
  */
-import { invalidArgument } from '../../cli/shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { LF } from './boundaries.ts';
 
 const TAR_HEADER_BYTES = 512;

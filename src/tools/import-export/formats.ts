@@ -4,11 +4,11 @@
  * errors for its lines explain the problem.
  */
 
-import { invalidArgument } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { compactJson, isJson } from '../../common/json-source.ts';
 import { IMPORT_LINE_BYTES_MAX, IMPORT_ROW_BYTES_MAX } from '../../common/limits.ts';
 import { textOf } from '../../common/text.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { CR, elementEnds, LF, lineEnds, type RecordScanner, rowEnds } from './boundaries.ts';
 import { type Chunks, decodeInput, notUtf8Error, peek } from './decoding.ts';
 import type { Row } from './export-row.ts';

@@ -3,7 +3,7 @@
  * the column named by `--key` and has as many cells as most rows below it. If another row could also be the
  * header, the import fails and asks the user to choose.
  */
-import { invalidArgument } from '../../cli/shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { type Dialect, rowEnds } from './boundaries.ts';
 import { LineSplitter, START } from './line-splitter.ts';
 import { cellsOf, countNonBlank, fieldNamesOf, formatNames, type Header, normalizeName } from './table.ts';

@@ -6,11 +6,11 @@
  * INVARIANT: Two writes of the same key are never in flight together, so the last record of a key wins.
  */
 
-import { invalidArgument } from '../../cli/shared/index.ts';
 import { WriteWindow } from '../../client/features/index.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { type BadLine, DonePrefix, type ImportProgress } from './checkpoint.ts';
 import type { Row } from './export-row.ts';
 import type { Line, Position } from './line-splitter.ts';

@@ -7,7 +7,7 @@
 import { createReadStream, fstatSync, openSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
-import { invalidArgument } from '../../cli/shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { type Chunks, peek } from './decoding.ts';
 import { openReader, type ReaderOptions, type RecordReader } from './formats.ts';
 import type { Line, Position } from './line-splitter.ts';

@@ -6,10 +6,10 @@
  * integer in plain decimal form.
  */
 
-import { invalidArgument } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Fields } from '../../common/json-shape.ts';
 import { fieldSource, replaceNumbers } from '../../common/json-source.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { formatNames } from './table.ts';
 
 /** The result of following a path into a record as far as possible. */

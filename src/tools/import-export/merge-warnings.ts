@@ -4,10 +4,10 @@
  * INVARIANT: No row is written to a managed keyspace before the import has listed the keyspaces that have keys.
  */
 
-import { describeManaged, MIXED_KEYS_EFFECTS } from '../../cli/shared/index.ts';
 import { type KeyspaceContext, listKeyspaces } from '../../client/features/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { type Managed, managedIn } from '../../common/managed-keyspaces.ts';
+import { describeManaged, MIXED_KEYS_EFFECTS } from '../shared/index.ts';
 import type { ImporterOptions } from './importer.ts';
 import type { RunFlags } from './run.ts';
 

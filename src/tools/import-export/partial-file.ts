@@ -22,7 +22,7 @@ import { type FileHandle, open, rename } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { invalidArgument, PRIVATE_MODE, setMode, trySetOwner } from '../../cli/shared/index.ts';
+import { invalidArgument, PRIVATE_MODE, setMode, trySetOwner } from '../shared/index.ts';
 
 function isWritable(path: string): boolean {
   try {

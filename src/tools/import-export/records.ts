@@ -5,10 +5,10 @@
  * Numbers that JavaScript cannot represent, the order of fields and duplicate fields are all preserved.
  */
 
-import { invalidArgument } from '../../cli/shared/index.ts';
 import { CODEC_TAGS, encodeKey, encodeValue } from '../../client/calls/index.ts';
 import { isFields } from '../../common/json-shape.ts';
 import { parseExact, parseJson } from '../../common/json-source.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { EXPORT_MARKER, parseLegacyRow, parseMarkedRow, type Row } from './export-row.ts';
 import { keyOf } from './key-field.ts';
 

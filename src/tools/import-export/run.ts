@@ -1,10 +1,3 @@
-/**
- * Runs one import: wires together the input, the importer, the checkpoint file and the file of rejected
- * lines, and prints the summary.
- * INVARIANT: The checkpoint is removed only after every line has been processed. In every other case it is
- * kept or updated.
- */
-import { EXIT, print, printJson, printNote, showProgress } from '../../cli/shared/index.ts';
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';
@@ -19,7 +12,6 @@ import {
 
 /** The options of `ringkeep import` that affect an import run. */
 export interface RunFlags extends TargetFlags {
-  readonly json: boolean;
   readonly concurrency: number;
   readonly maxErrors: number;
   /** The path of the checkpoint file, true for the default path, or false for no checkpoint. */
@@ -42,8 +34,8 @@ export interface ImportStart {
 
 const CHECKPOINT_MS = 1_000;
 
-/** The result of an import run, as printed at its end. */
-interface Summary extends ImportCounts {
+/** The result of an import run, as reported at its end. */
+export interface ImportSummary extends ImportCounts {
   /** The number of imported records that overwrote an earlier record of the same input. Absent if 0. */
   readonly overwritten?: number;
   /**
@@ -63,37 +55,27 @@ interface Summary extends ImportCounts {
   readonly rejected?: string;
 }
 
-/** Returns a function that prints non-fatal warnings to stderr, each distinct message only once. */
-export function createWarnOnce(json: boolean): (message: string) => void {
-  const warned = new Set<string>();
-  return (message) => {
-    if (!warned.has(message)) printNote(json ? JSON.stringify({ event: 'warning', message }) : message);
-    warned.add(message);
-  };
+/** Receives what an import has to tell its user. */
+export interface ImportReporter {
+  /** Shows the progress, in records and in bytes of the input, until the returned function is called. */
+  showProgress(progress: () => { count: number; bytes: number; total: number | null }): () => void;
+  /** Called for each of the first BAD_LINES_KEPT lines that cannot be imported. */
+  badLine(line: BadLine): void;
+  /**
+   * Called once at the end, also after a failure. `isRefused` means that the input does not fit the options, so
+   * the same command would fail again.
+   */
+  summary(summary: ImportSummary, end: { isRefused: boolean; hasCheckpoint: boolean }): Promise<void>;
 }
 
-function overwritesText({ overwritten, overwrittenIsLowerBound }: Summary): string {
-  if (overwritten === undefined) return overwrittenIsLowerBound ? ', not all checked for repeated keys' : '';
-  const count = `${overwrittenIsLowerBound ? 'at least ' : ''}${overwritten.toLocaleString('en')}`;
-  return `, ${count} overwrote an earlier record with the same key`;
-}
-
-function summaryText(summary: Summary, isResumable: boolean): string {
-  const { imported, expired, bad, ms, lines, complete, rejected } = summary;
-  const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
-  let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
-  text += overwritesText(summary);
-  if (expired !== undefined) text += `, ${expired} left out because they have expired`;
-  if (bad > 0) text += `, ${bad} bad lines left out`;
-  if (!complete)
-    text += `; stopped after line ${lines}${isResumable ? ', the same command continues from there' : ''}`;
-  return rejected === undefined ? text : `${text}; fix the bad lines in ${rejected}, and import that file`;
-}
+/** How an import ended. `partial` means that it read the whole input, but left out bad lines. */
+export type ImportOutcome = 'complete' | 'partial' | 'interrupted';
 
 /** One run of an import. It reads the input, writes the records to the cluster, and saves checkpoints. */
 export class ImportRun {
   readonly #flags: RunFlags;
   readonly #start: ImportStart;
+  readonly #reporter: ImportReporter;
   readonly #importer: Importer;
   readonly #badLines: BadLine[];
   readonly #startedAt = performance.now();
@@ -107,10 +89,11 @@ export class ImportRun {
   /** The number of rows that `--from-keyspace` has excluded. The importer counts them as blank lines. */
   #excluded = 0;
 
-  constructor(put: ImporterOptions['put'], start: ImportStart, flags: RunFlags) {
+  constructor(put: ImporterOptions['put'], start: ImportStart, flags: RunFlags, reporter: ImportReporter) {
     const { input, done, checkpoint } = start;
     this.#flags = flags;
     this.#start = start;
+    this.#reporter = reporter;
     this.#badLines = [...done.badLines];
     this.#checkpoint = checkpoint;
     this.#rejected = new RejectedLines(input, flags.rejected, done.bad > 0);
@@ -132,8 +115,8 @@ export class ImportRun {
     });
   }
 
-  /** Runs the import and resolves with the exit status. Rejects with the error that stopped the import. */
-  async run(): Promise<number> {
+  /** Runs the import. Rejects with the error that stopped the import. */
+  async run(): Promise<ImportOutcome> {
     const { input } = this.#start;
     const stop = () => this.#importer.stop();
     process.once('SIGINT', stop).once('SIGTERM', stop);
@@ -141,9 +124,8 @@ export class ImportRun {
       const failure = this.#saveCheckpoint(false);
       if (failure !== null) this.#importer.abort(failure);
     }, CHECKPOINT_MS);
-    const endProgress = showProgress(() => ({
+    const endProgress = this.#reporter.showProgress(() => ({
       count: this.#importer.counts.imported,
-      of: 'records',
       bytes: input.bytesRead(),
       total: input.size,
     }));
@@ -161,13 +143,13 @@ export class ImportRun {
       process.off('SIGINT', stop).off('SIGTERM', stop);
       this.#rejected?.close();
       failure = this.#saveCheckpoint(complete);
-      await this.#printSummary(complete, isRefused);
+      await this.#reportSummary(complete, isRefused);
     }
     if (failure !== null) throw failure;
-    if (!complete) return EXIT.INTERRUPTED;
+    if (!complete) return 'interrupted';
     if (this.#flags.key === undefined && !this.#flags.oldExport) this.#warnIfIncomplete();
     this.#requireSourceKeyspace();
-    return this.#importer.counts.bad > 0 ? EXIT.FAILED : EXIT.OK;
+    return this.#importer.counts.bad > 0 ? 'partial' : 'complete';
   }
 
   /** Throws INVALID_ARGUMENT if `--from-keyspace` has excluded every row, as a misspelt name does. */
@@ -218,7 +200,7 @@ export class ImportRun {
   #onBadLine(line: BadLine, rejectedBytes: Uint8Array | null): void {
     if (this.#badLines.length < BAD_LINES_KEPT) {
       this.#badLines.push(line);
-      if (!this.#flags.json) printNote(`line ${line.line}: ${line.code} ${line.message}`);
+      this.#reporter.badLine(line);
     }
     try {
       if (rejectedBytes !== null) this.#rejected?.add(rejectedBytes);
@@ -228,11 +210,10 @@ export class ImportRun {
     }
   }
 
-  /** `isRefused` means that the input does not fit the options, so the same command would fail again. */
-  async #printSummary(complete: boolean, isRefused: boolean): Promise<void> {
+  #reportSummary(complete: boolean, isRefused: boolean): Promise<void> {
     const { position, counts, overwrites } = this.#importer;
     const rejected = this.#rejected?.path;
-    const summary: Summary = {
+    const summary: ImportSummary = {
       ...counts,
       blank: counts.blank - this.#excluded,
       ...(overwrites.count > 0 ? { overwritten: overwrites.count } : {}),
@@ -245,8 +226,6 @@ export class ImportRun {
       badLines: this.#badLines,
       ...(rejected ? { rejected } : {}),
     };
-    if (this.#flags.json) return printJson({ event: 'imported', ...summary });
-    if (isRefused && counts.imported + counts.bad === 0) return;
-    return print(summaryText(summary, this.#checkpoint !== null && !isRefused));
+    return this.#reporter.summary(summary, { isRefused, hasCheckpoint: this.#checkpoint !== null });
   }
 }

@@ -5,9 +5,9 @@
  * INVARIANT: A row whose cells do not match the header is rejected, never shifted or padded.
  */
 import Papa from 'papaparse';
-import { invalidArgument } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { textOf } from '../../common/text.ts';
+import { invalidArgument } from '../shared/index.ts';
 import type { Dialect } from './boundaries.ts';
 import { notUtf8Error } from './decoding.ts';
 import { END_OF_DATA, looksEscaped, splitEscaped, unescapeCell } from './escapes.ts';

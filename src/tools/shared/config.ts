@@ -12,7 +12,7 @@ import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import { parseClusterUrl } from '../../wire/dial/index.ts';
-import { invalidArgument } from './format-text.ts';
+import { invalidArgument } from './errors.ts';
 import { PRIVATE_MODE, replaceFile } from './replace-file.ts';
 
 /**

@@ -1,6 +1,3 @@
-/** Formats small parts of the commands' output and error messages. */
-import { RingkeepError } from '../../common/errors.ts';
-
 export { plural } from '../../common/format.ts';
 
 /** Quotes a word, if necessary, so that it can be pasted into bash, zsh or fish. */
@@ -8,24 +5,6 @@ export function shellQuote(word: string): string {
   if (/^[\w@+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
   // Escape backslashes outside the single quotes too, because fish interprets them inside single quotes.
   return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
-}
-
-/** Creates an INVALID_ARGUMENT error for invalid user input. */
-export function invalidArgument(reason: string, cause?: unknown): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', reason, 'not_applied', { cause });
-}
-
-/** Returns a thrown value as an `Error`, wrapping it if necessary. */
-export function asError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
-}
-
-/**
- * Formats the end of a command's help: an optional text, then the examples, each prefixed with `ringkeep`.
- */
-export function formatHelp(examples: readonly string[], help = ''): string {
-  const lines = examples.map((example) => `  ringkeep ${example}\n`).join('');
-  return `${help === '' ? '' : `\n${help}\n`}\nExamples:\n${lines}`;
 }
 
 /**

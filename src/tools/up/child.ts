@@ -2,7 +2,7 @@
  * Spawns one child process of `up` (a node, a router or the gateway), and writes its log file. It also parses the JSON
  * line with which the child announces that it is ready, and the reason for the child's exit. Restarts are
  * handled in supervised-process.ts. The child exits when its stdin closes, so it never outlives this process;
- * see ../../cli/services/process.ts.
+ * see src/cli/services/process.ts.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

@@ -5,8 +5,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import type { Command } from 'commander';
-import { invalidArgument, shellQuote } from '../../cli/shared/index.ts';
+import { invalidArgument, shellQuote } from '../shared/index.ts';
 
 /** The data directory when none is named. */
 export const DATA_DEFAULT = './ringkeep-data';
@@ -23,11 +22,6 @@ export const LINK_NAME = 'console-link';
 export const GATEWAY_NAME = 'gateway';
 /** Matches the name of a log file. The capture group is the name of the process that wrote it. */
 export const LOG_FILE = /^(up|gateway|router\d*|n\d+)\.log(?:\.1)?$/;
-
-/** Adds `--data`. */
-export function withDataOption(command: Command): Command {
-  return command.option('--data <dir>', 'data directory that `ringkeep up` was started with', DATA_DEFAULT);
-}
 
 /**
  * Shortens a path for display: relative to the working directory if it lies inside that directory, and

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pack } from 'msgpackr';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { stopUp } from '../../cli/up/down.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { commandFor, findCluster } from './data-directory.ts';
 import { type Layout, openLayout } from './layout.ts';
+import { stopUp } from './stop.ts';
 import { Watchdog } from './watchdog.ts';
 
 let root: string;

@@ -6,16 +6,11 @@
  * for etcd.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import {
-  asError,
-  type ClusterEndpoint,
-  invalidArgument,
-  statsFromStatus,
-  statusAt,
-} from '../../cli/shared/index.ts';
+import { statsFromStatus, statusAt } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { RouterStats } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
+import { asError, type ClusterEndpoint, invalidArgument } from '../shared/index.ts';
 
 /**
  * The time allowed for the router to become the controller. It is long enough for etcd to elect a leader, and

@@ -6,10 +6,10 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { asError, PRIVATE_MODE, replaceFile } from '../../cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
 import type { PlaygroundReply, PlaygroundRequest } from '../../gateway/index.ts';
+import { asError, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
 import { type Cluster, stopAll, withTimeout } from './cluster.ts';
 import { GATEWAY_NAME, LINK_NAME } from './data-directory.ts';

@@ -30,12 +30,12 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { invalidArgument, nullIfMissing, replaceFile } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
 import { makeDirectories } from '../../disk/directories.ts';
 import { type DirectoryLock, LOCK_NAME, lockDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import { makeRoomToStart } from '../../node/wal/index.ts';
+import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
 import {
   CERTS_NAME,
   commandFor,

@@ -5,7 +5,7 @@
  * two reads.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { nullIfMissing } from '../../cli/shared/index.ts';
+import { nullIfMissing } from '../shared/index.ts';
 
 interface OpenFile {
   readonly descriptor: number;

@@ -2,10 +2,10 @@ import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { ClusterLogs } from '../../cli/up/logs.ts';
 import { RotatingFile } from '../../disk/rotating-file.ts';
 import { entryJson, entryText, parseEntries } from './log-lines.ts';
 import { LogTail } from './log-tail.ts';
+import { ClusterLogs } from './logs.ts';
 
 let data: string;
 beforeEach(() => {

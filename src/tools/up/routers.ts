@@ -8,7 +8,7 @@
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { invalidArgument } from '../../cli/shared/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 
 const LOCATION_FILE = 'TOPOLOGY-AT';
 const EMBEDDED = 'embedded';

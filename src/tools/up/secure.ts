@@ -8,16 +8,16 @@
 import { chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ADMIN } from '../../access/policy/index.ts';
+import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
+import { certificateFiles } from '../../disk/certificate-files.ts';
+import { initCa, issue, LOOPBACK_HOSTS, listCertificates, renew } from '../certs/index.ts';
 import {
   asError,
   type ClusterEndpoint,
   registerLocalCluster,
   replaceFile,
   secureEndpoint,
-} from '../../cli/shared/index.ts';
-import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
-import { certificateFiles } from '../../disk/certificate-files.ts';
-import { initCa, issue, LOOPBACK_HOSTS, listCertificates, renew } from '../certs/index.ts';
+} from '../shared/index.ts';
 import { CERTS_NAME, ENV_NAME, GATEWAY_NAME, shortPath } from './data-directory.ts';
 import { isRouter } from './routers.ts';
 

@@ -6,7 +6,6 @@
  * INVARIANT: A key has at most one request in flight, so a read is compared with the writes that preceded it.
  */
 
-import { asError } from '../../../cli/shared/index.ts';
 import type { Keyspace } from '../../../client/index.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import {
@@ -14,6 +13,7 @@ import {
   PLAYGROUND_PENDING_MAX,
   PLAYGROUND_TIMEOUT_MS,
 } from '../../../common/limits.ts';
+import { asError } from '../../shared/index.ts';
 
 /** The keys of a `CheckedWrites`. */
 export interface KeyRing {

@@ -5,7 +5,6 @@
  * INVARIANT: Every key of a load expires.
  */
 
-import { asError } from '../../../cli/shared/index.ts';
 import type { Keyspace, RingkeepClient } from '../../../client/api/index.ts';
 import {
   PLAYGROUND_HOT_KEY_RATE,
@@ -15,6 +14,7 @@ import {
   PLAYGROUND_RECHECK_RATE,
 } from '../../../common/limits.ts';
 import type { LoadSettings, LoadState } from '../../../gateway/index.ts';
+import { asError } from '../../shared/index.ts';
 import { CheckedWrites } from './checked-writes.ts';
 
 const KEYSPACE = 'ringkeep-playground';

@@ -1,12 +1,6 @@
 /** Carries out the playground's actions. The caller has checked the token. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ADMIN } from '../../../access/policy/index.ts';
-import {
-  type ClusterEndpoint,
-  invalidArgument,
-  plainEndpoint,
-  secureEndpoint,
-} from '../../../cli/shared/index.ts';
 import { createClient } from '../../../client/api/index.ts';
 import { certificateFiles } from '../../../disk/certificate-files.ts';
 import type {
@@ -17,6 +11,7 @@ import type {
   PlaygroundState,
 } from '../../../gateway/index.ts';
 import { formatAddress, parseClusterUrl } from '../../../wire/dial/index.ts';
+import { type ClusterEndpoint, invalidArgument, plainEndpoint, secureEndpoint } from '../../shared/index.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Layout } from '../layout.ts';
 import { certsIn } from '../secure.ts';

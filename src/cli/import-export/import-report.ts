@@ -1,0 +1,45 @@
+/** Prints the warnings, the progress and the summary of `ringkeep import`. */
+import type { ImportReporter, ImportSummary } from '../../tools/import-export/run.ts';
+import { print, printJson, printNote, showProgress } from '../shared/index.ts';
+
+/** Returns a function that prints non-fatal warnings to stderr, each distinct message only once. */
+export function createWarnOnce(json: boolean): (message: string) => void {
+  const warned = new Set<string>();
+  return (message) => {
+    if (!warned.has(message)) printNote(json ? JSON.stringify({ event: 'warning', message }) : message);
+    warned.add(message);
+  };
+}
+
+function overwritesText({ overwritten, overwrittenIsLowerBound }: ImportSummary): string {
+  if (overwritten === undefined) return overwrittenIsLowerBound ? ', not all checked for repeated keys' : '';
+  const count = `${overwrittenIsLowerBound ? 'at least ' : ''}${overwritten.toLocaleString('en')}`;
+  return `, ${count} overwrote an earlier record with the same key`;
+}
+
+function summaryText(summary: ImportSummary, isResumable: boolean): string {
+  const { imported, expired, bad, ms, lines, complete, rejected } = summary;
+  const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
+  let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
+  text += overwritesText(summary);
+  if (expired !== undefined) text += `, ${expired} left out because they have expired`;
+  if (bad > 0) text += `, ${bad} bad lines left out`;
+  if (!complete)
+    text += `; stopped after line ${lines}${isResumable ? ', the same command continues from there' : ''}`;
+  return rejected === undefined ? text : `${text}; fix the bad lines in ${rejected}, and import that file`;
+}
+
+/** Returns the reporter that prints an import's results as text, or as JSON. */
+export function createImportReporter(json: boolean): ImportReporter {
+  return {
+    showProgress: (progress) => showProgress(() => ({ ...progress(), of: 'records' })),
+    badLine({ line, code, message }) {
+      if (!json) printNote(`line ${line}: ${code} ${message}`);
+    },
+    async summary(summary, { isRefused, hasCheckpoint }) {
+      if (json) return printJson({ event: 'imported', ...summary });
+      if (isRefused && summary.imported + summary.bad === 0) return;
+      return print(summaryText(summary, hasCheckpoint && !isRefused));
+    },
+  };
+}

@@ -1,0 +1,8 @@
+/** Defines the option with which `down`, `logs` and `scale` find their cluster. */
+import type { Command } from 'commander';
+import { DATA_DEFAULT } from '../../tools/up/data-directory.ts';
+
+/** Adds `--data`. */
+export function withDataOption(command: Command): Command {
+  return command.option('--data <dir>', 'data directory that `ringkeep up` was started with', DATA_DEFAULT);
+}
