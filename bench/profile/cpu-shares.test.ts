@@ -19,7 +19,7 @@ function profile(samples: readonly number[], startTime = 0): CpuProfile {
 }
 
 describe('a profile', () => {
-  it('tells the kind of its process', () => {
+  it('identifies the kind of its process', () => {
     expect(detectProcessKind(profile([]))).toBe('node');
     expect(detectProcessKind({ ...profile([]), nodes: [] })).toBe('other');
   });
@@ -42,13 +42,13 @@ describe('a profile', () => {
     expect(functions.get('(garbage collector) ')).toBeCloseTo(1 / 7);
   });
 
-  it('counts what is in the window, on the clock of the machine', () => {
+  it('counts the samples in the window, by the clock of the machine', () => {
     const { busy, parts } = computeShares([profile([2, 2, 3, 0, 2], 1_000)], 1_003, 1_005);
     expect(busy).toBeCloseTo(1 / 2);
     expect([...parts]).toEqual([['checksums and hashes', 1]]);
   });
 
-  it('of nothing is nothing', () => {
+  it('is empty without samples', () => {
     expect(computeShares([], 0, 1)).toEqual({ busy: 0, parts: new Map(), functions: new Map() });
   });
 });

@@ -14,7 +14,7 @@ describe('rotateForRound', () => {
 });
 
 describe('computeReadStats', () => {
-  it('counts what failed and what never started, and gaps of the measured part only', () => {
+  it('counts failed and unstarted reads, and only the gaps in the measured period', () => {
     const all = createHistogram();
     for (let ms = 1; ms <= 100; ms += 1) recordMs(all, ms);
     const counts = { started: 110, succeeded: 100, failed: 7, abandoned: 3, backlog: 3, late: 0, absent: 0 };

@@ -33,7 +33,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     name: 'a deaf controller never resigns',
     breaks: [13],
     edits: [{ in: 'Candidacy.observe', variable: 'isOutranked', to: 'false' }],
-    test: 'passes the seat on from a controller that reaches etcd and no node',
+    test: 'replaces a controller that reaches etcd but no node',
   },
   {
     name: 'a controller that has stood by waits for a dead node as long as a new one',

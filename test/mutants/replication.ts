@@ -52,7 +52,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     reason: /applied entry is committed/,
   },
   {
-    name: 'all is acknowledged when some voter has the write',
+    name: 'a write at all is acknowledged when any voter has it',
     breaks: ['G5'],
     edits: [{ in: 'Leader.minVoterMatch', returns: 'this.replica.log.commitIndex' }],
     simulation: 'splits',

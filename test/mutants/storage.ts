@@ -1,16 +1,19 @@
-/** Deliberate bugs in what a node keeps: WAL, store, snapshots, damage, and old copies of its directory. */
+/**
+ * Deliberate bugs in a node's storage: the WAL, the store, snapshots, damage, and old copies of its
+ * directory.
+ */
 import type { Mutant } from './mutant.ts';
 
 /** A part of list.ts. */
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
-    name: 'a group of the WAL is durable without an fsync',
+    name: 'a WAL group counts as durable without an fsync',
     breaks: ['G1', 5],
     edits: [{ in: 'SegmentFiles.append', read: 'sync', to: '(done) => done(null)' }],
     test: 'recover a prefix that holds everything reported durable',
   },
   {
-    name: 'the head of the WAL goes before the copies of its entries are durable',
+    name: 'the head of the WAL is dropped before the copies of its entries are durable',
     breaks: ['G1', 5],
     edits: [
       { in: 'WalWriter.finishHeadTruncation', read: 'lsn', to: '0' },
@@ -26,7 +29,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     reason: /is found damaged, but nothing has damaged it/,
   },
   {
-    name: 'a summary stands for a segment above the checkpoint',
+    name: 'a summary replaces a segment above the checkpoint',
     breaks: ['G1', 9],
     edits: [{ in: 'replaySummaries', call: 'firstNeededSegment', to: 'number' }],
     test: 'finds damage above the checkpoint before the start has ended',
@@ -38,7 +41,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     test: 'goes by no summary with any bit flipped',
   },
   {
-    name: 'damage behind a summary is not told',
+    name: 'damage in a summarized segment is not reported',
     breaks: [9],
     edits: [{ in: 'SummaryWriter.reconcile', read: 'damaged', to: '() => {}' }],
     test: 'finds damage below the checkpoint while it runs',
@@ -88,7 +91,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     reason: /at \d+ has|invariant 6|invariant 11/,
   },
   {
-    name: 'any run of a node may create a replica id',
+    name: 'any start of a node may create a replica id',
     breaks: ['G1', 9],
     edits: [{ in: 'mayCreateReplica', call: 'parseReplicaId', to: '$ && { ...start, node: $.node }' }],
     simulation: 'repairs',
@@ -107,25 +110,25 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     test: 'promises nothing before it is admitted',
   },
   {
-    name: 'a damaged replica goes on answering',
+    name: 'a damaged replica keeps answering',
     breaks: ['G8', 9],
     edits: [{ in: 'Replica.usable', returns: 'true' }],
     test: 'stops one replica, not the node, at an entry',
   },
   {
-    name: 'a value is served whatever its checksum is',
+    name: 'a value is served regardless of its checksum',
     breaks: ['G8'],
     edits: [{ in: 'decodeValue', variable: 'actual', to: 'expected' }],
     test: 'reports damage instead of serving a bad value',
   },
   {
-    name: 'the payload of a record of the WAL is not checked',
+    name: 'the payload of a WAL record is not checked',
     breaks: ['G8'],
     edits: [{ in: 'isPayloadIntact', returns: 'true' }],
     test: 'any flipped bit is detected, and one in the payload leaves the header readable',
   },
   {
-    name: 'a bit of a value is flipped before its checksum is made',
+    name: 'a bit of a value is flipped before its checksum is computed',
     breaks: ['G8'],
     edits: [
       {
@@ -138,13 +141,13 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     reason: /invariant 10:|at \d+ has/,
   },
   {
-    name: 'a hash is taken for the right one without a quorum',
+    name: 'a hash counts as correct without a quorum',
     breaks: ['G8'],
     edits: [{ in: 'ScrubRound.conclude', read: 'quorum', to: '1' }],
     test: 'no replica if there is no quorum of equal hashes, and replaces none',
   },
   {
-    name: 'a block of a table is read whatever its checksum is',
+    name: 'a table block is read regardless of its checksum',
     breaks: ['G8'],
     edits: [{ in: 'verifyBlockChecksum', call: 'maskCrc', to: 'checksum' }],
     test: 'does not adopt the output of a compaction for a damaged key, even after a crash',

@@ -1,7 +1,8 @@
 /**
- * Runs a unit test or simulations with a mutant in the code, or with none. Files are changed as they are loaded, never on the disk.
- * Tells what has failed; whether that is as it should be is up to mutants.test.ts.
- * INVARIANT: a mutant that cannot be loaded, or trips over a name that is no more, throws: that is no catch.
+ * Runs a unit test or simulations with or without a mutant. Files are changed as they are loaded, never on
+ * disk. Reports the failures, which mutants.test.ts judges.
+ * INVARIANT: a mutant that cannot be loaded, or that uses a name which no longer exists, throws and does not
+ * count as caught.
  */
 
 import { execFile } from 'node:child_process';

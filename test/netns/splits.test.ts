@@ -1,6 +1,6 @@
 /**
- * Splits, loss and resets made by the kernel between processes in network namespaces of their own, under load: nothing that was
- * acknowledged is lost, and every history is linearizable.
+ * Tests splits, packet loss and resets that the kernel causes between processes in separate network
+ * namespaces, under load. No acknowledged write may be lost, and every history must be linearizable.
  */
 import { randomBytes } from 'node:crypto';
 import { afterEach, expect } from 'vitest';

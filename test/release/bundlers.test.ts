@@ -1,4 +1,7 @@
-/** Programs that import the packed package, bundled with no option but the platform, and run where there is no node_modules. */
+/**
+ * Tests programs that import the packed package, are bundled with no option but the platform, and run without
+ * node_modules.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

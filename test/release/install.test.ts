@@ -1,4 +1,7 @@
-/** The quick start of the README as it stands there, in an empty project that has installed Ringkeep from git or from the tarball. */
+/**
+ * Runs the quick start of the README unchanged, in an empty project that has installed Ringkeep from git or
+ * from the tarball.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';

@@ -7,7 +7,7 @@ import { ROOT, runIn } from '../support/user-project.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {
-    /** The tarball, and what is in it. */
+    /** The tarball and its contents. */
     packed: { file: string; paths: string[] };
   }
 }

@@ -28,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(directory, { recursive: true, force: true }), INSTALL_MS);
 
 describe('the packed package', () => {
-  it('holds program, types, schema, documents and deployment files, and neither tests nor sources', () => {
+  it('contains the program, types, schema, documents and deployment files, and neither tests nor sources', () => {
     const { paths } = inject('packed');
     const needed = [
       ...['LICENSE', 'README.md', 'CHANGELOG.md', 'bin/ringkeep.js', 'bin/package.json'],
@@ -60,7 +60,7 @@ describe('the packed package', () => {
     expect(paths.filter((path) => /\.test\.|\.tsbuildinfo$|\.v8$/.test(path))).toEqual([]);
   });
 
-  it('holds no source maps, no declarations but those of its exports, and no studies', () => {
+  it('contains no source maps, no declarations but those of its exports, and no studies', () => {
     const built = inject('packed').paths.filter((path) => path.startsWith('dist/'));
     const bundles = /^dist\/(package|quick|console)\//;
     expect(built.filter((path) => path.endsWith('.map'))).toEqual([]);
@@ -69,7 +69,7 @@ describe('the packed package', () => {
     expect(new Set(benchFolders)).toEqual(new Set(['load', 'report', 'servers', 'workload']));
   });
 
-  it('holds every deployment file and every page of the manual', async () => {
+  it('contains every deployment file and every page of the manual', async () => {
     const tracked = (await runIn(ROOT, 'git', ['ls-files', 'deploy', 'docs'])).trim().split('\n');
     const packed = new Set(inject('packed').paths);
     expect(tracked.filter((path) => !packed.has(path))).toEqual([]);
@@ -157,12 +157,12 @@ describe('a cluster of the installed package', () => {
     expect(licenses.match(/^(preact|uplot)(?= \d)/gm)).toEqual(['preact', 'uplot']);
   });
 
-  it('keeps what the command line writes', async () => {
+  it('stores the values that the command line writes', async () => {
     await run(program, ['put', 'user:1', '{"name":"Ada"}', '--url', url]);
     expect(await run(program, ['get', 'user:1', '--url', url])).toBe('{"name":"Ada"}\n');
   });
 
-  it('measures itself', async () => {
+  it('can be benchmarked', async () => {
     const flags = [
       '--url',
       url,
@@ -227,7 +227,7 @@ describe('a cluster of the installed package', () => {
     await tryKeyvVersions(directory, url);
   });
 
-  it('serves a level database imported by its name, whose end lets the process end', async () => {
+  it('serves a level database imported by its name, and the process exits after closing it', async () => {
     const source = [
       "import { RingkeepLevel } from 'ringkeep/level';",
       "const db = new RingkeepLevel(process.argv[2], { name: 'users', valueEncoding: 'json' });",

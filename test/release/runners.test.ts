@@ -1,4 +1,7 @@
-/** The recipes of docs/develop/testing.md as they stand there, on the packed package, under each runner that users have. */
+/**
+ * Runs the recipes of docs/develop/testing.md unchanged, on the packed package, under each common test
+ * runner.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -142,7 +145,7 @@ describe.each(RUNNERS)('under $name', { timeout: 120_000 }, (runner) => {
     expect(status, stdout + stderr).toBe(0);
   });
 
-  it('a cluster that was forgotten is named', async () => {
+  it('a cluster that was not closed is reported', async () => {
     const child = spawn(process.execPath, write(runner, 'forgetful', FORGETFUL), {
       cwd,
       env,
@@ -165,7 +168,7 @@ describe.each(RUNNERS)('under $name', { timeout: 120_000 }, (runner) => {
   });
 });
 
-it('`import` and `require` give the same of every export', { timeout: 60_000 }, async () => {
+it('`import` and `require` give the same object for every export', { timeout: 60_000 }, async () => {
   const source = `for (const name of ['', '/keyv', '/level', '/testing'])
     import('ringkeep' + name).then((all) => assert.deepStrictEqual({ ...all }, { ...require('ringkeep' + name) }));
     console.log(require('ringkeep').RingkeepError === require('ringkeep/testing').RingkeepError)`;

@@ -130,7 +130,7 @@ describe('faults', () => {
   });
 
   it.each(['cut-body', 'stall-body'] as const)(
-    'half of a response is not taken for all of it: %s',
+    'a truncated response is not mistaken for a complete one: %s',
     async (kind) => {
       const target = await open({ timeoutMs: 1_000 });
       await target.put('file', DATA);
@@ -152,7 +152,7 @@ describe('faults', () => {
     expect(retries).toEqual([]);
   });
 
-  it('an upload that is damaged on its way is refused and repeated', async () => {
+  it('an upload that is corrupted in transit is refused and repeated', async () => {
     const target = await open();
     proxy.inject([{ kind: 'damage-request' }]);
     await target.put('file', DATA);
@@ -188,7 +188,7 @@ describe('faults', () => {
     expect(await target.list('')).toHaveLength(1);
   });
 
-  it('a listing in no order, like that of a directory bucket, is read without ranges', async () => {
+  it('an unordered listing, like that of a directory bucket, is read without ranges', async () => {
     const target = await open();
     const pages = [['b', 'a'], ['e'], ['c']];
     proxy.choose = (line) => {
@@ -207,7 +207,7 @@ describe('faults', () => {
     expect(files.map(({ name }) => name)).toEqual(['data/a', 'data/b', 'data/c', 'data/e']);
   });
 
-  it('a call outlasts a restart of the server', async () => {
+  it('a call survives a restart of the server', async () => {
     const target = await open({ endpoint: minio.endpoint });
     await minio.kill();
     await Promise.all([target.put('file', BYTE), minio.restart()]);
@@ -236,7 +236,7 @@ describe('faults', () => {
 describe('mistakes are reported without retries', () => {
   afterEach(() => expect(retries).toEqual([]));
 
-  it('a missing bucket, which is not taken for a missing file', async () => {
+  it('a missing bucket, which is not mistaken for a missing file', async () => {
     const target = await open();
     await minio.client.send(new DeleteBucketCommand({ Bucket: bucket }));
     for (const call of [() => open({}, { create: true }), () => target.get('file'), () => target.list('')])

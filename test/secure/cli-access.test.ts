@@ -25,7 +25,7 @@ async function start() {
   return { site, admin, at };
 }
 
-it('gives and takes rights, and says who may do what', async () => {
+it('grants and revokes rights, and lists the rights of each user', async () => {
   const { site, admin, at } = await start();
   await admin.ok('role add shop');
   expect(await admin.ok('role allow shop read,write --prefix cart:')).toContain(
@@ -125,7 +125,7 @@ it("refuses a provider's unknown users and unverified addresses, unless options 
   );
 });
 
-it('exchanges a password for a token, keeps that for its owner, and revokes it at the logout', async () => {
+it('exchanges a password for a token, stores it readable only by its owner, and revokes it at logout', async () => {
   const { admin, at } = await start();
   expect(await admin.refused('user add ada')).toContain('--password-file');
   await admin.ok('user add ada --password-file -', { input: `${PASSWORD}\n` });
@@ -191,7 +191,7 @@ it('prints no credentials of a URL', async () => {
   expect(said.join()).not.toContain('hunter2');
 });
 
-it('status tells of certificates that end soon, of nodes and of all routers', async () => {
+it('status reports certificates that expire soon, for nodes and all routers', async () => {
   const { site, admin } = await start();
   expect(await admin.ok('status')).not.toContain('certificate');
   await issue(site.certs, { role: 'router', name: 'r2', hosts: LOOPBACK, days: 29 });
@@ -206,7 +206,7 @@ it('status tells of certificates that end soon, of nodes and of all routers', as
   );
 });
 
-it('status tells of a token in the last part of its life', async () => {
+it('status reports a token that is close to its expiry', async () => {
   const { site } = await start();
   const { admin } = site.client('r1');
   const { token } = await site.accessCommand({ order: 'createToken', user: 'admin', ttlMs: 8_000, note: '' });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ShellUser } from '../support/shell-user.ts';
 
-it('makes, lists and renews certificates, and replaces no key unasked', async () => {
+it('creates, lists and renews certificates, and replaces no key unless asked to', async () => {
   const user = new ShellUser();
   const keyOf = (name: string) => readFileSync(join(user.home, `certs/${name}.key`), 'utf8');
   expect(await user.refused('certs node n1')).toContain('ringkeep certs init');
@@ -32,7 +32,7 @@ it('makes, lists and renews certificates, and replaces no key unasked', async ()
   expect(await user.ok('certs list')).toMatch(/user-admin.crt .* not signed by ca.crt/);
 });
 
-it('warns of certificates that would open an etcd with the same CA', async () => {
+it('warns of certificates that would also be valid for an etcd with the same CA', async () => {
   const user = new ShellUser();
   const warningOf = async (call: string) => /warning: .*/s.exec((await user.run(call)).stderr)?.[0];
   await user.ok('certs init');

@@ -36,7 +36,7 @@ function openToOthers(directory: string): string[] {
   );
 }
 
-it('lets in the commands and programs of its owner, and nobody else', async () => {
+it('admits only the commands and programs of its owner', async () => {
   const user = new ShellUser();
   const ready = await up(user, '--secure --nodes 1 --routers 2');
   expect(ready.url).toMatch(/^ringkeeps:\/\/.+,/);
@@ -116,7 +116,7 @@ it('leaves nothing that disturbs an open cluster on its port, even if it is kill
   await user.ok(`put a 1 --url ${plain}`);
 });
 
-it('keeps its topology in an etcd that has a certificate of its authority', async () => {
+it('keeps its topology in an etcd that has a certificate from its CA', async () => {
   const user = new ShellUser();
   await user.ok('certs init --dir ringkeep-data/certs');
   const files = await user.json(`certs etcd e1 --dir ${user.home}/ringkeep-data/certs`);

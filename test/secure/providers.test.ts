@@ -83,7 +83,7 @@ it('gives a user the roles of mapped groups and their own, at routers and nodes'
   expect(await outcomeOf(direct.get('k'))).toMatch(/^UNAUTHENTICATED: the token's issuer is not a provider/);
 });
 
-it('refuses what the provider has not signed, or not for this cluster and this time, with the cause', async () => {
+it('refuses tokens with a wrong signature, audience or validity period, and gives the cause', async () => {
   const { pairs, state, claims, sign, get } = await startBoth();
   const publicAsSecret = Buffer.from(await exportSPKI(pairs.rsa.publicKey));
   const [head, , signature] = (await sign()).split('.');
@@ -113,7 +113,7 @@ it('refuses what the provider has not signed, or not for this cluster and this t
   expect(state.fetches).toBeLessThanOrEqual(2);
 });
 
-it('ends a stream when its token runs out, takes up a new key, and outlasts the provider', async () => {
+it('ends a stream when its token expires, picks up a new key, and survives an outage of the provider', async () => {
   const { site, state, stop, sign, get } = await startBoth();
   const short = site.client('r1', { token: await sign({ exp: seconds(-26) }) });
   await short.get('k');

@@ -1,4 +1,7 @@
-/** What a secure cluster refuses at its door, each with its cause, and that it serves others meanwhile. */
+/**
+ * Tests the connections that a secure cluster refuses, each with its cause, and that it serves other callers
+ * meanwhile.
+ */
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
@@ -36,7 +39,7 @@ function subscribe(connector: Connector, address: string, hello: Hello): Promise
 }
 
 describe('plain text and TLS', () => {
-  it('are told apart, by frames, gRPC and HTTP', async () => {
+  it('are distinguished, for frames, gRPC and HTTP', async () => {
     const [secure, open] = [await SecureCluster.start(), new InProcessCluster()];
     await open.router('r1');
     const toTls = /^TLS_FAILED: this port speaks TLS, not plain text/;
@@ -59,7 +62,7 @@ describe('plain text and TLS', () => {
     );
   });
 
-  it('is 1.3, and 1.2 only by option', async () => {
+  it('TLS is version 1.3, and 1.2 only with an option', async () => {
     const site = await SecureCluster.prepare();
     await site.router('r1', { security: { certs: site.certs } });
     await site.router('r2', { security: { certs: site.certs, tlsMin: '1.2' } });
@@ -79,7 +82,7 @@ describe('plain text and TLS', () => {
     );
   });
 
-  it('agrees on no slow exchange of keys', async () => {
+  it('TLS negotiates no slow key exchange', async () => {
     const site = await SecureCluster.start();
     const socket = connectSecurely({
       ...parseAddress(site.address('r1')),
@@ -94,7 +97,7 @@ describe('plain text and TLS', () => {
 });
 
 describe('a certificate', () => {
-  it('of a caller counts only if it is verified, and for whom it names', async () => {
+  it('of a caller counts only if it is verified, and only for the name in it', async () => {
     const site = await SecureCluster.start();
     const other = join(site.directory, 'other');
     await initCa(other);
@@ -146,7 +149,7 @@ describe('a certificate', () => {
     expect(await asN2(showing(site.certs, 'node', 'n2'))).toBe('allowed');
   });
 
-  it('of a server is refused if it is of another authority, host or node, or has run out', async () => {
+  it('of a server is refused if it is from another CA, for another host or node, or expired', async () => {
     const site = await SecureCluster.start();
     const other = join(site.directory, 'other');
     await initCa(other);
@@ -184,7 +187,7 @@ describe('a certificate', () => {
       expect(await ready(`${site.url('r2')},${site.address('r1')}`, site.admin)).toBe('allowed');
   });
 
-  it('that is not its own keeps a process from starting', async () => {
+  it('of another process keeps a process from starting', async () => {
     const site = await SecureCluster.prepare();
     const other = join(site.directory, 'other');
     await initCa(other);
@@ -210,8 +213,8 @@ describe('a certificate', () => {
   });
 });
 
-describe('a cluster serves on', () => {
-  it('during a thousand wrong passwords, of which it hashes a few', { timeout: 300_000 }, async () => {
+describe('a cluster keeps serving', () => {
+  it('during a thousand wrong passwords, of which it hashes only a few', { timeout: 300_000 }, async () => {
     const site = await SecureCluster.start();
     const ada = await site.user('ada', ALL);
     for (const name of ['bob', 'eve'])
@@ -245,7 +248,7 @@ describe('a cluster serves on', () => {
     expect(site.audit('r1').split('\n').length).toBeLessThan(100);
   });
 
-  it('beside strangers who send much, or stay', async () => {
+  it('while unauthenticated callers send much data or stay connected', async () => {
     const site = await SecureCluster.start();
     const where = parseAddress(site.address('r1'));
     // Each of these records would be an object of its own. The last one is cut off, so a server that decodes them gives no answer.
@@ -285,7 +288,7 @@ describe('a cluster serves on', () => {
     expect(await outcomeOf(long)).toMatch(/Error deserializing request/);
   });
 
-  it('beside half-open handshakes, and closes them', async () => {
+  it('during half-open handshakes, and closes them', async () => {
     const site = await SecureCluster.start();
     const open = new Set<Socket>();
     onTestFinished(() => open.forEach((socket) => void socket.destroy()));
@@ -314,7 +317,7 @@ describe('a cluster serves on', () => {
 });
 
 describe('a token in a URL', () => {
-  it('signs in, and is in no message and no log', async () => {
+  it('authenticates, and appears in no message and no log', async () => {
     const site = await SecureCluster.start();
     const { token } = await site.user('ada', ALL);
     const [address, tls] = [site.address('r1'), { ca: site.ca }];

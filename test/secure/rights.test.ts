@@ -1,4 +1,7 @@
-/** Users and their rights through the SDK, and how a change of them reaches every process and outlives the topology store. */
+/**
+ * Tests users and their rights through the SDK, and how a change reaches every process and survives the loss
+ * of the topology store.
+ */
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -21,7 +24,7 @@ async function keysOf(rows: AsyncIterable<{ key: unknown }>): Promise<unknown[]>
 }
 
 describe.each(MODES)('a %s client', (mode, at) => {
-  it('has its prefix in its keyspace, and nothing else', async () => {
+  it('can access its prefix in its keyspace, and nothing else', async () => {
     const site = await SecureCluster.start();
     await site.client('r1').keyspace('shop').put('bob/1', 'his');
     const locks = ['@lock:{ada/', '@fence:{ada/'].map((prefix) => ({ ...OWN, prefix }));
@@ -59,7 +62,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
     expect(await site.client('r1').keyspace('shop').count('bob/')).toBe(1);
   });
 
-  it('loses an open watch with its right, and keeps the others', async () => {
+  it('loses an open watch when its right is revoked, and keeps its other watches', async () => {
     const site = await SecureCluster.start();
     const shop = site.client(at, { mode, ...(await site.user('ada', OWN)) }).keyspace('shop');
     const watch = shop.watch('ada/');
@@ -108,7 +111,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
     expect((await codes())[3]).toBe(no);
   });
 
-  it('goes from one token to the next without a failed or a repeated write', async () => {
+  it('switches to a new token without a failed or a repeated write', async () => {
     const site = await SecureCluster.start();
     await site.user('ada', OWN);
     const made: string[] = [];
@@ -133,7 +136,7 @@ describe.each(MODES)('a %s client', (mode, at) => {
 });
 
 describe('the policy', () => {
-  it('is told to no user, however mighty', async () => {
+  it('is sent to no user, whatever their rights', async () => {
     const site = await SecureCluster.start();
     await site.user('ada', OWN);
     for (const at of ['r1', 'n1']) {
@@ -152,7 +155,7 @@ describe('the policy', () => {
     expect(JSON.stringify(await site.accessCommand({ order: 'show' }))).not.toMatch(/hash|scrypt|rk_/);
   });
 
-  it('takes all changes that are made at once, at two routers', async () => {
+  it('includes all concurrent changes made at two routers', async () => {
     const site = await SecureCluster.start();
     await site.router('r2', { security: { certs: site.certs }, topology: site.url('r1') });
     await site.waitUntilSettled('r2');
@@ -167,7 +170,7 @@ describe('the policy', () => {
       ).toEqual([...names, 'admin'].sort());
   });
 
-  it('holds at a node that starts without a router, and reaches it through the other nodes', async () => {
+  it('is enforced by a node that starts without a router, which gets updates from the other nodes', async () => {
     const site = await SecureCluster.prepare();
     const security = { certs: site.certs };
     await site.router('r1', { security });
@@ -190,7 +193,7 @@ describe('the policy', () => {
     await soon(async () => expect(await signIn()).toMatch(/^UNAUTHENTICATED/));
   });
 
-  it.each(['lost', 'put back'])('comes back from the nodes where the topology store was %s', async (fate) => {
+  it.each(['lost', 'put back'])('is restored from the nodes if the topology store was %s', async (fate) => {
     const site = await SecureCluster.start();
     const options = { security: { certs: site.certs } };
     const [store, backup] = [join(site.directory, 'r1'), join(site.directory, 'backup')];
@@ -211,7 +214,7 @@ describe('the policy', () => {
 });
 
 describe('the audit log', () => {
-  it('has who changed rights, members and settings, and what was refused, but no secret and no value', async () => {
+  it('records the users that changed rights, members and settings, and the refusals, but no secret and no value', async () => {
     const site = await SecureCluster.start();
     const ada = await site.user('ada', OWN);
     await site.accessCommand({ order: 'setPassword', name: 'ada', password: 'correct horse' });

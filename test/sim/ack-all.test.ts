@@ -1,6 +1,7 @@
 /**
- * A write at `all` while one voter is paused: it is in effect, ends at its deadline, and says how far it has come. The node answers only
- * 50 ms before that deadline, so the client's engine, the router and the nodes run on virtual time.
+ * Tests a write at `all` while one voter is paused. It takes effect, fails at its deadline, and reports how
+ * many voters have it. The node answers only 50 ms before that deadline, so the client's engine, the router
+ * and the nodes run on virtual time.
  */
 import { expect, it, vi } from 'vitest';
 import { asBatchReceipt } from '../../src/client/calls/batch.ts';
@@ -62,7 +63,7 @@ function batch(text: string): Call {
 }
 
 it.each([1, 2, 3])(
-  'a write at all with a voter down ends as ACK_NOT_REACHED, with a receipt of what was reached (seed %i)',
+  'a write at all with a voter down ends as ACK_NOT_REACHED, with a receipt for the level reached (seed %i)',
   (seed) => {
     // A slow clock or a delayed message would make the answer late, and the write rightly `unknown`. The paused voter is not replaced.
     const bench = new SimBench(3, seed, { clockRate: 1, moves: { lostAfterSeconds: 0 } });

@@ -1,6 +1,6 @@
 /**
- * A whole simulated cluster: nodes, controllers, topology store, network, clients, and the checks that watch them, all
- * in one world. It owns how they are wired, and which random shape a seed gives to the cluster.
+ * A whole simulated cluster in one world: nodes, controllers, topology store, network, clients and checks.
+ * This file wires them together, and draws the shape of the cluster from the seed.
  */
 
 import { partitionOf } from '../../src/common/hash.ts';
@@ -115,7 +115,10 @@ export function isLeased(seed: number): boolean {
   return seed % 7 >= 4;
 }
 
-/** Draws what a lease changes of the shape. It is mostly shorter than in production, so that a run sees several terms. */
+/**
+ * Draws the parts of the shape that depend on a lease. The lease is usually shorter than in production, so
+ * that a run sees several terms.
+ */
 export function drawLease(world: World): Partial<ClusterShape> {
   return {
     leaseMs: world.pick([300, 300, 600, 600, 2_000]),
@@ -133,7 +136,7 @@ export function hasTransactions(seed: number): boolean {
   return seed > 500 && [1, 3, 5, 7].includes(seed % 17);
 }
 
-/** Draws what transactions change of the shape: several partitions, and few plain clients. */
+/** Draws the parts of the shape that transactions need: several partitions, and few plain clients. */
 export function drawTransactionShape(world: World): Partial<ClusterShape> {
   return {
     transactions: true,
@@ -173,7 +176,7 @@ export class Cluster {
   readonly rows: RowChecks;
   readonly checks: ClientChecks;
   readonly store: SimTopologyStore;
-  /** What is around the store if there is a lease. */
+  /** The etcd that contains the store, if there is a lease. */
   readonly etcd: SimEtcd | null;
   readonly nodes: readonly SimNode[];
   readonly controllers: readonly SimController[];
@@ -186,7 +189,7 @@ export class Cluster {
   readonly nodeRecords = new Map<string, NodeRecord>();
   /** Told of every record that the topology store has taken, before anybody else. */
   readonly recordListeners = new Set<(record: PartitionRecord) => void>();
-  /** What the topology store held at every moment, the first time first. */
+  /** Every state that the topology store has had, oldest first. */
   readonly backups: StoreState[] = [];
   /** While true, the topology store leaves the outcome of many writes unknown. */
   isStoreFlaky = false;
@@ -348,7 +351,7 @@ export class Cluster {
     this.isStoreFlaky = false;
   }
 
-  /** Crashes all controllers and puts the topology store back; what was on its way to it never arrives. */
+  /** Crashes all controllers and rolls the topology store back. Writes in flight never arrive. */
   restoreStore(backup: StoreState): void {
     for (const controller of this.controllers) controller.crash();
     this.restoreEntries(backup);
@@ -403,7 +406,8 @@ export class Cluster {
       residentSessionsMax: world.seed % 13 >= 9 ? world.seed % 3 : SESSIONS_MAX * SESSION_ARCHIVE_THRESHOLD,
       idempotencyMs: shape.idempotencyMs,
       logCacheBytes: world.pick([200, 2_000, 100_000]),
-      // Appends of few entries leave what lies behind them to the next one, by which time the leader may be another.
+      // A small append leaves the remaining entries to the next one, by which time the leader may have
+      // changed.
       appendEntriesMax: world.pick([1, 2, 8, 2_048, 2_048, 2_048]),
       appendBytesTarget: world.pick([100, MESSAGE_BYTES_TARGET, MESSAGE_BYTES_TARGET]),
       snapshotChunkBytes: world.pick([100, 1_000]),
@@ -432,7 +436,8 @@ export class Cluster {
       slowTickMs: Math.max(HEARTBEAT_MS, (SLOW_TICK_MS * this.floorMs) / SUSPECT_FLOOR_MS),
       clockRate: this.overrides.clockRate,
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
-      // Slower than a round among the voters: what a decision needs is not there when a read is confirmed.
+      // Slow reads outlast a round among the voters, so that a read is confirmed before the data for a
+      // decision is loaded.
       storeReadMs: world.pick([0.2, 0.2, 0.2, 0.2, 4, 30]),
     };
     const count = shape.nodes + shape.spares;

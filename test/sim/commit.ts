@@ -1,4 +1,4 @@
-/** Which source a run was of: a seed repeats itself on the same commit only. Asked of git when a run has failed. */
+/** Asks git for the commit of a failed run, because a seed repeats only on the same commit. */
 import { execFileSync } from 'node:child_process';
 
 function git(...args: string[]): string {

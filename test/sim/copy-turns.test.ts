@@ -1,6 +1,7 @@
 /**
- * Copies of several partitions from one node to two others at a low rate: each gets its turn, so that all come to their end and none is given
- * up because it had to wait. The rate is to the chunk as the least rate that can be set is to chunks in production.
+ * Tests transfers of several partitions from one node to two others at a low rate. Each gets its turn, so
+ * that all finish and none is aborted for waiting. The ratio of rate to chunk size is that of the lowest
+ * configurable rate in production.
  */
 import { expect, it } from 'vitest';
 import { rawRequest } from '../../lab/chaos/workload/raw-request.ts';
@@ -71,7 +72,7 @@ function fill({ world, invariants }: Cluster, node: SimNode): void {
   expect(invariants.record(0)).not.toBeNull();
 }
 
-it.each([1, 2])('of several partitions take turns (seed %i)', { timeout: 120_000 }, (seed) => {
+it.each([1, 2])('transfers of several partitions take turns (seed %i)', { timeout: 120_000 }, (seed) => {
   const world = new World(seed);
   const cluster = new Cluster(world, drawShape(world, SHAPE), { core: CORE, moves: MOVES });
   const { controllers, ghosts, invariants } = cluster;

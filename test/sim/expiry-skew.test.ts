@@ -1,13 +1,13 @@
 /**
- * What docs/develop/keys.md says of times to live and clocks: a value goes by the log time of the leader, so another leader shifts its end by
- * the difference of the two clocks, and by no more.
+ * Tests the statement of docs/develop/keys.md on times to live and clocks. A value expires by the log time of
+ * the leader, so a new leader shifts its expiry by at most the difference of the two clocks.
  */
 import { expect, it } from 'vitest';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { SimBench } from '../support/fixtures/sim-bench.ts';
 
 const TTL_MS = 6_000;
-/** What looking, proposing and committing take, the simulation's slow ticks included, ms. */
+/** The time to find, propose and commit an expiry, including the simulation's slow ticks, ms. */
 const LATE_MS = 600;
 /** Clocks of the simulation run up to 5 % fast or slow. */
 const RATE = 0.05;
@@ -17,7 +17,7 @@ function logTimeOf({ core }: SimBench['leader']): number {
 }
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
-  'another leader shifts the end of a value by the skew at most (seed %i)',
+  'a new leader shifts the expiry of a value by at most the clock skew (seed %i)',
   (seed) => {
     const bench = new SimBench(3, seed);
     const first = bench.leader;

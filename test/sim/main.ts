@@ -1,9 +1,11 @@
 /**
- * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--transactions] [--minutes M] [--jobs J] [--hashes]`: runs seeds in child
- * processes (this file again, with `--child`), and sums up what they did. The summary is the last line. Exit status 1 on a
- * violation, which is shrunk and printed first, and 2 on a wrong command line. `--hashes` prints the hash of every trace. `--keep LIST` (places in the plan of the
- * faults) and `--clients N` repeat what the shrinker has left of a run. `--leased` gives the controller of every seed a lease, and
- * `--transactions` gives every seed transactions. `--no-shrink` prints a failure without shrinking it.
+ * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--transactions] [--minutes M]
+ * [--jobs J] [--hashes]`: runs seeds in child processes (this file again, with `--child`), and sums up their
+ * results. The summary is the last line. Exit status 1 on a violation, which is shrunk and printed first, and
+ * 2 on a wrong command line. `--hashes` prints the hash of every trace. `--keep LIST` (places in the plan of
+ * the faults) and `--clients N` repeat a run as the shrinker has reduced it. `--leased` gives the controller
+ * of every seed a lease, and `--transactions` gives every seed transactions. `--no-shrink` prints a failure
+ * without shrinking it.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -51,7 +53,7 @@ function usage(text: string): never {
   process.exit(2);
 }
 
-/** What the command line makes of every run. */
+/** The options that the command line sets for every run. */
 function runOptions(): SimulationOptions {
   const { faults, keep, clients } = values;
   const options: Mutable<SimulationOptions> = {};
@@ -86,7 +88,7 @@ function seedRange(): Task {
   return { from: Number(match![1]), to: Number(match![2]) };
 }
 
-/** Runs one seed here; returns what it did, or the text of its failure. */
+/** Runs one seed in this process. Returns its result, or the text of its failure. */
 function runSeed(seed: number): Report {
   const options = runOptions();
   try {

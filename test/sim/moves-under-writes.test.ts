@@ -1,6 +1,7 @@
 /**
- * Moves while clients write: every plan comes to its end although nobody stops writing, the copies are slow and the WAL keeps little. A
- * snapshot whose following entries were gone by the time it is installed would be followed by another one, for ever.
+ * Tests that every plan of moves finishes although clients keep writing, the transfers are slow and the WAL
+ * retains little. If the entries after a snapshot were gone by the time it is installed, snapshots would
+ * repeat forever.
  */
 import { expect, it } from 'vitest';
 import { checkHistory, describeKey } from './checks/history.ts';
@@ -18,7 +19,9 @@ const SHAPE = {
   datagrams: false,
   sessionWindowMs: 600_000,
 };
-/** The log that a copy of some seconds needs behind it is many times what is kept for followers. */
+/**
+ * The log that is written during a transfer of some seconds is many times the size retained for followers.
+ */
 const CORE = {
   checkpointBytes: 2_000,
   walRetentionBytes: 1_000,
@@ -38,7 +41,7 @@ function runUntil(cluster: Cluster, what: string, done: () => boolean, limitMs: 
   world.check(done(), () => `${what}: not within ${limitMs} ms`);
 }
 
-it.each([1, 2])('come to their end while clients write (seed %i)', (seed) => {
+it.each([1, 2])('moves finish while clients write (seed %i)', (seed) => {
   const world = new World(seed);
   const cluster = new Cluster(world, drawShape(world, SHAPE), { core: CORE, moves: MOVES });
   const { nodes, controllers, ghosts, invariants, checks } = cluster;

@@ -1,9 +1,11 @@
 /**
- * The simulated network: cuts between places, in-order connections that lose what was in flight when they break, and
- * peer links that are either such streams or unordered datagrams (drop, duplicate, reorder).
- * A direction may have a limited bandwidth, which the messages of all its connections that state their size share.
- * A place is a name: a node id, a controller id or a client id. It carries values by reference: senders copy.
- * INVARIANT: nothing crosses a cut direction; a stream delivers a prefix of what was sent, in order, at most once.
+ * The simulated network: cuts between places, in-order connections that lose the messages in flight when they
+ * break, and peer links that are either such streams or unordered datagrams (drop, duplicate, reorder). A
+ * direction may have a limited bandwidth, which the messages of all its connections that state their size
+ * share. A place is a name: a node id, a controller id or a client id. It carries values by reference:
+ * senders copy.
+ * INVARIANT: nothing crosses a cut direction; a stream delivers a prefix of the sent messages, in order, at
+ * most once.
  */
 import type { World } from './world.ts';
 
@@ -11,7 +13,7 @@ import type { World } from './world.ts';
 export interface NetworkProfile {
   readonly delayMsMin: number;
   readonly delayMsMax: number;
-  /** A connection breaks, losing what is in flight. */
+  /** The chance that a connection breaks, and loses the messages in flight. */
   readonly breakChance: number;
   /** Peers talk in datagrams: each may be lost, doubled or overtaken. */
   readonly datagrams: boolean;

@@ -1,4 +1,7 @@
-/** What docs/concepts/consistency.md says of each level of reads beside its guarantee: who answers while the network is split or voters are away. */
+/**
+ * Tests the availability that docs/concepts/consistency.md states for each read level: which replicas answer
+ * while the network is split or voters are down.
+ */
 import { describe, expect, it } from 'vitest';
 import { LINEARIZABLE_GET, QUORUM_GET } from '../../src/wire/protocol/reads.ts';
 import {
@@ -13,7 +16,7 @@ import type { SimNode } from './servers/sim-node.ts';
 const OTHER = 'other';
 
 describe('while a follower is cut off', () => {
-  it('it answers session reads of what it has, and stale ones with a bound that grows and is true; no others', () => {
+  it('it answers only session reads that its state covers, and stale reads with a correct, growing bound', () => {
     const bench = new SimBench();
     const [away] = bench.followers as [SimNode];
     const seen = bench.decided(away);
@@ -48,7 +51,7 @@ describe('while a follower is cut off', () => {
     expect(bench.read(bench.leader, LINEARIZABLE_GET)).toBe('second');
   });
 
-  it('one that was started since then knows no bound', () => {
+  it('a follower that has restarted since then knows no bound', () => {
     const bench = new SimBench();
     const [away] = bench.followers as [SimNode];
     bench.isolate(away);
@@ -82,7 +85,7 @@ describe('while the leader is cut off', () => {
     return { bench, old, seen };
   }
 
-  it('it answers session reads of what it has, and stale ones with a true bound; no others, and no writes', () => {
+  it('it answers only session reads that its state covers, and stale reads with a correct bound', () => {
     const { bench, old, seen } = afterFailover();
     const writtenAt = bench.now;
     const write = bench.startPut('lonely', old);
@@ -107,7 +110,7 @@ describe('while the leader is cut off', () => {
 });
 
 describe('while there is no leader', () => {
-  /** The leader is gone, and so is the controller; with `pending`, the followers hold a write that nobody has decided. */
+  /** Stops the leader and the controller. With `pending`, the followers hold an undecided write. */
   function leaderless(pending: boolean): { bench: SimBench; followers: SimNode[] } {
     const bench = new SimBench();
     const { followers, leader } = bench;
@@ -122,12 +125,13 @@ describe('while there is no leader', () => {
     return { bench, followers };
   }
 
-  it('quorum reads of a key that nobody writes are answered at once', () => {
+  it('quorum reads of a key without writes are answered at once', () => {
     const { bench, followers } = leaderless(true);
     for (const node of followers) {
       const asked = bench.send(node, { get: QUORUM_GET, key: Buffer.from(OTHER) });
       bench.run(200);
-      // Absent, and the voters tell how far they are altogether: as far as what is pending they need not be.
+      // The key is absent. The voters report their overall position, which need not include the pending
+      // write.
       expect(summarizeReply(asked.reply!)).toBe('absent');
     }
     const { bench: idle, followers: both } = leaderless(false);
@@ -138,7 +142,7 @@ describe('while there is no leader', () => {
     }
   });
 
-  it('quorum reads of a key with a write under way wait for its end, some 600 ms at one voter', () => {
+  it('quorum reads of a key with a pending write wait for it, for about 600 ms at one voter', () => {
     const { bench, followers } = leaderless(true);
     const start = bench.now;
     const asked = followers.map((node) => bench.send(node, { get: QUORUM_GET }));
@@ -153,7 +157,7 @@ describe('while there is no leader', () => {
     expect(bench.read(followers[1]!, QUORUM_GET)).toBe('second');
   });
 
-  it('session and stale reads go on', () => {
+  it('session and stale reads keep working', () => {
     const { bench, followers } = leaderless(false);
     for (const node of followers) {
       expect(bench.read(node, session(bench.decided(node)))).toBe('first');
@@ -164,7 +168,7 @@ describe('while there is no leader', () => {
 });
 
 describe('while voters are changed', () => {
-  it('quorum reads are sent away or answered, and never show an older value', () => {
+  it('quorum reads are rejected or answered, and never show an older value', () => {
     const bench = new SimBench(4);
     const { cluster } = bench;
     const record = cluster.invariants.record(0)!;
@@ -190,8 +194,8 @@ describe('while voters are changed', () => {
   });
 });
 
-describe('with nothing wrong', () => {
-  it('every voter answers at every level but the default one, which is the leader’s', () => {
+describe('without faults', () => {
+  it('every voter answers at every level but the default one, which only the leader serves', () => {
     const bench = new SimBench();
     bench.put('second');
     for (const node of bench.voters) {
@@ -202,7 +206,7 @@ describe('with nothing wrong', () => {
   });
 
   // Two of them, and the time to the next; the simulation's nodes look at their clocks less often than real ones.
-  it('the bound of stale reads without writes is that of the heartbeats, some half a second at most', () => {
+  it('the bound of stale reads without writes follows the heartbeats, and is at most about half a second', () => {
     const bench = new SimBench();
     let most = 0;
     for (let times = 0; times < 100; times += 1) {
@@ -213,7 +217,7 @@ describe('with nothing wrong', () => {
     expect(most).toBeLessThan(600);
   });
 
-  it('linearizable reads that wait at the same time share a round of questions', () => {
+  it('linearizable reads that wait at the same time share a confirmation round', () => {
     const bench = new SimBench();
     const count = (): number => bench.cluster.world.counts.get('peer append') ?? 0;
     const before = count();

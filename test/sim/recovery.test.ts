@@ -9,7 +9,7 @@ const SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + at).filter
   (seed) => !hasMixedVersions(seed),
 );
 
-it('keeps all that the survivor had after a lost quorum, also when the lost nodes return', () => {
+it('keeps all data of the survivor after a lost quorum, even when the lost nodes return', () => {
   // A recovery may lose the increments of salted counters, which every third seed has and checks.
   const runs = SEEDS.filter((seed) => seed % 3 !== 0).map((seed) => simulateRecovery(seed));
   expect(runs.flatMap((counts) => [...counts.keys()])).toEqual(

@@ -1,4 +1,7 @@
-/** Damaged blocks of the store give no wrong answer and are mended; and the checks would tell if a store hid them. */
+/**
+ * Tests that damaged blocks of the store give no wrong answer and are repaired, and that the checks would
+ * detect a store that hid them.
+ */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BadBlocks } from './faults/bad-blocks.ts';
 import { weightsOf } from './faults/nemesis.ts';
@@ -20,7 +23,7 @@ afterEach(() => {
 });
 
 describe('bad blocks', { timeout: 120_000 }, () => {
-  it('break no promise in any table, however they are found', () => {
+  it('break no guarantee in any table, however they are found', () => {
     const paths = pathsOf(ROT);
     const wanted = [
       ...[1, 2, 3, 4, 5, 6, 7].map((table) => `rot in table ${table}`),
@@ -34,14 +37,14 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     expect(wanted.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
-  it('are mended in one of two voters, also amid crashes, splits and changes of the controller', () => {
+  it('are repaired in one of two voters, also amid crashes, splits and changes of the controller', () => {
     const faults = { ...onlyFaults(['crash', 'split', 'controller', 'move']), rot: 20 };
     const paths = pathsOf({ shape: { nodes: 3, replicationFactor: 2 }, faults, faultEveryMs: 150 });
     expect(paths.filter((path) => path === 'rot in one of two voters').length).toBeGreaterThan(SEEDS / 2);
   });
 
   it.each([1023, 1028, 1032])(
-    'are mended in one of two voters whose learner was struck off, seed %i',
+    'are repaired in one of two voters whose learner was removed, seed %i',
     (seed) => {
       const shape = { nodes: 2 + (seed % 3), replicationFactor: 2 };
       expect(
@@ -50,7 +53,7 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     },
   );
 
-  it('fail the checks when a store cuts them out without telling', () => {
+  it('fail the checks when a store cuts them out silently', () => {
     const { takeFound } = BadBlocks.prototype;
     vi.spyOn(BadBlocks.prototype, 'takeFound').mockImplementation(function (this: BadBlocks) {
       const found = takeFound.call(this);
@@ -60,7 +63,7 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     expect(() => pathsOf(ROT)).toThrow(/, committed is |rows of \d+: without|invariant 10/);
   });
 
-  it('come unasked only in seeds above 500', () => {
+  it('occur by default only in seeds above 500', () => {
     expect([500, 501].map((seed) => weightsOf(seed).rot > 0)).toEqual([false, true]);
   });
 });

@@ -26,7 +26,7 @@ import {
 import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
 import { SimulationFailure, World } from './world.ts';
 
-/** What a run is made of; everything has a default. Times in virtual ms. */
+/** The options of a run, which all have defaults. Times are in virtual ms. */
 export interface SimulationOptions {
   readonly shape?: Partial<ClusterShape>;
   /** Whether the controller has a lease; the default depends on the seed. */
@@ -48,7 +48,7 @@ export interface SimulationOptions {
   readonly flags?: string;
 }
 
-/** What a run did. */
+/** The result of a run. */
 export interface SimulationResult {
   readonly seed: number;
   readonly events: number;
@@ -75,7 +75,10 @@ const SETTLE_MS = 20_000;
 const WATCHED_ENTRY_MS = 100;
 /** How late a value may end in a cluster that is well. */
 const EXPIRY_LATE_MS = 1_000;
-/** Routers hold nothing within this after the last operation has ended: nodes still have to answer what was given up. */
+/**
+ * Routers must hold no request this long after the last operation has ended. Nodes still have to answer the
+ * abandoned ones.
+ */
 const ROUTERS_MS = 5_000;
 
 /** Runs one simulation to its end. Throws a `SimulationFailure`. */
@@ -304,7 +307,7 @@ export function settle(cluster: Cluster): void {
   world.check(pending === 0, () => `${pending} copies were not read`);
 }
 
-/** Watches are told everything; then nobody reads any more. */
+/** Lets the watches receive all changes, and then stops all readers. */
 function endReaders(cluster: Cluster): void {
   const { readers, ghosts } = cluster;
   const committed = ghosts.map(({ length }) => length);
@@ -333,7 +336,9 @@ export function isEstablished(cluster: Cluster): boolean {
   return cluster.ghosts.every(({ partition }) => cluster.invariants.record(partition)?.established === true);
 }
 
-/** Whether a value is still there although its time has passed by every clock, and by more than what is allowed. */
+/**
+ * Whether a value still exists although it has expired by every clock, and by more than the allowed delay.
+ */
 function hasOverdueExpiry({ nodes, ghosts }: Cluster): boolean {
   const clock = Math.min(...nodes.map(({ wallMs }) => wallMs)) - EXPIRY_LATE_MS;
   return ghosts.some((ghost) => ghost.hasExpiredBefore(clock));
@@ -352,10 +357,10 @@ function isCaughtUp(cluster: Cluster): boolean {
 }
 
 /**
- * Whether the moves have come to an end: nothing is under way, and, unless somebody has aborted the plan, or nobody has asked for one,
- * nothing would be planned anew, every partition has the voters that are wanted, and none is on a node that leaves without being told
- * to be stuck. If a node has left after the replication factor was raised, there can be fewer members than that factor: a partition
- * then needs a voter on every member.
+ * Whether the moves have finished: none is running and, unless the plan was aborted or never requested, no
+ * new one would be planned, every partition has the wanted voters, and no voter is on a leaving node without
+ * being reported as stuck. If a node has left after the replication factor was raised, there can be fewer
+ * members than that factor. A partition then needs a voter on every member.
  */
 function isBalanced(cluster: Cluster): boolean {
   const { controller: running, ghosts, invariants, nodeRecords } = cluster;

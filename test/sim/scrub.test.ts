@@ -1,6 +1,6 @@
 /**
- * The scrub finds what nobody reads: a rotten value by its checksum, a diverged one by the hashes of a quorum. By itself, and
- * when it is asked to, and then it says what it has found.
+ * Tests that automatic and requested scrubs find damage in unread rows: a corrupt value by its checksum, and
+ * a diverged one by the hashes of a quorum. A requested scrub also reports its findings.
  */
 import { describe, expect, it } from 'vitest';
 import { partitionOf } from '../../src/common/hash.ts';
@@ -95,7 +95,7 @@ describe('the scrub', () => {
   });
 
   it.each(['leader', 'follower'] as const)(
-    'finds a flipped bit in a value that nobody reads, on a %s',
+    'finds a flipped bit in a value that is never read, on a %s',
     (role) => {
       const { cluster, target } = prepare(role);
       cluster.invariants.markTainted(target.node.id);

@@ -1,12 +1,12 @@
 /**
- * Makes a failing run smaller: fewer faults and fewer clients while the same check fails. It tries runs, nothing else;
- * dropping a fault leaves the others as they were planned, but not the luck of the network, so it is a search.
+ * Shrinks a failing run to fewer faults and clients while the same check fails. Dropping a fault leaves the
+ * others as planned, but changes the random behaviour of the network, so this is a search by trial runs.
  */
 import { FAULT_WEIGHTS } from './faults/nemesis.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { SimulationFailure } from './world.ts';
 
-/** A failing run: what to keep of it, and how it ends. */
+/** A failing run: the faults and clients to keep, and its failure. */
 export interface ShrinkResult {
   readonly keepFaults: readonly number[];
   readonly clients: number;
@@ -15,7 +15,7 @@ export interface ShrinkResult {
   readonly tries: number;
 }
 
-/** What failed, without names and numbers: the same for the same check. */
+/** Returns the failure without names and numbers, so that it is the same for the same check. */
 export function failureSignature(reason: string): string {
   return reason.split('\n')[0]!.replace(/[a-z]*\d[\w.]*/g, '#');
 }

@@ -1,12 +1,12 @@
 /**
- * Virtual time for production code that has timers of its own, and the way in which whatever it throws becomes a failure of
+ * Provides virtual time for production code that has its own timers, and turns its errors into failures of
  * the simulation.
  * INVARIANT: no timer of a process that has ended runs.
  */
 import type { Clock } from '../../src/common/clock.ts';
 import { SimulationFailure, type World } from './world.ts';
 
-/** Runs production code of a place; what it throws fails the simulation. */
+/** Runs production code at a place. An error fails the simulation. */
 export function runGuarded(world: World, host: string, run: () => void): void {
   try {
     run();

@@ -56,7 +56,7 @@ describe('SimDisk', () => {
     ]);
   });
 
-  test('a sync covers what was written before it began, not what came while it ran', () => {
+  test('a sync covers the writes before its start, and not those made while it ran', () => {
     let lost = 0;
     for (let seed = 0; seed < 50; seed++) {
       const { disk, run } = machine(seed);
@@ -92,7 +92,7 @@ describe('SimDisk', () => {
     expect(disk.readSync('whole')).toEqual(bytes(3, 10));
   });
 
-  test('a failed sync loses its sectors although they can be read until the power goes', () => {
+  test('a failed sync loses its sectors, although they can be read until the power fails', () => {
     let lost = 0;
     for (let seed = 0; seed < 50; seed++) {
       const { disk, run } = machine(seed);
@@ -116,7 +116,7 @@ describe('SimDisk', () => {
     expect(lost).toBeGreaterThan(5);
   });
 
-  test('what is replaced after a failed sync, by the next process, is as durable as ever', () => {
+  test('data that the next process rewrites after a failed sync is durable', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const { disk } = machine(seed);
       disk.failSyncs(1);
@@ -128,7 +128,7 @@ describe('SimDisk', () => {
     }
   });
 
-  test('pending calls end with the process and its handles are dead', () => {
+  test('pending calls end with the process, and its handles become unusable', () => {
     const { disk, run } = machine(1);
     const file = disk.openSync('a', true);
     const told: (DiskError | null)[] = [];
@@ -143,7 +143,7 @@ describe('SimDisk', () => {
     expect(disk.readSync('a')).toEqual(bytes(1, 10));
   });
 
-  test('a full disk writes what fits and says ENOSPC; removing gives space', () => {
+  test('a full disk writes the bytes that fit and fails with ENOSPC, and removing files frees space', () => {
     const { disk, run } = machine(1);
     const file = disk.openSync('a', true);
     disk.replaceSync('other', bytes(9, 100));

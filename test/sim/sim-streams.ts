@@ -1,9 +1,11 @@
 /**
- * KeyValue sessions over the simulated network, from clients to routers and from routers to nodes: dialing, hello and
- * welcome, messages of one turn that leave together, goaway, ends. What a request means is for both ends to know.
- * INVARIANT: what the wire's contract promises its users holds here (src/wire/protocol/contract.ts): every handler call is an
- * event of its own, `onEnd` is the last one and says `not_applied` only before the welcome.
- * INVARIANT: nothing is told to a process that has ended; the other end of its sessions hears that they broke.
+ * Simulates KeyValue sessions over the network, from clients to routers and from routers to nodes: dialing,
+ * hello and welcome, batching of the messages of one turn, goaway, and closing. It does not interpret
+ * requests.
+ * INVARIANT: the guarantees of the wire's contract hold here (src/wire/protocol/contract.ts): every handler
+ * call is a separate event, and `onEnd` is the last one and says `not_applied` only before the welcome.
+ * INVARIANT: nothing is delivered to a process that has ended; the other end of its sessions learns that they
+ * broke.
  */
 import { RingkeepError } from '../../src/common/errors.ts';
 import { CONNECT_TIMEOUT_MS, KEY_BYTES_MAX } from '../../src/common/limits.ts';
@@ -41,7 +43,7 @@ export interface SessionServer {
   identity(): ServerIdentity;
 }
 
-/** What opens sessions from one place. */
+/** Opens sessions from one place. */
 export type SessionConnector = Pick<Connector, 'openStream' | 'watchTopology'>;
 
 interface ToServer {
@@ -83,7 +85,7 @@ export class SimSessions {
     return this.servers.get(id)!;
   }
 
-  /** Returns what a place opens its sessions with. */
+  /** Returns the connector with which a place opens its sessions. */
   connector(host: string): SessionConnector {
     return {
       openStream: (address, hello, handlers, options) =>
@@ -304,7 +306,7 @@ class ServerEnd implements ReplyStream {
     this.pipe.break();
   }
 
-  /** Nobody is there to be told anything any more. */
+  /** The process has ended, so nothing more is delivered to it. */
   processEnded(): void {
     this.ended = true;
   }
@@ -332,7 +334,7 @@ class ServerEnd implements ReplyStream {
 
   private onHello(hello: Hello): void {
     const { server } = this;
-    // Of a process that does not run, nobody hears anything.
+    // A paused process sends nothing.
     if (server.paused) return;
     try {
       const welcome = answerHello(hello, server.identity(), server.inFlightMax);

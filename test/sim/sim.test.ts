@@ -66,7 +66,7 @@ describe('simulated cluster', () => {
     expect(stdout.trim().split('\n').at(-1)).toMatch(/^sim: 1 seeds, .* 0 failed$/);
   });
 
-  it('refuses a command line that means nothing', () => {
+  it('refuses an invalid command line', () => {
     for (const flags of [
       ['--seed', 'x'],
       ['--seeds', '9..1'],
@@ -79,7 +79,7 @@ describe('simulated cluster', () => {
 });
 
 describe('the plan of faults', () => {
-  it('depends on the seed alone, and every fault in it has numbers of its own', () => {
+  it('depends only on the seed, and every fault in it has its own random numbers', () => {
     const plan = planFaults(7, FAULT_WEIGHTS, 3_000, 50);
     expect(planFaults(7, FAULT_WEIGHTS, 3_000, 50)).toEqual(plan);
     expect(plan.length).toBeGreaterThan(30);
@@ -90,7 +90,7 @@ describe('the plan of faults', () => {
 });
 
 describe('the shrinker', () => {
-  it('keeps what a failure needs, and drops the other faults and clients', { timeout: 120_000 }, () => {
+  it('keeps the faults and clients that a failure needs, and drops the others', { timeout: 120_000 }, () => {
     // Stands for a bug: the run fails once a node has been paused and, after that, isolated.
     let paused = false;
     const print = (line: string): void => {
@@ -106,7 +106,7 @@ describe('the shrinker', () => {
     expect(shrink(3, { faults: onlyFaults([]) })).toBeNull();
   });
 
-  it('takes two failures of the same check for the same', () => {
+  it('treats two failures of the same check as the same', () => {
     expect(failureSignature('invariant 4: n2 truncates p0 to 7\nmore')).toBe(
       failureSignature('invariant 4: n1 truncates p2 to 9'),
     );

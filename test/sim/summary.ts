@@ -1,10 +1,10 @@
 /**
- * What many seeds did together: operations, faults that bit by kind, and how often each path of the protocol was taken. A
- * simulation that stops injuring proves nothing, so a path that is never taken is a finding.
+ * Sums up many seeds: operations, effective faults by kind, and how often each path of the protocol was
+ * taken. A simulation whose faults have no effect proves nothing, so a path that is never taken is a finding.
  */
 import { FAULT_KINDS, type FaultKind, weightsOf } from './faults/nemesis.ts';
 
-/** What one seed did; `counts` are pairs, so that they can be sent between processes. */
+/** The result of one seed. `counts` are pairs, so that they can be sent between processes. */
 export interface SeedResult {
   readonly seed: number;
   readonly operations: number;
@@ -16,7 +16,7 @@ export interface SeedResult {
 /** Seeds from which on a path that was never taken counts as missing. */
 const COVERAGE_SEEDS_MIN = 200;
 
-/** What seeds with a lease must have exercised between them. */
+/** The paths that the seeds with a lease must exercise together. */
 export const ELECTION_PATHS: readonly string[] = [
   'call of a term that is over refused',
   'controller run begun again in its term',
@@ -40,7 +40,7 @@ export const ELECTION_PATHS: readonly string[] = [
   'zone of the controller cut off',
 ];
 
-/** What many seeds must have exercised between them. */
+/** The paths that a large set of seeds must exercise together. */
 export const PATHS: readonly string[] = [
   ...ELECTION_PATHS,
   'copy looked at',
@@ -174,7 +174,7 @@ export const COMMON_TRANSACTION_PATHS: readonly string[] = [
   'transaction validated',
 ];
 
-/** What many seeds with transactions must have exercised between them. */
+/** The paths that a large set of seeds with transactions must exercise together. */
 const TRANSACTION_PATHS: readonly string[] = [
   ...COMMON_TRANSACTION_PATHS,
   'scan stopped at a lock',
@@ -223,7 +223,7 @@ export class Summary {
     }
   }
 
-  /** A table of everything that was counted: name, how often, in what part of the seeds. */
+  /** A table of all counts: the name, the total, and the share of seeds. */
   describe(): string {
     const rows = [...this.counts].sort(([left], [right]) => (left < right ? -1 : 1));
     const width = Math.max(0, ...rows.map(([name]) => name.length));
@@ -259,7 +259,10 @@ function countCompleted(total: (name: string) => number): number {
   return ends.reduce((sum, end) => sum + total(`operation ${end}`), 0);
 }
 
-/** What many seeds must do, on average or in a part of them; less proves too little. */
+/**
+ * The minimum activity of a large set of seeds, on average or in a share of them. Less would prove too
+ * little.
+ */
 const COVERAGE_MIN = { operations: 300, leaders: 2, faultKinds: 3, partWithFault: 0.05 };
 
 /** Returns the paths of transactions that no seed has taken, if enough seeds had transactions. */
@@ -268,7 +271,7 @@ export function findTransactionGaps({ counts }: Summary): string[] {
   return TRANSACTION_PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
 }
 
-/** What seeds have left out that they should have done, when there were enough of them: empty if nothing. */
+/** Returns the required coverage that the seeds have missed, if there were enough of them. */
 export function findCoverageGaps({ seeds, counts, eligibleSeeds }: Summary): string[] {
   if (seeds < COVERAGE_SEEDS_MIN) return [];
   const found = PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);

@@ -1,4 +1,7 @@
-/** One loss at a time in a cluster of three zones and two routers, with the lease of production: what goes on, and how soon. */
+/**
+ * Tests which operations continue, and how soon, after one failure at a time in a cluster of three zones and
+ * two routers, with the lease of production.
+ */
 import { describe, expect, it, vi } from 'vitest';
 import { DEFAULT_READ, SINGLE_KEY, type WorkloadClient } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
@@ -36,7 +39,8 @@ class Scenario {
     for (const each of [...this.cluster.nodes, ...this.cluster.controllers]) each.start();
     this.within(10_000, 'leaders', () => this.isLedWithout(null));
     this.wait(3_000);
-    // A handover that a fault interrupts keeps its partition waiting for a controller, which is not what is tested here.
+    // A handover that a fault interrupts keeps its partition waiting for a controller, which this test is not
+    // about.
     this.within(
       10_000,
       'balanced leaders',
@@ -105,7 +109,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     scenario.writesWithin(2_000);
   });
 
-  it('serves through a minute without a quorum, also by routers started meanwhile, and fails over 5 s after it', () => {
+  it('serves through a minute without an etcd quorum, also at routers started meanwhile, and fails over 5 s after it', () => {
     const scenario = new Scenario(seed);
     const { cluster, etcd } = scenario;
     etcd.outages = 1;
@@ -136,7 +140,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     expect(cluster.checks.lostWrites()).toEqual([]);
   });
 
-  it('is changed in nothing by a controller that wakes after 30 s', () => {
+  it('is unaffected by a controller that resumes after 30 s', () => {
     const scenario = new Scenario(seed);
     const { cluster, etcd, first, second, leader } = scenario;
     first.process.paused = true;
@@ -151,7 +155,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     scenario.writesWithin(1_000);
   });
 
-  it('passes the seat on from a controller that reaches etcd and no node', () => {
+  it('replaces a controller that reaches etcd but no node', () => {
     const scenario = new Scenario(seed);
     const { cluster, first, second } = scenario;
     scenario.cut(
@@ -165,7 +169,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
   });
 
-  it('does not go on by a lease that it has asked etcd to end', () => {
+  it('does not keep using a lease that it has asked etcd to revoke', () => {
     const scenario = new Scenario(seed);
     const { cluster, etcd, first, second } = scenario;
     const { lease } = etcd.keys.electionKey!;
@@ -188,7 +192,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     expect([first.isActive, second.isActive]).toEqual([false, true]);
   });
 
-  it('rebuilds what an etcd has forgotten that is restored under a running controller', () => {
+  it('rebuilds the lost records of an etcd that is restored under a running controller', () => {
     const scenario = new Scenario(seed);
     const { cluster, etcd, leader, world } = scenario;
     const backup = etcd.backups.at(-1)!;
@@ -201,7 +205,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     scenario.writesWithin(2_000);
   });
 
-  it('writes nothing to etcd while nothing happens', () => {
+  it('writes nothing to etcd while idle', () => {
     const scenario = new Scenario(seed);
     scenario.wait(10_000);
     const { revision } = scenario.etcd.keys;

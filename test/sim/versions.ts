@@ -26,7 +26,7 @@ export function hasMixedVersions(seed: number): boolean {
 /** The versions of one simulation. */
 export class Versions {
   private readonly world: World;
-  /** Separate, so that these draws do not change what else a seed does. */
+  /** A separate generator, so that these draws do not change the rest of a seed. */
   private readonly random: Random;
   private readonly nodeVersions = new Map<string, number>();
   private readonly joined = new Set<string>();

@@ -16,7 +16,7 @@ export class SimulationFailure extends Error {
   readonly seed: number;
   /** The failure alone, without seed and trace. */
   readonly reason: string;
-  /** What the run was made of: planned faults and clients. */
+  /** The numbers of planned faults and of clients in the run. */
   faults = 0;
   clients = 0;
   constructor(seed: number, reason: string, lines: readonly string[], flags = '', cause?: unknown) {
@@ -50,7 +50,7 @@ export class World {
   now = 0;
   /** Events run so far. */
   events = 0;
-  /** How often each path was taken, by name: shows that a run exercised what it should. */
+  /** How often each path was taken, by name. This shows that a run exercised the intended paths. */
   readonly counts = new Map<string, number>();
   private readonly heap: ScheduledEvent[] = [];
   private order = 0;

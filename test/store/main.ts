@@ -1,6 +1,7 @@
 /**
- * `npm run test:store -- [--seeds 1..50] [--megabytes 150] [--jobs N] [--store MODULE]`: the real store against a model.
- * A seed repeats its writes; when LevelDB compacts and what a crash loses vary between runs. Exits with 1 if a seed fails.
+ * `npm run test:store -- [--seeds 1..50] [--megabytes 150] [--jobs N] [--store MODULE]`: the real store
+ * against a model. A seed repeats its writes; the timing of compactions and the losses of a crash vary
+ * between runs. Exits with 1 if a seed fails.
  */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';

@@ -1,4 +1,6 @@
-/** Renewed values in the real store, beside the collector, views, crashes, damage and going back. */
+/**
+ * Tests renewed values in the real store, together with the collector, views, crashes, damage and downgrades.
+ */
 import * as fs from 'node:fs';
 import { Level } from 'level';
 import { describe, expect, it, vi } from 'vitest';

@@ -17,7 +17,7 @@ export function usesValueLog(seed: number): boolean {
   return seed % 4 >= 2;
 }
 
-/** What a driver process is started with. */
+/** The configuration of a driver process. */
 export interface DriverConfig {
   readonly seed: number;
   /** The number of crashes before this process. */

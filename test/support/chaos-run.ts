@@ -19,7 +19,7 @@ export function forceFloodRefusal(): void {
 /** A run that is under way. */
 export interface BackgroundRun {
   readonly child: ChildProcess;
-  /** What it has written so far. */
+  /** Its output so far. */
   readonly output: { stdout: string; stderr: string };
   /** Calls `act` as soon as the first round is over. Resolves with the exit status of the run. */
   afterFirstRound(act: () => unknown): Promise<number | null>;

@@ -1,4 +1,7 @@
-/** Clusters of `ringkeep/testing` as the tests here use them: three nodes, asked as an operator would. Real processes are processes.ts. */
+/**
+ * Starts clusters of `ringkeep/testing` for the tests here, with three nodes, and queries them as an operator
+ * would. processes.ts starts real processes.
+ */
 import { onTestFinished } from 'vitest';
 import { partitionsLedBy } from '../../lab/chaos/cluster/process-cluster.ts';
 import type { Topology } from '../../src/common/topology.ts';

@@ -1,7 +1,7 @@
 /**
- * Runs the command line as a user does: a child process, its output, its exit status. Clusters are started with
- * processes.ts, not here.
- * INVARIANT: a child that does not end in time is killed, and that fails the test with what it wrote.
+ * Runs the command line as a user does: a child process, its output, its exit status. Clusters are started
+ * with processes.ts, not here.
+ * INVARIANT: a child that does not end in time is killed, and that fails the test with its output.
  */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

@@ -1,7 +1,8 @@
 /**
- * The services of a compose file of deploy/ in real containers, on a network of their own, by testcontainers; what cuts, pauses, kills
- * and restarts them; and what the cluster says of itself through the routers' published ports.
- * Every key that the file uses means here what it means to `docker compose`; one that is not known here is an error.
+ * Runs the services of a compose file of deploy/ in real containers on their own network, with
+ * testcontainers. It can cut off, pause, kill and restart them, and reads the cluster's status through the
+ * routers' published ports. Every key in the file means the same as in `docker compose`, and an unknown key
+ * is an error.
  * INVARIANT: containers, networks and volumes are gone after `stop`.
  */
 import { readFileSync } from 'node:fs';
@@ -112,7 +113,7 @@ class ServiceContainer extends GenericContainer {
   }
 }
 
-/** A container that runs a service, and what can be done to it. */
+/** A container that runs a service, and its faults. */
 export class ComposeContainer {
   readonly name: string;
   readonly docker: Docker;
@@ -126,7 +127,7 @@ export class ComposeContainer {
     this.#client = client;
   }
 
-  /** Takes it off the network: what it sends, and is sent, goes nowhere. */
+  /** Takes it off the network, so that all its traffic is dropped. */
   async disconnect(): Promise<void> {
     await this.#client.network.getById(this.#network).disconnect({ Container: this.docker.id });
   }
@@ -207,7 +208,7 @@ export class ComposeCluster {
     this.addresses = routers.flatMap(({ ports = [] }) => ports.map((port) => port.replace(/:\d+$/, '')));
   }
 
-  /** What clients on this machine connect to. */
+  /** The URL that clients on this machine connect to. */
   get url(): string {
     return `ringkeep://${this.addresses.join(',')}`;
   }

@@ -1,4 +1,4 @@
-/** Values that can be found again in the files of a node, and flipped bits where they stand. */
+/** Provides values that can be found in the files of a node, and flips bits in them. */
 import { randomBytes } from 'node:crypto';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * The Docker engine of the container tests: one that is there (DOCKER_HOST, or the usual socket), else one of our own by
- * scripts/docker-engine.mjs, for root where Debian's `docker.io` is installed. Without one the tests fail and say why.
+ * Provides the Docker engine of the container tests. It uses a running one (DOCKER_HOST, or the usual
+ * socket), or else starts one with scripts/docker-engine.mjs, which needs root and Debian's `docker.io`.
+ * Without an engine the tests fail and say why.
  * INVARIANT: an engine that was started here ends with this process, whatever happens to it.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';

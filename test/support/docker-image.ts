@@ -62,7 +62,7 @@ function layOutLibraries(root: string, program: string): void {
   }
 }
 
-/** Copies what a base image needs into `root`. */
+/** Copies the files of a base image into `root`. */
 function layOutBase(root: string): void {
   const put = (from: string, to: string): void => copyInto(root, from, to);
   put(process.execPath, 'usr/local/bin/node');
@@ -88,7 +88,9 @@ async function asTar<T>(folder: string, consume: (tar: Readable) => Promise<T>):
   return consume(tar.stdout);
 }
 
-/** Waits for the end of what an engine does, which it tells as it goes. Rejects with its last words if it fails. */
+/**
+ * Waits for an operation of the engine, which streams its progress. Rejects with its last output if it fails.
+ */
 function waitForCompletion(engine: Engine, progress: NodeJS.ReadableStream): Promise<void> {
   const output: string[] = [];
   return new Promise((resolve, reject) => {
@@ -111,7 +113,9 @@ async function isPresent(engine: Engine, image: string): Promise<boolean> {
   return (await engine.listImages({ filters: { reference: [image] } })).length > 0;
 }
 
-/** Makes an image of what `layOut` puts into an empty folder; `changes` is a line of a Dockerfile. */
+/**
+ * Makes an image of the files that `layOut` puts into an empty folder. `changes` is a line of a Dockerfile.
+ */
 async function makeImage(
   engine: Engine,
   image: string,
@@ -137,8 +141,9 @@ export function makeBase(engine: Engine, image: string): Promise<void> {
 }
 
 /**
- * Sees to an image of etcd under the name `image`: unless the engine has it, `etcd` and `etcdctl` of the PATH stand in, at the places
- * where etcd's own image has them. Resolves with what removes such a stand-in, which nobody is to take for the real one later.
+ * Ensures an etcd image named `image`. If the engine lacks it, a stand-in is made of `etcd` and `etcdctl`
+ * from the PATH, at their paths in the real image. Resolves with a function that removes the stand-in, so
+ * that it is not mistaken for the real image later.
  */
 export async function ensureEtcd(engine: Engine, image: string): Promise<() => Promise<void>> {
   if (await isPresent(engine, image)) return async () => {};
@@ -164,7 +169,7 @@ async function ensureBase(engine: Engine, image: string): Promise<string> {
   }
 }
 
-/** Copies what .dockerignore lets through into `folder`. */
+/** Copies the files that .dockerignore allows into `folder`. */
 function layOutContext(folder: string): void {
   const lines = readFileSync(join(ROOT, '.dockerignore'), 'utf8').split('\n');
   const tests = lines.includes('**/*.test.ts');
@@ -191,7 +196,7 @@ export async function buildImage(engine: Engine, tag: string): Promise<void> {
   const context = mkdtempSync(join(tmpdir(), 'ringkeep-context-'));
   try {
     layOutContext(context);
-    // The network of this machine: `npm ci` in the build needs what `npm ci` needs here.
+    // The build uses this machine's network, because its `npm ci` needs the same access as here.
     const options = { t: tag, dockerfile: DOCKERFILE, networkmode: 'host', rm: true, forcerm: true };
     await waitForCompletion(engine, await asTar(context, (tar) => engine.buildImage(tar, options)));
   } finally {

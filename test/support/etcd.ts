@@ -80,7 +80,7 @@ export class TestEtcd {
     return etcd;
   }
 
-  /** Returns a URL with a prefix that nobody has used. */
+  /** Returns a URL with an unused prefix. */
   freshUrl(): string {
     return `etcd://${this.members.map(({ address }) => address).join(',')}/test${++this.#prefixes}`;
   }
@@ -166,7 +166,10 @@ export class TestEtcd {
     return JSON.parse(await this.ctl('get', 'none', '--write-out=json')).header.revision;
   }
 
-  /** Takes a backup; what it resolves with stops all members, puts the backup in the place of their data, and starts them. */
+  /**
+   * Takes a backup. Resolves with a function that stops all members, replaces their data with the backup, and
+   * starts them.
+   */
   async backup(): Promise<() => Promise<void>> {
     const file = join(this.directory, `backup-${await this.revision()}`);
     const from = this.#urlOf(await this.leader());

@@ -1,6 +1,6 @@
 /**
- * Faults of lab/chaos/faults/ on real clusters under load, one at a time: each has to show its effect, is undone, and is recovered
- * from; then the whole history is judged.
+ * Injects faults of lab/chaos/faults/ into real clusters under load, one at a time. Each must show its effect
+ * and is then undone, and the cluster must recover. At the end the whole history is checked.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -26,10 +26,10 @@ export function faultTest(
   });
 }
 
-/** What happens to a cluster. */
+/** The faults to inject into a cluster. */
 export interface FaultOptions {
   readonly seed?: number;
-  /** Time that the fault is on beyond what its confirmation takes, ms. */
+  /** How long the fault stays in effect after it is confirmed, ms. */
   readonly holdMs?: number;
   /** Done while it is on. */
   readonly during?: (fault: ActiveFault) => Promise<void>;

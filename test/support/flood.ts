@@ -1,10 +1,10 @@
 /**
- * A client that behaves badly, as a process of its own so that it does not slow the test's other clients down from
- * inside. `node --import typescript-loader.mjs flood.ts unread|greedy ADDRESS PARTITIONS`.
- * `unread` sends reads of large values and never reads an answer. `greedy` sends puts without regard for credit, for
- * retry-after, or for anything but the transport's flow control; it counts what it is told.
- * It prints `flooding` once it has begun, which for `greedy` is after the first refusal.
- * Ends when its stdin does, with one line of JSON: `FloodReport`.
+ * A client that behaves badly, as a process of its own so that it does not slow the test's other clients down
+ * from inside. `node --import typescript-loader.mjs flood.ts unread|greedy ADDRESS PARTITIONS`. `unread`
+ * sends reads of large values and never reads an answer. `greedy` sends puts without regard for credit, for
+ * retry-after, or for anything but the transport's flow control; it counts the replies. It prints `flooding`
+ * once it has begun, which for `greedy` is after the first refusal. Ends when its stdin does, with one line
+ * of JSON: `FloodReport`.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
@@ -18,7 +18,7 @@ import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { grpcFrame } from './generators/garbage.ts';
 import { describeReply, openingWrite, RawSession } from './raw-session.ts';
 
-/** What a flood was told. */
+/** The replies that a flood got. */
 export interface FloodReport {
   /** Answers by `receipt`, `value` or the code of the failure. */
   readonly answers: Readonly<Record<string, number>>;
@@ -82,7 +82,7 @@ class Flood {
     };
   }
 
-  /** Starts to send what `make` makes, message after message. */
+  /** Starts to send the requests from `make`, one message after another. */
   run(clientId: Uint8Array, make: (id: () => number) => Request[]): void {
     const { path, requestSerialize, responseDeserialize } = methods.session;
     const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
@@ -190,8 +190,8 @@ async function greedy(flood: Flood, address: string, partitions: number): Promis
 }
 
 /**
- * Sends reads of a large value on a bare HTTP/2 stream that is never read from: a gRPC client would take in what comes,
- * whether its caller reads it or not.
+ * Sends reads of a large value on a bare HTTP/2 stream that is never read. A gRPC client would buffer the
+ * replies even if its caller did not read them.
  */
 function unread(address: string): void {
   const key = Buffer.from(LARGE_KEY);

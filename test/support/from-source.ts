@@ -1,4 +1,6 @@
-/** What every vitest is told: that of vitest.config.ts, and the one that tries mutants. */
+/**
+ * The settings that every vitest instance shares: that of vitest.config.ts, and the one that tries mutants.
+ */
 import { join } from 'node:path';
 
 /**

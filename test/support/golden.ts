@@ -1,6 +1,6 @@
 /**
- * The golden data directories of test/golden (scripts/golden/): unpacks one into the directory of a cluster, which listens
- * elsewhere than the one that made it, and holds what is read from it against its manifest.
+ * Unpacks a golden data directory of test/golden (scripts/golden/) for a cluster that listens on other
+ * addresses than the original, and compares its contents with its manifest.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
@@ -13,7 +13,7 @@ import type { Entry, ReadLevel, RingkeepClient } from '../../src/client/index.ts
 const FOLDER = fileURLToPath(new URL('../golden', import.meta.url));
 const PACKED = '.gz';
 
-/** What must be read of one key: one of `value`, `base64`, `repeat`, `counter` and `absent`. */
+/** The expected content of one key: one of `value`, `base64`, `repeat`, `counter` and `absent`. */
 export interface GoldenEntry {
   readonly keyspace: string;
   readonly key: string;
@@ -33,7 +33,7 @@ export interface GoldenEntry {
 export interface Golden {
   readonly folder: string;
   readonly format: number;
-  /** What its makers spoke. */
+  /** The protocol version of the processes that wrote it. */
   readonly protocol: number;
   readonly partitions: number;
   readonly nodes: readonly string[];

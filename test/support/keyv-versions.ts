@@ -1,4 +1,7 @@
-/** Keyv 5 and 6 side by side, in a project that has them as `keyv` and `keyv-6`: types, and what docs/reference/keyv.md says of them. */
+/**
+ * Checks Keyv 5 and 6 side by side, in a project that has them as `keyv` and `keyv-6`: their types, and the
+ * manual's statements about them.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT, runIn } from './user-project.ts';

@@ -1,7 +1,8 @@
 /**
- * A process that holds a lock, for tests that pause it: `node lock-holder.mjs URL NAME TTL_MS`. Every line that it reads is written to the key
- * of the lock's name, under its fence and whatever has become of the lock. It says in lines of JSON what it came to, and gives the lock back
- * when its input ends. It takes the package by its name, as applications do, so `npm run build` comes first.
+ * A process that holds a lock, for tests that pause it: `node lock-holder.mjs URL NAME TTL_MS`. Every line
+ * that it reads is written to the key of the lock's name, under its fence and whatever has become of the
+ * lock. It prints the results as lines of JSON, and releases the lock when its input ends. It takes the
+ * package by its name, as applications do, so `npm run build` comes first.
  */
 import { createInterface } from 'node:readline';
 import { connect } from 'ringkeep';

@@ -1,6 +1,6 @@
 /**
- * Clusters of real processes for tests: stopped after each test, their logs printed if it fails. What they are is
- * lab/chaos/cluster/process-cluster.ts.
+ * Starts clusters of real processes for tests (lab/chaos/cluster/process-cluster.ts). They are stopped after
+ * each test, and their logs are printed if it fails.
  */
 import { afterAll, afterEach } from 'vitest';
 import { eventually } from '../../lab/chaos/cluster/process.ts';

@@ -10,7 +10,7 @@ import type { ClientMessage, Reply, Request, ServerMessage } from '../../src/wir
 
 const NO_BYTES = new Uint8Array(0);
 
-/** What the caller of `send` decides; the rest is a read of nothing. */
+/** The fields that the caller of `send` sets. The others default to an empty read. */
 export type RawRequest = Partial<Request> & Pick<Request, 'operation' | 'key'>;
 
 /** A reply, or the end of the stream without one. */
@@ -105,7 +105,7 @@ export async function openingWrite(
   return { reply: await session.send({ ...request, sessionTime }), sessionTime };
 }
 
-/** Says what a reply is, for messages and expectations. */
+/** Describes a reply, for messages and expectations. */
 export function describeReply(reply: RawReply): string {
   if (reply === 'ended') return 'ended';
   return reply.failure ? `${reply.failure.code} ${reply.failure.outcome}` : reply.result;

@@ -1,4 +1,7 @@
-/** Somebody at a command line, with a folder and a configuration of their own, which are gone after the test. */
+/**
+ * Simulates a user at a command line, with their own folder and configuration, which are removed after the
+ * test.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +22,7 @@ export class ShellUser {
     return runCommand(call.split(' '), { cwd: this.home, ...options, env: { ...this.env, ...options.env } });
   }
 
-  /** Returns what a call prints that must succeed. */
+  /** Returns the output of a call that must succeed. */
   async ok(call: string, options?: CommandOptions): Promise<string> {
     const { status, stdout, stderr } = await this.run(call, options);
     expect(status, `${call}\n${stderr}`).toBe(0);
@@ -30,7 +33,7 @@ export class ShellUser {
     return JSON.parse(await this.ok(`${call} --json`, options));
   }
 
-  /** Returns what a call says that must fail. */
+  /** Returns the error message of a call that must fail. */
   async refused(call: string, options?: CommandOptions): Promise<string> {
     const { status, stderr } = await this.run(call, options);
     expect(status, call).not.toBe(0);

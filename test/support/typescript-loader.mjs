@@ -1,10 +1,10 @@
 /**
  * Lets a child process of a test run TypeScript on Node 20: `node --import ./typescript-loader.mjs file.ts`.
- * Types are dropped, not checked (`npm run check` does that). Runs twice: as the `--import`, where it registers itself,
- * and as the registered hooks, in a thread of their own.
- * A deliberate bug (typescript-source.mjs) is put in on the way.
- * INVARIANT: a process with a mutant never ends well unless all of the mutant was in it: a file that was never loaded makes
- * the exit status 1.
+ * Types are dropped, not checked (`npm run check` does that). Runs twice: as the `--import`, where it
+ * registers itself, and as the registered hooks, in a thread of their own. A deliberate bug
+ * (typescript-source.mjs) is put in on the way.
+ * INVARIANT: a process with a mutant never exits with 0 unless the whole mutant was applied: a file that was
+ * never loaded makes the exit status 1.
  */
 import { readFile } from 'node:fs/promises';
 import { register } from 'node:module';

@@ -1,7 +1,8 @@
 /**
- * What a TypeScript file is run as outside of vitest: transpiled, and kept in node_modules/.cache by content; and the
- * deliberate bug of this process: RINGKEEP_MUTANT='[{"file", "start", "end", "text"}]' in the environment puts `text` in that place
- * when the file is loaded. Finds no places, so that a child need not load the compiler: test/mutants/edits.ts does.
+ * Transpiles a TypeScript file for use outside vitest, and caches it in node_modules/.cache by content. It
+ * also applies the deliberate bug of this process: RINGKEEP_MUTANT='[{"file", "start", "end", "text"}]' in
+ * the environment puts `text` in that place when the file is loaded. test/mutants/edits.ts finds the places,
+ * so that a child need not load the compiler.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';

@@ -130,7 +130,7 @@ export class UpCluster {
     return readFileSync(this.ready.linkFile!, 'utf8').trim();
   }
 
-  /** What it has told since it was ready. */
+  /** Its events since it became ready. */
   get events(): readonly UpEvent[] {
     return this.#lines.slice(1) as UpEvent[];
   }

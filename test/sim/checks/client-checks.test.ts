@@ -1,4 +1,7 @@
-/** The check that goes by the values of puts: it has to see what request ids hide once a run has fallen apart. */
+/**
+ * Tests the check that identifies puts by their values. It must find the duplicates that request ids hide
+ * once a coalesced request has been split.
+ */
 import { expect, it } from 'vitest';
 import { put } from '../../support/fixtures/machine-bench.ts';
 import { DEFAULT_READ, SINGLE_KEY } from '../clients/workload.ts';

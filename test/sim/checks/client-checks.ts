@@ -1,9 +1,10 @@
 /**
- * What clients may see: acknowledged writes are in the committed log exactly once, `not applied` is true, counters
- * count, and reads are linearizable per key. The ghost is the order: a read or an acknowledged write has a position in
- * its partition's log, and positions never go back in real time. (Sufficient since every
- * operation has one key; that a batch is one is the ghost's to say, which every replica is compared with.)
- * It keeps the history of all operations for checkers that know nothing of logs.
+ * Checks the results that clients see. Acknowledged writes are in the committed log exactly once, `not
+ * applied` is true, counters count correctly, and reads are linearizable per key. The ghost defines the
+ * order: a read or an acknowledged write has a position in its partition's log, and positions never decrease
+ * in real time. That suffices because every operation has one key. The atomicity of batches is checked by
+ * comparing every replica with the ghost. This file also keeps the history of all operations for checkers
+ * that know nothing of logs.
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import type { ErrorCode, Outcome } from '../../../src/common/errors.ts';
@@ -39,7 +40,7 @@ export interface BatchItemSpec {
   readonly ttlMs: number;
 }
 
-/** What a client wants done. */
+/** An operation that a client wants to perform. */
 export interface OperationSpec {
   readonly key: string;
   readonly kind: 'get' | 'put' | 'delete' | 'increment' | 'touch' | 'batch' | 'check';
@@ -75,11 +76,11 @@ export interface Operation extends OperationSpec {
   readonly call: number;
   /** Position in the log that every operation finished before the call had reached. */
   readonly floor: number;
-  /** Of session reads: what their session had seen at the call; else null. */
+  /** For a session read, the state of its session at the call. Otherwise null. */
   readonly seen: GetOperation | null;
   /** Null while it is open. */
   end: number | null;
-  /** What the client was told; null while it is open. */
+  /** The result that the client got. Null while the operation is open. */
   result: HistoryOutput | null;
   /** Of batches: their operations, each as one by itself. */
   readonly parts: readonly Operation[];
@@ -95,7 +96,7 @@ export const CODEC_BYTES = 1;
 
 const INITIAL: KeyState = { index: 0, kind: 'absent', content: '', expiresAt: 0 };
 
-/** What is called. */
+/** An operation at the time of its call. */
 type NewOperation = Omit<Operation, 'call' | 'floor' | 'end' | 'result' | 'parts' | 'pins'>;
 
 /** Counts by way of ending. */
@@ -127,7 +128,7 @@ export class ClientChecks {
   private readonly ghosts: readonly GhostPartition[];
   private readonly invariants: Invariants;
   readonly counterChecks: SaltedCounterChecks;
-  /** What sessions were told to be lost. */
+  /** The writes that were reported to sessions as lost. */
   private readonly losses = new Set<string>();
   readonly floors: Floors;
   readonly seenIndex: SeenIndexChecks;
@@ -213,7 +214,7 @@ export class ClientChecks {
     this.floors.raise(operation.key, version);
   }
 
-  /** An earlier operation is what took effect, before this one is answered. */
+  /** Ends an operation whose effect is that of an earlier one, which was applied before this reply. */
   private endRepeated(operation: Operation, receipt: Receipt): void {
     this.counts.repeated += 1;
     this.world.check(operation.once !== '', () => `${describe(operation)} repeats nothing`);
@@ -240,7 +241,7 @@ export class ClientChecks {
   onFailed(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown', code: ErrorCode): void {
     if (isSaltedCounter(operation.key)) return this.onCounterFailed(operation, outcome, code);
     const { kind, partition, request } = operation;
-    // An earlier operation with its idempotency key is what took effect, and may not have been enough voters.
+    // An earlier operation with the same idempotency key took effect, and may have reached too few voters.
     const ghost = this.ghost(partition);
     const isApplied = outcome === 'applied' && ghost.effectOf(request) !== undefined;
     const isRepeat = outcome === 'applied' && !isApplied && ghost.repeatOf(request) !== undefined;
@@ -274,7 +275,7 @@ export class ClientChecks {
     for (const { partition, request } of operation.pins) this.ghost(partition).markNotApplied(request);
   }
 
-  /** A session is told that what it was acknowledged early in an epoch is lost: that must be true. */
+  /** Checks that an early-acknowledged write of an epoch is really lost when a session is told so. */
   onWriteLost(operation: Operation, epoch: number, get: GetOperation | null): void {
     // Without a question it is of too many writes at `leader` that some may be lost.
     this.world.check(
@@ -309,7 +310,10 @@ export class ClientChecks {
     this.onReadResult(operation, value);
   }
 
-  /** Ends a read, whatever its `seenIndex`: it must be at or above everything finished at its start, or what its session had seen by then. */
+  /**
+   * Ends a read regardless of its `seenIndex`. It must include every operation that had finished at its start
+   * or, for a session read, everything that its session had seen.
+   */
   onReadResult(operation: Operation, value: Value): void {
     const content = value.found ? contentOf(value) : null;
     const observed = content === null ? {} : { version: value.version, value: content };
@@ -344,7 +348,7 @@ export class ClientChecks {
     this.floors.raise(operation.key, this.findPosition(operation, version, content));
   }
 
-  /** Returns the earliest position at or after the floor at which that was what the key held. */
+  /** Returns the earliest position at or after the floor at which the key had this content. */
   private findPosition(operation: Operation, version: number, content: string | null): number {
     const ghost = this.ghost(operation.partition);
     const key = toLatin1(userKey('', Buffer.from(operation.key)));
@@ -488,8 +492,8 @@ export class ClientChecks {
       if (log?.meta?.replica !== id || this.invariants.isDead(id)) return true;
       return receipt.version < log.base || log.epochAt(receipt.version) === epoch;
     });
-    // A record of a later epoch may name voters that this leader never had: those say nothing. Nor does what
-    // a restored store remembers.
+    // A record of a later epoch may name voters that this leader never had, so it is not comparable. Neither
+    // is a record from a restored store.
     const comparable = record?.epoch === epoch && !this.invariants.isBehind(receipt.partition);
     this.world.check(
       !comparable || holders.length === record?.voters.length,
@@ -542,7 +546,7 @@ function lossKey({ client, partition }: Operation, epoch: number): string {
   return `${client} p${partition} e${epoch}`;
 }
 
-/** What a client reads: a counter comes as digits. */
+/** The value as a client reads it. A counter arrives as digits. */
 function contentOf({ codec, value }: Value): string | number {
   return codec === CODEC_BYTES ? toLatin1(value) : Number(toLatin1(value));
 }

@@ -1,6 +1,6 @@
 /**
- * Invariant 12: a copy of a hot key that can answer has what its key holds. Looked at all the time, of all nodes, so that a copy which nobody
- * happens to ask is found as well.
+ * Checks invariant 12: a copy of a hot key that can answer has the current value of its key. The check runs
+ * constantly on all nodes, so it also finds a stale copy that no client happens to read.
  */
 import { partitionOf } from '../../../src/common/hash.ts';
 import { quorumSize } from '../../../src/common/topology.ts';
@@ -15,7 +15,7 @@ import type { Invariants } from './invariants.ts';
 /** Time between two looks, ms. */
 const CHECK_INTERVAL_MS = 3;
 
-/** What is looked at. */
+/** The state that the check inspects. */
 export interface CopyCheckDeps {
   readonly world: World;
   readonly nodes: readonly SimNode[];

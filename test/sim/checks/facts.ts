@@ -1,13 +1,13 @@
 /**
- * What the checks know of nodes, replicas, partitions and epochs, from outside of the cores. It is only a memory with
- * a few questions that it answers: what is a violation, `invariants.ts` says.
+ * Records the facts about nodes, replicas, partitions and epochs that the checks observe from outside the
+ * cores. It only stores them and answers a few queries. `invariants.ts` decides which are violations.
  */
 import type { PartitionRecord, Replica } from '../../../src/common/topology.ts';
 import type { World } from '../world.ts';
 import type { GhostPartition } from './ghost.ts';
 import type { ShadowLog, ShadowWal } from './shadow.ts';
 
-/** What the checks remember of one replica id, across crashes. */
+/** The facts about one replica id, which survive crashes. */
 export interface ReplicaFacts {
   readonly node: string;
   /** Highest epoch of a Seal that it accepted, and the reservation. */
@@ -29,7 +29,7 @@ export interface NodeFacts {
   commits: Map<number, { replica: string; commit: number }>;
 }
 
-/** What is known of an epoch of a partition. */
+/** The facts about one epoch of a partition. */
 export interface EpochFacts {
   /** `replica@boot` that appended its first entry. */
   appender: string;
@@ -78,7 +78,7 @@ export class Facts {
     }));
   }
 
-  /** The shadow of what a node holds durably in a partition. */
+  /** The shadow of a node's durable log of a partition. */
   durableLog(node: string, partition: number): ShadowLog | undefined {
     return this.nodes.get(node)?.wal.durable.get(partition);
   }
@@ -119,7 +119,10 @@ export class Facts {
     return max;
   }
 
-  /** The store was put back, and its record says less than a leader's that it has forgotten: nobody can be elected by it. */
+  /**
+   * True if the store was rolled back and its record is older than that of a leader which it has forgotten.
+   * No leader can be elected from such a record.
+   */
   isBehind(part: PartitionFacts): boolean {
     const { restored, record } = part;
     if (!restored) return false;

@@ -1,11 +1,12 @@
 /**
- * How far clients have been shown the logs: an operation that begins later must not be shown less. Positions are indexes of the log of a key's
- * partition. A read of a whole partition, a page of a scan or the answer of a watch, counts for all of its keys.
+ * Tracks the highest log positions that clients have seen. An operation that starts later must not see less.
+ * Positions are indexes in the log of a key's partition. A read of a whole partition, which is a page of a
+ * scan or the answer of a watch, counts for all of its keys.
  */
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { World } from '../world.ts';
 
-/** When a position rose, and to what. */
+/** The time at which a position rose, and its new value. */
 interface FloorChange {
   readonly at: number;
   readonly position: number;
@@ -33,12 +34,12 @@ export class Floors {
     return this.keyFloors.get(key) ?? 0;
   }
 
-  /** What an operation on a key must reach that begins now. */
+  /** The position that an operation on a key must reach if it starts now. */
   floorOf(key: string, partition: number): number {
     return Math.max(this.keyFloor(key), this.partitionFloors[partition]!);
   }
 
-  /** What a read of a whole partition must reach that begins now. */
+  /** The position that a read of a whole partition must reach if it starts now. */
   partitionFloor(partition: number): number {
     let floor = this.partitionFloors[partition]!;
     for (const [key, position] of this.keyFloors) {
@@ -47,7 +48,7 @@ export class Floors {
     return floor;
   }
 
-  /** What had been shown of a key before a moment. */
+  /** The highest position of a key that had been seen before a moment. */
   floorBefore(key: string, timeMs: number): number {
     return this.changes.get(key)?.findLast(({ at }) => at < timeMs)?.position ?? 0;
   }
@@ -61,7 +62,7 @@ export class Floors {
     changes.push({ at: this.world.now, position });
   }
 
-  /** Forgets all positions, because a recovery may have given up what clients were shown. */
+  /** Forgets all positions, because a recovery may have discarded entries that clients have seen. */
   clear(): void {
     this.keyFloors.clear();
     this.changes.clear();

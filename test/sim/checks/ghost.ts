@@ -1,9 +1,10 @@
 /**
- * The ghost of one partition: the log that is committed for good, and what its entries mean. It is written by the
- * checks alone and never read by the cluster: what a replica does is compared with it.
- * It repeats the rules of the state machine in the simplest way: an unbounded memory of request ids, a history per
- * key. Only the question whether a session still exists is asked of the production table, replayed here in log order.
- * INVARIANT: the log only grows, unless an operator recovers the partition; a request id takes effect at most once (docs/internals/protocol.md, invariant 11).
+ * The ghost of one partition: its permanently committed log, and the effects of its entries. Only the checks
+ * write it, and the cluster never reads it. Every replica is compared with it. It implements the rules of the
+ * state machine in the simplest way, with an unbounded set of request ids and a history per key. Only the
+ * existence of a session is looked up in the production table, which is replayed here in log order.
+ * INVARIANT: the log only grows, unless an operator recovers the partition; a request id takes effect at most
+ * once (docs/internals/protocol.md, invariant 11).
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { CODEC_COUNTER } from '../../../src/common/text.ts';
@@ -46,13 +47,13 @@ export interface KeyState {
   readonly expiresAt: number;
 }
 
-/** A committed entry with what it did. */
+/** A committed entry and its effects. */
 export interface GhostEntry {
   readonly entry: Entry;
   readonly hash: number;
   /** `none` for entries without a request. */
   readonly effect: 'none' | 'applied' | 'duplicate' | 'refused' | 'condition' | 'repeated';
-  /** What it has made of which keys (latin1 user keys), in its order. */
+  /** Its changes to keys (latin1 user keys), in order. */
   readonly changes: readonly GhostChange[];
 }
 
@@ -61,7 +62,10 @@ export interface GhostChange {
   readonly state: KeyState;
 }
 
-/** What a write has come to that its receipt repeats: where, the version it tells, and those of a batch's operations. */
+/**
+ * The result of a write that its receipt repeats: its position, its version, and the versions of a batch's
+ * operations.
+ */
 export interface WriteOutcome {
   readonly index: number;
   readonly version: number;
@@ -139,7 +143,7 @@ export class GhostPartition {
   private readonly effects = new Map<string, number>();
   private readonly refusals = new Map<string, WriteOutcome>();
   private readonly repeats = new Map<string, WriteOutcome>();
-  /** By key of the record: what the write came to that left it. */
+  /** The result of the write that created each record, by the key of the record. */
   private readonly records = new Map<
     string,
     { readonly fingerprint: string; readonly outcome: WriteOutcome }
@@ -196,8 +200,8 @@ export class GhostPartition {
   }
 
   /**
-   * Commits empty entries up to `index`, which is what a jump of the log index amounts to. The jump of a recovery also
-   * records that earlier commit decisions may be missing.
+   * Commits empty entries up to `index`, which is equivalent to a jump of the log index. The jump of a
+   * recovery also records that earlier commit decisions may be missing.
    */
   jump(index: number, isRecovery: boolean): void {
     const { entry } = this.log.at(-1)!;
@@ -249,7 +253,7 @@ export class GhostPartition {
     return this.refusals.get(name);
   }
 
-  /** What an earlier write with the same idempotency key came to, where a request was told that. */
+  /** The result of an earlier write with the same idempotency key, if a request was answered with it. */
   repeatOf(name: string): WriteOutcome | undefined {
     return this.repeats.get(name);
   }
@@ -339,7 +343,8 @@ export class GhostPartition {
     this.expiredKeys = new Set(expired);
     const effect = this.applyRequest(name, entry);
     if (expired.length > 0) this.world.count(`write met an expired key: ${effect}`);
-    // What the write has not replaced is removed, and watches are told so after its other changes.
+    // Expired values that the write has not replaced are removed, and watches see that after its other
+    // changes.
     for (const key of this.expiredKeys) this.push(key, { ...ABSENT, index: entry.index });
     return effect;
   }
@@ -502,7 +507,7 @@ export class GhostPartition {
     return this.expiredKeys.has(name) ? ABSENT : this.stateAt(name, index);
   }
 
-  /** Version of what a key holds; 0: nothing. */
+  /** The version of a key's value, or 0 if it is absent. */
   private versionOf(command: KeyCommand, index: number): number {
     const state = this.stateOf(command, index);
     return state.kind === 'absent' ? 0 : state.index;

@@ -1,4 +1,4 @@
-/** The checker that ships judges simulated histories too, as it would those of real clients. */
+/** Tests that the shipped checker judges simulated histories as it does those of real clients. */
 import { describe, expect, it } from 'vitest';
 import type { HistoryOutput } from '../../../src/common/history.ts';
 import { DEFAULT_READ, SINGLE_KEY } from '../clients/workload.ts';
@@ -53,7 +53,7 @@ describe('the history of a run', () => {
     expect(checkHistory(history)).toEqual([]);
   });
 
-  it('is not when a read shows what has been written over, and says where', () => {
+  it('is not linearizable when a read shows an overwritten value, and the error says where', () => {
     const history = [
       operation('put', 0, 1, writeOperation(1), 'a'),
       operation('put', 2, 3, writeOperation(2), 'b'),
@@ -64,7 +64,7 @@ describe('the history of a run', () => {
     expect(describeKey(keys[0]!)).toMatch(/^the history of k0 is not linearizable: .*get/);
   });
 
-  it('is not when a write that was told not_applied is read', () => {
+  it('is not linearizable when a write that was reported as not_applied is read', () => {
     const history = [
       operation('put', 0, 1, { result: 'not_applied', code: 'NOT_LEADER' }, 'a'),
       operation('get', 2, 3, readOperation(1, 'a')),
@@ -72,7 +72,7 @@ describe('the history of a run', () => {
     expect(describeKey(checkHistory(history)[0]!)).toContain('not_applied');
   });
 
-  it('keeps the order of what the virtual clock can tell apart', () => {
+  it('keeps the order of events that the virtual clock can distinguish', () => {
     const history = [
       operation('put', 0, 1.0004, writeOperation(1), 'a'),
       operation('put', 1.003, 1.01, writeOperation(2), 'b'),

@@ -1,7 +1,8 @@
 /**
- * The history of a simulated run in the form in which clients record theirs, judged by the linearizability checker that
- * ships (lab/check). It knows nothing of logs, so it finds what the ghost and the cluster might be wrong about alike.
- * INVARIANT: bounded by steps, never by time, so that a seed always ends in the same way.
+ * Converts the history of a simulated run to the form that clients record, and passes it to the shipped
+ * linearizability checker (lab/check). That checker knows nothing of logs, so it finds errors that the ghost
+ * and the cluster might share.
+ * INVARIANT: the check is bounded by steps, never by time, so that a seed always ends in the same way.
  */
 import { checkKey, type KeyReport } from '../../../lab/check/key-check.ts';
 import { SEARCH_LIMITS } from '../../../lab/check/search.ts';
@@ -18,7 +19,7 @@ const LIMITS = {
   minimizeMs: 1,
 };
 
-/** Microseconds; what the clock cannot tell apart counts as concurrent. */
+/** Converts to microseconds. Events that the clock cannot distinguish count as concurrent. */
 export function toMicros(ms: number): number {
   return Math.floor(ms * 1_000);
 }
@@ -55,7 +56,7 @@ export function checkHistory(history: readonly Operation[]): KeyReport[] {
   return [...keys.values()].map((events) => checkKey(events, LIMITS)).filter(({ result }) => result !== 'ok');
 }
 
-/** Says what is wrong with a key, with the smallest history that shows it, one event a line. */
+/** Describes the violation on a key, with the smallest history that shows it, one event per line. */
 export function describeKey({ key, result, unknown, illegal }: KeyReport): string {
   if (illegal === undefined) return `the history of ${key} is ${result}: ${unknown}`;
   return [`the history of ${key} is not linearizable: ${illegal.reason}`, ...illegal.events.map(toJson)].join(

@@ -1,8 +1,9 @@
 /**
- * The invariants of docs/internals/protocol.md, checked after every step on the replicas that the step touched. The numbers in
- * the messages are those of that page. What is known comes from outside of the cores: records given to the WALs,
- * fsyncs, messages sent, records of the topology store; a core's own report is compared with these.
- * It does not check what clients see: `client-checks.ts` does; nor rows in the stores: `row-checks.ts`.
+ * Checks the invariants of docs/internals/protocol.md after every step, on the replicas that the step
+ * touched. The numbers in the messages are those of that page. The facts come from outside the cores: records
+ * given to the WALs, fsyncs, sent messages, and records of the topology store. A core's own report is
+ * compared with these. `client-checks.ts` checks the results that clients see, and `row-checks.ts` the rows
+ * in the stores.
  */
 import { crc32c } from '../../../src/common/crc32c.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../../src/common/topology.ts';
@@ -38,7 +39,7 @@ export class Invariants {
     this.replaceDirectory(node, new ShadowWal());
   }
 
-  /** What the checks know of a node's data directory, for a copy of it that is taken now. */
+  /** The shadow of a node's data directory, for a copy of the directory that is taken now. */
   copyShadow(node: string): ShadowWal {
     return this.facts.node(node).wal.copy();
   }
@@ -71,7 +72,7 @@ export class Invariants {
     return this.facts.node(node).wal.tainted;
   }
 
-  /** Whether what a replica held has been taken from it. */
+  /** Whether a replica has lost its data. */
   isDead(replica: string): boolean {
     return this.facts.replicas.get(replica)?.dead === true;
   }
@@ -106,7 +107,10 @@ export class Invariants {
     return forgottenEpoch > 0 || this.facts.isIntact(partition);
   }
 
-  /** The topology store was put back: this is its record of the partition now. What it was may never be found there again. */
+  /**
+   * Notes the record of a partition after the topology store was rolled back. The newer record may never
+   * appear there again.
+   */
   onStoreRestored(partition: number, record: PartitionRecord | null): void {
     const facts = this.facts.partition(partition);
     const { record: before, epochMax } = facts;
@@ -116,7 +120,7 @@ export class Invariants {
     facts.record = record;
   }
 
-  /** The shadow of what a node holds durably in a partition. */
+  /** The shadow of a node's durable log of a partition. */
   durableLog(node: string, partition: number): ShadowLog | undefined {
     return this.facts.durableLog(node, partition);
   }
@@ -158,7 +162,7 @@ export class Invariants {
   /** A record is in the WAL's buffer. */
   onAppended(node: string, lsn: number, record: WalAppend): void {
     const facts = this.facts.node(node);
-    // The shadow changes in place: what it was is noted first.
+    // The shadow changes in place, so its old state is saved first.
     const before = facts.wal.appended.get(record.partition)?.meta ?? null;
     if (record.type === 'entry') this.checkEntry(node, facts, record);
     if (record.type === 'truncate') {
@@ -253,7 +257,7 @@ export class Invariants {
     this.checkHolders(record.partition);
   }
 
-  /** A core's reports after an event: commit indexes and what they rest on. */
+  /** Checks a core's reports after an event: the commit indexes and the evidence for them. */
   onReports(node: string, reports: readonly ReplicaReport[]): void {
     const facts = this.facts.node(node);
     for (const report of reports) {

@@ -1,7 +1,8 @@
 /**
- * What clients may see of ranges of keys. A page of a scan shows exactly what the partition held behind the entry that it names, and that is no less
- * than anybody had been shown before it was asked for; in a read view that entry stays the same. An answer of a watch tells what the committed
- * entries up to its index have done, each once and in order. The ghost is what they are compared with, entry by entry.
+ * Checks the results of scans and watches against the ghost, entry by entry. A page of a scan shows exactly
+ * the state of the partition after the entry that it names, which is no older than any state that a client
+ * had seen before the request. In a read view that entry stays the same. An answer of a watch lists the
+ * changes of the committed entries up to its index, each once and in order.
  */
 import type { ScanPage, ScanRow } from '../../../src/client/calls/results.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
@@ -19,7 +20,7 @@ import { type ClientChecks, CODEC_BYTES, type Operation } from './client-checks.
 import type { GhostEntry, GhostPartition, KeyState } from './ghost.ts';
 import { isSaltedCounter } from './salted-counter-checks.ts';
 
-/** First byte of the keys of records, which nobody is told. */
+/** The first byte of the keys of records, which clients never see. */
 const RECORD_PREFIX = '\xff';
 
 /** A scan, over all of its pages. */
@@ -32,7 +33,7 @@ export interface ScanState {
   readonly seenKeys: string[];
   /** The cursor of the last page, as latin1. Absent before the first page. */
   cursor?: string;
-  /** What the first and the last page were as of. */
+  /** The indexes as of which the first and the last page were read. */
   first: number;
   last: number;
 }
@@ -148,7 +149,7 @@ export class RangeChecks {
     );
   }
 
-  /** The last page has come: what was there all the time was told once, in order. */
+  /** Checks after the last page that every key which existed throughout was returned once, in order. */
   checkScanEnd({ client, scan, seenKeys, first, last }: ScanState): void {
     const { partition, reverse = false } = scan;
     const ghost = this.ghosts[partition]!;
@@ -229,7 +230,7 @@ function nameOf({ keyspace, key }: { readonly keyspace: string; readonly key: Ui
   return toLatin1(userKey(keyspace, key));
 }
 
-/** Whether that is what a key held; `withValue`: else only the key was told. */
+/** Whether this matches the content of a key. Without `withValue`, only the key was returned. */
 function matchesContent(
   { value, codec }: { readonly value: Uint8Array; readonly codec: number },
   { kind, content }: KeyState,

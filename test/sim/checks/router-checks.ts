@@ -1,7 +1,8 @@
 /**
- * What one life of a router does with the requests of its clients, seen from both sides of its proxy: every request that
- * comes in, every send to a node, every answer. The proxy's own figures are compared with these, never believed.
- * INVARIANT: it changes nothing but `traceParent`, the mark by which a request is known on both sides.
+ * Checks how one router process handles the requests of its clients, from both sides of its proxy: every
+ * incoming request, every send to a node, and every answer. The proxy's own statistics are compared with
+ * these, and never trusted.
+ * INVARIANT: it changes only `traceParent`, which identifies a request on both sides.
  */
 import { PROGRESS_NOTICE_MS } from '../../../src/router/proxy/dispatcher.ts';
 import type {
@@ -42,7 +43,10 @@ interface TrackedRequest {
 
 type OpenRequests = Map<number, TrackedRequest>;
 
-/** A router answers what no node has at its deadline; what one has, a grace later. It looks every SWEEP_MS (proxy.ts). */
+/**
+ * A router answers an unsent request at its deadline, and a sent one after a grace period. It checks every
+ * SWEEP_MS (proxy.ts).
+ */
 const SWEEP_MS = 20;
 const GRACE_MS = 100;
 

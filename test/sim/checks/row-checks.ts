@@ -1,8 +1,8 @@
 /**
- * Compares what replicas write to their stores with the ghost: every batch that moves the applied index carries the
- * values that the ghost has at that index, and a whole copy equals the ghost's state at its applied index. So replicas
- * at equal applied indexes have equal rows.
- * It does not look into tables other than values and the applied mark.
+ * Compares the store writes of replicas with the ghost. Every batch that advances the applied index carries
+ * the values that the ghost has at that index, and a whole generation equals the ghost's state at its applied
+ * index. So replicas at equal applied indexes have equal rows. Only the values and the applied mark are
+ * checked.
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import {

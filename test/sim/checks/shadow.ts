@@ -1,7 +1,8 @@
 /**
- * Shadows: what a node's WAL must hold, worked out from the records given to it and the fsyncs it reported. The checks
- * ask shadows, never the cores, which entries a replica holds durably.
- * INVARIANT: a crash loses a suffix of the records that were not fsynced, and nothing else (docs/internals/protocol.md, invariant 5).
+ * A shadow is the content that a node's WAL must have, derived from the records given to it and the fsyncs
+ * that it reported. The checks ask the shadows, never the cores, which entries a replica holds durably.
+ * INVARIANT: a crash loses a suffix of the records that were not fsynced, and nothing else
+ * (docs/internals/protocol.md, invariant 5).
  */
 import { crc32c } from '../../../src/common/crc32c.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../../../src/node/wal/contract.ts';
@@ -90,7 +91,7 @@ export class ShadowWal {
   tainted = false;
   private pending: { readonly lsn: number; readonly record: WalAppend; readonly hash: number }[] = [];
 
-  /** A copy of what is known, for a copy of the directory. */
+  /** Returns a copy of the shadow, for a copy of the directory. */
   copy(): ShadowWal {
     const copy = new ShadowWal();
     for (const [partition, log] of this.appended) copy.appended.set(partition, log.copy());
@@ -122,8 +123,9 @@ export class ShadowWal {
   }
 
   /**
-   * Takes note of what recovery found. Returns null, or why it is not what was fsynced plus a prefix of the rest.
-   * Damaged replicas are not compared. In a `tainted` WAL a replica may be missing: its identity is what was damaged.
+   * Records the result of recovery. Returns null, or the reason why it is not the fsynced records plus a
+   * prefix of the rest. Damaged replicas are not compared. In a `tainted` WAL a replica may be missing,
+   * because its identity was damaged.
    */
   onRecovered(replicas: readonly RecoveredReplica[]): string | null {
     const present = new Set(replicas.map(({ partition }) => partition));

@@ -1,6 +1,7 @@
 /**
- * What a production client in direct mode reaches the simulated nodes by: sessions, and the topology that a node pushes to those who watch it.
- * Everything is told late, and nothing any more once the node is gone or cut off for long.
+ * The transport through which a production client in direct mode reaches the simulated nodes: sessions, and
+ * the topology that a node pushes to its watchers. Every message is delayed, and none arrives once the node
+ * is gone or has been cut off for long.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { Topology } from '../../../src/common/topology.ts';
@@ -14,7 +15,7 @@ const POLL_MS = 15;
 /** A watch that hears nothing ends after this, as by keepalive, ms. */
 const SILENCE_MS = 600;
 
-/** What the watch of a topology works with. */
+/** The dependencies of a topology watch. */
 export interface DirectDeps {
   readonly sessions: SimSessions;
   readonly nodes: readonly SimNode[];
@@ -25,7 +26,7 @@ function hostOf(address: string): string {
   return address.split(':')[0]!;
 }
 
-/** Returns what a client at `place` opens its connections to nodes with. */
+/** Returns the connector with which a client at `place` opens connections to nodes. */
 export function directTransport(host: string, deps: DirectDeps): SessionConnector {
   const { openStream } = deps.sessions.connector(host);
   return {

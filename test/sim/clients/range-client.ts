@@ -1,6 +1,7 @@
 /**
- * A simulated client that reads ranges of keys and watches them: the production engine on virtual time, through routers or straight to the nodes. What is asked and
- * what the answers mean is for scanner.ts, watcher.ts, cache-client.ts and transaction-client.ts.
+ * A simulated client that scans and watches ranges of keys. It runs the production engine on virtual time,
+ * through routers or directly at the nodes. scanner.ts, watcher.ts, cache-client.ts and transaction-client.ts
+ * choose the requests and interpret the answers.
  */
 
 import type { ScanPage } from '../../../src/client/calls/results.ts';
@@ -19,7 +20,7 @@ import { runGuarded, simClock } from '../sim-clock.ts';
 import type { World } from '../world.ts';
 import { type DirectDeps, directTransport } from './direct-transport.ts';
 
-/** What such a client works with. */
+/** The dependencies of such a client. */
 export interface RangeClientDeps extends DirectDeps {
   readonly world: World;
   /** Places of the routers that it goes through; none: it goes to the nodes. */

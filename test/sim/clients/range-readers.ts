@@ -1,6 +1,6 @@
 /**
- * Those who read and watch ranges of keys in a quarter of the seeds, with randomness of their own: a client that goes through routers and one that goes to
- * the nodes, each with a scanner, and for every partition a watcher of either.
+ * The clients that scan and watch ranges of keys in a quarter of the seeds, with their own random numbers.
+ * One is routed and one is direct. Each has a scanner, and every partition has a watcher on one of them.
  */
 import { createRandom } from '../../../src/common/random.ts';
 import type { World } from '../world.ts';
@@ -33,7 +33,10 @@ export class RangeReaders {
     }
   }
 
-  /** Nothing more is scanned, and watches end once they have been told what is committed up to these entries, by partition. */
+  /**
+   * Stops scanning, and ends the watches once they have received the changes up to these entries, by
+   * partition.
+   */
   finish(indexes: readonly number[]): void {
     for (const scanner of this.scanners) scanner.stop();
     for (const watcher of this.watchers) watcher.finish(indexes[watcher.partition]!);

@@ -1,6 +1,6 @@
 /**
- * Salts and unsalts keys of the workload all the time, as an operator would who cannot make up his mind, at whatever node leads their
- * partition as far as that node knows. In a third of the seeds, with randomness of its own, so that the others go as they would without it.
+ * Keeps salting and unsalting keys of the workload, at any node that believes that it leads their partition.
+ * It runs in a third of the seeds and has its own random numbers, so that the other seeds are unaffected.
  */
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
@@ -37,7 +37,7 @@ export class Salter {
     if (hasSalting(world)) this.scheduleNext();
   }
 
-  /** Orders nothing more. What is salted stays. */
+  /** Sends no more commands. Salted keys stay salted. */
   stop(): void {
     this.stopped = true;
   }

@@ -1,6 +1,7 @@
 /**
- * Scans partitions all the time, in either direction, with bounds, pages of all sizes and pauses between them, and reads in read views that it keeps for a
- * while, whatever happens to the cluster meanwhile. What it is told is for range-checks.ts to judge.
+ * Keeps scanning partitions during all faults, in either direction, with bounds, pages of all sizes and
+ * pauses between them. It also reads in read views, which it keeps open for a while. range-checks.ts judges
+ * the results.
  */
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
@@ -13,7 +14,7 @@ import type { World } from '../world.ts';
 import type { RangeClient } from './range-client.ts';
 import type { Workload } from './workload.ts';
 
-/** What scanners and watchers work with. */
+/** The dependencies of scanners and watchers. */
 export interface ReaderDeps {
   readonly world: World;
   readonly checks: RangeChecks;

@@ -1,10 +1,10 @@
-/** Batches of simulated clients, and idempotency keys: what they ask for, and how it goes on the wire. */
+/** Defines the batches and idempotency keys of simulated clients, and their form on the wire. */
 import type { BatchItem, Condition } from '../../../src/wire/protocol/messages.ts';
 import type { BatchItemSpec, ClientChecks, OperationSpec } from '../checks/client-checks.ts';
 import { CODEC_BYTES } from '../checks/client-checks.ts';
 import type { World } from '../world.ts';
 
-/** Keys with one hash tag, and counters among them: what batches are made of. */
+/** The keys of batches. They share one hash tag, and include counters. */
 export const TAGGED_KEYS = ['{t}a', '{t}b', '{t}c'];
 export const TAGGED_COUNTERS = ['{t}n', '{t}m'];
 
@@ -41,12 +41,12 @@ export function nextItems(world: World, checks: ClientChecks, nextCondition: Nex
   return items;
 }
 
-/** Whether nothing of it depends on what is there. */
+/** Whether no operation depends on stored data. */
 export function isBlind(items: readonly BatchItemSpec[]): boolean {
   return items.every(({ kind, condition }) => condition === null && kind !== 'increment');
 }
 
-/** The batch as it is sent; `inputs`: what its puts put. */
+/** The batch as it is sent. `inputs` has the values of its puts. */
 export function toWireItems(items: readonly BatchItemSpec[], inputs: readonly string[]): BatchItem[] {
   return items.map(({ key, kind, condition, ttlMs }, at): BatchItem => {
     const base = { key: Buffer.from(key), condition };
@@ -61,7 +61,9 @@ export function toWireItems(items: readonly BatchItemSpec[], inputs: readonly st
   });
 }
 
-/** What the operations of a batch put or add; of one with an idempotency key the same each time. */
+/**
+ * The values that the operations of a batch put or add. With an idempotency key, they are the same each time.
+ */
 export function inputsOf(items: readonly BatchItemSpec[], value: string): string[] {
   return items.map(({ kind }, at) => (kind === 'put' ? `${value}.${at}` : kind === 'increment' ? '1' : ''));
 }

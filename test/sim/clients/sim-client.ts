@@ -1,8 +1,9 @@
 /**
- * A simulated client: several operations at once over few keys, every attempt of a write under the same request id. The
- * decisions are those of the production client (retry policy, budget, sequences, routing); only the waiting is the
- * simulation's. It ends every operation as applied, not applied or unknown, and tells the client checks.
- * INVARIANT: `not_applied` only if every attempt of the write was.
+ * A simulated client that runs several concurrent operations on a few keys, and sends every attempt of a
+ * write under the same request id. It uses the production client's retry policy, budget, sequences and
+ * routing, and simulates only the waiting. It ends every operation as applied, not applied or unknown, and
+ * reports it to the client checks.
+ * INVARIANT: a write ends as `not_applied` only if every attempt did.
  */
 
 import { Session } from '../../../src/client/calls/session.ts';
@@ -42,7 +43,7 @@ import type { World } from '../world.ts';
 import { inputsOf, isBlind, toWireItems } from './sim-batch.ts';
 import { inputOf, nextOperation, type Workload, type WorkloadClient } from './workload.ts';
 
-/** What a client that talks to nodes works with. */
+/** The dependencies of a client that talks to nodes. */
 export interface ClientDeps {
   readonly world: World;
   readonly network: Network;
@@ -67,7 +68,7 @@ interface SubCounter {
   readonly partition: number;
   readonly set: number;
   readonly delta: number;
-  /** What the home was at then. */
+  /** The index of the home partition at that time. */
   readonly index: number;
 }
 
@@ -140,7 +141,7 @@ export class SimClient implements WorkloadClient {
     for (let worker = 0; worker < deps.workload.concurrency; worker += 1) this.think();
   }
 
-  /** Lets what is under way end and starts nothing more. */
+  /** Lets open operations end, and starts no more. */
   stop(): void {
     this.stopped = true;
   }
@@ -210,7 +211,7 @@ export class SimClient implements WorkloadClient {
     const waitMs = attemptTimeMs(RETRY_DEFAULTS, leftMs, pending.operation.ack === 'all');
     const { sessionTime, sub } = pending;
     link.waiting.set(id, (reply) => {
-      // What was asked of a sub-counter before it said that it is closed.
+      // This may be a request that was sent to the sub-counter before it reported that it is closed.
       if (pending.sub === sub) this.onReply(pending, sessionTime, reply);
     });
     link.connection.sendRight({ request: this.buildRequest(pending, id, waitMs) });
@@ -356,8 +357,8 @@ export class SimClient implements WorkloadClient {
   }
 
   /**
-   * Remembers for good where a key has had copies: whoever asks there later, as an outdated client would, must not be shown what was there
-   * then.
+   * Remembers permanently where a key has had copies. A later read there, as by an outdated client, must not
+   * return the old value.
    */
   private learnCopies({ operation, copyIn }: PendingOperation, { salts }: Value): void {
     const { world } = this.deps;
@@ -379,7 +380,10 @@ export class SimClient implements WorkloadClient {
     known.push(subs);
   }
 
-  /** Where an increment goes that was never sent; null: home. Mostly by what was heard last. */
+  /**
+   * Chooses the sub-counter for an increment that was never sent, usually from the latest hint. Null means
+   * the home partition.
+   */
   private subFor({ key, kind, unread, delta }: OperationSpec): SubCounter | null {
     const known = this.subs.get(key);
     if (known === undefined || kind !== 'increment' || !unread) return null;

@@ -1,7 +1,7 @@
 /**
- * A simulated client that is the production engine, with its links, runs and rules, on virtual time: routed, or direct where it is given no
- * routers. It asks for the same kinds of operations as sim-client.ts does, and for several at once, and passes the same checks.
- * It takes no decision of its own.
+ * A simulated client that runs the production engine, with its connections, coalescing and rules, on virtual
+ * time. It is routed, or direct if it is given no routers. It runs the same kinds of concurrent operations as
+ * sim-client.ts, passes the same checks, and makes no decision of its own.
  */
 
 import { asBatchReceipt } from '../../../src/client/calls/batch.ts';
@@ -23,7 +23,7 @@ import { inputsOf, toWireItems } from './sim-batch.ts';
 import { ackOf } from './sim-client.ts';
 import { inputOf, nextBurst, nextOperation, type Workload, type WorkloadClient } from './workload.ts';
 
-/** What a routed client works with. */
+/** The dependencies of a routed client. */
 export interface RoutedClientDeps extends DirectDeps {
   readonly world: World;
   /** Places of the routers that it knows of; none: it goes to the nodes. */
@@ -162,7 +162,7 @@ export class SimRoutedClient implements WorkloadClient {
     });
   }
 
-  /** Where the engine tells the answers themselves, not what callers make of them. */
+  /** The recorder to which the engine reports the raw answers, before callers interpret them. */
   private recorder(): ConstructorParameters<typeof OperationRunner>[0]['recorder'] {
     return {
       clock: () => 0,

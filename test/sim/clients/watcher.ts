@@ -1,6 +1,7 @@
 /**
- * Follows the log of one partition by questions for what is behind an index, whoever leads it. It pauses now and then, and goes on where it was, or at an
- * index that it has written down before. What it is told is for range-checks.ts to judge.
+ * Follows the log of one partition by asking its current leader for the changes after an index. It pauses now
+ * and then, and resumes at its last position or at an earlier one that it has saved. range-checks.ts judges
+ * the results.
  */
 import type { Random } from '../../../src/common/random.ts';
 import type { Leader } from '../../../src/node/core/replication/leader.ts';
@@ -9,7 +10,7 @@ import type { World } from '../world.ts';
 import type { RangeClient } from './range-client.ts';
 import { nextRange, pick, type ReaderDeps } from './scanner.ts';
 
-/** Time for an answer beside what it may wait for news, ms. */
+/** The time for an answer in addition to its wait for changes, ms. */
 const REPLY_TIMEOUT_MS = 2_000;
 
 export class Watcher {
@@ -20,7 +21,7 @@ export class Watcher {
   private readonly deps: ReaderDeps;
   private readonly random: Random;
   private readonly saved: number[] = [];
-  /** Who led when the last answer came. */
+  /** The leader at the time of the last answer. */
   private leader: Leader | null = null;
   /** It ends when it is told this entry. */
   private endIndex = Number.POSITIVE_INFINITY;
@@ -30,7 +31,7 @@ export class Watcher {
     this.client = client;
     this.deps = deps;
     this.random = random;
-    // Some begin with the first entry, others with what comes next.
+    // Some watchers start at the first entry, and the others at the end of the log.
     if (random.next() < 0.5) this.position = 0;
     this.poll();
   }
@@ -82,13 +83,13 @@ export class Watcher {
         isExpected,
         () => `${this.client.id} asks for what is behind ${this.position}: ${error?.message}`,
       );
-      // What is told from now on is not what was missed.
+      // The watch continues at the end of the log, and the missed changes are not delivered.
       if (error?.code === 'TOO_OLD') this.position = null;
       this.schedulePoll(10);
     });
   }
 
-  /** Who leads the partition, as far as nodes know. */
+  /** Returns the leader of the partition, as far as the nodes know. */
   private findLeader(): Leader | null {
     const leaders = this.deps.nodes.flatMap(({ core }) => core?.leadershipOf(this.partition)?.leader ?? []);
     return leaders.find(({ serving }) => serving) ?? null;

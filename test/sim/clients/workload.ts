@@ -1,4 +1,6 @@
-/** What simulated clients do, and how they are seen by a run, whichever way they reach the cluster. */
+/**
+ * Defines the operations of simulated clients and their interface to a run, however they reach the cluster.
+ */
 
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { Condition } from '../../../src/wire/protocol/messages.ts';
@@ -7,7 +9,7 @@ import { MIXED_PREFIX } from '../checks/salted-counter-checks.ts';
 import type { World } from '../world.ts';
 import { isBlind, nextItems, nextTtl } from './sim-batch.ts';
 
-/** What a client does. */
+/** The mix of operations of a client. */
 export interface Workload {
   readonly partitions: number;
   readonly keys: readonly string[];
@@ -28,7 +30,7 @@ export interface Workload {
   readonly timeoutMs: number;
   /** Clients with the production engine pad the values of their puts to this size. */
   readonly valueBytes?: number;
-  /** The cluster's default acknowledgement. Writes that want what it comes to name no level. */
+  /** The cluster's default acknowledgement level. Writes that want this level name none. */
   readonly defaultAck: OperationSpec['ack'];
 }
 
@@ -37,7 +39,7 @@ export interface WorkloadClient {
   readonly id: string;
   /** Operations that have not ended. */
   readonly open: number;
-  /** Lets what is under way end and starts nothing more. */
+  /** Lets open operations end, and starts no more. */
   stop(): void;
   /** Runs one operation to its end, beside the workload; `done` is told whether it was applied (or read). */
   run(spec: OperationSpec, done: (applied: boolean) => void): void;
@@ -58,7 +60,7 @@ function nextWrite(world: World): 'delete' | 'touch' | 'put' {
   return roll < 0.2 ? 'delete' : roll < 0.3 ? 'touch' : 'put';
 }
 
-/** What a wish has that is no batch. */
+/** The default fields of an operation that is not a batch. */
 export const SINGLE_KEY = { items: [], once: '', delta: 1, unread: false } as const;
 
 /** How a wish that is no read reads. */
@@ -72,7 +74,7 @@ function nextRead(world: World, { linearizable }: Workload): Pick<OperationSpec,
   return { level: 'stale', maxStalenessMs: world.chance(0.5) ? Math.ceil(world.between(1, 500)) : 0 };
 }
 
-/** Draws what a client does next. */
+/** Draws the next operation of a client. */
 export function nextOperation(world: World, workload: Workload, checks: ClientChecks): OperationSpec {
   if (workload.saltedCounters.length > 0 && world.chance(0.25)) return nextCounterOperation(world, workload);
   if (world.chance(0.08)) return nextBatch(world, checks);
@@ -120,7 +122,7 @@ export function nextBurst(world: World, workload: Workload): OperationSpec[] {
   });
 }
 
-/** Draws what is done with a counter that is salted and unsalted. */
+/** Draws an operation on a counter that is salted and unsalted. */
 function nextCounterOperation(world: World, workload: Workload): OperationSpec {
   const key = world.pick(workload.saltedCounters);
   const base = { key, condition: null, ttlMs: 0, ack: 'quorum', ...SINGLE_KEY, ...DEFAULT_READ } as const;

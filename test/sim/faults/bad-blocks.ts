@@ -1,8 +1,9 @@
 /**
- * The damaged blocks of a simulated store, by the contract of the real one. A block is a run of neighbouring rows of any tables
- * and copies. Its keys are as unreadable as its values, so it cannot say either that a key between them is absent.
- * What the node does about it is in node-store.ts.
- * INVARIANT: a read that needs a bad block fails; what a start cuts out is told as lost until that is noted.
+ * Models the damaged blocks of a simulated store, following the contract of the real one. A block is a range
+ * of adjacent rows of any tables and generations. Its keys are as unreadable as its values, so it cannot show
+ * that a key between them is absent either. node-store.ts has the node's reaction.
+ * INVARIANT: a read that needs a bad block fails; a range that a start cuts out is reported as lost until
+ * that is recorded.
  */
 import { DiskError } from '../../../src/disk/disk.ts';
 import type { KeyRange } from '../../../src/node/core/reads/key-range.ts';
@@ -33,10 +34,13 @@ export function overlaps(span: KeyRange, other: KeyRange): boolean {
   return Buffer.compare(span.from, other.to) < 0 && Buffer.compare(other.from, span.to) < 0;
 }
 
-/** What is damaged in one store. Both lists are replaced, never changed: copies of a directory share them. */
+/**
+ * The damage in one store. Both lists are replaced and never changed, because copies of a directory share
+ * them.
+ */
 export class BadBlocks {
   bad: readonly BadBlock[] = [];
-  /** What was cut out, until the replicas that had rows there are durably given up. */
+  /** The ranges that were cut out, until the replicas that had rows there are durably given up. */
   lost: readonly KeyRange[] = [];
 
   /** The error of a read of these keys, or null. */

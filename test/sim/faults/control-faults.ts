@@ -31,9 +31,9 @@ export function store(injection: Injection): boolean {
 }
 
 /**
- * Puts the topology store back to what it held at an earlier moment, or empties it. As production asks for, no controller
- * with later contents goes on, and none of their writes arrives. Waits until no replica is lost: the store's newest
- * writes and the disk of a replica are not promised to be lost at once.
+ * Rolls the topology store back to an earlier state, or empties it. As production requires, no controller
+ * with a later state keeps running, and none of their writes arrives. Waits until no replica is lost, because
+ * the guarantees do not cover losing the store's newest writes and a replica's disk at once.
  */
 export function restored(injection: Injection): boolean {
   const { cluster } = injection;
@@ -62,7 +62,7 @@ export function whenMayLoseRecords(injection: Injection, run: () => void, triesL
   else if (triesLeft > 0) injection.unlessHealed(20, () => whenMayLoseRecords(injection, run, triesLeft - 1));
 }
 
-/** What the store held at some moment since the cluster was formed; often a recent one, sometimes nothing. */
+/** Picks a state of the store since the cluster was formed. It is often a recent one, and sometimes empty. */
 function pickBackup(injection: Injection): StoreState {
   const { backups, store } = injection.cluster;
   // Before that, nodes hold data that the beginnings of a new cluster would hide: an operator has to empty the store.

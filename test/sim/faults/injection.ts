@@ -1,13 +1,13 @@
 /**
- * One injected fault: the cluster that it hurts, random numbers of its own, and what it may do later. Its numbers come
- * from its own stream, so that a fault does the same when others are left out (shrink.ts).
- * It knows nothing of kinds of faults: those are the functions in *-faults.ts.
+ * The context of one injected fault: the cluster, its own random numbers, and its deferred actions. The
+ * numbers come from a separate stream, so that a fault behaves the same when others are left out (shrink.ts).
+ * The kinds of faults are the functions in *-faults.ts.
  */
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import type { Cluster } from '../cluster.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 
-/** What the nemesis tells a fault of the run. */
+/** The nemesis as a fault sees it. */
 export interface InjectionHost {
   readonly cluster: Cluster;
   /** Without crashes, processes end gracefully only: then nothing at all may be lost (G7). */
@@ -17,8 +17,8 @@ export interface InjectionHost {
 }
 
 /**
- * Hurts the cluster once; what ends later ends by itself, or when the nemesis heals. Returns whether it bit: a fault that
- * waits for its moment returns false, and says so later with `bites`.
+ * Injects one fault, which ends by itself or when the nemesis heals. Returns whether it took effect. A fault
+ * that waits for its moment returns false, and reports its effect later with `bites`.
  */
 export type Fault = (injection: Injection) => boolean;
 
@@ -99,7 +99,10 @@ export class Injection {
     return led !== undefined && this.chance(0.5) ? led : this.pick(nodes);
   }
 
-  /** Whether the loss of what a node holds leaves every partition its quorum of intact replicas, or with `oneOfTwo` one of two steady voters. */
+  /**
+   * Whether the loss of a node's data leaves every partition a quorum of intact replicas or, with `oneOfTwo`,
+   * one of two steady voters.
+   */
   mayDamage(node: SimNode, oneOfTwo = false): boolean {
     const { invariants, ghosts } = this.cluster;
     if (!node.running || node.paused || ghosts.some(({ length }) => length === 0)) return false;

@@ -3,11 +3,14 @@ import { RingkeepError } from '../../../src/common/errors.ts';
 import type { Controller } from '../../../src/router/controller/controller.ts';
 import type { Injection } from './injection.ts';
 
-/** Controllers forget what they were asked for when they crash: they are asked again. */
+/** Controllers forget their commands when they crash, so the commands are repeated. */
 const ATTEMPTS_MAX = 20;
 const RETRY_MS = 100;
 
-/** What an operator asks for may be refused: by a store that was put back there is no such node, or there are fewer. */
+/**
+ * An operator's command may be refused, because a store that was rolled back may lack the node or have fewer
+ * nodes.
+ */
 function ignoreRejections(
   command: (core: Controller, now: number) => void,
 ): (core: Controller, now: number) => void {
@@ -65,7 +68,7 @@ export function leave(injection: Injection): boolean {
   return true;
 }
 
-/** Asks for more or fewer voters of each partition; not fewer than bear what the nemesis does to them. */
+/** Asks for more or fewer voters per partition, but never too few to survive the faults of the nemesis. */
 export function factor(injection: Injection): boolean {
   const { nodeRecords, shape } = injection.cluster;
   const current = injection.cluster.controller?.topology()?.replicationFactor ?? 0;

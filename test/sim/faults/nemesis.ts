@@ -1,9 +1,10 @@
 /**
- * The nemesis: plans all faults of a run from the seed before the run begins, injects them, and heals. A plan is a list,
- * so that a failing run can be tried again without some of them (shrink.ts).
- * It injures no more than the promises allow: every set of voters that a record names keeps a quorum that is neither wiped
- * nor damaged, at any time, and none is injured from the moment at which the topology store is put back until every
- * partition is established again; nor is the store put back while a replica is lost. What a fault does is up to *-faults.ts.
+ * The nemesis plans all faults of a run from the seed before the run starts, injects them, and heals. A plan
+ * is a list, so that a failing run can be retried without some of them (shrink.ts). The faults stay within
+ * the assumptions of the guarantees. Every set of voters that a record names always keeps a quorum that is
+ * neither wiped nor damaged. No replica is damaged between a rollback of the topology store and the moment
+ * when every partition is established again, and the store is not rolled back while a replica is lost. The
+ * faults themselves are in *-faults.ts.
  */
 import { createRandom } from '../../../src/common/random.ts';
 import { type Cluster, isLeased } from '../cluster.ts';
@@ -94,7 +95,10 @@ export function weightsOf(seed: number, leased = isLeased(seed)): FaultWeights {
   return { ...FAULT_WEIGHTS, ...Object.fromEntries(disabled.map((kind) => [kind, 0])) };
 }
 
-/** A fault to come: its place in the plan, when (ms after the start), what, and the seed of its own numbers. */
+/**
+ * A planned fault: its position in the plan, its time (ms after the start), its kind, and the seed of its
+ * random numbers.
+ */
 export interface PlannedFault {
   readonly index: number;
   readonly atMs: number;
@@ -142,7 +146,7 @@ export class Nemesis implements InjectionHost {
     ].every((weight) => weight === 0);
   }
 
-  /** Injects what is planned, from now on. */
+  /** Starts to inject the planned faults. */
   start(plan: readonly PlannedFault[]): void {
     const { world } = this.cluster;
     for (const { index, atMs, kind, seed } of plan) {
@@ -170,7 +174,7 @@ export class Nemesis implements InjectionHost {
       node.disk.limitFreeBytes(Number.POSITIVE_INFINITY);
       node.disk.slowSyncs(0);
       node.store.slowDown(0);
-      // Bad blocks that nobody has met are found now.
+      // Bad blocks that no read has met become detectable now.
       node.store.blocks.makeAllDetectable();
       if (node.running && node.store.blocks.bad.length > 0) cluster.stopNode(node, 'process');
       if (!node.running) node.start();

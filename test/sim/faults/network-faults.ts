@@ -64,9 +64,9 @@ export function isolate(injection: Injection): boolean {
 }
 
 /**
- * Cuts a leader and what followers it can have without a quorum off from everybody but the clients, and often ends the
- * next leader as well: when the cut is mended, followers meet a leader that knows nothing of what they hold, nor where
- * it begins.
+ * Cuts a leader and as many followers as stay below a quorum off from everything but the clients, and often
+ * stops the next leader too. After the heal, the followers meet a leader that knows neither their entries nor
+ * where they diverge.
  */
 export function minority(injection: Injection): boolean {
   const { invariants, ghosts, nodes } = injection.cluster;

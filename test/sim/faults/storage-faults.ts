@@ -60,7 +60,7 @@ function corruptBlock(
   injection.markEffective();
   world.count(whileStopped ? 'rot at rest' : 'rot while running');
   world.count(`rot in table ${table}`);
-  // What nobody reads is found by the node's own rounds over its blocks.
+  // Damage in unread rows is found by the node's periodic check of its blocks.
   injection.unlessHealed(injection.between(300, 2_000), () => {
     if (node.running && !node.paused && node.store.blocks.bad.length > 0)
       injection.restart(node, 'process', 50);
@@ -68,8 +68,9 @@ function corruptBlock(
 }
 
 /**
- * Copies a stopped node's directory, and puts it back in the place of what the node has become. A later run of the node has
- * been admitted meanwhile: a copy of the last one is not found out by its runs (docs/concepts/guarantees.md, A3).
+ * Copies a stopped node's directory, and later restores that copy. A later start of the node has been
+ * admitted meanwhile, because start ids cannot reveal a copy from the last start
+ * (docs/concepts/guarantees.md, A3).
  */
 export function oldCopy(injection: Injection): boolean {
   const { cluster } = injection;
@@ -93,8 +94,9 @@ export function oldCopy(injection: Injection): boolean {
 }
 
 /**
- * Copies the directory of a running node, and puts it back when every controller has heard that the log of the same
- * directory is durable beyond what is in the copy. While they run it is found out, whatever runs the copy knows.
+ * Copies the directory of a running node, and restores the copy once every controller knows that the
+ * directory's log is durable beyond it. While those controllers run, they detect the copy regardless of its
+ * start ids.
  */
 function oldCopyOfSameBoot(injection: Injection, node: SimNode): boolean {
   const { cluster } = injection;
@@ -175,7 +177,7 @@ export function revokeViews(injection: Injection): boolean {
   return false;
 }
 
-/** The next fsync of a node fails and loses what it should have written: the process must end and recover. */
+/** Makes the next fsync of a node fail and lose its data. The process must exit and recover. */
 export function failedSync(injection: Injection): boolean {
   const node = injection.pickVictim();
   if (!node.running || node.paused) return false;

@@ -1,7 +1,7 @@
 /**
- * The links between simulated nodes and controllers: every node dials every controller and keeps redialing, as in
- * production. Its first message tells everything about it; changes follow.
- * A router with a lease answers with a welcome, by which the node decides whether it obeys (`term-filter.ts`).
+ * The links between simulated nodes and controllers. Every node dials every controller and keeps redialing,
+ * as in production. Its first message has its full state, and changes follow. A router with a lease answers
+ * with a welcome, from which the node decides whether to obey it (`term-filter.ts`).
  */
 import type { Topology } from '../../../src/common/topology.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
@@ -38,7 +38,7 @@ export interface ToNode {
   readonly goaway?: true;
 }
 
-/** What a link needs of a node. */
+/** The node's end of a link. */
 export interface NodeEnd {
   readonly id: string;
   readonly running: boolean;
@@ -46,7 +46,7 @@ export interface NodeEnd {
   controllerMessage(message: ToNode): void;
 }
 
-/** What a link needs of a controller. */
+/** The controller's end of a link. */
 export interface ControllerEnd {
   readonly id: string;
   /** It takes connections: it has read the topology store, or stands by. */
@@ -122,7 +122,7 @@ export class ControlLinks {
     }
   }
 
-  /** A router ends all its streams in good order: what it has sent still arrives. */
+  /** Closes all streams of a router gracefully, so that its sent messages still arrive. */
   closeAll(controller: string): void {
     for (const link of this.linksOf(controller)) {
       if (link.accepted && link.connection !== null) this.closeStream(link.connection);

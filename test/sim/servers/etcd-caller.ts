@@ -1,7 +1,7 @@
 /**
  * How a simulated router calls etcd. Promises cannot run on virtual time, so a task is a generator in which
  * `yield*` takes the place of `await`. The tasks are those of the production election and of `term-store.ts`.
- * INVARIANT: a task goes on only inside its process: not while that is paused, and never after its end.
+ * INVARIANT: a task runs only inside its process: not while that is paused, and never after its end.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { SimEtcd } from './sim-etcd.ts';
@@ -42,7 +42,7 @@ export function launch(etcd: SimEtcd, process: SimProcess, task: Task): void {
   advance(task.next());
 }
 
-/** Returns what a task has caught if it is an expected failure; throws it otherwise. */
+/** Returns a caught error if it is an expected failure, and throws it otherwise. */
 export function requireExpected(error: unknown): RingkeepError {
   if (error instanceof RingkeepError) return error;
   throw error;

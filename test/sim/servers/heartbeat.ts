@@ -1,4 +1,4 @@
-/** What a simulated node tells the controllers of itself. */
+/** Builds the heartbeats that a simulated node sends to the controllers. */
 
 import type { NodeCore } from '../../../src/node/core/node-core.ts';
 import type { Heartbeat } from '../../../src/wire/protocol/messages.ts';

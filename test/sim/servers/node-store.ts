@@ -1,7 +1,9 @@
 /**
- * The part of a simulated node's shell that faces its store: carries out the core's effects, and deals with bad blocks
- * (bad-blocks.ts) as production does. A read that meets one ends the process, or its error goes to the core.
- * INVARIANT: a replica that had rows where a start has cut something out comes back damaged, at every start until that is durable.
+ * The part of a simulated node's shell that faces its store. It performs the core's effects, and handles bad
+ * blocks (bad-blocks.ts) as production does. A read that meets one ends the process, or its error goes to the
+ * core.
+ * INVARIANT: a replica that had rows in a range that a start has cut out comes back damaged, at every start
+ * until that is durable.
  */
 import type { DiskError } from '../../../src/disk/disk.ts';
 import type { NodeCore } from '../../../src/node/core/node-core.ts';
@@ -13,7 +15,7 @@ import { overlaps } from '../faults/bad-blocks.ts';
 import type { World } from '../world.ts';
 import type { DirectoryDeps, SimDirectory } from './sim-directory.ts';
 
-/** What it needs of its node's process. */
+/** The node's process, as the store's shell uses it. */
 export interface StoreProcess {
   /** Feeds one event to the core. */
   event(run: (core: NodeCore) => void): void;

@@ -1,6 +1,6 @@
 /**
- * The clients' connections to one simulated node: which requests are open on each, so that every reply is checked against
- * its request on its way out. It takes no part in what requests mean.
+ * Tracks the open requests on the clients' connections to one simulated node, so that every outgoing reply is
+ * checked against its request. It does not interpret the requests.
  */
 
 import type { Wal } from '../../../src/node/wal/contract.ts';
@@ -56,7 +56,7 @@ export class NodeSessions {
     this.sessions.clear();
   }
 
-  /** Checks and sends a reply, unless nobody waits for it any more. `wal`: that of the node. */
+  /** Checks and sends a reply, unless its request is no longer open. `wal` is the node's WAL. */
   sendReply(connection: number, reply: Reply, wal: Wal): void {
     const session = this.sessions.get(connection);
     const request = session?.open.get(reply.id);
@@ -73,7 +73,7 @@ export class NodeSessions {
   }
 
   private countCoalesced({ gets }: Request, { failure, receipt, values }: Reply): void {
-    // Its client would take it apart, and nobody would notice.
+    // The client would split the request, which would hide this error.
     const isMalformed = failure?.code === 'INVALID_ARGUMENT' || failure?.code === 'CROSS_PARTITION';
     this.world.check(!isMalformed, () => `${this.node} is sent a malformed run: ${failure!.message}`);
     if (failure) return this.world.count('run failed');
@@ -82,7 +82,7 @@ export class NodeSessions {
     if (gets && values!.values.length < gets.keys.length) this.world.count('run cut short');
   }
 
-  /** What the log still has can be told. */
+  /** Checks that a watch is not refused for entries that are still in the log. */
   private checkTooOld({ watch }: Request, wal: Wal): void {
     const { partition, after } = watch!;
     const first = wal.firstIndex(partition);

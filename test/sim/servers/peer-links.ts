@@ -1,12 +1,12 @@
 /**
- * The links between simulated nodes: one per ordered pair, either a stream that the receiver dials and redials, as in
- * production, or datagrams, which the cores must stand too.
+ * The links between simulated nodes: one per ordered pair, either a stream that the receiver dials and
+ * redials, as in production, or datagrams, which the cores must tolerate too.
  * INVARIANT: a stream's sender is told `connected` before anything is delivered through a new connection.
  */
 import type { PeerMessage } from '../../../src/wire/protocol/messages.ts';
 import type { Connection, Network } from '../network.ts';
 
-/** What a link needs of a node. */
+/** The node's end of a link. */
 export interface PeerEnd {
   readonly id: string;
   /** The process runs (it may be paused). */
@@ -106,7 +106,10 @@ export class PeerLinks {
   }
 }
 
-/** Copies the envelope, the body and its lists: sender and receiver share only byte strings, which nobody changes. */
+/**
+ * Copies the envelope, the body and its lists. Sender and receiver share only byte strings, which are never
+ * changed.
+ */
 function copyMessage(message: PeerMessage): PeerMessage {
   const { append, snapshotChunk } = message;
   return {

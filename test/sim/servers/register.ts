@@ -1,11 +1,11 @@
-/** What a simulated node says of itself when it attaches to a controller. */
+/** Builds the registration that a simulated node sends when it attaches to a controller. */
 import type { Register } from '../../../src/wire/protocol/messages.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Where a node stands, and whether it was started to join a cluster that exists. */
 export type NodePlacement = Pick<Register, 'zone' | 'joins'>;
 
-/** What its directory remembers of its runs. */
+/** The starts that its directory remembers. */
 interface FormatState extends Pick<Register, 'admittedBoot' | 'runs'> {
   reportedLogEnd(durableLsn: number): number;
 }

@@ -1,7 +1,8 @@
 /**
- * A simulated controller process: the production controller core over the simulated topology store and links. It can
- * crash and start again. Without a lease several run at once, each believing itself to be the one; with one, a process
- * stands by until its seat (`sim-election.ts`) begins a controller run, and outlasts that.
+ * A simulated controller process: the production controller core over the simulated topology store and links.
+ * It can crash and restart. Without a lease several run at once, and each believes that it is the controller.
+ * With a lease, a process stands by until its election (`sim-election.ts`) starts a controller, and outlives
+ * that controller.
  * INVARIANT: a crashed controller's outstanding store requests may still take effect; their answers are lost.
  */
 
@@ -25,7 +26,7 @@ import type { ControllerWelcome } from './term-filter.ts';
 /** Period of the controller's timer, ms. */
 const CONTROLLER_TICK_MS = 30;
 
-/** What a controller works with. */
+/** The dependencies of a controller. */
 export interface ControllerDeps {
   /** Draws the protocol version of a controller run. */
   protocolMax(): number;
@@ -38,7 +39,7 @@ export interface ControllerDeps {
   readonly options: Partial<Omit<ControllerOptions, 'bootstrap'>>;
 }
 
-/** What runs in the same process, and is told of topologies as the production proxy is. */
+/** The router in the same process, which receives topologies as the production proxy does. */
 export interface ColocatedRouter {
   start(): void;
   crash(): void;
@@ -136,7 +137,9 @@ export class SimController {
     return this.core?.formed === true ? this.core.topology() : null;
   }
 
-  /** Takes what another router knows, once in each run and each life of that router. */
+  /**
+   * Adopts the topology that another router knows, once per controller start and per process of that router.
+   */
   learnFromRouter(known: KnownTopology): void {
     if (this.core?.formed !== true || this.process.paused || this.polledRouters.has(known)) return;
     this.polledRouters.add(known);
@@ -189,7 +192,7 @@ export class SimController {
     if (last !== undefined && heartbeat !== undefined) last.sequence = heartbeat.sequence;
   }
 
-  /** What a node is told first, by a router with a lease. */
+  /** The first message that a router with a lease sends to a node. */
   welcome(): ControllerWelcome | null {
     if (this.election === null) return null;
     const { controllerTerm } = this;
@@ -333,7 +336,7 @@ export class SimController {
     for (const { node, code, message } of rejections) {
       world.check(code !== 'WRONG_CLUSTER', () => `${this.id} rejects ${node}: ${code} ${message}`);
       world.count(`rejected ${code}`);
-      // Whether it is an old copy, the node knows: what is rejected here may be a run that has ended meanwhile.
+      // The node knows whether it is an old copy. The start that is rejected here may have ended meanwhile.
       if (code === 'ROLLED_BACK') control.toNode(this.id, node, { rolledBack: message });
       else if (code === 'VERSION_MISMATCH') control.toNode(this.id, node, { belowGate: true });
       else control.close(this.id, node);

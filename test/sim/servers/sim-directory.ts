@@ -1,6 +1,7 @@
 /**
- * The data directory of a simulated node: disk, store, the production FORMAT file on that disk, and the last topology. It
- * outlives the node's processes. Owns what happens to a directory as a whole: wiped, copied, an old copy put back.
+ * The data directory of a simulated node: disk, store, the production FORMAT file on that disk, and the last
+ * topology. It outlives the node's processes. This file also wipes and copies whole directories, and restores
+ * old copies.
  */
 
 import type { Topology } from '../../../src/common/topology.ts';
@@ -17,7 +18,7 @@ import { SimStore } from './sim-store.ts';
 /** Where the WAL is in it. */
 export const WAL_DIRECTORY = 'wal';
 
-/** What a copy of a directory holds, and what the checks know of it. */
+/** The contents of a copy of a directory, and its shadow for the checks. */
 export interface DirectoryCopy {
   readonly incarnation: string;
   readonly boot: number;
@@ -30,7 +31,7 @@ export interface DirectoryCopy {
   readonly shadow: ShadowWal;
 }
 
-/** What a directory needs of its surroundings. */
+/** The dependencies of a directory. */
 export interface DirectoryDeps {
   readonly world: World;
   readonly invariants: Invariants;
@@ -110,9 +111,10 @@ export class SimDirectory {
   }
 
   /**
-   * Flips a bit in the older half of the WAL's first segment, which is durable up to `durableLsn`; false if there is nothing
-   * to flip. The last group is spared, which can be larger than all before it: until something durable follows it, nothing
-   * tells its damage from a torn tail (docs/concepts/guarantees.md, G1), and a power cut can still take what has followed.
+   * Flips a bit in the older half of the WAL's first segment, which is durable up to `durableLsn`. Returns
+   * false if there is nothing to flip. The last group is spared, and can be larger than all earlier ones.
+   * Until a durable record follows it, its damage is indistinguishable from a torn tail
+   * (docs/concepts/guarantees.md, G1), and a power cut can still lose the later records.
    */
   flipWalBit(durableLsn: number): boolean {
     const { world, invariants } = this.deps;
@@ -142,7 +144,7 @@ export class SimDirectory {
   /** The first segment, and how many of its bytes something durable proves to have been durable. */
   private firstSegment(durableLsn: number): { segment: number; bytes: number; provenBytes: number } {
     const lines = [...dumpWal(this.disk, WAL_DIRECTORY)];
-    // A mark of the durable end may be on its way to the disk itself. What follows it says as much.
+    // A mark of the durable end may itself be unsynced. The records after it prove the same.
     const records = lines.filter((line) => line.kind === 'record').filter(({ type }) => type !== 'mark');
     const proofs = [
       ...lines.filter((line) => line.kind === 'manifest'),

@@ -1,7 +1,9 @@
 /**
- * etcd as routers use it: leases, the controller's key, the routers' keys, and the head that guards the entries of the topology store.
- * It is one place of the network, with a quorum or without. Who asks it, and what for, is in `sim-election.ts` and `term-store.ts`.
- * INVARIANT: no lease ends early, save by `revoke` and `restore`; none ends without a quorum, and all begin anew when that is back.
+ * Simulates etcd as routers use it: leases, the controller's key, the routers' keys, and the head that guards
+ * the entries of the topology store. It is one place in the network, with or without a quorum. Its callers
+ * are `sim-election.ts` and `term-store.ts`.
+ * INVARIANT: no lease ends early, except by `revoke` and `restore`; none ends without a quorum, and all
+ * restart when the quorum is back.
  * INVARIANT: a call takes effect at most once, perhaps long after its caller has given up.
  */
 import type { StoreState } from '../../../src/router/store/topology-store.ts';
@@ -24,7 +26,7 @@ export interface ElectionKey {
   readonly term: number;
 }
 
-/** What a read shows. */
+/** The result of a read. */
 export interface EtcdKeys {
   readonly revision: number;
   readonly electionKey: ElectionKey | null;
@@ -45,7 +47,7 @@ export class SimEtcd {
   readonly leaseMs: number;
   readonly topology: SimTopologyStore;
   keys: EtcdKeys;
-  /** What it held after every write, the first one first. */
+  /** Its state after every write, oldest first. */
   readonly backups: EtcdBackup[] = [];
   /** By place: told that the seat or a listing has changed, if it can be reached. */
   readonly watchers = new Map<string, () => void>();
@@ -155,7 +157,7 @@ export class SimEtcd {
     this.write({ head: { storeId, revision, text: this.newId() } });
   }
 
-  /** What an etcd holds that has never been written to. */
+  /** The state of an etcd that has never been written to. */
   emptyBackup(storeId: string): EtcdBackup {
     const head = { storeId, revision: 0, text: this.newId() };
     const keys = { revision: 1, electionKey: null, routerKeys: new Map(), head };

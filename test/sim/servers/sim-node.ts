@@ -1,7 +1,7 @@
 /**
- * A simulated storage node: the production core, WAL and effects' order over simulated disk, store and links. The shell
- * takes no decisions: it carries out effects in the order of their fields, as the production shell does.
- * Owns the faults of one node: crash, restart, pause, wipe, flipped bits.
+ * A simulated storage node: the production core, WAL and order of effects over a simulated disk, store and
+ * links. The shell makes no decisions. It performs effects in the order of their fields, as the production
+ * shell does. This file also has the faults of one node: crash, restart, pause, wipe and flipped bits.
  * INVARIANT: the core is entered by one event at a time; a paused or crashed node runs nothing.
  */
 
@@ -39,7 +39,7 @@ const CHECKPOINT_MS = 200;
 /** Wall clock of the simulated machines at virtual time 0, ms. */
 const WALL_START_MS = 1_700_000_000_000;
 
-/** What a node works with. */
+/** The dependencies of a node. */
 export interface NodeDeps extends DirectoryDeps {
   readonly rows: RowChecks;
   readonly clients: ClientChecks;
@@ -89,7 +89,7 @@ export class SimNode {
   private readonly clockRate: number;
   wallOffsetMs: number;
   private readonly tickMs: number;
-  /** Of its own, so that what does not copy goes the same way with it and without it. */
+  /** A separate generator, so that runs without transfers are the same with and without it. */
   private readonly lateness: Random;
 
   constructor(id: string, place: NodePlacement, deps: NodeDeps) {
@@ -159,7 +159,7 @@ export class SimNode {
     control.started(this.id);
   }
 
-  /** Kills the process; `power` also loses what was not fsynced. */
+  /** Kills the process. `power` also loses the data that was not fsynced. */
   crash(kind: 'power' | 'process'): void {
     if (!this.running) return;
     this.deps.world.trace(`${this.id}: crashes (${kind})`);
@@ -302,7 +302,7 @@ export class SimNode {
     });
   }
 
-  /** What the node says first on a control stream; null while it cannot speak. */
+  /** The node's first message on a control stream. Null while the node cannot send. */
   attachment(): NodeAttachment | null {
     const { format, topology } = this.directory;
     if (this.core === null || format === null || this.paused) return null;
@@ -358,7 +358,7 @@ export class SimNode {
     this.wal = wal;
     const wasTainted = this.deps.invariants.isTainted(this.id);
     const replicas = this.storage.open(this.boot, found);
-    // The damage may be in what was not read.
+    // The damage may be in the segments that were not read.
     if (wasTainted && summarized > 0) this.deps.invariants.markTainted(this.id);
     this.core = new NodeCore({
       ...options,
@@ -437,7 +437,7 @@ export class SimNode {
       const { heartbeats: sequence, draining } = this;
       const walLsn = this.wal?.durableLsn() ?? 0;
       const durableLsn = this.directory.format?.reportedLogEnd(walLsn) ?? 0;
-      // Before it is admitted, a run tells what it has found, and nothing of what it has added.
+      // Until it is admitted, a process reports the log that it found, without its own additions.
       this.reportedLsns[this.heartbeats] = durableLsn === walLsn ? this.core.durableLsn : 0;
       const heartbeat = buildHeartbeat(this.core, { sequence, draining, durableLsn });
       this.deps.control.toControllers(this.id, { heartbeat });
@@ -482,7 +482,7 @@ export class SimNode {
     });
   }
 
-  /** Runs something in the process: at once, or after what runs now, or when it is resumed. */
+  /** Runs a function in the process: at once, after the current event, or when the process is resumed. */
   private enter(run: () => void): void {
     if (!this.running) return;
     this.inbox.push(run);
@@ -505,7 +505,7 @@ export class SimNode {
     });
   }
 
-  /** Turns what production code throws into a failure of the simulation. */
+  /** Turns an error from production code into a failure of the simulation. */
   private runGuarded(run: () => void): void {
     try {
       run();

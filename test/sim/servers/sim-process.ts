@@ -1,7 +1,8 @@
 /**
- * One life of a router's process, as its controller and its seat meet it: a monotonic clock that may run slow, timers by that clock,
- * and pauses.
- * INVARIANT: a paused process runs nothing, and all that it has missed when it wakes; one that has ended runs nothing ever again.
+ * One process of a router, as its controller and its election see it: a monotonic clock that may run slow,
+ * timers on that clock, and pauses.
+ * INVARIANT: a paused process runs nothing, and runs all missed events when it resumes; an ended process
+ * never runs again.
  */
 import { runGuarded } from '../sim-clock.ts';
 import type { World } from '../world.ts';

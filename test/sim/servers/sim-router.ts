@@ -1,8 +1,8 @@
 /**
- * A simulated router: the production proxy between simulated sessions, in the process of a controller, which gives it the
- * topology. It can crash by itself, and it ends with its controller. While that stands by, it asks the router that has the seat, or
- * else a node, and serves by the production `KnownTopology`.
- * INVARIANT: nothing of a life that is over has an effect: no timer, no session, no topology.
+ * A simulated router: the production proxy between simulated sessions, in the process of a controller, which
+ * gives it the topology. It can crash alone, and ends with its controller. While that controller stands by,
+ * the router asks the elected router, or else a node, and serves from the production `KnownTopology`.
+ * INVARIANT: no timer, session or topology of an ended process has any effect.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { KEY_BYTES_MAX } from '../../../src/common/limits.ts';
@@ -22,7 +22,7 @@ import type { SimNode } from './sim-node.ts';
 /** How often a router that stands by looks for news of the topology, ms. */
 const FOLLOW_MS = 20;
 
-/** What a router works with. */
+/** The dependencies of a router. */
 export interface RouterDeps {
   readonly world: World;
   readonly sessions: SimSessions;
@@ -148,7 +148,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
     this.topology = this.known?.toTopology() ?? update;
   }
 
-  /** Takes what its source knows, unless that is what it took `last`. */
+  /** Adopts the topology of its source, unless it equals the one adopted `last`. */
   private follow(last: Topology | null): void {
     const { world } = this.deps;
     simClock(world, this.id, this.aliveCheck()).after(FOLLOW_MS, () => {
@@ -195,7 +195,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
     return requests === 0 && requestBytes === 0 && held === 0 && this.checks.open === 0;
   }
 
-  /** What it holds, for failure messages. */
+  /** Describes its open requests, for failure messages. */
   describe(): string {
     return `${this.id}: ${JSON.stringify(this.proxy?.stats() ?? 'down')}, ${this.checks?.open ?? 0} to be answered`;
   }

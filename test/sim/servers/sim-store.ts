@@ -1,10 +1,10 @@
 /**
- * The `Store` of simulated nodes: sorted rows in memory, callbacks on virtual time, crashes that lose what
- * was not synced. It is as weak as the contract allows: operations finish after random times, reads may or
+ * The `Store` of simulated nodes: sorted rows in memory, callbacks on virtual time, crashes that lose
+ * unsynced writes. It is as weak as the contract allows: operations finish after random times, reads may or
  * may not see writes that have not finished, and a crash keeps any prefix of the calls that includes the last
  * finished `sync`.
  * INVARIANT: deterministic. The same calls, `random` and `schedule` give the same results.
- * INVARIANT: rows of a view never change: whoever writes copies the rows first when a view shares them.
+ * INVARIANT: rows of a view never change: a writer copies the rows first when a view shares them.
  */
 
 import { assert } from '../../../src/common/errors.ts';
@@ -14,7 +14,7 @@ import { rangeContains, revokedError } from '../../../src/node/store/contract.ts
 import { BadBlocks, spanOf } from '../faults/bad-blocks.ts';
 import { Rows } from './rows.ts';
 
-/** What the store needs from the simulator, and its speeds in virtual ms. */
+/** The store's dependencies in the simulator, and its speeds in virtual ms. */
 export interface SimStoreOptions {
   /** Runs `fn` after `delayMs` of virtual time, never inside this call. */
   schedule(delayMs: number, fn: () => void): void;
@@ -176,12 +176,12 @@ export class SimStore implements Store {
     this.#restart();
   }
 
-  /** Returns what a copy of its directory holds for sure: what is synced. */
+  /** Returns the synced rows, which a copy of its directory is sure to have. */
   contents(): Rows {
     return this.#durable.clone();
   }
 
-  /** Replaces everything by what `contents` has returned, after `crash`. */
+  /** Replaces all rows with a result of `contents`, after `crash`. */
   restoreContents(rows: Rows): void {
     this.#durable = rows.clone();
     this.#restart();
@@ -220,7 +220,10 @@ export class SimStore implements Store {
       .rows;
   }
 
-  /** Cuts bad blocks out, as a start does: their rows are gone, or what they had overwritten is back. */
+  /**
+   * Cuts bad blocks out, as a start does. Their rows disappear, or revert to the values that they had
+   * overwritten.
+   */
   dropBadBlocks(): void {
     for (const { keys, older } of this.blocks.takeFound()) {
       const { rows } = this.#rows.read({ ...spanOf(keys), bytesMax: Number.POSITIVE_INFINITY });

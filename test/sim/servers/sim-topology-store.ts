@@ -1,8 +1,8 @@
 /**
- * The topology store of simulated clusters: `TopologyTable` on virtual time, with the troubles that a remote
- * store has. A compare-and-swap takes effect at some time after the call, is answered later still, and may be
+ * The topology store of simulated clusters: `TopologyTable` on virtual time, with the failures of a remote
+ * store. A compare-and-swap takes effect at some time after the call, is answered later still, and may be
  * answered `unknown` whether it has taken effect, never will, or will only after the answer.
- * INVARIANT: deterministic, and as weak as `TopologyStore` allows; never weaker, save through `restore`.
+ * INVARIANT: deterministic, and as weak as `TopologyStore` allows; never weaker, except through `restore`.
  */
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
 import type {
@@ -20,10 +20,10 @@ import {
   TopologyTable,
 } from '../../../src/router/store/topology-store.ts';
 
-/** What becomes of one compare-and-swap. All but `normal` are answered `unknown`. */
+/** The fate of one compare-and-swap. All but `normal` are answered `unknown`. */
 export type CasOutcome = 'normal' | 'lost' | 'applied' | 'applied-late';
 
-/** What the store needs from the simulator, and how it is to behave. */
+/** The store's dependencies in the simulator, and its behaviour. */
 export interface SimTopologyStoreOptions {
   /** Runs `fn` after `delayMs` of virtual time, never inside this call. */
   schedule(delayMs: number, fn: () => void): void;
@@ -79,7 +79,7 @@ export class SimTopologyStore implements TopologyStore {
 
   compareAndSwap(changes: readonly StoreChange[], done: (answer: CasResult) => void): void {
     checkChanges(changes);
-    // Copied as by encoding, so that nobody can change an entry of the store through what was handed in.
+    // The changes are copied as encoding would do, so that the caller cannot alter a stored entry afterwards.
     const own = structuredClone(changes);
     const injected = this.#options.chooseOutcome?.(changes) ?? 'normal';
     const answer = (value: CasResult): void => this.#later(this.#delay(), () => done(value));
@@ -124,7 +124,7 @@ export class SimTopologyStore implements TopologyStore {
     });
   }
 
-  /** Returns what the store holds now: for invariants and as a backup. */
+  /** Returns the current state of the store, for invariants and as a backup. */
   state(): StoreState {
     return this.#table.state();
   }
@@ -155,7 +155,7 @@ export class SimTopologyStore implements TopologyStore {
     });
   }
 
-  /** Decides a compare-and-swap at once: for what carries calls here in its own way. */
+  /** Decides a compare-and-swap at once, for callers that simulate the transport themselves. */
   apply(changes: readonly StoreChange[]): CasResult {
     const { answer, commit } = this.#table.compareAndSwap(changes);
     if (commit !== null) {

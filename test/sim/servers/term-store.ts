@@ -1,8 +1,10 @@
 /**
- * The topology store of one controller run in the simulated etcd, after src/router/store/etcd-topology-store.ts: calls go in groups,
- * one at a time, each on condition that the seat has its term and lease, and the head the one that it knows. Equal heads mean equal entries, so
- * it needs no copy of them.
- * INVARIANT: once its term is over, or etcd holds another store or an older one than was seen, every call fails.
+ * The topology store of one controller term in the simulated etcd, modelled on
+ * src/router/store/etcd-topology-store.ts. Calls are sent in groups, one at a time. Each is conditional on
+ * the controller key having its term and lease, and on the head being the known one. Equal heads mean equal
+ * entries, so it needs no copy of them.
+ * INVARIANT: once its term is over, or etcd holds another store or an older one than was seen, every call
+ * fails.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../../../src/router/controller/index.ts';
@@ -13,7 +15,7 @@ import { call, launch, requireExpected, type Task } from './etcd-caller.ts';
 import type { ElectionKey, EtcdKeys, SimEtcd } from './sim-etcd.ts';
 import type { SimProcess } from './sim-process.ts';
 
-/** What a seat and its stores work with. */
+/** The dependencies of an election and its stores. */
 export interface EtcdDeps {
   readonly world: World;
   readonly etcd: SimEtcd;
@@ -22,7 +24,7 @@ export interface EtcdDeps {
 }
 
 interface Job {
-  /** Runs in etcd; returns what tells its caller. */
+  /** Runs in etcd, and returns the function that answers the caller. */
   decide(): () => void;
   fail(error: RingkeepError): void;
 }

@@ -1,8 +1,8 @@
 /**
- * An in-memory twin of the wire for client tests: servers by address that answer as a test scripts them, and
- * a small model of one partitioned store with deduplication that they can share. Keeps the wire's contract:
- * no handler is called from inside a call, exactly one end, credit is checked. It measures nothing and is no
- * cluster.
+ * An in-memory transport for client tests. It has scripted servers by address, and a small model of one
+ * partitioned store with deduplication that they can share. It keeps the wire's contract: no handler is
+ * called synchronously, each stream ends exactly once, and credit is checked. It is not a cluster, and
+ * measures nothing.
  */
 
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
@@ -32,7 +32,7 @@ function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
 
-/** A failure message; what is left out is empty. */
+/** A failure message. Omitted fields are empty. */
 export function failure(code: string, fields: Partial<Failure> = {}): Failure {
   return { ...NO_DETAILS, code, outcome: 'not_applied', message: 'scripted', ...fields };
 }
@@ -53,7 +53,7 @@ export interface ScriptedSession {
   cut(): void;
 }
 
-/** What a server does with a request. */
+/** A server's handler for requests. */
 export type Script = (request: Request, session: ScriptedSession) => void;
 
 /** One address. */
@@ -62,7 +62,7 @@ export class ScriptedServer {
   readonly role: 'router' | 'node';
   readonly nodeId: string;
   clusterId = 'cluster-1';
-  /** What new sessions speak at most. */
+  /** The highest protocol version of new sessions. */
   protocolMax = PROTOCOL_MAX;
   partitions = 8;
   maxInFlight = 64;
@@ -72,7 +72,7 @@ export class ScriptedServer {
   refuse: RingkeepError | null = null;
   script: Script = () => {};
   topology: Topology | null = null;
-  /** What new sessions are told. */
+  /** The routers that new sessions are told of. */
   routers: readonly RouterRecord[] = [];
   /** Sessions and watches that were tried here. */
   dials = 0;
@@ -285,11 +285,11 @@ export class StoreModel {
   logTime = 1_000_000;
   windowMs = 600_000;
   epoch = 1;
-  /** What writes at ACK_DEFAULT are acknowledged at. */
+  /** The level at which writes with ACK_DEFAULT are acknowledged. */
   defaultAck: AckLevel = 'ACK_QUORUM';
   /** Writes that took effect. */
   applied = 0;
-  /** What time it is, ms, for values with a time to live; without, they stay. */
+  /** The clock for values with a time to live, in ms. Without one, they never expire. */
   time: (() => number) | null = null;
   #version = 0;
   readonly partitions: number;
@@ -409,7 +409,7 @@ export class StoreModel {
     return this.#receipt(request, this.#version, 0, false);
   }
 
-  /** All of it or nothing, judged by what was there before. */
+  /** Applies all operations or none, with the conditions checked against the earlier state. */
   #applyBatch(request: Request, batch: readonly BatchItem[]): Reply {
     const current = batch.map(({ key }) => this.values.get(this.#name(request, key))?.version ?? 0);
     const failed = batch.map((item, at) => !holds(item, current[at]!));
@@ -428,7 +428,7 @@ export class StoreModel {
     return { ...reply, receipt: { ...receipt!, items } };
   }
 
-  /** Does what a write asks for; returns the counter afterwards. */
+  /** Applies a write, and returns the counter afterwards. */
   #effect(name: string, { put, touch, increment }: Pick<Request, 'put' | 'touch' | 'increment'>): number {
     const version = this.#version;
     if (put) {
@@ -507,7 +507,7 @@ export function routerRecord(id: string, zone = ''): RouterRecord {
   return { id, ...addresses, zone, pid: 1, controller: false, store: 'embedded', protocol: PROTOCOL_MAX };
 }
 
-/** A partition led by `leader`, or by nobody. */
+/** A partition led by `leader`, or without a leader. */
 export function partitionRecord(
   partition: number,
   epoch: number,

@@ -1,6 +1,7 @@
 /**
- * A model of partitions that answers scans and watches: a list of entries for each, and what they come to. Between any two requests it writes something, as
- * long as it is told to, and it answers in pages as small as chance has it. It knows nothing of replicas, nor of how the nodes do that.
+ * A model of partitions that answers scans and watches, from a list of entries for each partition. While
+ * enabled, it writes between any two requests, and it answers in pages of random small sizes. It models
+ * neither replicas nor the nodes' implementation.
  */
 
 import type { RingkeepClient } from '../../../src/client/api/client.ts';
@@ -11,7 +12,7 @@ import type { Change, Reply, Request, Row } from '../../../src/wire/protocol/mes
 import { clientFor } from '../fixtures/client-fixtures.ts';
 import { refusal, type Script, ScriptedNetwork, ScriptedServer } from './client-network.ts';
 
-/** What an entry makes of a key; null: nothing. */
+/** The change that an entry makes to a key. Null means that it is deleted. */
 export interface ModelChange {
   readonly key: string;
   readonly value: string | null;
@@ -19,7 +20,7 @@ export interface ModelChange {
 
 type ModelEntry = readonly ModelChange[];
 
-/** What a key holds since an entry. */
+/** The value of a key since an entry. */
 interface ModelRow {
   readonly value: string;
   readonly version: number;
@@ -66,7 +67,7 @@ export class RangeModel {
     this.logs = Array.from({ length: partitions }, () => []);
   }
 
-  /** Appends an entry with changes of one partition, and tells those who wait. */
+  /** Appends an entry with changes of one partition, and wakes the waiting watches. */
   write(changes: ModelEntry): void {
     const partition = partitionOf(Buffer.from(changes[0]!.key), this.partitions);
     this.logs[partition]!.push(changes);
@@ -88,7 +89,7 @@ export class RangeModel {
     else this.logs[partition]!.push([]);
   }
 
-  /** What a partition holds behind an entry, in the order of the keys. */
+  /** The state of a partition after an entry, in key order. */
   stateAt(partition: number, index: number): [key: string, row: ModelRow][] {
     const state = new Map<string, ModelRow>();
     for (const [at, entry] of this.logs[partition]!.slice(0, index).entries()) {
@@ -100,7 +101,7 @@ export class RangeModel {
     return [...state].sort(([one], [other]) => (nameOf(one) < nameOf(other) ? -1 : 1));
   }
 
-  /** What all partitions hold at last, in the order of the keys. */
+  /** The latest state of all partitions, in key order. */
   get state(): [key: string, value: string][] {
     return this.logs
       .flatMap((log, partition) => this.stateAt(partition, log.length))
@@ -160,7 +161,10 @@ export class RangeModel {
     return { id, end: true, result: 'rows', rows: { ...found, cursor: next, index, view: name } };
   }
 
-  /** Tells what is behind an index, up to some entry; or waits for news, if that may come. */
+  /**
+   * Answers with the changes after an index, up to some entry, or waits for new ones if the request allows
+   * it.
+   */
   private serveWatch(request: Request, reply: (reply: Reply) => void): void {
     const { partition, after, now, from, to, keysOnly, waitMs } = request.watch!;
     const log = this.logs[partition]!;
@@ -205,7 +209,10 @@ function cursorAt(key: string): Buffer {
   return Buffer.from(`\0${key}`);
 }
 
-/** Returns a client of some routers in front of a model, which ends with its test. `script`: what they do instead of asking the model. */
+/**
+ * Returns a client of some routers in front of a model, which is closed after its test. With `script`, the
+ * routers run that instead of asking the model.
+ */
 export function clientOf(
   model: RangeModel,
   script: Script = model.script,

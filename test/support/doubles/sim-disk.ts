@@ -1,6 +1,6 @@
 /**
  * A deterministic simulated `Disk`: callbacks run on virtual time, every choice comes from one random
- * function, and a crash loses any subset of what was not synced: 512-byte sectors, file sizes, creates,
+ * function, and a crash loses any subset of the unsynced changes: 512-byte sectors, file sizes, creates,
  * renames and removes. Names are durable only after `syncDirectorySync`, whatever was synced in the files.
  * Directories themselves are durable at once. Owns the fault hooks (flipped bits, full disk, failing and slow
  * fsync, crash inside a blocking call); knows no format.
@@ -84,12 +84,12 @@ export class SimDisk implements Disk {
     this.#file(path).flipBit(offset, bit);
   }
 
-  /** Leaves `bytes` free; `Infinity` lifts the limit. What is removed later adds to it. */
+  /** Leaves `bytes` free; `Infinity` lifts the limit. Files that are removed later add to the free space. */
   limitFreeBytes(bytes: number): void {
     this.#capacityBytes = this.#usedBytes() + bytes;
   }
 
-  /** Lets the next `count` syncs of files fail with EIO and lose what they should have written. */
+  /** Makes the next `count` file syncs fail with EIO and lose their data. */
   failSyncs(count: number): void {
     this.#failingSyncs = count;
   }
@@ -104,7 +104,7 @@ export class SimDisk implements Disk {
     return new Map([...this.#names].map(([path, file]) => [path, file.read(0, file.size)]));
   }
 
-  /** Replaces everything, durably, by what `contents` has returned. */
+  /** Durably replaces all files with a result of `contents`. */
   restore(contents: ReadonlyMap<string, Uint8Array>): void {
     this.#names = new Map();
     for (const [path, bytes] of contents) {
@@ -260,7 +260,7 @@ export class SimDisk implements Disk {
     return used;
   }
 
-  /** Writes what fits. */
+  /** Writes the bytes that fit. */
   #writeWithin(file: SimFile, offset: number, bytes: Uint8Array): DiskError | null {
     const growth = Math.max(0, offset + bytes.length - file.size);
     const missing = this.#capacityBytes === Number.POSITIVE_INFINITY ? 0 : growth - this.freeBytesSync();

@@ -1,12 +1,11 @@
 /**
- * The bytes of one simulated file, with what a power cut may do to them. Owned and driven by `sim-disk.ts`.
+ * The bytes of one simulated file, and the effects of a power cut on them. Owned and driven by `sim-disk.ts`.
  * Contents are kept once; every write saves the overwritten 512-byte sectors in the newest undo layer. A sync
- * opens a new layer when it starts and forgets the layers below it when it ends: what is written meanwhile
- * stays unsynced. A failed sync moves its sectors to `lost`: as on Linux the pages count as clean from then
- * on, readable until the power goes, and a later sync does not bring them to the disk unless they are written
- * again.
- * INVARIANT: a crash changes no byte of a sector that was last written before a finished sync began.
- * Source: Rebello et al., "Can applications recover from fsync failures?", USENIX ATC 2020.
+ * opens a new layer when it starts and forgets the layers below it when it ends: later writes stay unsynced.
+ * A failed sync moves its sectors to `lost`: as on Linux the pages count as clean from then on, readable
+ * until the power goes, and a later sync does not bring them to the disk unless they are written again.
+ * INVARIANT: a crash changes no byte of a sector that was last written before a finished sync began. Source:
+ * Rebello et al., "Can applications recover from fsync failures?", USENIX ATC 2020.
  */
 
 const SECTOR_BYTES = 512;
@@ -105,7 +104,8 @@ export class SimFile {
   }
 
   /**
-   * What a sector that was allocated but never written may hold: zeroes, noise, or some other sector's bytes.
+   * The contents of a sector that was allocated but never written: zeroes, noise, or the bytes of another
+   * sector.
    */
   #garbage(random: () => number): Uint8Array {
     const sector = new Uint8Array(SECTOR_BYTES);

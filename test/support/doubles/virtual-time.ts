@@ -1,6 +1,6 @@
 /**
- * Time that passes only when a test says so, for code that goes by the timers and the clocks of its process. The in-memory wire of
- * client-network.ts goes on by itself, since it uses none.
+ * Provides time that passes only when a test says so, for code that uses the timers and clocks of its
+ * process. The in-memory transport of client-network.ts uses neither, so it keeps running.
  */
 import { afterEach, beforeEach, vi } from 'vitest';
 
@@ -33,7 +33,7 @@ export function useAutoAdvancingTime(): void {
   });
 }
 
-/** Lets what is under way come to rest, without any time passing. */
+/** Lets pending work finish, without any time passing. */
 export async function settle(): Promise<void> {
   for (let turn = 0; turn < TURNS; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -46,7 +46,7 @@ export async function advanceTime(ms: number): Promise<void> {
   }
 }
 
-/** Resolves with what a promise comes to, letting as much time pass as that takes; fails after `limitMs`. */
+/** Resolves with the result of a promise, and advances time as far as that takes. Fails after `limitMs`. */
 export async function advanceUntilSettled<T>(promise: Promise<T>, limitMs = 60_000): Promise<T> {
   let ended = false;
   const end = (): void => {

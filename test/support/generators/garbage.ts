@@ -29,8 +29,8 @@ function hostPort(address: string): { host: string; port: number } {
 }
 
 /**
- * Writes bytes to a port, then ends its side. Resolves with what came back when the other side has closed as well, or
- * reset the connection.
+ * Writes bytes to a port, then ends its side. Resolves with the received bytes when the other side has closed
+ * as well, or reset the connection.
  */
 export function sendTcp(address: string, bytes: Uint8Array): Promise<Buffer> {
   return new Promise((resolve, reject) => {

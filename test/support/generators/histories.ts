@@ -66,7 +66,7 @@ export function get(client: string, value: unknown, times: Times, version?: numb
   return event(client, 'get', times, { result: 'ok', found: true, value, ...fields });
 }
 
-/** What a watch told at a time: a value, null for a key that is gone, undefined for another time to live. */
+/** A watch event at a time. Its value is null for a deleted key, and undefined for a changed time to live. */
 export function watched(watch: string, value: unknown, version: number, at: number) {
   const fields = value === null || value === undefined ? {} : { value };
   return event(watch, 'watch', [at, at], { result: 'ok', found: value !== null, version, ...fields });
@@ -77,7 +77,7 @@ export function open(client: string, op: 'put' | 'delete' | 'increment', input: 
   return event(client, op, [call, null], null, op === 'delete' ? {} : { input });
 }
 
-/** What to make. */
+/** The parameters of a generated history. */
 export interface Recipe {
   readonly operations: number;
   readonly clients: number;

@@ -1,12 +1,12 @@
 /**
- * Load on a real cluster with its own book of what it was told, to be held against what the cluster shows. Lanes write
+ * Runs load on a real cluster, records every result, and compares later reads with that record. Lanes write
  * counted values, one write at a time per lane, to keys of their own in one partition each; shared keys are written by
  * several lanes at once. Readers read all of them all the time, at every level in turn.
- * What is checked, continuously and by `verify`:
+ * These rules are checked continuously and by `verify`:
  *  - a read at linearizable or quorum shows no version below one that was acknowledged, or read, before it began;
- *  - one at session none below what its client has read; one at stale none below what was acknowledged before its bound;
+ *  - one at session none below the last one its client has read; one at stale none below one acknowledged before its bound;
  *  - an own key shows its lane's last acknowledged value or one of a later, unknown write;
- *  - no value of a write that was reported not_applied is ever seen, nor one that nobody wrote;
+ *  - no value of a write that was reported not_applied is ever seen, nor one that was never written;
  *  - equal versions are equal values.
  * Every operation is also recorded, and the linearizability checker judges the whole history at the end.
  * Versions are indexes of one partition's log, so they order the writes of a key. Writes acknowledged at `leader` count
@@ -53,7 +53,7 @@ export interface Acknowledged {
   readonly at: number;
 }
 
-/** What is known of one key. */
+/** The recorded state of one key. */
 interface KeyState {
   readonly key: string;
   readonly shared: boolean;
@@ -73,7 +73,7 @@ interface KeyState {
   readonly refused: Set<string>;
 }
 
-/** What a read must show at least. */
+/** The oldest state that a read may show. */
 type Known = Pick<KeyState, 'floor' | 'acknowledged'>;
 
 /** How operations failed: `CODE outcome` → times. */
@@ -89,7 +89,7 @@ export class Load {
   readonly options: Required<LoadOptions>;
   readonly failures: Failures = new Map();
   readonly readFailures: Failures = new Map();
-  /** Breaches of the rules above; empty is what a test expects. */
+  /** Violations of the rules above. A test expects none. */
   readonly violations: string[] = [];
   writes = 0;
   reads = 0;
@@ -147,9 +147,10 @@ export class Load {
   }
 
   /**
-   * Reads every key linearizably with a client of its own and holds it against the book; with `leaderWrites`, also
-   * against what was acknowledged at `leader`. Once the load has stopped, it then checks the whole history, these reads
-   * included: before that, writes that are under way are not in it. Rejects if a read fails.
+   * Reads every key linearizably with a separate client, and compares it with the record. With
+   * `leaderWrites`, this includes the writes acknowledged at `leader`. Once the load has stopped, it also
+   * checks the whole history, including these reads. Before that, open writes are missing from the history.
+   * Rejects if a read fails.
    */
   async verify({ leaderWrites = false } = {}): Promise<void> {
     const client = connect(this.options.url, { requestTimeoutMs: 30_000, recorder: this.#recorder });
@@ -252,7 +253,8 @@ export class Load {
       raise(state, version);
       if (!state.shared) state.acknowledged = Math.max(state.acknowledged, count);
     }
-    // An own key has one write at a time: one below what was known before it began has gone back in time.
+    // An own key has one write at a time, so a version below the one known before the write has gone back in
+    // time.
     if (!state.shared && version <= state.leaderFloor && known !== value)
       this.#addViolation(
         state,
@@ -264,7 +266,7 @@ export class Load {
 
   async #readLoop(client: RingkeepClient): Promise<void> {
     const states = [...this.#keys.values()];
-    /** What this client has been shown, by key. */
+    /** The highest version that this client has read, by key. */
     const seen = new Map<KeyState, number>();
     for (let turn = 0; this.#running; turn += 1) {
       const state = states[Math.floor(Math.random() * states.length)]!;
@@ -287,7 +289,7 @@ export class Load {
     }
   }
 
-  /** Holds a read against what was known when it began. */
+  /** Compares a read with the state that was known when it began. */
   #checkRead(state: KeyState, entry: Entry<string> | undefined, { floor, acknowledged }: Known): void {
     if (entry === undefined) {
       if (floor > 0) this.#addViolation(state, `is absent; version ${floor} was acknowledged`);
@@ -324,7 +326,10 @@ function raise(state: KeyState, version: number): void {
   if (state.rises.length > RISES_KEPT) state.rises.shift();
 }
 
-/** What was known longer before a stale read's call than the bound that it was told. Of nothing, no bound is told. */
+/**
+ * Returns the floor at the time of a stale read's call minus its reported bound. An absent key has no
+ * reported bound.
+ */
 function floorBefore({ rises }: KeyState, calledAt: number, entry: Entry<string> | undefined): number {
   const since = calledAt - (entry?.stalenessMs ?? Number.POSITIVE_INFINITY);
   return rises.findLast(({ at }) => at < since)?.floor ?? 0;

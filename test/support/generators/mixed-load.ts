@@ -1,7 +1,7 @@
 /**
  * Load of every kind of write on few keys: conditions, counters, times to live, batches with and without conditions, idempotency
- * keys, and reads at linearizable and quorum between them. What it holds true at every moment:
- *  - the accounts of one hash tag always add up to nothing: amounts are moved between them by batches, and read by a batch;
+ * keys, and reads at linearizable and quorum between them. These rules must hold at every moment:
+ *  - the accounts of one hash tag always add up to zero: amounts are moved between them by batches, and read by a batch;
  *  - an order is taken exactly once, however often its idempotency key is used.
  * Every operation is recorded, and the linearizability checker judges the history at the end.
  */
@@ -16,7 +16,7 @@ const KEYS = ['{shelf}a', '{shelf}b', 'free-1', 'free-2', 'free-3'];
 const TTL_MS = 400;
 const PACE_MS = 8;
 
-/** What was ordered under one idempotency key. */
+/** The order that was placed under one idempotency key. */
 interface Order {
   readonly name: string;
   readonly versions: Set<number>;
@@ -34,7 +34,7 @@ function pickTwo<T>(list: readonly T[]): [T, T] {
 
 /** Runs the load from `start` to `stop`. */
 export class MixedLoad {
-  /** Breaches of the rules above; empty is what a test expects. */
+  /** Violations of the rules above. A test expects none. */
   readonly violations: string[] = [];
   /** Operations that succeeded, by kind. */
   readonly counts = new Map<string, number>();
@@ -59,7 +59,7 @@ export class MixedLoad {
     for (const client of this.#clients) this.#workers.push(this.#runWorker(client));
   }
 
-  /** Lets the open operations end, and judges what there was. */
+  /** Lets the open operations end, and checks the history. */
   async stop(): Promise<void> {
     this.#running = false;
     await Promise.all(this.#workers.splice(0));
@@ -95,7 +95,7 @@ export class MixedLoad {
         await kinds[name]!();
         this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
       } catch (error) {
-        // What a failed operation may have done the checker knows from the history.
+        // The checker learns the possible effects of a failed operation from the history.
         if (!(error instanceof RingkeepError)) throw error;
       }
       await delay(PACE_MS * (0.5 + Math.random()));

@@ -1,4 +1,4 @@
-/** What codecs of the wire are tried with: arbitrary messages, as properties (fast-check) draw them. */
+/** Arbitrary messages (fast-check) for the property tests of the wire codecs. */
 import fc from 'fast-check';
 import type {
   AckName,
