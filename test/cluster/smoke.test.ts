@@ -29,10 +29,10 @@ it('a lock has one holder, and fences the writes of an earlier one', async () =>
   expect(await cluster.connect().tryLock('report')).toBeNull();
   await first.release();
   const second = await db.lock('report');
-  expect(await db.put('result', 'late', { ifFence: first.fence })).toMatchObject({ fenced: true });
-  await db.put('result', 'current', { ifFence: second.fence });
+  expect(await db.put('report', 'late', { ifFence: first.fence })).toMatchObject({ fenced: true });
+  await db.put('report', 'current', { ifFence: second.fence });
   await second.release();
-  expect(await db.get('result')).toBe('current');
+  expect(await db.get('report')).toBe('current');
 });
 
 it('a queue and a consumer group each handle a transaction once', async () => {
