@@ -2,6 +2,8 @@
  * Takes the service's backups: on the schedule, when the archive has no base, and in full after damage.
  * INVARIANT: the schedule follows the backups in the target, so a restart or a second service adds no backups.
  */
+
+import { backoff } from '../../common/backoff.ts';
 import { createBackup } from '../capture/index.ts';
 import { readSettings } from '../settings.ts';
 import type { ServiceContext } from './context.ts';
@@ -36,9 +38,7 @@ export class BackupTask implements Task {
     const { base, view, verified } = this.#inspector;
     if (!verified.isRepairing) this.#repairs = 0;
     // A target that damages whatever it stores must not be filled with full backups.
-    const restMs = view?.isLatestDamaged
-      ? Math.min(RETRY_MS * 4 ** this.#repairs, options.everyMs)
-      : RETRY_MS;
+    const restMs = view?.isLatestDamaged ? backoff(RETRY_MS, options.everyMs, 2 * this.#repairs) : RETRY_MS;
     const isStale = archiver.last?.chain === this.#staleChain;
     if (performance.now() - this.#doneAt < (isStale ? options.everyMs : restMs)) return false;
     if (base === undefined || view!.isLatestDamaged) return true;

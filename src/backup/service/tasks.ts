@@ -4,6 +4,7 @@
  */
 
 import type { BackupTask } from '../../admin/health/index.ts';
+import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FAILURES_MIN, BACKUP_OUTAGE_MS_MIN } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
@@ -88,7 +89,7 @@ export class Tasks {
         if (!(error instanceof RingkeepError)) throw error;
         if (!signal.aborted) this.#note(name, error);
         await pause(retryMs, signal);
-        retryMs = Math.min(2 * retryMs, task.retryMsMax);
+        retryMs = backoff(retryMs, task.retryMsMax, 1);
       }
     }
   }

@@ -1,6 +1,7 @@
 /** Runs the requests of a target: retries transient errors, limits concurrency, and reacts to cancellation. */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
+import { backoff } from '../../common/backoff.ts';
 import { AssertionError, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { TARGET_RETRY_MS } from '../../common/limits.ts';
 import { escapeText } from '../../common/text.ts';
@@ -62,7 +63,7 @@ export class Requests {
           throw new RingkeepError(code, `${problem} (attempts: ${attempts})`, 'unknown');
         this.#options.onRetry?.(problem);
       }
-      const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** attempts, TARGET_BACKOFF_MS_MAX);
+      const backoffMs = backoff(FIRST_BACKOFF_MS, TARGET_BACKOFF_MS_MAX, attempts);
       // The delay rejects only if the signal is aborted, which ends the loop.
       await delay(backoffMs * (0.5 + Math.random() / 2), undefined, { signal }).catch(() => {});
     }

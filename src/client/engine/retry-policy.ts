@@ -7,6 +7,8 @@
  * * budgetRatio` retries become due, so retries cannot amplify an overload.
  * Source: exponential backoff with full jitter (Brooker, AWS, 2015); retry budgets (SRE book, chapter 21).
  */
+
+import { backoff } from '../../common/backoff.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 
 /** The settings of the retry loop. All times are in ms. */
@@ -116,7 +118,7 @@ export function backoffDelayMs(
   random: number,
   retryAfterMs: number,
 ): number {
-  const bound = Math.min(options.backoffMsMax, options.backoffMs * 2 ** Math.min(30, failures - 1));
+  const bound = backoff(options.backoffMs, options.backoffMsMax, failures - 1);
   return retryAfterMs + random * bound;
 }
 

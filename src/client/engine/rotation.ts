@@ -3,6 +3,7 @@
  * backoff once every address has failed in a row. The code is pure: time and randomness are passed in, and it
  * does not know what the addresses are used for.
  */
+import { backoff } from '../../common/backoff.ts';
 
 /**
  * The backoff bounds after every address has failed, in ms. They are short because a router restarts within a
@@ -53,7 +54,7 @@ export class Rotation {
     if (this.#failures % this.#addresses.length !== 0) return;
     const rounds = this.#failures / this.#addresses.length;
     const { backoffMs, backoffMsMax } = ROTATION_DEFAULTS;
-    const bound = Math.min(backoffMsMax, backoffMs * 2 ** Math.min(30, rounds - 1));
+    const bound = backoff(backoffMs, backoffMsMax, rounds - 1);
     // Half of the pause is fixed, to prevent a busy loop, and half is random, so that clients do not all
     // retry at once.
     this.#notBefore = now + bound / 2 + (random * bound) / 2;

@@ -7,6 +7,8 @@
  * INVARIANT: configured addresses are never removed, and dialing an address that is configured or has worked
  * never waits for a dial to an address that was only discovered.
  */
+
+import { backoff } from '../../common/backoff.ts';
 import { xxh64 } from '../../common/hash.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import { Rotation } from './rotation.ts';
@@ -72,7 +74,7 @@ class AddressEntry {
 
   isBackoffOver(now: number, pauseMsMax: number): boolean {
     if (this.failures === 0) return true;
-    const pauseMs = Math.min(pauseMsMax, DIAL_TIMES.pauseMs * 2 ** Math.min(30, this.failures - 1));
+    const pauseMs = backoff(DIAL_TIMES.pauseMs, pauseMsMax, this.failures - 1);
     return now >= this.failedAt + pauseMs * this.jitter;
   }
 

@@ -6,6 +6,7 @@
  * INVARIANT: a lease is returned only if its time to live has not yet elapsed when the caller receives it.
  */
 
+import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LEASE_TTL_MS, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../common/limits.ts';
 import {
@@ -67,7 +68,7 @@ const PAUSE_MS_MAX = 250;
 function pauseMs(polls: number, expiresAt: number | null): number {
   const leftMs = (expiresAt ?? 0) - Date.now();
   const untilExpiryMs = leftMs > 0 ? Math.max(PAUSE_MS_MIN, leftMs) : PAUSE_MS_MAX;
-  return Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** polls, untilExpiryMs) * (0.5 + Math.random() / 2);
+  return Math.min(backoff(PAUSE_MS_MIN, PAUSE_MS_MAX, polls), untilExpiryMs) * (0.5 + Math.random() / 2);
 }
 
 /** Validates the time to live of a lease and returns it, in ms. */

@@ -6,6 +6,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   asStored,
@@ -62,7 +63,7 @@ export interface UpdateTarget {
 const PAUSE_MS_MAX = 100;
 
 function pauseMs(calls: number): number {
-  return Math.random() * Math.min(PAUSE_MS_MAX, 2 ** calls);
+  return Math.random() * backoff(1, PAUSE_MS_MAX, calls);
 }
 
 /** Returns a new copy of a stored value, or `undefined` for an absent key. */

@@ -7,6 +7,7 @@
  * INVARIANT: the versions of each key are delivered in increasing order, each exactly once.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { backoff } from '../../common/backoff.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
@@ -251,7 +252,7 @@ export class WatchFeed {
   /** Pauses with exponential backoff, because the node has too many waiting watch requests. */
   async #backOff(): Promise<void> {
     const ms = this.#pauseMs;
-    this.#pauseMs = Math.min(2 * ms, PAUSE_MS_MAX);
+    this.#pauseMs = backoff(ms, PAUSE_MS_MAX, 1);
     await this.#pause(ms);
   }
 

@@ -5,6 +5,7 @@
  * acquires the partition again, which fences that write, and reads the offset to learn its fate.
  */
 
+import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { KeyspaceContext, Position } from '../features/index.ts';
 import { LogClock, RowEditor } from '../messages/index.ts';
@@ -72,8 +73,8 @@ export class Ownership {
     signal: AbortSignal,
   ): Promise<Ownership | null> {
     const key = partitionKeys(context, partition).owner;
-    for (let pauseMs = HANDOVER_PAUSE_MS_MIN / 2; !signal.aborted; await pause(pauseMs, signal)) {
-      pauseMs = Math.min(2 * pauseMs, HANDOVER_PAUSE_MS_MAX);
+    const pauseMs = (tries: number): number => backoff(HANDOVER_PAUSE_MS_MIN, HANDOVER_PAUSE_MS_MAX, tries);
+    for (let tries = 0; !signal.aborted; await pause(pauseMs(tries++), signal)) {
       const { value: owner, version } = await readRow(context, key);
       const isOther = version !== 0 && owner !== member;
       if (!isOther || (await readRow(context, `${MEMBER_PREFIX}${owner}`)).version === 0) {

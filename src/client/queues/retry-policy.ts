@@ -1,6 +1,7 @@
 /** Defines what happens after a handler has failed, for queues and consumer groups alike. */
 
 import { inspect } from 'node:util';
+import { backoff } from '../../common/backoff.ts';
 import { CONSUMER_CONCURRENCY_MAX, DEAD_LETTER_ERROR_LENGTH_MAX, TTL_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, invalid, isIntegerIn } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
@@ -67,7 +68,7 @@ export function checkConcurrency(concurrency: number): number {
 
 /** Returns the pause after so many failed attempts, in whole ms. */
 export function backoffMsAfter({ backoffMs, backoffMsMax }: RetryPolicy, attempts: number): number {
-  return withJitter(Math.min(backoffMsMax, backoffMs * 2 ** Math.min(attempts - 1, 64)));
+  return withJitter(backoff(backoffMs, backoffMsMax, attempts - 1));
 }
 
 /** Computes the pauses after attempts that an outage has ended. They do not count, so the outage's length decides. */

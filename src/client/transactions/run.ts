@@ -6,6 +6,7 @@
  * INVARIANT: a value or an error of the body reaches the caller only if the body has seen a consistent state.
  */
 
+import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   type AckName,
@@ -156,7 +157,7 @@ class Run<R> {
   }
 
   async #pause(conflict: TransactionConflict): Promise<void> {
-    const pauseMs = Math.random() * Math.min(PAUSE_MS_MAX, 2 ** this.#conflicts);
+    const pauseMs = Math.random() * backoff(1, PAUSE_MS_MAX, this.#conflicts);
     if (!(await this.#deadline.pause(pauseMs))) throw conflictError(conflict, this.#conflicts);
   }
 

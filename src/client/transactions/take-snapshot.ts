@@ -6,6 +6,7 @@
  * releases vouch for every partition.
  */
 
+import { backoff } from '../../common/backoff.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../common/limits.ts';
@@ -113,7 +114,7 @@ class SnapshotTaker {
   }
 
   async take(): Promise<Map<number, PartitionView>> {
-    for (let pauseMs = RETRY_MS.first; ; pauseMs = Math.min(RETRY_MS.max, 2 * pauseMs)) {
+    for (let pauseMs = RETRY_MS.first; ; pauseMs = backoff(pauseMs, RETRY_MS.max, 1)) {
       const captured = new Map<number, Captured>();
       try {
         await this.#capture(captured);

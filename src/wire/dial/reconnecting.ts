@@ -4,6 +4,8 @@
  * does not retry requests.
  * INVARIANT: at most one connection is open at a time. After `stop()`, no connection and no timer remains.
  */
+
+import { backoff } from '../../common/backoff.ts';
 import { type Clock, systemClock } from '../../common/clock.ts';
 import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from './intervals.ts';
 
@@ -46,18 +48,18 @@ export interface ConnectionSignals {
  */
 export function keepConnected<C extends { close(): void }>(
   open: (signals: ConnectionSignals) => C,
-  backoff: Backoff = { minMs: RECONNECT_MS_MIN, maxMs: RECONNECT_MS_MAX },
+  delays: Backoff = { minMs: RECONNECT_MS_MIN, maxMs: RECONNECT_MS_MAX },
   clock: Clock = systemClock,
 ): Reconnecting<C> {
   let stopped = false;
   let current: C | undefined;
   let cancel = (): void => {};
-  let pauseMs = backoff.minMs;
+  let pauseMs = delays.minMs;
   const attempt = (): void => {
     let ended = false;
     const connection = open({
       up: () => {
-        if (!ended) pauseMs = backoff.minMs;
+        if (!ended) pauseMs = delays.minMs;
       },
       down: () => {
         if (ended) return;
@@ -65,7 +67,7 @@ export function keepConnected<C extends { close(): void }>(
         current = undefined;
         if (stopped) return;
         cancel = clock.after(pauseMs * (0.5 + clock.random() / 2), attempt);
-        pauseMs = Math.min(backoff.maxMs, pauseMs * 2);
+        pauseMs = backoff(pauseMs, delays.maxMs, 1);
       },
     });
     // While the connection was being opened, reconnecting may have been stopped or the connection may have

@@ -11,10 +11,11 @@
  * other alone counts as that quorum (`two-voters.ts`).
  * Source: docs/internals/protocol.md, "Failover"; the state diagram is in docs/internals/controller.md.
  */
+
+import { backoff } from '../../../common/backoff.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import type { ReplicaReport, SealReply } from '../../../wire/protocol/index.ts';
 import {
-  backoff,
   type Context,
   confirmEstablished,
   emit,

@@ -6,9 +6,10 @@
  * INVARIANT: once a Prepare has been sent, a new epoch always follows, because the old leader stays paused
  * until then.
  */
+
+import { backoff } from '../../../common/backoff.ts';
 import type { Replica } from '../../../common/topology.ts';
 import {
-  backoff,
   type Context,
   emit,
   hasReplica,

@@ -6,15 +6,10 @@
  * INVARIANT: no step of a move is started while `obstacleOf` gives a reason against it, such as a full disk,
  * even if the move was selected before that reason arose.
  */
+
+import { backoff } from '../../../common/backoff.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
-import {
-  backoff,
-  type Context,
-  emit,
-  type MovePlan,
-  type PartitionState,
-  type VoterMove,
-} from '../state/index.ts';
+import { type Context, emit, type MovePlan, type PartitionState, type VoterMove } from '../state/index.ts';
 import { isMovePossible, lostVoter, unhealthyVoter } from './reconfiguration.ts';
 
 /**

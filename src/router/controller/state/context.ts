@@ -3,6 +3,8 @@
  * partition's record. Each partition has a record confirmed by the store, plus in-memory state about the
  * failover or change in progress. The in-memory state can safely be lost at any time.
  */
+
+import { backoff } from '../../../common/backoff.ts';
 import type { WithoutReservedFields } from '../../../common/log-fields.ts';
 import type { Random } from '../../../common/random.ts';
 import type {
@@ -318,12 +320,7 @@ export function recordSend(
 ): LastSend {
   const { resendMs, resendMsMax } = context.options;
   const isResend = sent?.stream === stream;
-  return { at: now, stream, backoffMs: isResend ? Math.min(sent.backoffMs * 2, resendMsMax) : resendMs };
-}
-
-/** Returns `initialMs` doubled `doublings` times, capped at `maxMs`. */
-export function backoff(initialMs: number, maxMs: number, doublings: number): number {
-  return Math.min(maxMs, initialMs * 2 ** Math.min(doublings, 30));
+  return { at: now, stream, backoffMs: isResend ? backoff(sent.backoffMs, resendMsMax, 1) : resendMs };
 }
 
 /**

@@ -14,7 +14,6 @@ export {
   stepBackups,
 } from './backup-targets.ts';
 export {
-  backoff,
   Context,
   emit,
   isResendDue,
