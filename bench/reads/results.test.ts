@@ -65,7 +65,7 @@ describe('computePendingStats', () => {
 });
 
 describe('describeCondition', () => {
-  it('says what is done to which cluster', () => {
+  it('names the fault and the cluster', () => {
     const options: ReadStudyOptions = {
       levels: ['quorum'],
       rounds: 1,

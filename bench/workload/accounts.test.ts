@@ -3,7 +3,7 @@ import { ACCOUNT_BYTES, describeTotal, formatBalance, parseBalance } from './acc
 import { readParameters } from './parameters.ts';
 import { OperationGenerator } from './workload.ts';
 
-it('reads back every balance, and takes no other value for one', () => {
+it('reads back every balance, and mistakes no other value for one', () => {
   for (const balance of [0, 1_000, -3]) {
     expect(formatBalance(balance)).toHaveLength(ACCOUNT_BYTES);
     expect(parseBalance(formatBalance(balance))).toBe(balance);

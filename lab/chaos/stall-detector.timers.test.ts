@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { StallDetector } from './stall-detector.ts';
 
-it('notes when this program stood still, and for how long', () => {
+it('records when this program was stalled, and for how long', () => {
   let nowMs = 0;
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   const clock = vi.spyOn(process.hrtime, 'bigint').mockImplementation(() => BigInt(nowMs) * 1_000_000n);

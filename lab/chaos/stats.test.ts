@@ -1,4 +1,4 @@
-/** What operations say about faults: by hand-made histories whose figures are known. */
+/** Tests the statistics about faults on handwritten histories with known results. */
 import { describe, expect, it } from 'vitest';
 import type { HistoryEvent } from '#src/common/history.ts';
 import {
@@ -51,7 +51,7 @@ describe('gaps', () => {
     expect(longestGapMs(gaps, whole)).toBe(1_300);
   });
 
-  it('do not count while nobody looked', () => {
+  it('do not count while no request was open', () => {
     const gaps = [{ partition: 0, from: 100 * MS, to: 500 * MS }];
     const still = [
       { from: 50 * MS, to: 120 * MS },
@@ -62,7 +62,7 @@ describe('gaps', () => {
     expect(longestGapMs(gaps, whole, [whole])).toBe(0);
   });
 
-  it('reach to the ends of the run', () => {
+  it('extend to the start and the end of the run', () => {
     expect(findGaps([operation(990, 10)], 'probe', whole, 50)).toEqual([
       { partition: 0, from: 0, to: 1_000 * MS },
       { partition: 0, from: 1_000 * MS, to: 2_000 * MS },
@@ -70,13 +70,13 @@ describe('gaps', () => {
   });
 });
 
-it('a partition that never answers is away all the time', () => {
+it('cover the whole run for a partition that never answers', () => {
   const whole = { from: 0, to: 2_000 * MS };
   expect(findGaps([operation(500, 10, FAILED)], 'probe', whole, 50)).toEqual([{ partition: 0, ...whole }]);
 });
 
 describe('phases', () => {
-  it('count what was called in them, and how it ended', () => {
+  it('count the operations that were called in them, and their results', () => {
     const history = [
       ...Array.from({ length: 98 }, (_, at) => operation(at, 2)),
       operation(98, 500),
@@ -88,7 +88,7 @@ describe('phases', () => {
     expect(computePhaseStats(history, []).availability).toBeNaN();
   });
 
-  it('leave out operations that have too little time', () => {
+  it('exclude operations whose timeout is too short', () => {
     const history = [operation(1, 2), operation(2, 9, { key: 'hasty-7', ...FAILED })];
     const figures = computePhaseStats(history, [{ from: 0, to: 100 * MS }]);
     expect(figures).toMatchObject({ operations: 1, availability: 1 });
@@ -96,7 +96,7 @@ describe('phases', () => {
     expect(slice).toMatchObject({ writesPerSecond: 10, failedPerSecond: 0 });
   });
 
-  it('leave the calm between overlapping windows', () => {
+  it('count as calm only the time outside all overlapping fault windows', () => {
     const windows = [
       { from: 50, to: 60 },
       { from: 10, to: 30 },
@@ -112,7 +112,7 @@ describe('phases', () => {
 });
 
 describe('slices', () => {
-  it('hold every operation that ended in the run once', () => {
+  it('contain every operation that ended in the run exactly once', () => {
     const history = [
       operation(100, 50),
       operation(100, 80, { op: 'get' }),

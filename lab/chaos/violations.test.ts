@@ -1,4 +1,4 @@
-/** What a record shows to be wrong, and what it must not be taken for. */
+/** Tests which recorded results count as violations, and which do not. */
 import { describe, expect, it } from 'vitest';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
@@ -24,7 +24,7 @@ function readEvent(key: string, value: unknown, level?: HistoryEvent['level']): 
   return event('get', key, { output, ...(level === undefined ? {} : { level }) });
 }
 
-it('has a breach for every illegal history, by its key', () => {
+it('reports a violation with its key for every illegal history', () => {
   const illegal = { events: [], order: [], stuck: 0, reason: 'a read goes back' };
   const keys: KeyReport[] = [KEY, { ...KEY, key: 'bad', result: 'illegal', illegal }];
   expect(findIllegalHistories({ keys })).toEqual([{ guarantee: 'G2', key: 'bad', text: 'a read goes back' }]);
@@ -37,7 +37,7 @@ it('has a breach for every illegal history, by its key', () => {
 describe('a value that was read', () => {
   const unknown = { output: { result: 'unknown', code: 'DEADLINE_EXCEEDED' } } as const;
 
-  it('was written, by whatever write, also one whose outcome is unknown', () => {
+  it('is legal if any write wrote it, including one with an unknown outcome', () => {
     const history = [
       event('put', 'a', { input: 'one' }),
       event('put', 'a', { input: { two: [2] }, ...unknown }),
@@ -48,7 +48,7 @@ describe('a value that was read', () => {
     expect(findUnwrittenValues(history)).toEqual([]);
   });
 
-  it('is a breach by its key if nobody wrote it, at any level, once for a key', () => {
+  it('is a violation if it was never written, at any level, and is reported once per key', () => {
     const history = [
       event('put', 'a', { input: 'one' }),
       event('put', 'b', { input: 'ond' }),
@@ -60,7 +60,7 @@ describe('a value that was read', () => {
     ]);
   });
 
-  it('is no breach of counters, nor of keys whose writers keep no record', () => {
+  it('is not checked for counters, nor for keys whose writers keep no record', () => {
     const history = [
       event('increment', 'c', { input: 1 }),
       readEvent('c', 7),
@@ -70,10 +70,10 @@ describe('a value that was read', () => {
   });
 });
 
-describe('losses at leader', () => {
+describe('lost writes at the level leader', () => {
   const split = { family: 'links', destroys: false };
 
-  it('are counted by nodes, or a breach', () => {
+  it('must be counted by the nodes, or they are a violation', () => {
     expect(findUncountedLosses({ lost: [], counted: 0 }, [split])).toEqual([]);
     expect(findUncountedLosses({ lost: ['e1', 'e2'], counted: 2 }, [split])).toEqual([]);
     expect(findUncountedLosses({ lost: ['e1', 'e2'], counted: 1 }, [split])).toEqual([
@@ -85,7 +85,7 @@ describe('losses at leader', () => {
     ]);
   });
 
-  it('cannot be counted by who has lost its log', () => {
+  it('need not be counted by a node that has lost its log', () => {
     for (const fault of [
       { family: 'disk', destroys: true },
       { family: 'disk', destroys: false },
@@ -94,7 +94,7 @@ describe('losses at leader', () => {
   });
 });
 
-describe('while the router is away', () => {
+describe('while the router is down', () => {
   const partitions = 2;
   const keyOf = (partition: number): string => {
     for (let number = 0; ; number += 1)
@@ -112,12 +112,12 @@ describe('while the router is away', () => {
     ...more,
   });
 
-  it('a partition that answers some of what it is asked is there', () => {
+  it('a partition that answers some of its requests counts as available', () => {
     const history = [asked(0, 10.6, 5), asked(0, 11.2, 0.1), asked(1, 11, 1)];
     expect(findUnservedPartitions(facts(history))).toEqual([]);
   });
 
-  it('one that answers nothing is a breach, by a key that was asked for', () => {
+  it('a partition that answers no request is a violation, reported with a requested key', () => {
     // Answers from before the router was gone, and from after its return, are none.
     const history = [asked(0, 9.9, 0.2), asked(0, 10.1, 9), asked(0, 11, 3), asked(1, 10.8, 0.1)];
     expect(findUnservedPartitions(facts(history))).toEqual([
@@ -133,12 +133,12 @@ describe('while the router is away', () => {
     ['of clients that go through it', { direct: new Set(['other']) }],
     ['when it was away too shortly', { windows: [{ from: 10 * SECOND, to: 12 * SECOND }] }],
     ['of a leadership that was being handed over', { leaderChanges: [{ at: 15 * SECOND, partition: 0 }] }],
-  ])('nothing is demanded %s', (_, more) => {
+  ])('no availability is required %s', (_, more) => {
     expect(findUnservedPartitions(facts([asked(0, 10.7, 5)], more))).toEqual([]);
   });
 });
 
-it('memory beyond its bound is a breach, where it can be seen', () => {
+it('memory beyond its bound is a violation, if it can be measured', () => {
   expect(findMemoryViolations(2 ** 30, 2 ** 30)).toEqual([]);
   expect(findMemoryViolations(null, 2 ** 30)).toEqual([]);
   expect(findMemoryViolations(2 ** 31, 2 ** 30)).toEqual([

@@ -1,4 +1,4 @@
-/** Tests what `prune` keeps, in generated targets whose data files and segments have no rows. */
+/** Tests which files `prune` keeps, in generated targets whose data files and segments have no rows. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MemoryTarget } from '../../test/support/doubles/memory-target.ts';

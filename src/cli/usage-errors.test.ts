@@ -1,4 +1,4 @@
-/** Likely mistakes on the command line are told before anything is started. */
+/** Tests that likely mistakes on the command line are reported before anything is started. */
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { expect, it } from 'vitest';
@@ -18,7 +18,7 @@ it.each([
   expect(status).toBe(2);
 });
 
-it('takes the URL of a cluster for --router', () => {
+it('accepts the URL of a cluster for --router', () => {
   const program = new Command().exitOverride().configureOutput({ writeErr: () => {} });
   addNodeCommand(program, () => {});
   const node = program.commands[0]!;

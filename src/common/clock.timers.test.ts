@@ -6,7 +6,7 @@ afterEach(() => {
 });
 
 describe('the clock of the process', () => {
-  it('runs something once, unless that is prevented', () => {
+  it('runs a callback once, unless it is cancelled', () => {
     vi.useFakeTimers();
     const ran: string[] = [];
     systemClock.after(10, () => ran.push('first'));
@@ -16,7 +16,7 @@ describe('the clock of the process', () => {
     expect(ran).toEqual(['first']);
   });
 
-  it('runs something again and again until it is told to stop, also from within', () => {
+  it('runs a callback repeatedly until it is stopped, also from within the callback', () => {
     vi.useFakeTimers();
     let times = 0;
     const stop = every(systemClock, 20, () => {

@@ -6,8 +6,8 @@ import { SLOW_TICK_MS } from './ticks.ts';
 beforeEach(() => void vi.useFakeTimers({ now: 0 }));
 afterEach(() => void vi.useRealTimers());
 
-describe('the pulse', () => {
-  it('serves all listeners from one timer, which goes with the last of them', () => {
+describe('the slow tick', () => {
+  it('serves all listeners from one timer, which stops with the last of them', () => {
     const [each, third] = [vi.fn(), vi.fn()];
     const stops = [onSlowTick(each), onSlowTick(third, 3)];
     vi.advanceTimersByTime(12 * SLOW_TICK_MS + 1);
@@ -18,7 +18,7 @@ describe('the pulse', () => {
 });
 
 describe('a ticker', () => {
-  it('tells of a stall right after it has woken', () => {
+  it('reports a stall right after it has woken', () => {
     const tick = vi.fn();
     const ticker = new Ticker(10, tick);
     ticker.setQuiescent(true);
@@ -30,7 +30,7 @@ describe('a ticker', () => {
     expect(tick.mock.calls).toEqual([[400]]);
   });
 
-  it('ticks quickly while awake, with the pulse at rest, and not at all once it is stopped', () => {
+  it('ticks quickly while active, on the slow tick while quiescent, and not at all once it is stopped', () => {
     const tick = vi.fn();
     const ticker = new Ticker(10, tick);
     const ticks = (): number => {

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { isBlockedByCode, StallMonitor } from './stall-monitor.ts';
 
-it('tells a blocked event loop from a pause, whether or not the paused process was busy', () => {
+it('distinguishes a blocked event loop from a pause, whether or not the paused process was busy', () => {
   expect(isBlockedByCode(480, { activeMs: 500, cpuMs: 490 })).toBe(true);
   expect(isBlockedByCode(480, { activeMs: 500, cpuMs: 125 })).toBe(true);
   expect(isBlockedByCode(480, { activeMs: 500, cpuMs: 20 })).toBe(false);

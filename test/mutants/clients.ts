@@ -108,7 +108,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
         to: "$.map((check) => ({ ...check, condition: { kind: 'CONDITION_NONE', version: 0 } }))",
       },
     ],
-    test: 'holds no longer than the lock, also while nobody else',
+    test: 'holds no longer than the lock, even if no other holder has taken it',
   },
   {
     name: 'a partition keeps any number of sessions',
@@ -133,6 +133,6 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'a direct client does not ask nodes for the topology',
     breaks: ['G10'],
     edits: [{ in: 'DirectRoutes.onTopology', call: 'addresses', to: '[]' }],
-    test: 'goes on when all routers are gone',
+    test: 'keeps working when all routers are gone, for old clients and for new ones that know only nodes',
   },
 ];

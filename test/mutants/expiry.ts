@@ -7,7 +7,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     name: 'a write sees a value that has expired',
     breaks: ['G2'],
     edits: [{ in: 'hideExpired', returns: 'values' }],
-    test: 'takes the key if it asks for an absent one',
+    test: 'succeeds if it requires an absent key',
   },
   {
     name: 'rounds of expiry do not grow with the writes',

@@ -13,13 +13,13 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
     name: 'a leader rests before it has told its commit',
     breaks: [13],
     edits: [{ in: 'Leader.isQuiescent', read: 'commitSent', to: 'Infinity' }],
-    test: 'is woken by a write, and rests again only when',
+    test: 'is woken by a write, and becomes quiescent again only when followers have applied it',
   },
   {
     name: 'a leader rests beside a follower that cannot wake it',
     breaks: [12],
     edits: [{ in: 'Leader.isQuiescent', call: 'supports', to: 'true' }],
-    test: 'is not at rest as the leader of a node of protocol 4',
+    test: 'is not quiescent while it leads a node of protocol 4',
   },
   {
     name: 'a stale read wakes no leader',

@@ -38,13 +38,13 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'a summary is used without its checksum',
     breaks: ['G1', 5],
     edits: [{ in: 'isSummaryOf', call: 'crc32c', to: 'view.getUint32(4, true)' }],
-    test: 'goes by no summary with any bit flipped',
+    test: 'ignores and rewrites a summary that has a flipped bit, is truncated, or belongs to another segment',
   },
   {
     name: 'damage in a summarized segment is not reported',
     breaks: [9],
     edits: [{ in: 'SummaryWriter.reconcile', read: 'damaged', to: '() => {}' }],
-    test: 'finds damage below the checkpoint while it runs',
+    test: 'finds damage below the checkpoint once while it runs, and the next start knows its partition',
   },
   {
     name: 'the store takes snapshots from LevelDB',
@@ -101,7 +101,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'an old copy of a directory is admitted',
     breaks: ['G1', 9],
     edits: [{ in: 'rollbackProblem', returns: "''" }],
-    test: 'is an old copy when it does not know the run',
+    test: 'is an old copy when it does not know the start that the store names, however often it was started',
   },
   {
     name: 'a node answers Seals before it is admitted',

@@ -34,13 +34,13 @@ it('reads back every form in which it writes bytes', () => {
   );
 });
 
-it('escapes only what is invisible, invalid or ambiguous', () => {
+it('escapes only characters that are invisible, invalid or ambiguous', () => {
   expect(formatKey(utf8('C:\\dir/é 😀'))).toBe('C:\\dir/é 😀');
   expect(formatKey(utf8('a\n\u202e\\x41'))).toBe('a\\x0a\\xe2\\x80\\xae\\x5cx41');
   expect(formatKey(Uint8Array.of(...utf8('é:'), 0xff, 0x61))).toBe('é:\\xffa');
 });
 
-it('keeps a byte order mark, and refuses what is not UTF-8 or hexadecimal', () => {
+it('keeps a byte order mark, and refuses invalid UTF-8 or hexadecimal', () => {
   expect([textOf(utf8('\ufeffa')), textOf(Uint8Array.of(0xff))]).toEqual(['\ufeffa', null]);
   expect([fromHex('0'), fromHex('0g')]).toEqual([null, null]);
 });

@@ -18,7 +18,7 @@ it('changes no number, escape or repeated name', () => {
   );
 });
 
-it('tells names from other strings', () => {
+it('distinguishes names from other strings', () => {
   const tokens = [...layOutJson('{"a" : ["b:", 1, null]}')].filter(({ kind }) => kind !== 'punctuation');
   expect(tokens.map(({ kind }) => kind)).toEqual(['name', 'string', 'number', 'literal']);
 });

@@ -18,11 +18,11 @@ it.each([
   [new Map([['__proto__', 1]]), 'map keys named __proto__'],
   [undefined, 'undefined or other extension types'],
   [new Map([[1, 2]]), 'map keys that are not strings'],
-])('finds %o, and continues behind it', (value, loss) => {
+])('finds %o, and continues after it', (value, loss) => {
   expect(lossesOf({ a: [value, new Uint8Array(1)] })).toEqual([...new Set([loss, 'bytes'])]);
 });
 
-it('finds nothing in what JSON can express, and skips exactly over it', () => {
+it('finds nothing in values that JSON can express, and skips exactly over them', () => {
   const large = [
     'x'.repeat(40),
     'x'.repeat(300),

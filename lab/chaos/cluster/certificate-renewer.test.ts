@@ -1,11 +1,11 @@
-/** What counts as a renewal that was taken up, and as one that was missed. */
+/** Tests when a certificate renewal counts as loaded, and when as missed. */
 import { expect, it, vi } from 'vitest';
 import { CertificateRenewer } from './certificate-renewer.ts';
 
 const TIMING = { pauseMs: 60_000, pollMs: 1, pollsMax: 3 };
 const [OLD, NEW] = [1_000, 2_000];
 
-/** One renewal for one process, which shows what `show` returns at each look. */
+/** Starts one renewal for one process, which presents the result of `show` at each poll. */
 function startRenewer(show: (look: number, member: { pid: number }) => number | null) {
   const member = { name: 'n1', address: '', pid: 7 };
   let looks = 0;
@@ -13,12 +13,12 @@ function startRenewer(show: (look: number, member: { pid: number }) => number | 
   return { renewals: new CertificateRenewer(authority, () => [member], TIMING), looks: () => looks };
 }
 
-it('counts a process that comes to show the new certificate', async () => {
+it('counts a process that eventually presents the new certificate', async () => {
   const { renewals } = startRenewer((look) => (look < 3 ? OLD : NEW));
   expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 1, missed: [] });
 });
 
-it('names a process that keeps showing the old one, or shows none at the end', async () => {
+it('names a process that keeps presenting the old one, or presents none at the end', async () => {
   expect((await startRenewer(() => OLD).renewals.stop()).missed).toEqual([
     'n1 serves an older certificate after renewal 1',
   ]);
@@ -33,7 +33,7 @@ it('waits for a process that does not answer for a while', async () => {
   expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 1, missed: [] });
 });
 
-it('does not count a process that was started again', async () => {
+it('does not count a process that has restarted', async () => {
   const { renewals } = startRenewer((_, member) => {
     member.pid = 8;
     return NEW;

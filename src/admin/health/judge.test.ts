@@ -194,7 +194,7 @@ describe('nodes', () => {
     ]);
   });
 
-  it('report damage by what is left of it', () => {
+  it('report damage according to how much of it remains', () => {
     const damaged = (changes: Partial<NodeVitalFacts>) =>
       outline({}, { n2: vitals({ damageFoundAt: NOW - HOUR_MS, ...changes }) });
     expect(damaged({ lost: [1] })).toEqual(['unavailable', 'data_lost n2']);

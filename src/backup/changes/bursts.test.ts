@@ -68,7 +68,7 @@ it.each([
   ]);
 });
 
-it('takes the clear of a whole keyspace for one burst, whatever its keys', () => {
+it('treats the clear of a whole keyspace as one burst, whatever its keys', () => {
   const name = (at: number): string => `${hash(at).replace(/\d/g, 'x')}:cart`;
   const { bursts } = find(
     series(0, 3, 1, (at) => `admin:${at}`),

@@ -1,4 +1,4 @@
-/** Tests that an envelope returns exactly what was wrapped, or refuses the file. */
+/** Tests that an envelope returns exactly the wrapped content, or refuses the file. */
 import { describe, expect, it } from 'vitest';
 import { crc32c } from '../../common/crc32c.ts';
 import { DamagedFileError, Envelope, KeyMismatchError } from './envelope.ts';

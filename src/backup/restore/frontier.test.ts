@@ -80,7 +80,10 @@ function hybridClock(archives: readonly Archive[]): (position: Omit<EntryLink, '
   return timeAt;
 }
 
-/** Feeds the archives to a frontier in random pieces until it is final, as a restore does. Returns what it applies. */
+/**
+ * Feeds the archives to a frontier in random pieces until it is final, as a restore does. Returns the entries
+ * that it applies.
+ */
 function restore(archives: readonly Archive[], until: number, random: Random): string[] {
   const positions = archives.map(({ cut }) => cut);
   const frontier = new Frontier(positions, until);

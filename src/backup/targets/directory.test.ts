@@ -1,4 +1,6 @@
-/** The directory target: the contract of all targets, and what only directories have. */
+/**
+ * Tests the directory target against the contract of all targets, and the behaviour specific to directories.
+ */
 import { randomUUID } from 'node:crypto';
 import * as fs from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -47,7 +49,7 @@ it('creates a missing directory only if asked to, and only for its owner', async
   expect(modes).toEqual([0o700, 0o700, 0o600]);
 });
 
-it("gives what root creates to the directory's owner, and follows no symbolic link", async () => {
+it("gives files that root creates to the directory's owner, and follows no symbolic link", async () => {
   const [root, outside] = [await temporaryDirectory(), await temporaryDirectory()];
   const isRoot = process.geteuid!() === 0;
   // Without root's rights, the test can only pretend to have them, and give the files to their present owner.
@@ -137,7 +139,7 @@ it('removes the folders that a deletion empties', async () => {
   expect((await fs.readdir(root, { recursive: true })).sort()).toEqual(['.tmp', 'a', 'a/2']);
 });
 
-it('does not take a directory that has disappeared for an empty one, and goes on when it is back', async () => {
+it('does not mistake a directory that has disappeared for an empty one, and continues when it is back', async () => {
   const parent = await temporaryDirectory();
   const [root, away] = [join(parent, 'backups'), join(parent, 'away')];
   const hasty = await openForTest(root, { create: true, retryMs: 0 });

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { parseLocation } from './location.ts';
 
-it('takes paths for directories', () => {
+it('treats paths as directories', () => {
   for (const path of ['/var/backups', 'backups', './s3:odd', 's3', 's3/daily', 'at-12:30'])
     expect(parseLocation(path), path).toBeNull();
 });

@@ -9,6 +9,6 @@ it.each([
   [at('a\0'), at('c\0', 'users'), 'keys after "a" up to "c" in keyspace "users"'],
   [at(Buffer.of(255)), null, 'keys from {"$base64":"/w=="}'],
   [null, at('\u001b[2J\u009b'), 'keys before "\\u001b[2J\\u009b"'],
-])('names a range, and lets no key speak to the terminal (%#)', (from, to, text) => {
+])('names a range, and escapes control characters in keys (%#)', (from, to, text) => {
   expect(rangeText({ partition: 0, from, to, internal: false })).toBe(text);
 });

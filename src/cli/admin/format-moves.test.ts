@@ -46,7 +46,7 @@ function reply(overrides: Partial<MovesReply>): MovesReply {
 describe('the estimate', () => {
   const settings = { ...MOVE_SETTINGS, bytesPerSecond: 16 * MIB, perNode: 2 };
 
-  it('is that of the node with most to send or to take', () => {
+  it('is that of the node with the most bytes to send or receive', () => {
     expect(estimateSeconds([], settings)).toBe(0);
     expect(estimateSeconds([move({})], settings)).toBe(10.5);
     const moves = [move({}), move({ from: 'n2' }), move({ from: 'n3', copied: 80 * MIB })];
@@ -55,14 +55,14 @@ describe('the estimate', () => {
     expect(estimateSeconds([move({}), move({ to: 'n5' })], settings)).toBe(21);
   });
 
-  it('counts a voter that is added or given up for the nodes that there are', () => {
+  it('counts an added or removed voter only for the nodes that are involved', () => {
     expect(estimateSeconds([move({ from: '' })], settings)).toBe(10.5);
     expect(estimateSeconds([move({ to: '', bytes: 0 })], settings)).toBe(0.5);
   });
 });
 
-describe('what is shown of moves', () => {
-  it('says how far they are, how fast, and what waits for what, each reason once', () => {
+describe('the report of moves', () => {
+  it('shows the progress, the rate, and each reason for waiting once', () => {
     const shown = summarizeMoves(
       reply({
         moves: [
@@ -93,7 +93,7 @@ describe('what is shown of moves', () => {
     expect(bar({ moves: moves.map((one) => ({ ...one, bytes: 0, copied: 0 })) })).toContain('] 50 %');
   });
 
-  it('promises no end while it is being ended, and says nothing when nothing goes on', () => {
+  it('gives no estimate during an abort, and prints nothing without moves', () => {
     const aborting = summarizeMoves(reply({ state: 'aborting', moves: [move({ state: 'active' })] }));
     expect(progressText(aborting)).toBe('Stopping moves: 0 of 1 done, 1 under way; 0 B of 160.0 MiB');
     expect(aborting.secondsLeft).toBeNull();
@@ -101,14 +101,14 @@ describe('what is shown of moves', () => {
       expect(progressText(summarizeMoves(reply({ state })))).toBe('');
   });
 
-  it('tells what cannot go anywhere, by node', () => {
+  it('lists the replicas that no other node can take, by node', () => {
     const stuck = [0, 1].map((partition) => ({ partition, node: 'n3' }));
     expect(movesLines(summarizeMoves(reply({ state: 'done', stuck })))).toEqual([
       '2 replicas on n3 should move, and no other node can take them',
     ]);
   });
 
-  it('goes by the pace of the last seconds where copies give way, which has a least', () => {
+  it('uses the recent rate, with a minimum, while transfers yield to clients', () => {
     const moves = [move({ state: 'active', copied: 60 * MIB })];
     const left = (bytesPerSecond: number) => summarizeMoves(reply({ moves, bytesPerSecond })).secondsLeft;
     expect([0, 64 * MIB].map(left)).toEqual([7, 7]);
@@ -117,7 +117,7 @@ describe('what is shown of moves', () => {
     expect(left(1)).toBe(201);
   });
 
-  it('promises no end while every move waits, and lets none take time back from others', () => {
+  it('gives no estimate while every move waits, and lets no move reduce the estimate of others', () => {
     const moves = [move({ reason: 'the disk of n4 is full' })];
     expect(summarizeMoves(reply({ moves })).secondsLeft).toBeNull();
     expect(summarizeMoves(reply({ state: 'preview', moves })).secondsLeft).toBe(11);
@@ -125,12 +125,12 @@ describe('what is shown of moves', () => {
     expect(summarizeMoves(reply({ moves: over })).secondsLeft).toBe(11);
   });
 
-  it('does not reckon with a rate that no node reaches', () => {
+  it('does not assume a rate that no node reaches', () => {
     const preview = reply({ state: 'preview', moves: [move({})], settings: MOVE_SETTINGS });
     expect(summarizeMoves(preview).secondsLeft).toBe(6);
   });
 
-  it('does not call replicas empty that are in memory only', () => {
+  it('does not describe replicas as empty if their data is only in memory', () => {
     const moves = [move({ state: 'active', bytes: 0 })];
     expect(progressText(summarizeMoves(reply({ moves })))).toBe(
       'Moving replicas (n4 joined): 0 of 1 done, 1 under way, about 1 s left',
@@ -144,7 +144,7 @@ describe('what is shown of moves', () => {
     );
   });
 
-  it('names nodes that have more than their share, or will', () => {
+  it('names nodes that have, or will have, more than their share', () => {
     const overfull = [{ node: 'n4', voters: 24, bound: 23 }];
     const tail = '24 replicas, more than its fair share of 23: no other node is in a suitable zone';
     expect(movesLines(summarizeMoves(reply({ state: 'done', overfull })))).toEqual([`n4 has ${tail}`]);
@@ -153,7 +153,7 @@ describe('what is shown of moves', () => {
     );
   });
 
-  it('says of an order without a plan what it was asked for, and of an aborted one that it was', () => {
+  it('describes a command that made no plan, and says that a plan was aborted', () => {
     expect(
       planOutcomeText(summarizeMoves(reply({ state: 'none', plan: '' })), 'No moves are under way.'),
     ).toBe('No moves are under way.');
@@ -163,7 +163,7 @@ describe('what is shown of moves', () => {
     );
   });
 
-  it('says what becomes of one move', () => {
+  it('describes the state of one move', () => {
     expect(openMoveText(move({ state: 'active', bytes: 0 }))).toBe(
       'Planned move, partition 0: n1 to n4: under way',
     );

@@ -10,7 +10,7 @@ afterEach(async () => {
   server = null;
 });
 
-it('finds no salted keys in a cluster that does not know of any, and where nobody answers', async () => {
+it('finds no salted keys if the cluster does not support them, or if no node answers', async () => {
   server = await listen({ keyValue: recorder(() => undefined) });
   const flags = { url: `ringkeep://${server.address}`, timeout: 60_000, json: false };
   expect(await fetchSalts(flags)).toEqual([]);
@@ -18,7 +18,7 @@ it('finds no salted keys in a cluster that does not know of any, and where nobod
   expect(await fetchSalts(flags)).toEqual([]);
 });
 
-it('shows keys that are no text as bytes', () => {
+it('shows binary keys as bytes', () => {
   const salted = {
     keyspace: '',
     key: Buffer.of(255),

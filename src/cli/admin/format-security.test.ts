@@ -11,13 +11,13 @@ const processWith = (id: string, reported: Partial<Security>) => ({
 
 afterEach(() => void vi.unstubAllEnvs());
 
-it('says nothing of loopback, and of certificates that last', () => {
+it('prints nothing for loopback addresses, and for certificates that do not expire soon', () => {
   expect(
     securityLines([{ id: 'n1' }, processWith('n2', { tls: 'on', expiresAt: Date.now() + 31 * DAY_MS })]),
   ).toEqual([]);
 });
 
-it('names who is exposed, in red where colours are wanted', () => {
+it('names the exposed processes, in red if colours are enabled', () => {
   const nodes = [{ id: 'n1' }, processWith('n2', { exposed: true })];
   vi.stubEnv('FORCE_COLOR', '1');
   vi.stubEnv('NO_COLOR', '');
@@ -27,7 +27,7 @@ it('names who is exposed, in red where colours are wanted', () => {
   expect(securityLines(nodes)).toEqual([expect.stringMatching(/^Not secure: .* accepted by n2\./)]);
 });
 
-it('tells of a switch', () => {
+it('reports a switch to a secure cluster in progress', () => {
   expect(securityLines([processWith('n1', { tls: 'both', plainConnections: 2, expiresAt: 1 })])).toEqual([
     expect.stringContaining('plain text: n1 2.'),
   ]);

@@ -71,7 +71,7 @@ it.each([
   expect(await stderrOf(`put a 1 ${flags}`)).toBe(`Cluster: ${name}\n`);
 });
 
-it('says nothing if all that is known is one cluster', async () => {
+it('prints nothing if only one cluster is known', async () => {
   save({ prod: PROD, again: { url: 'ringkeeps://prod:2' } });
   vi.stubEnv('RINGKEEP_URL', 'ringkeeps://prod:1');
   expect(await stderrOf('put a 1')).toBe('');
@@ -84,7 +84,7 @@ it('counts the cluster of RINGKEEP_URL', async () => {
   expect(await stderrOf('put a 1')).toBe('Cluster: ringkeep://test:1\n');
 });
 
-it('counts an open cluster of `up`, and does not take it for a secure one', async () => {
+it('counts an open cluster of `up`, and does not mistake it for a secure one', async () => {
   save({ prod: PROD });
   registerOpenCluster('ringkeep://127.0.0.1:1');
   expect(localClusters()).toEqual([]);

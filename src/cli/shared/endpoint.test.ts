@@ -46,7 +46,7 @@ it.each([
   [{ url: 'ringkeeps://ada:secret@a:1' }, 'ringkeeps://a:1 ada'],
 ] as const)('%j leads to %s', (flags, expected) => expect(describeResolved(flags)).toBe(expected));
 
-it('takes flags before the environment, and that before the current context', () => {
+it('prefers flags to the environment, and the environment to the current context', () => {
   vi.stubEnv('RINGKEEP_TOKEN', 'of-environment');
   vi.stubEnv('RINGKEEP_CONTEXT', 'b');
   writeFileSync(join(folder, 'token'), 'of-file\n');
@@ -69,7 +69,7 @@ it('refuses to send credentials to other addresses, or in plain text', () => {
 });
 
 it.runIf(process.platform === 'linux')(
-  'ignores the note of an up whose pid is that of another process now',
+  'ignores the note of an up whose pid now belongs to another process',
   () => {
     saveLocalCluster({ url: 'ringkeeps://127.0.0.1:7400', token: 'local', pid: process.pid, birth: '1' });
     writeFileSync(`${configFile()}.up/1.json`, '{');
@@ -96,14 +96,14 @@ it.each([
   ['{"context":{}}', 'must have the form'],
   ['{"current":"gone"}', 'there is no context gone'],
   [Buffer.from('{"current":"\xe4"}', 'latin1'), 'neither UTF-8 nor UTF-16'],
-])('says what is wrong with %s, and does not need it for an open cluster', (text, why) => {
+])('explains the problem with %s, and does not need it for an open cluster', (text, why) => {
   writeFileSync(configFile(), text);
   expect(() => describeResolved()).toThrow(why);
   expect(() => describeResolved()).not.toThrow('secret');
   expect(describeResolved({ url: URL_DEFAULT })).toContain('nobody');
 });
 
-it('says what is wrong with the file of a secret, and repeats no secret that stands in its place', () => {
+it('explains the problem with the file of a secret, and does not quote a secret given in place of its path', () => {
   const file = join(folder, 'password');
   expect(() => readSecret('password', 'hunter2')).toThrow('the password file cannot be read: ENOENT');
   writeFileSync(file, 'ada\nhunter2\n');

@@ -68,13 +68,13 @@ function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
   };
 }
 
-it('believes the first router that answers', async () => {
+it('uses the first router that answers', async () => {
   const { asked, admin: one } = admin({ a: 'away', b: { ...NOTHING, nodes: [NODE] }, c: NOTHING });
   expect((await one.hot({ limit: 3 })).nodes).toEqual([{ ...NODE, share: 1 }]);
   expect(asked).toEqual(['a 3 700', 'b 3 700']);
 });
 
-it('adds up what nodes say where there is no router among the endpoints', async () => {
+it('adds up the reports of nodes if there is no router among the endpoints', async () => {
   const { admin: one } = admin({ a: NOTHING, b: 'away', c: NOTHING });
   const figures = await one.hot({ timeoutMs: 5 });
   expect(figures.reads).toBe(2);
@@ -85,21 +85,21 @@ it('adds up what nodes say where there is no router among the endpoints', async 
   ]);
 });
 
-it('rejects where nobody answers, and what is no limit', async () => {
+it('rejects if no endpoint answers, or if the limit is invalid', async () => {
   const { admin: one } = admin({ a: 'away', b: 'away' });
   await expect(one.hot()).rejects.toMatchObject({ code: 'UNAVAILABLE', message: 'UNAVAILABLE: b is away' });
   for (const limit of [0, 1.5, 1_001, Number.NaN])
     await expect(one.hot({ limit })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
-describe('the copies of a hot key', () => {
+describe('salting a hot key', () => {
   const HOME = partitionOf(Buffer.from('hot'), 8);
   const NODES = ['n1', 'n2', 'n3'];
   const records = Array.from({ length: 8 }, (_, at) => partitionRecord(at, 5, NODES[(at - HOME + 9) % 3]!));
   const topology = topologyOf(NODES.map(nodeRecord), records);
   const copiesAt = [(HOME + 1) % 8, (HOME + 2) % 8];
 
-  /** What the leader of the home answers: no more copies than there are other nodes. */
+  /** The reply of the home leader, with no more copies than there are other nodes. */
   function receiptOf(request: Request): Reply {
     const partitions = copiesAt.slice(0, request.salt!.copies);
     const receipt: Receipt = {
@@ -153,7 +153,7 @@ describe('the copies of a hot key', () => {
   const leaderOf = (partition: number): string => records[partition]!.leader!.node;
   const expected = copiesAt.map((partition) => ({ partition, node: leaderOf(partition) }));
 
-  it('or the sub-counters of one are ordered with the delta that each increment adds', async () => {
+  it('requests sub-counters with the delta that each increment adds', async () => {
     const { db, router } = setUp('routed');
     const salted = { partition: HOME, copies: expected };
     expect(await db.admin.saltCounter('hot', { copies: 2 })).toEqual(salted);
@@ -171,7 +171,7 @@ describe('the copies of a hot key', () => {
   });
 
   it.each(['routed', 'direct'] as const)(
-    'are ordered from its home, %s, and told with their nodes',
+    'is requested from its home partition, %s, and returns the copies with their nodes',
     async (mode) => {
       const { db, router, nodes } = setUp(mode);
       expect(await db.admin.salt('hot', { copies: 2 })).toEqual({ partition: HOME, copies: expected });
@@ -190,7 +190,7 @@ describe('the copies of a hot key', () => {
     },
   );
 
-  it('are asked for again when a leader cannot say, and no session has seen them', async () => {
+  it('is retried when a leader cannot answer, and does not affect any session', async () => {
     const { db, router } = setUp('routed', [
       (request) => refusal(request, 'UNAVAILABLE', { outcome: 'unknown' }),
       (request) => refusal(request, 'NOT_LEADER'),
@@ -200,7 +200,7 @@ describe('the copies of a hot key', () => {
     expect(db.defaultSession.token).toBe(db.session().token);
   });
 
-  it('may be there when nobody has said in time', async () => {
+  it('has an unknown outcome if no answer arrives in time', async () => {
     const { db, router } = setUp('routed');
     router.script = () => {};
     expect(await failureCodeOf(db.admin.salt('hot', { copies: 1, timeoutMs: 100 }))).toBe(
@@ -208,7 +208,7 @@ describe('the copies of a hot key', () => {
     );
   });
 
-  it('are refused where it makes no sense', async () => {
+  it('is refused for invalid arguments', async () => {
     const { db, router } = setUp('routed');
     const bad = [
       {},

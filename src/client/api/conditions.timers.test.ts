@@ -21,7 +21,7 @@ function setUp() {
 }
 
 describe('a condition', () => {
-  it('lets a write happen if it holds, and else tells the version that is there', async () => {
+  it('lets a write happen if it holds, and otherwise returns the current version', async () => {
     const { db } = setUp();
     const first = await db.put('k', 1, { ifAbsent: true });
     expect(first.applied).toBe(true);
@@ -42,7 +42,7 @@ describe('a condition', () => {
     expect(await db.put('k', 5, { ifAbsent: false, ifExists: false })).toMatchObject({ applied: true });
   });
 
-  it('stands in the history with what it came to', async () => {
+  it('is recorded in the history with its result', async () => {
     const { db, events } = setUp();
     await db.put('k', 1, { ifAbsent: true });
     await db.delete('k', { ifVersion: 99 });
@@ -52,7 +52,7 @@ describe('a condition', () => {
     ]);
   });
 
-  it('is refused early if it makes no sense, or cannot be known at the level asked for', async () => {
+  it('is refused before sending if it is invalid, or cannot be checked at the requested level', async () => {
     const { db, router } = setUp();
     const errors = await Promise.all([
       errorOf(db.put('k', 1, { ifAbsent: true, ifExists: true })),
@@ -72,7 +72,7 @@ describe('a condition', () => {
 });
 
 describe('a time to live', () => {
-  it('goes with the write that gives it, and is refused where it makes no sense', async () => {
+  it('is sent with its write, and is refused if it is invalid', async () => {
     const { db, router, events } = setUp();
     await db.put('k', 1, { ttlMs: 1_500 });
     await db.increment('n', 1, { ttlMs: 60_000 });
@@ -111,7 +111,7 @@ describe('a time to live', () => {
 });
 
 describe('update', () => {
-  it('computes again from the newer value when somebody else has written', async () => {
+  it('recomputes from the newer value after a concurrent write', async () => {
     const { db } = setUp();
     const counts = await Promise.all(
       Array.from({ length: 20 }, () => db.update<number>('n', (current) => (current ?? 0) + 1)),
@@ -123,7 +123,7 @@ describe('update', () => {
     expect(Math.max(...counts.map(({ calls }) => calls))).toBeGreaterThan(1);
   });
 
-  it('writes nothing if nothing is wanted, and takes a promise for an answer', async () => {
+  it('writes nothing if the function returns nothing, and accepts a promise as its result', async () => {
     const { db, model } = setUp();
     await db.put('k', 'there');
     const applied = model.applied;
@@ -133,7 +133,7 @@ describe('update', () => {
     expect(result).toMatchObject({ value: 'there!', receipt: { applied: true }, calls: 1 });
   });
 
-  it('fails with what the function throws', async () => {
+  it('fails with the error that the function throws', async () => {
     const { db } = setUp();
     await expect(
       db.update('k', () => {
@@ -142,7 +142,7 @@ describe('update', () => {
     ).rejects.toThrow(TypeError);
   });
 
-  it('ends when the others are always faster, with nothing written', async () => {
+  it('gives up without writing if other writers always win', async () => {
     const { db } = setUp();
     const writeElsewhere = AsyncResource.bind(() => db.put('k', 'theirs'));
     const error = await errorOf(
@@ -160,7 +160,7 @@ describe('update', () => {
     expect(await db.get('k')).toBe('theirs');
   });
 
-  it('does not compute again after a write whose outcome is unknown', async () => {
+  it('does not recompute after a write whose outcome is unknown', async () => {
     const { db, router } = setUp();
     const { script } = router;
     let calls = 0;
@@ -181,7 +181,7 @@ describe('update', () => {
     expect(calls).toBe(1);
   });
 
-  it('ends with CANCELLED when its signal says so', async () => {
+  it('ends with CANCELLED when its signal is aborted', async () => {
     const { db } = setUp();
     const controller = new AbortController();
     const error = await errorOf(
@@ -198,7 +198,7 @@ describe('update', () => {
     expect(error.code).toBe('CANCELLED');
   });
 
-  it('goes by the session that it is given', async () => {
+  it('uses the session that it is given', async () => {
     const { db } = setUp();
     const session = db.session();
     const { receipt } = await db.update('k', () => 1, { session });

@@ -1,4 +1,4 @@
-/** Read levels as callers see them: what is asked of whom, and second attempts beside slow ones, over the in-memory wire. */
+/** Tests read levels over the in-memory transport: which replicas get which reads, and hedged reads. */
 import { describe, expect, it } from 'vitest';
 import {
   nodeRecord,
@@ -49,7 +49,7 @@ const getsOf = (server: ScriptedServer): Request[] =>
   server.requests.filter(({ operation }) => operation === 'get');
 
 describe('a read level', () => {
-  it('is told to who answers, and stands in the history', async () => {
+  it('is sent to the server, and recorded in the history', async () => {
     const { direct, routed, nodes, router, events } = setUp();
     await routed.put('k', 1);
     for (const db of [direct, routed]) {
@@ -69,7 +69,7 @@ describe('a read level', () => {
     expect(told.slice(0, 4)).toEqual([undefined, 'quorum', 'session', 'stale']);
   });
 
-  it('of any voter spreads the reads over all of them; linearizable ones go to the leader', async () => {
+  it('that any voter may serve spreads the reads over all voters, while linearizable reads go to the leader', async () => {
     const { direct, nodes } = setUp();
     for (let at = 0; at < 150; at++) await direct.get('k', { read: 'stale' });
     for (const node of nodes) expect(getsOf(node).length, node.nodeId).toBeGreaterThan(2);
@@ -78,7 +78,7 @@ describe('a read level', () => {
     expect(getsOf(nodes[0]!).length).toBe(before + 5);
   });
 
-  it('is refused early if it makes no sense', async () => {
+  it('is refused before sending if it is invalid', async () => {
     const { direct, router } = setUp();
     const bad: unknown[] = [
       { read: 'dirty' },
@@ -100,8 +100,8 @@ describe('a read level', () => {
   });
 });
 
-describe('an attempt that is not answered', () => {
-  it('is asked again elsewhere, and the first answer counts', async () => {
+describe('an unanswered attempt', () => {
+  it('is hedged at another voter, and the first answer counts', async () => {
     const { direct, nodes } = setUp({ n2: () => {} });
     const silent = nodes[1]!;
     for (let at = 0; at < 200 && getsOf(silent).length === 0; at++) {
@@ -111,12 +111,12 @@ describe('an attempt that is not answered', () => {
     }
     expect(getsOf(silent)).toHaveLength(1);
     await until('the slow one to be told', () => silent.cancels.length === 1);
-    // What it holds counts as load: it is left alone.
+    // The unanswered requests count as load, so that voter is avoided.
     for (let at = 0; at < 50; at++) await direct.get('k', { read: 'quorum' });
     expect(getsOf(silent)).toHaveLength(1);
   });
 
-  it('stays the only one of a linearizable read and of a write', async () => {
+  it('is not hedged for a linearizable read or a write', async () => {
     const { direct, nodes } = setUp({ n1: () => {} });
     const ends = [direct.get('k', { timeoutMs: 150 }), direct.put('k', 1, { timeoutMs: 150 })];
     expect(await Promise.all(ends.map(failureCodeOf))).toEqual([
@@ -126,7 +126,7 @@ describe('an attempt that is not answered', () => {
     expect(nodes.slice(1).flatMap(({ requests }) => requests)).toEqual([]);
   });
 
-  it('ends with its time if nobody answers, and leaves nothing behind', async () => {
+  it('times out if no voter answers, and leaves nothing behind', async () => {
     const silent: Script = () => {};
     const { direct, nodes } = setUp({ n1: silent, n2: silent, n3: silent });
     expect(await failureCodeOf(direct.get('k', { read: 'stale', timeoutMs: 300 }))).toBe(
@@ -138,7 +138,7 @@ describe('an attempt that is not answered', () => {
     await direct.close();
   });
 
-  it('of a refusal beside it hears nothing: the other answer counts', async () => {
+  it('ignores a refusal of its hedge, and its own answer counts', async () => {
     const answers: (() => void)[] = [];
     const late: Script = (request, session) => {
       if (answers.length > 0) return session.reply(refusal(request, 'UNAVAILABLE'));
@@ -153,7 +153,7 @@ describe('an attempt that is not answered', () => {
 });
 
 describe('a session', () => {
-  it('asks for what its client has seen, or for what its token says', async () => {
+  it('requires the state that its client has seen, or that its token names', async () => {
     const { routed, router } = setUp();
     const { version } = await routed.put('k', 1);
     await routed.get('k', { read: 'session' });

@@ -8,7 +8,7 @@ const ofJson = (text: string) => formatValue({ codec: CODEC_TAGS.json, value: Bu
 const ofPacked = (value: unknown) =>
   formatValue({ codec: CODEC_TAGS.msgpack, value: encodeValue('msgpack', value) });
 
-describe('a value that is printed', () => {
+describe('a printed value', () => {
   it.each([
     '1.10',
     '7e12345',
@@ -31,7 +31,7 @@ describe('a value that is printed', () => {
     );
   });
 
-  it('names what JSON has no word for', () => {
+  it('names the values that JSON cannot represent', () => {
     expect(ofPacked(Number.NaN)).toEqual({ json: '{"$number":"NaN"}', bare: 'NaN' });
     expect(ofPacked({ a: [-1 / 0, new Date(Number.NaN)] }).bare).toBe(
       '{"a":[{"$number":"-Infinity"},{"$date":"invalid"}]}',
@@ -43,7 +43,7 @@ describe('a value that is printed', () => {
     expect(ofPacked(others).json).toBe(toJson(others));
   });
 
-  it.each([CODEC_TAGS.json, 99])('is its bytes where codec %i cannot read it', (codec) => {
+  it.each([CODEC_TAGS.json, 99])('is shown as bytes if codec %i cannot decode it', (codec) => {
     const value = Buffer.from('01');
     expect(formatValue({ codec, value })).toEqual({ json: '{"$base64":"MDE="}', bare: value });
   });

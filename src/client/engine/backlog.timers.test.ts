@@ -71,25 +71,25 @@ describe('a burst', () => {
     ['writes of one key', (db, at) => db.put('k', at), 'ok'],
     ['gets', (db, at) => db.get(`k${at}`), 'ok'],
     ['refused writes', (db, at) => db.keyspace('full').put('k', at), 'DISK_FULL not_applied'],
-  ])('of %s is answered though that takes longer than a request may', async (_, call, end) => {
+  ])('of %s is answered although that takes longer than the request timeout', async (_, call, end) => {
     const { db, ends } = setUp();
     expect(await ends(times(MANY, (at) => call(db, at)))).toEqual({ [end]: MANY });
   });
 
-  it('in one putMany goes on as long as it is answered', async () => {
+  it('in one putMany continues as long as answers arrive', async () => {
     const { db, ends } = setUp();
     const results = db.putMany(times(MANY, (at) => [`k${at}`, at] as const));
     await ends([results]);
     expect((await results).filter(({ ok }) => ok).length).toBe(MANY);
   });
 
-  it('is not sent again while it stands in the queue of a slow cluster', async () => {
+  it('is not resent while it waits in the queue of a slow cluster', async () => {
     const { db, router, ends } = setUp({ requestTimeoutMs: 6_000 });
     expect(await ends(times(FEW, () => db.get('k')))).toEqual({ ok: FEW });
     expect(router.requests.length).toBe(FEW);
   });
 
-  it('has its time behind the loop that makes it', async () => {
+  it('starts its timeout after the loop that creates it', async () => {
     const { db, ends } = setUp();
     const early = vi.spyOn(performance, 'now').mockReturnValue(performance.now() - 2 * REQUEST_TIMEOUT_MS);
     const calls = times(FEW, (at) => db.put(`k${at}`, at));
@@ -97,14 +97,14 @@ describe('a burst', () => {
     expect(await ends(calls)).toEqual({ ok: FEW });
   });
 
-  it('fails within the time of one request where no cluster answers', async () => {
+  it('fails within one request timeout if no cluster answers', async () => {
     const { db, router, ends } = setUp();
     router.stop();
     const calls = times(FEW, (at) => db.put(`k${at}`, at));
     expect(await ends(calls, REQUEST_TIMEOUT_MS + STEP_MS)).toEqual({ 'UNAVAILABLE not_applied': FEW });
   });
 
-  it('for a partition that does not answer holds up no other, and gets no time by its answers', async () => {
+  it('for a silent partition blocks no other partition, and gains no time from their answers', async () => {
     const { db, ends } = setUp({ retry: { attemptMsMin: REQUEST_TIMEOUT_MS } });
     const lost = times(FEW, () => db.keyspace('silent').get('a'));
     const calls = [...lost, ...times(FEW, () => db.get('c'))];
@@ -114,13 +114,13 @@ describe('a burst', () => {
     });
   });
 
-  it('lets a get and a renewal pass', async () => {
+  it('lets a get and a renewal overtake it', async () => {
     const { db, ends } = setUp();
     void Promise.allSettled(times(3_000, (at) => db.put('k', at)));
     expect(await ends([db.get('k'), db.expire('k', 5_000, { timeoutMs: 3_000 })], 3_000)).toEqual({ ok: 2 });
   });
 
-  it('keeps to a timeoutMs, the wait included', async () => {
+  it('obeys a timeoutMs, including the time in the queue', async () => {
     const { db, ends } = setUp();
     const { ok = 0, ...late } = await ends(
       times(2_000, () => db.get('k', { timeoutMs: 3_000 })),
@@ -129,7 +129,7 @@ describe('a burst', () => {
     expect(late).toEqual({ 'DEADLINE_EXCEEDED not_applied': 2_000 - ok });
   });
 
-  it.each(['CANCELLED', 'CLOSED'])('that is %s sends nothing of what waits', async (code) => {
+  it.each(['CANCELLED', 'CLOSED'])('that is %s sends none of its queued calls', async (code) => {
     const { db, model, ends } = setUp();
     const ending = new AbortController();
     const calls = times(FEW, (at) => db.put('k', at, { signal: ending.signal }));
@@ -144,12 +144,12 @@ describe('a burst', () => {
     expect(getEventListeners(ending.signal, 'abort')).toHaveLength(0);
   });
 
-  it('is waited for by close', async () => {
+  it('is awaited by close', async () => {
     const { db, ends } = setUp();
     expect(await ends([...times(FEW, (at) => db.put('k', at)), db.close()])).toEqual({ ok: FEW + 1 });
   });
 
-  it('is refused beyond the bytes that may wait, which are free again afterwards', async () => {
+  it('is refused beyond the limit on queued bytes, which are freed afterwards', async () => {
     const { db, ends } = setUp({ waitingBytesMax: 100 * 1_025 });
     for (let round = 0; round < 2; round++) {
       const calls = times(CLIENT_IN_FLIGHT_MAX + 100, () => db.get('k'));
@@ -158,7 +158,7 @@ describe('a burst', () => {
     }
   });
 
-  it('does not wait where operationsMax is set', async () => {
+  it('is not queued if operationsMax is set', async () => {
     const { db, ends } = setUp({ operationsMax: 1_100 });
     expect(await ends(times(1_101, () => db.get('k')))).toEqual({ ok: 1_100, 'OVERLOADED not_applied': 1 });
     expect(() => setUp({ operationsMax: 1, waitingBytesMax: 1 })).toThrow('disable queueing');

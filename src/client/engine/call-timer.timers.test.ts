@@ -1,4 +1,7 @@
-/** Timed calls against a scripted router: what their requests ask for, and how their time is divided. */
+/**
+ * Tests timed calls against a scripted router: the timing that their requests ask for, and how their time is
+ * divided.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   refusal,

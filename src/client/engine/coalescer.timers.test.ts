@@ -1,4 +1,7 @@
-/** Runs, against a router that a test scripts: what goes together, when it leaves, and what becomes of its calls when it fails. */
+/**
+ * Tests coalesced requests against a scripted router: which calls are combined, when the request is sent, and
+ * how its calls end when it fails.
+ */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   refusal,
@@ -20,7 +23,7 @@ import { Operation } from './operation.ts';
 
 useAutoAdvancingTime();
 
-/** Returns a reply, or null if it has seen to the request itself. `apply` is what a leader would do. */
+/** Returns a reply, or null if it has handled the request itself. `apply` handles it as a leader would. */
 type Step = (request: Request, apply: () => Reply, session: ScriptedSession) => Reply | null;
 
 const KEYS = keys(10);
@@ -86,8 +89,8 @@ const appliedAndLost: Step = (request, apply, session) => {
 };
 const silence: Step = () => null;
 
-describe('calls that are made at once', () => {
-  it('go as one request, and each has its own answer and its own line in the history', async () => {
+describe('concurrent calls', () => {
+  it('are sent as one request, and each has its own answer and its own line in the history', async () => {
     const history: HistoryEvent[] = [];
     const { db, putAll, shapes } = await setUp([], { recorder: (event) => history.push(event) });
     const receipts = await Promise.all(atOnce(() => [...putAll(), db.delete('{t}gone')]));
@@ -98,14 +101,14 @@ describe('calls that are made at once', () => {
     expect(history.slice(1).map(({ op }) => op)).toEqual([...times('put'), 'delete', ...times('get', 11)]);
   });
 
-  it('never have a key twice in a run, and its writes leave in their order', async () => {
+  it('never have a key twice in a coalesced request, and writes of one key are sent in order', async () => {
     const { db, putAll, shapes } = await setUp();
     await Promise.all(atOnce(() => [...putAll(), db.put(KEYS[0]!, 'last'), db.put('{t}more', 1)]));
     expect(shapes()).toEqual(['run 10', 'run 2']);
     expect(await db.get(KEYS[0]!)).toBe('last');
   });
 
-  it('are not overtaken by a write that goes alone, nor overtake it', async () => {
+  it('neither overtake nor are overtaken by a write that is sent alone', async () => {
     const { db, putAll, shapes } = await setUp();
     const calls = atOnce(() => [
       ...putAll(KEYS.slice(0, 5)),
@@ -120,13 +123,13 @@ describe('calls that are made at once', () => {
     ['level', { ack: 'leader' }],
     ['signal', { signal: new AbortController().signal }],
     ['timeout', { timeoutMs: 5_000 }],
-  ])('go apart if they differ in their %s', async (_, other) => {
+  ])('are sent separately if they differ in their %s', async (_, other) => {
     const { putAll, shapes } = await setUp();
     await Promise.all(atOnce(() => [...putAll(KEYS.slice(0, 6)), ...putAll(KEYS.slice(6), other)]));
     expect(shapes()).toEqual(['run 6', 'run 4']);
   });
 
-  it('fill runs up to their bounds, and long values go alone', async () => {
+  it('fill coalesced requests up to their limits, and long values are sent alone', async () => {
     const { db, putAll, shapes } = await setUp();
     await Promise.all(atOnce(() => putAll(keys(COALESCED_OPERATIONS_MAX + 2))));
     await Promise.all(atOnce(() => keys(40).map((key) => db.put(key, Buffer.alloc(4_000)))));
@@ -134,16 +137,16 @@ describe('calls that are made at once', () => {
     expect(shapes()).toEqual([`run ${COALESCED_OPERATIONS_MAX}`, 'run 2', 'run 33', 'run 7', 'put', 'put']);
   });
 
-  it('go one by one to whoever speaks protocol 4', async () => {
+  it('are sent one by one to a server of protocol 4', async () => {
     const { db, putAll, shapes } = await setUp([], {}, COALESCING_PROTOCOL - 1);
     await Promise.all(atOnce(() => [...putAll(), ...KEYS.map((key) => db.get(key))]));
     expect(shapes()).toEqual([...times('put'), ...times('get')]);
   });
 });
 
-describe('a run that is refused', () => {
+describe('a coalesced request that is refused', () => {
   it.each(['COUNTER_SALTED', 'OVERLOADED'])(
-    'with %s falls apart, and no call fails for another',
+    'with %s is split, and no call fails because of another',
     async (code) => {
       const { model, putAll, shapes } = await setUp([refuse(code), refuse('COUNTER_SALTED')]);
       const ends = await Promise.allSettled(atOnce(putAll));
@@ -153,14 +156,14 @@ describe('a run that is refused', () => {
     },
   );
 
-  it('for a leader of protocol 4 is not followed by another one', async () => {
+  it('by a leader of protocol 4 is not followed by another one', async () => {
     const { putAll, shapes } = await setUp([refuse('VERSION_MISMATCH')]);
     await Promise.all(atOnce(putAll));
     await Promise.all(atOnce(putAll));
     expect(shapes()).toEqual(['run 10', ...times('put', 20)]);
   });
 
-  it('leaves its calls the time that a burst has given it', async () => {
+  it('leaves its calls the extra time that a burst has given it', async () => {
     const step: Step = (request, apply, session) => {
       // The run is still under way when the client adds to its time, and is refused afterwards.
       if (shapeOf(request) === 'run 10')
@@ -178,8 +181,8 @@ describe('a run that is refused', () => {
   });
 });
 
-describe('a run whose outcome is unknown', () => {
-  it('is sent again whole, under its sequence, and takes effect once', async () => {
+describe('a coalesced request whose outcome is unknown', () => {
+  it('is resent whole, under its sequence, and takes effect once', async () => {
     const { model, putAll, sent, shapes } = await setUp([appliedAndLost, refuse('OVERLOADED')]);
     const receipts = await Promise.all(atOnce(putAll));
     expect(model.applied).toBe(10);
@@ -188,14 +191,14 @@ describe('a run whose outcome is unknown', () => {
     expect(new Set(sent.map(({ sequence }) => sequence)).size).toBe(1);
   });
 
-  it('and that is refused then is found by an inquiry, if it has taken effect', async () => {
+  it('and whose retry is refused is found by a probe batch, if it has taken effect', async () => {
     const { model, putAll, shapes } = await setUp([appliedAndLost, refuse('VERSION_MISMATCH')]);
     await Promise.all(atOnce(putAll));
     expect(model.applied).toBe(10);
     expect(shapes()).toEqual(['run 10', 'run 10', 'check {t}0']);
   });
 
-  it('falls apart only behind an inquiry, after which a late attempt has no effect', async () => {
+  it('is split only after a probe batch, after which a late attempt has no effect', async () => {
     let late = (): unknown => null;
     const delayed: Step = (request, apply, session) => {
       late = apply;
@@ -213,7 +216,7 @@ describe('a run whose outcome is unknown', () => {
     expect(sent[2]).toMatchObject({ sequence: sent[0]!.sequence, ack: 'ACK_QUORUM' });
   });
 
-  it('is inquired after by another key where the first one cannot be checked', async () => {
+  it('is probed with another key if the first one cannot be checked', async () => {
     const salted = refuse('COUNTER_SALTED');
     const { putAll, shapes } = await setUp([lost, salted, salted, (_, apply) => apply(), salted]);
     const [first, ...others] = atOnce(putAll);
@@ -221,14 +224,14 @@ describe('a run whose outcome is unknown', () => {
     expect(shapes().slice(2, 5)).toEqual(['check {t}0', 'check {t}1', 'put']);
   });
 
-  it('is not taken for applied because its inquiry is', async () => {
+  it('does not count as applied just because its probe batch is', async () => {
     const checked: Step = (request) =>
       refusal(request, 'ACK_NOT_REACHED', { outcome: 'applied', version: 7 });
     const { putAll } = await setUp([lost, refuse('DISK_FULL'), checked, refuse('DISK_FULL')]);
     expect(await Promise.all(atOnce(putAll).map(failureCodeOf))).toEqual(times('DISK_FULL unknown'));
   });
 
-  it('is inquired after where the next router speaks protocol 4', async () => {
+  it('is probed if the next router speaks protocol 4', async () => {
     const { model, putAll, router, shapes } = await setUp([
       (_request, apply, session) => {
         apply();
@@ -243,8 +246,8 @@ describe('a run whose outcome is unknown', () => {
   });
 });
 
-describe('the calls of a run', () => {
-  it('that its answer leaves out are asked for one by one', async () => {
+describe('the calls of a coalesced request', () => {
+  it('that its answer omits are sent one by one', async () => {
     const cutShort: Step = (_request, apply) => {
       const reply = apply();
       return { ...reply, values: { values: reply.values!.values.slice(0, 7) } };
@@ -256,7 +259,7 @@ describe('the calls of a run', () => {
   });
 
   it.each(['CANCELLED', 'CLOSED'])(
-    'that are %s are unknown if it was sent, and else are never sent',
+    'that are %s are unknown if it was sent, and otherwise are never sent',
     async (code) => {
       const { db, putAll, sent, shapes } = await setUp([silence]);
       const ending = new AbortController();
@@ -272,14 +275,14 @@ describe('the calls of a run', () => {
     },
   );
 
-  it('end when their time is over, each with an error of its own', async () => {
+  it('time out each with its own error', async () => {
     const { putAll } = await setUp(new Array<Step>(100).fill(silence));
     const calls = atOnce(() => putAll(KEYS, { timeoutMs: 50 }));
     expect(await Promise.all(calls.map(failureCodeOf))).toEqual(times('DEADLINE_EXCEEDED unknown'));
     expect(new Set(await Promise.all(calls.map((call) => call.catch((error) => error)))).size).toBe(10);
   });
 
-  it('are waited for by close while they are still gathered', async () => {
+  it('are awaited by close while they are still being gathered', async () => {
     const { db, model, others, putAll } = await setUp();
     const calls = atOnce(putAll);
     others.abort();
@@ -314,13 +317,13 @@ describe('the gate of a lane', () => {
     return { turn, sent, timers };
   }
 
-  it('is open while few calls are under way', () => {
+  it('is open while few calls are in flight', () => {
     const { turn, sent } = gate();
     turn({ load: 7 }, 2);
     expect(sent).toEqual([2]);
   });
 
-  it('opens when as many wait as are under way, or these are answered', () => {
+  it('opens when as many calls wait as are in flight, or when those are answered', () => {
     const { turn, sent, timers } = gate();
     const lane = { load: 20 };
     turn(lane, 19);
@@ -333,7 +336,7 @@ describe('the gate of a lane', () => {
     expect([sent, timers.size]).toEqual([[20, 3], 0]);
   });
 
-  it('opens by its timer where nothing is answered, and holds up no other lane', () => {
+  it('opens by its timer if nothing is answered, and blocks no other lane', () => {
     const { turn, sent, timers } = gate();
     turn({ load: 100 }, 5);
     turn({ load: 0 }, 2);

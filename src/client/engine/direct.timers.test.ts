@@ -23,13 +23,16 @@ useAutoAdvancingTime();
 const PARTITIONS = 8;
 const NODES = ['n1', 'n2', 'n3'];
 
-/** A router, three nodes, one model of the store; a node refuses what it does not lead. */
+/**
+ * A router, three nodes and one model of the store. A node refuses requests for partitions that it does not
+ * lead.
+ */
 class Fixture {
   readonly model = new StoreModel(PARTITIONS);
   readonly router = new ScriptedServer('r:1');
   readonly nodes = new Map(NODES.map((id) => [id, new ScriptedServer(`${id}.test:1`, 'node', id)]));
   readonly network = new ScriptedNetwork();
-  /** Who leads really; null: nobody. */
+  /** The actual leader, or null if there is none. */
   leader: string | null = 'n1';
   epoch = 5;
   /** Whether a refusal names the leader. */
@@ -91,7 +94,7 @@ describe('a direct client that is told of routers', () => {
     return { fixture, db, r2: others[0]!, r3: others[1]! };
   }
 
-  it('watches the topology there, and passes over an address that leads to another cluster', async () => {
+  it('watches the topology there, and skips an address that leads to another cluster', async () => {
     const { fixture, db, r2, r3 } = await told();
     r2.refuse = new RingkeepError('WRONG_CLUSTER', 'scripted');
     const codes: string[] = [];
@@ -108,7 +111,7 @@ describe('a direct client that is told of routers', () => {
     expect(r2.dials).toBe(1);
   });
 
-  it('does not without discovery', async () => {
+  it('does not use them without discovery', async () => {
     const { fixture, db, r2, r3 } = await told({ discover: false });
     let failures = 0;
     db.on('error', () => failures++);
@@ -143,7 +146,7 @@ describe('a direct client in a zone', () => {
     return { near, read };
   }
 
-  it('reads there, and elsewhere when that voter is down', async () => {
+  it('reads in its zone, and elsewhere when that voter is down', async () => {
     const { near, read } = await inZone();
     await read(30);
     expect(near.requests).toHaveLength(30);
@@ -151,7 +154,7 @@ describe('a direct client in a zone', () => {
     await read(30);
   });
 
-  it('does not go on asking a voter there that is silent', async () => {
+  it('stops asking a silent voter in its zone', async () => {
     const { near, read } = await inZone();
     near.script = () => {};
     await read(30);
@@ -172,7 +175,7 @@ describe('direct mode', () => {
     expect([...fixture.node('n1').sessions][0]!.hello.expectedNode).toBe('n1');
   });
 
-  it('follows a hint at once, before the topology has told of the move', async () => {
+  it('follows a hint at once, before the topology shows the change', async () => {
     const fixture = started();
     const db = fixture.client(['r:1'], { retry: { backoffMs: 60_000, backoffMsMax: 60_000 } });
     await db.put('k', 1);
@@ -183,7 +186,7 @@ describe('direct mode', () => {
     expect(fixture.model.applied).toBe(2);
   });
 
-  it('waits without a leader and goes on when the topology names one', async () => {
+  it('waits without a leader and continues when the topology names one', async () => {
     const fixture = started();
     const db = fixture.client(['r:1'], {
       requestTimeoutMs: 20_000,
@@ -198,7 +201,7 @@ describe('direct mode', () => {
     expect(await db.get('k')).toBe(2);
   });
 
-  it('asks the next leader for what the old one, cut off or paused, does not answer', async () => {
+  it('resends to the next leader the requests that a cut-off or paused leader does not answer', async () => {
     const fixture = started();
     const db = fixture.client(['r:1'], { requestTimeoutMs: 60_000, retry: { attemptMsMin: 60_000 } });
     await db.put('k', 1);
@@ -216,7 +219,7 @@ describe('direct mode', () => {
     expect(n1.cancels).toHaveLength(2);
   });
 
-  it('takes what waits for a full session along to the next leader', async () => {
+  it('moves the requests that wait for a full session to the next leader', async () => {
     const fixture = started();
     const n1 = fixture.node('n1');
     n1.maxInFlight = 2;
@@ -230,9 +233,9 @@ describe('direct mode', () => {
     expect(fixture.model.applied).toBe(3);
   });
 
-  it('asks elsewhere who leads when a leader does not answer: who it has asked may be cut off as well', async () => {
+  it('asks another node for the leader when a leader does not answer, because its topology source may be cut off too', async () => {
     const fixture = started();
-    // The old leader is what it watches, and is told nothing.
+    // The client watches the topology at the old leader, which gets no updates.
     const db = fixture.client(['n1.test:1', 'n2.test:1'], {
       requestTimeoutMs: 60_000,
       retry: { attemptMsMin: 60_000 },
@@ -251,7 +254,7 @@ describe('direct mode', () => {
     expect(fixture.node('n3').requests).toHaveLength(1);
   });
 
-  it('goes on to a third when the one that it asks instead is cut off, also after its calls have lost their stream', async () => {
+  it('turns to a third node when the second is cut off too, even after its calls have lost their stream', async () => {
     const fixture = started();
     const db = fixture.client(['r:1'], { requestTimeoutMs: 8_000 });
     await db.put('k', 1);
@@ -266,7 +269,7 @@ describe('direct mode', () => {
     expect(await read).toBe(1);
   });
 
-  it('keeps its word through a leader that dies with answers unsent', async () => {
+  it('keeps its guarantees when a leader dies with answers unsent', async () => {
     const fixture = started();
     const db = fixture.client();
     await db.put('n', 0);
@@ -282,7 +285,7 @@ describe('direct mode', () => {
     );
   });
 
-  it('goes on when all routers are gone: old clients and new ones that know nodes only', async () => {
+  it('keeps working when all routers are gone, for old clients and for new ones that know only nodes', async () => {
     const fixture = started();
     const db = fixture.client();
     await db.put('k', 1);
@@ -308,7 +311,7 @@ describe('direct mode', () => {
     expect(await db.get('k')).toBe(1);
   });
 
-  it('does not take another node at a reused address for the leader', async () => {
+  it('does not mistake another node at a reused address for the leader', async () => {
     const fixture = started();
     const impostor = new ScriptedServer('n1.test:1', 'node', 'other');
     fixture.network.add(impostor);
@@ -317,7 +320,7 @@ describe('direct mode', () => {
     expect(impostor.requests).toEqual([]);
   });
 
-  it('is UNAVAILABLE if nodes name nobody or each other, and nothing was applied', async () => {
+  it('fails with UNAVAILABLE and not_applied if nodes name no leader or each other', async () => {
     const fixture = started();
     fixture.leader = null;
     const db = fixture.client(['r:1'], { requestTimeoutMs: 200 });
@@ -333,7 +336,7 @@ describe('direct mode', () => {
     expect(fixture.model.applied).toBe(0);
   });
 
-  it('tells of topologies, and ends with another cluster', async () => {
+  it('reports topologies, and ends if it meets another cluster', async () => {
     const fixture = started();
     const db = fixture.client(['r:1'], { requestTimeoutMs: 60_000 });
     const revisions: number[] = [];

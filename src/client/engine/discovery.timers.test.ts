@@ -49,7 +49,7 @@ async function msOf(promise: Promise<unknown>): Promise<number> {
 }
 
 describe('a client whose router is lost', () => {
-  it('goes to one that it was told of, and loses and doubles nothing', async () => {
+  it('switches to a discovered router, and loses and duplicates nothing', async () => {
     const { db, a, model, places } = await setUp({ zone: 'c' });
     a.script = (request, session) => {
       model.execute(request, session.clientId);
@@ -59,7 +59,7 @@ describe('a client whose router is lost', () => {
     expect(places()).toEqual(['c']);
   });
 
-  it('waits only a moment for an address that is silent', async () => {
+  it('waits only briefly for a silent address', async () => {
     const { db, a, c, places } = await setUp({ zone: 'c' });
     a.stop();
     a.state = 'silent';
@@ -68,7 +68,7 @@ describe('a client whose router is lost', () => {
     expect(places()).toEqual(['b']);
   });
 
-  it('is back there at once while the told addresses are silent', async () => {
+  it('returns to it at once while the discovered addresses are silent', async () => {
     const { db, a, b, c } = await setUp({});
     b.state = 'silent';
     c.state = 'silent';
@@ -76,7 +76,7 @@ describe('a client whose router is lost', () => {
     expect(await msOf(db.get('k'))).toBeLessThan(100);
   });
 
-  it('is not ended by a told address that leads to another cluster', async () => {
+  it('is not ended by a discovered address that leads to another cluster', async () => {
     const { db, a, c, errors, places } = await setUp({ zone: 'c' });
     c.refuse = new RingkeepError('WRONG_CLUSTER', 'scripted');
     a.stop();
@@ -84,7 +84,7 @@ describe('a client whose router is lost', () => {
     expect([c.dials, places(), errors]).toEqual([1, ['b'], []]);
   });
 
-  it('uses no other without discovery', async () => {
+  it('uses no other router without discovery', async () => {
     const { db, a, b, c, work } = await setUp({ zone: 'c', discover: false });
     await work(2 * ROUTER_SWITCH_DELAY_MS);
     a.stop();
@@ -96,7 +96,7 @@ describe('a client whose router is lost', () => {
 });
 
 describe('a client that prefers another router', () => {
-  it('moves there unless it is short-lived; what is open ends where it is', async () => {
+  it('moves there unless it is short-lived, and open operations finish at the old router', async () => {
     const { db, a, b, model, work, places } = await setUp({ zone: 'b' });
     await work(ROUTER_SWITCH_DELAY_MS - 200);
     expect(b.dials).toBe(0);
@@ -113,7 +113,7 @@ describe('a client that prefers another router', () => {
     expect([places(), b.requests.map(({ operation }) => operation)]).toEqual([['b'], ['get']]);
   });
 
-  it('stays quietly while that cannot be reached, tries rarely, and moves when it can', async () => {
+  it('stays without errors while that router is unreachable, retries rarely, and moves when it can', async () => {
     const { b, c, errors, work, places } = await setUp({ zone: 'b' });
     b.state = 'down';
     c.state = 'down';
@@ -126,7 +126,7 @@ describe('a client that prefers another router', () => {
     expect(places()).toEqual(['b']);
   });
 
-  it('returns as soon as that is listed again', async () => {
+  it('returns as soon as that router is listed again', async () => {
     const { a, b, c, work, places } = await setUp({ zone: 'b' });
     b.state = 'down';
     c.state = 'down';
@@ -140,8 +140,8 @@ describe('a client that prefers another router', () => {
   });
 });
 
-describe('a list of routers that is out of date', () => {
-  it('does not count from a router that the client has left', async () => {
+describe('an outdated list of routers', () => {
+  it('is ignored if it comes from a router that the client has left', async () => {
     const { db, a, b, work, places } = await setUp({ zone: 'b' });
     a.script = () => {};
     db.put('k', 1, { timeoutMs: 60_000 }).catch(() => {});
@@ -153,7 +153,7 @@ describe('a list of routers that is out of date', () => {
     expect([places(), b.dials]).toEqual([['a', 'b'], 1]);
   });
 
-  it('is replaced by the next one, whose routers are then moved to', async () => {
+  it('is replaced by the next list, whose routers the client then uses', async () => {
     const { a, b, c, work, places } = await setUp({ zone: 'b' });
     c.routers = [ROUTERS[2]!];
     a.sendRouters([ROUTERS[0]!, ROUTERS[2]!]);
@@ -168,7 +168,7 @@ describe('a list of routers that is out of date', () => {
 });
 
 describe('a router that does not list itself', () => {
-  it('is left at once, with what it has not answered, and not returned to while others still list it', async () => {
+  it('is left at once with its unanswered requests, and avoided while others still list it', async () => {
     const { db, a, work, places } = await setUp({ zone: 'a' });
     a.script = () => {};
     const open = db.put('k', 1);
@@ -182,7 +182,7 @@ describe('a router that does not list itself', () => {
     expect(places()).toHaveLength(1);
   });
 
-  it('goes on serving a client that reaches no other', async () => {
+  it('keeps serving a client that reaches no other', async () => {
     const { a, b, c, work, places, errors } = await setUp({});
     b.state = 'down';
     c.routers = ROUTERS.slice(0, 2);

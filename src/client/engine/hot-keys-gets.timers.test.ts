@@ -1,4 +1,7 @@
-/** Gets of salted keys as a client sends them: to home or a copy, home again at once, and beside a slow one elsewhere. */
+/**
+ * Tests how a client routes gets of salted keys: to the home partition or a copy, back to the home at once
+ * after a refusal, and with hedges.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   nodeRecord,
@@ -43,12 +46,12 @@ class Fixture {
     this.lead({});
   }
 
-  /** What home, a copy and a router say. */
+  /** The replies of the home leader, a copy and a router. */
   answer(request: Request): Reply {
     return valueReply(request, request.saltIn ? null : this.copies);
   }
 
-  /** Tells who leads; n1 unless it is said otherwise. */
+  /** Announces the leaders. n1 leads every partition that is not in `changes`. */
   lead(changes: Readonly<Record<number, string>>): void {
     this.epoch += 1;
     const leaders: Record<number, string> = { [AT2]: 'n2', [AT3]: 'n3', ...changes };
@@ -107,7 +110,7 @@ describe('a direct client', () => {
       for (const { saltIn } of requests) expect(saltIn).toBeUndefined();
   });
 
-  it('reads at home alone once that names no copies any more', async () => {
+  it('reads only at home once the home leader names no copies', async () => {
     const fixture = new Fixture();
     const db = await warm(fixture);
     fixture.copies = [];
@@ -117,12 +120,13 @@ describe('a direct client', () => {
     expect(fixture.counts()).toEqual([20, 0, 0]);
   });
 
-  it('asks the others when one has as much as it takes, and nobody has to wait for it', async () => {
+  it('asks the other copies when one is saturated, so that no get has to wait for it', async () => {
     const fixture = new Fixture();
     const db = await warm(fixture);
     const n2 = fixture.node('n2');
     n2.script = () => {};
-    // All at once: nobody knows yet who does not answer, and a third of them would be more than it takes.
+    // The gets start together, before the client knows which node is silent. A third of them would exceed its
+    // credit.
     const all = Array.from({ length: 300 }, () => db.get('hot'));
     expect(await Promise.all(all)).toHaveLength(300);
     expect(n2.requests.length).toBeLessThanOrEqual(n2.maxInFlight);
@@ -148,7 +152,7 @@ describe('a direct client', () => {
     }
   });
 
-  it('goes home when a copy’s partition has another leader, and stays there when its own has', async () => {
+  it('goes home when a copy’s partition gets a new leader, and stays at the copy when the home does', async () => {
     const fixture = new Fixture();
     fixture.copies = [AT2];
     const db = fixture.client('direct', { operationsMax: 100_000 });
@@ -178,7 +182,7 @@ describe('a direct client', () => {
     expect(n3.requests.every(({ saltIn }) => (saltIn ?? 0) === 0)).toBe(true);
   });
 
-  it('tells its caller what a copy says that has too much to do, after its retries at home', async () => {
+  it('reports the overload of a copy to its caller, after its retries at home', async () => {
     const fixture = new Fixture();
     fixture.copies = [AT2];
     const db = fixture.client('direct', { retry: { backoffMs: 1, backoffMsMax: 2 } });
@@ -191,8 +195,8 @@ describe('a direct client', () => {
   });
 });
 
-describe('a second attempt', () => {
-  it('of a get of a salted key goes elsewhere, home or copy, when the first one is slow', async () => {
+describe('a hedge', () => {
+  it('of a get of a salted key goes elsewhere, home or copy, when the first attempt is slow', async () => {
     for (const slow of NODES) {
       const fixture = new Fixture();
       const db = await warm(fixture);
@@ -201,13 +205,13 @@ describe('a second attempt', () => {
       for (let n = 0; n < 500 && node.requests.length === 0; n++) await read(db, 1);
       expect(node.requests).toHaveLength(1);
       await until('the slow one is told', () => node.cancels.length === 1);
-      // What it holds counts as load: it is left alone.
+      // The unanswered requests count as load, so that node is avoided.
       await read(db, 30);
       expect(node.requests).toHaveLength(1);
     }
   });
 
-  it('goes elsewhere also where there is more to do', async () => {
+  it('goes elsewhere even if that node is busier', async () => {
     const fixture = new Fixture();
     fixture.copies = [AT2];
     const db = fixture.client('direct');
@@ -225,7 +229,7 @@ describe('a second attempt', () => {
     expect(fixture.counts()).toEqual([1, 1, 0]);
   });
 
-  it('costs the others no more than the budget of hedges, however long a copy is paused', async () => {
+  it('costs the other nodes no more than the budget of hedges, however long a copy is paused', async () => {
     const fixture = new Fixture();
     const db = await warm(fixture);
     const paused = fixture.node('n2');
@@ -236,13 +240,13 @@ describe('a second attempt', () => {
     const hedged = home + other + paused.requests.length - READS;
     expect(hedged).toBeGreaterThan(0);
     expect(hedged).toBeLessThanOrEqual(512 + READS * 0.1);
-    // Each of the others has its half of what the paused one does not get, and half of the hedges.
+    // Each of the other two gets half of the reads that the paused one does not, and half of the hedges.
     for (const count of [home, other]) expect(count).toBeLessThan((READS + hedged) * 0.6);
     // As many wait there at most as wait elsewhere.
     expect(paused.requests.length).toBeLessThan(100);
   });
 
-  it('is made through a router of keys that it has called salted, and names the first one', async () => {
+  it('is sent through a router for keys that it has reported as salted, and names the first attempt', async () => {
     const fixture = new Fixture();
     const db = fixture.client('routed');
     const { router } = fixture;
@@ -271,7 +275,7 @@ describe('a second attempt', () => {
     expect(router.requests).toHaveLength(1);
   });
 
-  it('is of no consequence when it is refused', async () => {
+  it('has no effect when it is refused', async () => {
     const fixture = new Fixture();
     const db = fixture.client('routed');
     await read(db, 1);

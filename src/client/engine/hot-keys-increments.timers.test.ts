@@ -1,4 +1,7 @@
-/** Increments of salted counters as a client sends them: to any part of the counter, each attempt to the same one, and home once that is closed. */
+/**
+ * Tests how a client routes increments of salted counters: to any part of the counter, every attempt to the
+ * same part, and to the home partition once that part is closed.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   nodeRecord,
@@ -65,7 +68,10 @@ class Fixture {
     }
   }
 
-  /** Resolves once sessions are open again with everybody that `db` asks, and what waits for them has been asked. */
+  /**
+   * Resolves once `db` has reopened its sessions with all servers that it uses, and has sent the requests
+   * that waited for them.
+   */
   async reconnected(db: RingkeepClient): Promise<void> {
     // Every partition is asked for something.
     for (const key of OTHERS) await db.add(key);
@@ -130,7 +136,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     expect(partsOf(fixture.requests)).toEqual([0]);
   });
 
-  it('goes home alone once that is no longer salted', async () => {
+  it('uses only the home partition once the counter is unsalted', async () => {
     const fixture = new Fixture();
     fixture.delta = 0;
     const db = fixture.client(mode);
@@ -195,7 +201,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     expect(partsOf(fixture.requests.filter(({ saltSet }) => saltSet === SET + 1))).toHaveLength(2);
   });
 
-  it('is told that nothing has counted when home refuses what a closed sub-counter has not taken', async () => {
+  it('reports not applied when the home refuses an increment that a closed sub-counter has rejected', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
     for (let n = 0; n < 20; n++) await db.add('hits');
@@ -215,7 +221,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     expect(error).toMatchObject({ code: 'COUNTER_SALTED', outcome: 'not_applied', partition: HOME });
   });
 
-  it('lets a session see the home since it has the sub-counters that the session has used', async () => {
+  it('makes a session read the home at or after the creation of the sub-counters that it has used', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
     for (let n = 0; n < 20; n++) await db.add('hits');
@@ -229,7 +235,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     expect(session.buildGet(AT2).sessionIndex + session.buildGet(AT3).sessionIndex).toBe(0);
   });
 
-  it('has a session see the home since the set is there, though the receipt that names it is of an older write', async () => {
+  it('makes a session read the home at or after the creation of the set, even if an older write’s receipt names it', async () => {
     const fixture = new Fixture();
     [fixture.homeIndex, fixture.saltIndex] = [5, 120];
     const db = fixture.client(mode);
@@ -240,7 +246,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     expect(session.buildGet(HOME).sessionIndex).toBe(120);
   });
 
-  it('has a session see the home since the set is there, also when too few voters have an increment', async () => {
+  it('makes a session read the home at or after the creation of the set, even if too few voters have an increment', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
     for (let n = 0; n < 20; n++) await db.add('hits');
@@ -265,7 +271,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     expect(session.buildGet(AT2).sessionIndex + session.buildGet(AT3).sessionIndex).toBe(0);
   });
 
-  it('tells no version of what a sub-counter has taken', async () => {
+  it('returns no version for an increment at a sub-counter', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
     const versions = new Map<number, number>();
@@ -276,7 +282,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     expect(Object.fromEntries(versions)).toEqual({ [HOME]: 100 + HOME, [AT2]: 0, [AT3]: 0 });
   });
 
-  it('goes home past those who know of no sub-counters', async () => {
+  it('goes to the home partition through servers that do not support sub-counters', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
     for (let n = 0; n < 20; n++) await db.add('hits');
@@ -288,7 +294,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     for (const { saltSet = 0, attempt } of fixture.requests) expect([saltSet, attempt]).toEqual([0, 1]);
   });
 
-  it('has what may have counted at a sub-counter wait while nobody on the way knows of these', async () => {
+  it('delays an increment that may have counted at a sub-counter while no server on the way supports them', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
     for (let n = 0; n < 20; n++) await db.add('hits');

@@ -1,8 +1,8 @@
 /**
- * The client against a network that loses, delays, repeats its connections' deaths and refuses at random:
- * whatever happens, a counter moves by every increment that was reported applied, by none that was reported
- * not applied, and by those with an unknown outcome at most once each (G4, G5). Seeded; the order of events
- * depends on timers as well.
+ * Tests the client against a network that randomly loses and delays messages, breaks connections and refuses
+ * requests. A counter must include every increment that was reported applied, none that was reported not
+ * applied, and each one with an unknown outcome at most once (G4, G5). The test is seeded, but the order of
+ * events also depends on timers.
  */
 import { describe, expect, it } from 'vitest';
 import {
@@ -66,7 +66,7 @@ function lossyScript(model: StoreModel, random: Random, applied: Map<string, num
 }
 
 describe('over a lossy network', () => {
-  it.each([1, 2, 3, 4, 5, 6])('every outcome is true (seed %i)', async (seed) => {
+  it.each([1, 2, 3, 4, 5, 6])('every reported outcome is true (seed %i)', async (seed) => {
     const random = createRandom(seed);
     const model = new StoreModel();
     const applied = new Map<string, number>();

@@ -18,7 +18,7 @@ import type { ConnectOptions } from '../api/connect-options.ts';
 
 useAutoAdvancingTime();
 
-/** What the server does with the n-th request; the last step stands for all that follow. */
+/** The server's reaction to the n-th request. The last step applies to all later requests. */
 type Step =
   | 'apply'
   | 'drop'
@@ -43,7 +43,7 @@ function setUp(steps: Step[], options: Partial<ConnectOptions> = {}) {
     if (step.endsWith('cut')) session.cut();
   };
   router.script = (request, session) => {
-    // The session time is asked for by the first write of a partition; steps are about what follows.
+    // The first write of a partition asks for the session time. The steps apply to the requests after that.
     if (request.operation !== 'get' && request.sessionTime === 0) {
       return session.reply(model.execute(request, session.clientId));
     }
@@ -61,7 +61,7 @@ const sessionExpired = (request: Request) => refusal(request, 'SESSION_EXPIRED')
 const diskFull = (request: Request) => refusal(request, 'DISK_FULL');
 
 describe('the outcome of a write', () => {
-  it('is not_applied if every attempt was answered so, with the last code that says why', async () => {
+  it('is not_applied if every attempt was answered so, with the last code that gives a reason', async () => {
     const { db, writes } = setUp([noQuorum]);
     expect(await failureCodeOf(db.put('k', 1))).toBe('NO_QUORUM not_applied');
     expect(writes.length).toBeGreaterThan(2);
@@ -80,18 +80,18 @@ describe('the outcome of a write', () => {
     expect(performance.now() - startedAt).toBeLessThan(350);
   });
 
-  it('is unknown if one attempt was lost, whatever the later ones said', async () => {
+  it('is unknown if one attempt was lost, regardless of later answers', async () => {
     const { db } = setUp(['cut', noQuorum]);
     expect(await failureCodeOf(db.put('k', 1))).toBe('NO_QUORUM unknown');
   });
 
-  it('is unknown if one attempt was lost and the last word is an error that is not retried', async () => {
+  it('is unknown if one attempt was lost and the last answer is an error that is not retried', async () => {
     const { db, writes } = setUp(['cut', diskFull]);
     expect(await failureCodeOf(db.put('k', 1))).toBe('DISK_FULL unknown');
     expect(writes).toHaveLength(2);
   });
 
-  it('is unknown if an answer said so, whatever the later ones said', async () => {
+  it('is unknown if one answer said so, regardless of later answers', async () => {
     const { db } = setUp([(request) => refusal(request, 'NOT_LEADER', { outcome: 'unknown' }), diskFull]);
     expect(await failureCodeOf(db.put('k', 1))).toBe('DISK_FULL unknown');
   });
@@ -103,7 +103,7 @@ describe('the outcome of a write', () => {
     await until('the server was told', () => router.cancels.length === writes.length);
   });
 
-  it('is applied if it is in effect, but not where it was asked to be, whatever the later attempts said', async () => {
+  it('is applied if it took effect below the requested level, regardless of later answers', async () => {
     const alone = setUp([ackNotReached]);
     expect(await failureCodeOf(alone.db.put('k', 1, { ack: 'all' }))).toBe('ACK_NOT_REACHED applied');
     for (const later of ['drop', noQuorum, diskFull, sessionExpired] as const) {
@@ -113,7 +113,7 @@ describe('the outcome of a write', () => {
     }
   });
 
-  it('stands in the history as unknown if it is applied, but perhaps by an earlier call with its idempotency key', async () => {
+  it('is recorded as unknown if it is applied, but perhaps by an earlier call with its idempotency key', async () => {
     const events: HistoryEvent[] = [];
     const { db } = setUp([ackNotReached], { recorder: (event) => events.push(event) });
     for (const idempotencyKey of [undefined, 'i'])
@@ -123,18 +123,18 @@ describe('the outcome of a write', () => {
     expect(events.map(({ output }) => output?.result)).toEqual(['applied', 'unknown']);
   });
 
-  it('tells how far it has come, as it was last told', async () => {
+  it('includes the level reached, as last reported', async () => {
     const told = (reached: number) => (request: Request) =>
       refusal(request, 'ACK_NOT_REACHED', { outcome: 'applied', version: 12, reached, voters: 3 });
     const { db } = setUp([told(1), told(2), 'drop']);
     const error = await errorOf(db.put('k', 1, { ack: 'all' }));
     expect(error).toMatchObject({ code: 'ACK_NOT_REACHED', outcome: 'applied' });
     expect(error).toMatchObject({ version: 12, reached: 2, voters: 3 });
-    // It is in effect, so what this session reads next has to show it.
+    // The write took effect, so the next read of this session must show it.
     expect(db.defaultSession.buildGet(error.partition!).sessionIndex).toBe(12);
   });
 
-  it('is a receipt if the level is reached when the leader of the time is asked again', async () => {
+  it('is a receipt if the level is reached when the current leader is asked again', async () => {
     const { db, writes } = setUp(['apply and cut', ackNotReached, 'apply']);
     const receipt = await db.put('k', 1, { ack: 'all' });
     expect(receipt.duplicate).toBe(true);
@@ -149,12 +149,12 @@ describe('the outcome of a write', () => {
     expect(writes).toHaveLength(1);
   });
 
-  it('calls a partition without a leader unavailable', async () => {
+  it('is UNAVAILABLE for a partition without a leader', async () => {
     const { db } = setUp([(request) => refusal(request, 'NOT_LEADER')]);
     expect(await failureCodeOf(db.put('k', 1))).toBe('UNAVAILABLE not_applied');
   });
 
-  it('ends before the deadline if the server asks for more patience than there is', async () => {
+  it('is reported before the deadline if the server asks for a longer wait than remains', async () => {
     const patience = (request: Request) => refusal(request, 'OVERLOADED', { retryAfterMs: 60_000 });
     const { db, writes } = setUp([patience], { requestTimeoutMs: 50_000 });
     expect(await failureCodeOf(db.put('k', 1))).toBe('OVERLOADED not_applied');
@@ -194,7 +194,7 @@ describe('a retried write', () => {
     },
   );
 
-  it('keeps the low water below itself while it is unfinished', async () => {
+  it('keeps the low-water mark below itself while it is unfinished', async () => {
     const { db, writes } = setUp(['drop', 'apply']);
     const first = db.put('{tag}a', 1);
     await until('the first is under way', () => writes.length === 1);
@@ -209,7 +209,7 @@ describe('a retried write', () => {
 });
 
 describe('the deduplication session', () => {
-  it('is opened with a time that the leader tells, under the same sequence', async () => {
+  it('is opened with a time that the leader reports, under the same sequence', async () => {
     const { db, router, writes } = setUp(['apply']);
     await db.put('{t}a', 1);
     expect(router.requests.map(({ sequence, sessionTime }) => [sequence, sessionTime > 0])).toEqual([
@@ -221,7 +221,7 @@ describe('the deduplication session', () => {
     expect(writes[1]!.sessionTime).toBeGreaterThan(writes[0]!.sessionTime);
   });
 
-  it('is opened anew under a fresh sequence if it has expired and nothing was lost', async () => {
+  it('is reopened under a fresh sequence if it has expired and no attempt was lost', async () => {
     const { db, model, writes } = setUp([noQuorum, 'apply']);
     await db.put('{t}a', 1);
     model.logTime += model.windowMs * 2;
@@ -252,7 +252,7 @@ describe('the deduplication session', () => {
     expect(model.applied).toBe(2);
   });
 
-  it('ends a write as unknown if the leader knows that it was applied and no more', async () => {
+  it('ends a write as unknown if the leader knows only that it was applied', async () => {
     const gone = (request: Request) => refusal(request, 'SESSION_EXPIRED', { outcome: 'unknown' });
     const { db, writes } = setUp([gone]);
     expect(await failureCodeOf(db.put('k', 1))).toBe('SESSION_EXPIRED unknown');
@@ -274,7 +274,7 @@ describe('an abort', () => {
     expect(router.requests).toEqual([]);
   });
 
-  it('of a write under way ends it as unknown and tells the server', async () => {
+  it('of a write in flight ends it as unknown and notifies the server', async () => {
     const { db, router, writes } = setUp(['drop'], { requestTimeoutMs: 60_000 });
     const controller = new AbortController();
     const write = errorOf(db.put('k', 1, { signal: controller.signal }));
@@ -313,8 +313,8 @@ describe('an abort', () => {
   });
 });
 
-describe('the end of a client', () => {
-  it('close waits for what is open, takes nothing new, and ends the connections', async () => {
+describe('closing a client', () => {
+  it('close waits for open operations, accepts no new ones, and ends the connections', async () => {
     const { db, router } = setUp(['drop', 'apply']);
     const read = db.get('k');
     await until('it was sent', () => router.requests.length === 1);
@@ -326,7 +326,7 @@ describe('the end of a client', () => {
     await db.close();
   });
 
-  it('destroy does not wait: what a connection has taken is unknown', async () => {
+  it('destroy does not wait, and writes that were sent end as unknown', async () => {
     const { db, writes } = setUp(['drop'], { requestTimeoutMs: 60_000 });
     const answered = failureCodeOf(db.put('k', 1));
     await until('it was sent', () => writes.length === 1);
@@ -335,7 +335,7 @@ describe('the end of a client', () => {
     expect([await answered, await taken]).toEqual(['CLOSED unknown', 'CLOSED unknown']);
   });
 
-  it('destroy ends what never left as not applied', async () => {
+  it('destroy ends unsent writes as not applied', async () => {
     const db = clientFor(new ScriptedNetwork().transport, 'nowhere:1');
     const write = failureCodeOf(db.put('k', 1));
     db.destroy();
@@ -343,8 +343,8 @@ describe('the end of a client', () => {
   });
 });
 
-describe('bounds', () => {
-  it('refuses operations beyond what may be open, before they are sent', async () => {
+describe('the limits of a client', () => {
+  it('refuse operations beyond the maximum of open ones, before they are sent', async () => {
     const { db, writes } = setUp(['drop'], { operationsMax: 3, requestTimeoutMs: 60_000 });
     const open = [1, 2, 3].map((n) => failureCodeOf(db.put(`k${n}`, n)));
     const error = await errorOf(db.put('k4', 4));
@@ -355,7 +355,7 @@ describe('bounds', () => {
     expect(await Promise.all(open)).toEqual(new Array(3).fill('CLOSED unknown'));
   });
 
-  it('refuses bytes beyond what may be open', async () => {
+  it('refuse operations beyond the maximum of open bytes', async () => {
     const { db } = setUp(['drop'], { operationBytesMax: 1_000, requestTimeoutMs: 60_000 });
     const bytes = db.keyspace('b', { codec: 'bytes' });
     const open = failureCodeOf(bytes.put('k', new Uint8Array(900)));
@@ -364,7 +364,7 @@ describe('bounds', () => {
     await open;
   });
 
-  it('lets writes wait for a sequence when a partition has half a window of them unfinished', async () => {
+  it('make writes wait for a sequence when a partition has half a window of them unfinished', async () => {
     const { db, router, writes } = setUp(['drop'], {
       operationsMax: 10_000,
       requestTimeoutMs: 60_000,

@@ -1,4 +1,4 @@
-/** Routed mode over the in-memory wire: which router is used, and what happens when it is not there. */
+/** Tests routed mode over the in-memory transport: which router is used, and how its failure is handled. */
 import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
@@ -22,7 +22,7 @@ function setUp(routers: number, options: Partial<ConnectOptions> = {}) {
 }
 
 describe('routed mode', () => {
-  it('finds the one router that is up, wherever it begins', async () => {
+  it('finds the one router that is up, wherever it starts', async () => {
     for (let round = 0; round < 10; round += 1) {
       const { db, servers } = setUp(4);
       for (const server of servers.slice(0, 3)) server.state = 'down';
@@ -31,7 +31,7 @@ describe('routed mode', () => {
     }
   });
 
-  it('goes on with another router when its own one dies, and loses and doubles nothing', async () => {
+  it('continues with another router when its own dies, and loses and duplicates nothing', async () => {
     const { db, servers, model } = setUp(2);
     await db.put('k', 0);
     const [first, second] = servers[0]!.sessions.size === 1 ? servers : [servers[1]!, servers[0]!];
@@ -45,7 +45,7 @@ describe('routed mode', () => {
     expect(second!.sessions.size).toBe(1);
   });
 
-  it('leaves a router that says goaway; open operations finish where they are', async () => {
+  it('leaves a router that sends goaway, where open operations still finish', async () => {
     const { db, servers, model } = setUp(2);
     await db.ready();
     const [first, second] = servers[0]!.sessions.size === 1 ? servers : [servers[1]!, servers[0]!];
@@ -78,7 +78,7 @@ describe('routed mode', () => {
     expect(failures).toBeGreaterThanOrEqual(3);
   });
 
-  it('is UNAVAILABLE, with the reason, if nobody is there, and throws no event', async () => {
+  it('fails with UNAVAILABLE and the reason if no router answers, and emits no error event', async () => {
     const { transport } = new ScriptedNetwork();
     const db = clientFor(transport, 'ringkeep://nowhere:1', { requestTimeoutMs: 60 });
     const error = await errorOf(db.put('k', 1));
@@ -98,7 +98,7 @@ describe('routed mode', () => {
     expect(await ready).toBe(`${code} not_applied`);
   });
 
-  it('does not take another cluster for its own', async () => {
+  it('does not mistake another cluster for its own', async () => {
     const { db, servers } = setUp(2, { requestTimeoutMs: 60_000 });
     await db.put('k', 1);
     const [first, second] = servers[0]!.sessions.size === 1 ? servers : [servers[1]!, servers[0]!];
@@ -128,7 +128,7 @@ describe('routed mode', () => {
     expect(await db.partitions()).toBe(8);
   });
 
-  it('keeps to the credit of the server, abandoned requests included', async () => {
+  it('stays within the credit of the server, including abandoned requests', async () => {
     const { db, servers, model } = setUp(1, {
       retry: { attemptMsMin: 30, backoffMs: 1 },
       requestTimeoutMs: 2_000,

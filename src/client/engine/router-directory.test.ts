@@ -14,13 +14,13 @@ function shares(ids: readonly string[]): number[] {
 }
 
 describe('the preferred router', () => {
-  it('is any one evenly, or of those in the own zone if there are any', () => {
+  it('is chosen evenly among all routers, or among those in the client’s zone if there are any', () => {
     expect(shares(favourites(ROUTERS, ''))).toEqual([0.3, 0.3, 0.3]);
     expect(shares(favourites(ROUTERS, 'a'))).toEqual([0.5, 0.5, 0]);
     expect(favourites(ROUTERS, 'elsewhere')).toEqual(favourites(ROUTERS, ''));
   });
 
-  it('changes only for the clients of a router that goes', () => {
+  it('changes only for the clients of a router that leaves', () => {
     const before = favourites(ROUTERS, '');
     const after = favourites(ROUTERS.slice(0, 2).reverse(), '');
     expect(new Set(before.filter((id, client) => id !== after[client]))).toEqual(new Set(['r3']));
@@ -38,7 +38,7 @@ describe('RouterDirectory', () => {
     }
   }
 
-  it('has the given addresses first and for ever, then those that have worked, and drops those that are no longer told', () => {
+  it('lists the given addresses first and permanently, then those that have worked, and drops those no longer announced', () => {
     const directory = new RouterDirectory(['x:1', 'y:1'], 1, CLIENTS[0]!, 'b');
     directory.update([...ROUTERS, { ...routerRecord('r4'), clientAddress: '' }], 'y:1');
     directory.recordWelcome('r1.test:1');
@@ -47,14 +47,14 @@ describe('RouterDirectory', () => {
     expect(dialed(directory)).toEqual(['y:1', 'x:1', 'r2.test:1']);
   });
 
-  it('keeps the address of a router that leaves itself out', () => {
+  it('keeps the address of a router that omits itself from its list', () => {
     const directory = new RouterDirectory(['x:1'], 0, CLIENTS[0]!, '');
     directory.update(ROUTERS, 'x:1');
     directory.update(ROUTERS.slice(1), 'r1.test:1');
     expect(dialed(directory)).toContain('r1.test:1');
   });
 
-  it('lets a given address wait for another given one, and never for one that was only told', () => {
+  it('lets a given address wait for another given one, and never for a discovered one', () => {
     const directory = new RouterDirectory(['x:1', 'y:1'], 0, CLIENTS[0]!, '');
     directory.update(ROUTERS, 'x:1');
     expect(directory.nextAddress(1, [{ address: 'r1.test:1', since: 0 }])).toBe('x:1');

@@ -1,4 +1,7 @@
-/** What the near cache stores, invalidates and returns, for each order of gets, writes and watch replies. */
+/**
+ * Tests which results the near cache stores, invalidates and returns, for each order of gets, writes and
+ * watch replies.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Change, Value } from '../../wire/protocol/messages.ts';
 import { type CacheLimits, CacheState, type Subscription } from './cache-state.ts';

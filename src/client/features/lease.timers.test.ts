@@ -1,4 +1,7 @@
-/** Leases as their holders see them, on virtual time over the in-memory wire: renewed, lost in time, given back. */
+/**
+ * Tests leases as their holders see them, on virtual time over the in-memory transport: renewal, timely loss,
+ * and release.
+ */
 import { describe, expect, it, vi } from 'vitest';
 import {
   refusal,
@@ -33,7 +36,7 @@ function setUp() {
 }
 
 describe('a lease', () => {
-  it('keeps its value for as long as it is renewed, and removes it when it is given back', async () => {
+  it('keeps its value for as long as it is renewed, and removes it on release', async () => {
     const { db, router } = setUp();
     const lease = await db.lease('service:1', 'here', { ttlMs: TTL_MS });
     expect(lease.fence).toBeNull();
@@ -56,7 +59,7 @@ describe('a lease', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('goes by itself when its process ends, and the next one has waited for that', async () => {
+  it('expires when its process ends, and the next holder waits for that', async () => {
     const { client, db } = setUp();
     const former = client();
     await former.lease('service:1', 'former', { ttlMs: TTL_MS });
@@ -69,7 +72,7 @@ describe('a lease', () => {
     expect((await waiting).held).toBe(true);
   });
 
-  it('is lost when its row is gone or written by somebody else, whose row is left alone', async () => {
+  it('is lost when its row is deleted or overwritten by another client, whose row is left alone', async () => {
     const { db } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     await db.put('service:1', 'theirs');
@@ -84,10 +87,10 @@ describe('a lease', () => {
     expect([await db.get('service:1'), await db.get('service:2')]).toEqual(['theirs', 'theirs']);
   });
 
-  it('is lost when its time has passed since the last renewal that succeeded was sent', async () => {
+  it('is lost when its time to live has passed since the last successful renewal was sent', async () => {
     const { db, router, answer } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
-    // The first renewal takes a while; what counts is when it was sent, after 1,000 ms.
+    // The first renewal is slow. Its lease counts from the time when it was sent, after 1,000 ms.
     router.script = (request, session) => void setTimeout(() => answer(request, session), 400);
     await advanceTime(1_500);
     router.script = () => {};
@@ -98,7 +101,7 @@ describe('a lease', () => {
     expect(lease.held).toBe(false);
   });
 
-  it('is not held any more right after a pause, before any timer has run', async () => {
+  it('is no longer held right after a pause, before any timer has run', async () => {
     const { db } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     expect(lease.held).toBe(true);
@@ -132,7 +135,7 @@ describe('a lease', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('waits for a renewal that is under way before it is given back, since that changes the version', async () => {
+  it('waits for a renewal in flight before it is released, because that changes the version', async () => {
     const { db, router, answer } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
     router.script = (request, session) => void setTimeout(() => answer(request, session), 200);
@@ -143,7 +146,7 @@ describe('a lease', () => {
     expect(await db.get('service:1')).toBeUndefined();
   });
 
-  it('is refused for what its key holds all the time, and for options that make no sense', async () => {
+  it('is refused if its key stays occupied, and for invalid options', async () => {
     const { db, router } = setUp();
     await db.put('service:1', 'stays');
     const waiting = errorOf(db.lease('service:1', 'mine', { timeoutMs: 2_000 }));
@@ -164,7 +167,7 @@ describe('a lease', () => {
     expect(router.requests).toHaveLength(sent);
   });
 
-  it('stays for the default time, at quorum, whatever the default of the client is', async () => {
+  it('uses the default time to live and quorum, regardless of the client’s default level', async () => {
     const { router, client } = setUp();
     await client({ ack: 'leader' }).lease('k', 1);
     const put = router.requests.findLast(({ operation }) => operation === 'put');

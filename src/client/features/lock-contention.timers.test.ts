@@ -1,6 +1,7 @@
 /**
- * Holders that contend for a lock, and go on writing whatever they hear, while the network holds back what they send: as the store sees it,
- * once a holder has written, no earlier one does. Seeded; time is virtual.
+ * Tests holders that contend for a lock and keep writing regardless of errors, while the network delays their
+ * requests. In the store, no earlier holder may write once a later one has. The test is seeded, and time is
+ * virtual.
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
@@ -96,7 +97,7 @@ class Contention {
   }
 }
 
-describe('holders that contend', () => {
+describe('contending holders', () => {
   it.each([1, 2, 3, 4])('never write after a later one has (seed %i)', async (seed) => {
     const contention = new Contention(seed);
     await advanceUntilSettled(contention.run(), 600_000);

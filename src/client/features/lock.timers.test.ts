@@ -1,6 +1,7 @@
 /**
- * Locks and their fences as callers see them, on virtual time over the in-memory wire: one holder at a time, and writes that the store
- * refuses once the lock is gone, whatever its holder believes.
+ * Tests locks and their fences as callers see them, on virtual time over the in-memory transport. There is
+ * one holder at a time, and the store refuses fenced writes once the lock is gone, even if the holder
+ * believes that it still has it.
  */
 import { describe, expect, it } from 'vitest';
 import {
@@ -60,7 +61,7 @@ describe('a lock', () => {
     expect(third!.fence.token).toBeGreaterThan(second.fence.token);
   });
 
-  it('is told as held by whom when the time of a call is over', async () => {
+  it('names its holder in the error when a call times out', async () => {
     const { db } = setUp();
     await db.lock('report', { ttlMs: TTL_MS });
     const { code, outcome, message } = await advanceUntilSettled(
@@ -70,7 +71,7 @@ describe('a lock', () => {
     expect(message).toContain(`/${process.pid}/`);
   });
 
-  it('is waited for until the caller aborts', async () => {
+  it('is awaited until the caller aborts', async () => {
     const { db } = setUp();
     await db.lock('report', { ttlMs: TTL_MS });
     const controller = new AbortController();
@@ -83,12 +84,12 @@ describe('a lock', () => {
     );
   });
 
-  it('is free again at once when its caller was gone before the answer came', async () => {
+  it('is released at once if its caller has aborted before the answer came', async () => {
     const { db, router, answer, client } = setUp();
     await db.ready();
     const controller = new AbortController();
     const lost = failureCodeOf(db.lock('report', { signal: controller.signal, ttlMs: 60_000 }));
-    // It is taken, and nobody hears of it.
+    // The lock is taken, but the reply is not delivered.
     router.script = (request, session) => {
       answer(request, { ...session, reply: () => {} });
       controller.abort();
@@ -99,7 +100,7 @@ describe('a lock', () => {
     expect((await advanceUntilSettled(client().lock('report', { timeoutMs: 1_000 }))).held).toBe(true);
   });
 
-  it('is not handed out when its time was over before the answer came', async () => {
+  it('is not handed out if it has expired before the answer came', async () => {
     const { db, router, answer } = setUp();
     await db.ready();
     router.script = (request, session) => {
@@ -156,7 +157,7 @@ describe('a lock', () => {
     expect(writes).toBeLessThanOrEqual(1 + 5 + 16);
   });
 
-  it('removes that row also when it is given back too late, but never those of another holder', async () => {
+  it('removes that row even when it is released too late, but never the rows of another holder', async () => {
     const { db, client, router, answer } = setUp();
     const late = await db.lock('report', { ttlMs: TTL_MS });
     router.script = () => {};
@@ -225,7 +226,7 @@ describe('a fence', () => {
     expect(await db.put('report', 3)).not.toHaveProperty('fenced');
   });
 
-  it('holds no longer than the lock, also while nobody else has taken it', async () => {
+  it('holds no longer than the lock, even if no other holder has taken it', async () => {
     const { db, client } = setUp();
     const paused = client();
     const { fence } = await paused.lock('report', { ttlMs: TTL_MS });
@@ -251,7 +252,7 @@ describe('a fence', () => {
     expect(await db.put('report', 'next', { ifFence: next.fence })).toMatchObject({ applied: true });
   });
 
-  it('belongs to a keyspace, also to one with another codec', async () => {
+  it('belongs to a keyspace, regardless of the codec', async () => {
     const { db } = setUp();
     const pages = db.keyspace<Uint8Array>('pages', { codec: 'bytes', ack: 'all' });
     const { fence } = await pages.lock('report', { ttlMs: TTL_MS });
@@ -260,7 +261,7 @@ describe('a fence', () => {
     expect(await failureCodeOf(db.put('report', 1, { ifFence: fence }))).toBe('INVALID_ARGUMENT not_applied');
   });
 
-  it('is refused before anything is sent where it cannot be checked', async () => {
+  it('is refused before sending if it cannot be checked', async () => {
     const { db, router } = setUp();
     const lock = await db.lock('report', { ttlMs: TTL_MS });
     const { fence: ifFence } = lock;
@@ -303,7 +304,7 @@ describe('a fence', () => {
     expect(router.requests).toHaveLength(sent);
   });
 
-  it('stands in histories as the write of its key, with what that came to', async () => {
+  it('is recorded in histories as the write of its key, with its result', async () => {
     const { db, events } = setUp();
     const lock = await db.lock('report', { ttlMs: TTL_MS });
     events.length = 0;

@@ -24,7 +24,7 @@ it.each(['UNAVAILABLE', 'NOT_READY', 'NO_QUORUM'] as const)(
   },
 );
 
-it('does not try again after an error that waiting cannot cure', async () => {
+it('does not try again after an error that waiting cannot fix', async () => {
   const taking = takeSnapshot(failingOnce('VERSION_MISMATCH'), { timeoutMs: 60_000 });
   await expect(taking).rejects.toMatchObject({ code: 'VERSION_MISMATCH' });
 });

@@ -20,7 +20,7 @@ const VALUES = fc.array(
   { maxLength: 4 },
 );
 
-it('accepts what the SDK writes, and finds a record behind it', () => {
+it('accepts the values that the SDK writes, and finds a record after them', () => {
   const record = new Packr({ useRecords: true }).pack({ name: 1 });
   fc.assert(
     fc.property(VALUES, (values) => {

@@ -1,4 +1,7 @@
-/** Runs at a node: what it takes for one, what it makes of it, and where it answers only a part or has it taken apart. */
+/**
+ * Tests coalesced requests at a node: which ones it accepts, how it applies them, and when it answers only a
+ * part or has them split.
+ */
 import { describe, expect, it } from 'vitest';
 import { CounterBench, HITS, saltedCounter } from '../../../test/support/fixtures/counter-bench.ts';
 import { partitionOf } from '../../common/hash.ts';
@@ -25,7 +28,7 @@ function write(bench: CounterBench, items: BatchItem[], fields: Partial<Request>
   return bench.replySummary(node, id);
 }
 
-/** The values that a run of gets is answered with, or what else it has come to. */
+/** Returns the values with which a coalesced get is answered, or its other result. */
 function read(bench: CounterBench, keys: readonly string[], node = 'a'): string[] | string {
   const id = bench.request(
     node,
@@ -39,7 +42,7 @@ function read(bench: CounterBench, keys: readonly string[], node = 'a'): string[
   );
 }
 
-describe('a run of writes', () => {
+describe('a coalesced write', () => {
   it('is one entry for keys of any hash tags, which a retry finds at the next leader', () => {
     const bench = new CounterBench();
     const before = bench.node('a').replica.log.lastIndex;
@@ -54,7 +57,7 @@ describe('a run of writes', () => {
     expect(read(bench, [A, B], 'b')).toEqual([A, 'absent']);
   });
 
-  it('and its inquiry exclude each other, and only the receipt of the inquiry has an item', () => {
+  it('and its probe batch exclude each other, and only the receipt of the probe batch has an item', () => {
     const condition = { kind: 'CONDITION_EXISTS', version: 0 } as const;
     const check: BatchItem = { key: Buffer.from(A), operation: 'check', check: {}, condition };
     for (const isRunFirst of [true, false]) {
@@ -110,7 +113,7 @@ describe('a run of writes', () => {
   });
 });
 
-describe('a run of gets', () => {
+describe('a coalesced get', () => {
   it('is not answered by a leader that no quorum confirms', () => {
     const bench = new CounterBench();
     const [, b, c] = bench.trio;
@@ -135,7 +138,7 @@ describe('a run of gets', () => {
     expect(read(bench, [HITS, A])).toEqual([]);
   });
 
-  it('is answered only until its values are long', () => {
+  it('is answered only up to a limit on the size of its values', () => {
     const bench = new CounterBench();
     const long = Buffer.alloc(COALESCED_REPLY_BYTES_TARGET / 2, 'x');
     expect(write(bench, [put(A, long), put(B, long), put(C, long)])).toBe('quorum');

@@ -1,4 +1,6 @@
-/** A node at rest: when it may rest, what it still does, and what wakes it. */
+/**
+ * Tests a quiescent node: when it may become quiescent, which work it still does, and which events wake it.
+ */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
 import { IDLE_HEARTBEAT_MS, SLOW_TICK_MS } from '../../common/ticks.ts';
@@ -31,7 +33,7 @@ function appendsWithin(bench: CoreBench, ms: number): number {
   return bench.delivered.get('append') ?? 0;
 }
 
-describe('a node at rest', () => {
+describe('a quiescent node', () => {
   it('sends one heartbeat to each follower with every beat, and keeps its quorum and its lease', () => {
     const bench = quiescentBench();
     bench.delivered.clear();
@@ -43,7 +45,7 @@ describe('a node at rest', () => {
     expect(bench.outcome('a', early)).toBe('leader');
   });
 
-  it('is woken by a write, and rests again only when followers have applied it', () => {
+  it('is woken by a write, and becomes quiescent again only when followers have applied it', () => {
     const bench = quiescentBench();
     bench.put('a', { sequence: 2 });
     bench.pump();
@@ -70,7 +72,7 @@ describe('a node at rest', () => {
     expect(quiescentNodes(bench)).toBe('bc');
   });
 
-  it('is not at rest as the leader of a node of protocol 4', () => {
+  it('is not quiescent while it leads a node of protocol 4', () => {
     const bench = quiescentBench({ c: 4 });
     expect(quiescentNodes(bench)).toBe('bc');
     expect(appendsWithin(bench, 1_600)).toBe(20);

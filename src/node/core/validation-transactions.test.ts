@@ -1,4 +1,4 @@
-/** Which requests of transactions and snapshots a node refuses, whatever client has sent them. */
+/** Which requests of transactions and cluster snapshots a node refuses, whatever client has sent them. */
 import { describe, expect, it } from 'vitest';
 import {
   checkItem,

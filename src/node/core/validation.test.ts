@@ -1,4 +1,4 @@
-/** What a node refuses before anything else, whatever client has sent it. */
+/** Tests the requests that a node refuses before any other processing, whichever client has sent them. */
 import { describe, expect, it } from 'vitest';
 import {
   BATCH_BYTES_MAX,
@@ -49,7 +49,7 @@ const many = (length: number, make: (at: number) => BatchItem): BatchItem[] =>
 const absent = { kind: 'CONDITION_ABSENT', version: 0 } as const;
 
 describe('a batch', () => {
-  it('has at most so many operations, and so many that depend on values', () => {
+  it('has a limited number of operations, and of operations that depend on values', () => {
     expect(codeOf(batch(many(BATCH_OPERATIONS_MAX, remove)))).toBeUndefined();
     expect(codeOf(batch(many(BATCH_OPERATIONS_MAX + 1, remove)))).toBe('BATCH_TOO_LARGE');
     expect(codeOf(batch(many(BATCH_DEPENDENT_MAX, count)))).toBeUndefined();
@@ -63,7 +63,7 @@ describe('a batch', () => {
     expect(codeOf(batch(checks))).toBe('BATCH_TOO_LARGE');
   });
 
-  it('has at most so many bytes of keys and values', () => {
+  it('has a limited size of keys and values', () => {
     const rest = BATCH_BYTES_MAX / 8 - keyAt(0).byteLength;
     expect(codeOf(batch(many(8, (at) => put(at, rest))))).toBeUndefined();
     expect(codeOf(batch(many(8, (at) => put(at, at === 7 ? rest + 1 : rest))))).toBe('BATCH_TOO_LARGE');
@@ -71,17 +71,17 @@ describe('a batch', () => {
     expect(codeOf(batch([{ ...remove(0), key: Buffer.alloc(0) }]))).toBe('KEY_TOO_LARGE');
   });
 
-  it('names no key twice: both would be judged by what was there before', () => {
+  it('names no key twice, because both operations would be checked against the earlier state', () => {
     expect(codeOf(batch([count(1), count(1)]))).toBe('INVALID_ARGUMENT');
     expect(codeOf(batch([count(1), count(2)]))).toBeUndefined();
   });
 
-  it('has keys of one hash tag, that of the key it is sent by', () => {
+  it('has keys of one hash tag, that of the key by which it is routed', () => {
     expect(codeOf(batch([remove(1), { ...remove(2), key: Buffer.from('{u}') }]))).toBe('CROSS_PARTITION');
     expect(codeOf(batch([remove(1)], { key: Buffer.from('other') }))).toBe('CROSS_PARTITION');
   });
 
-  it('is made of operations that make sense', () => {
+  it('consists of valid operations', () => {
     const check: BatchItem = { key: keyAt(1), operation: 'check', check: {}, condition: absent };
     expect(codeOf(batch([check]))).toBeUndefined();
     const bad: BatchItem[] = [
@@ -99,13 +99,13 @@ describe('a batch', () => {
     expect(codeOf(batch([remove(1)], { condition: absent }))).toBe('INVALID_ARGUMENT');
   });
 
-  it('is charged for all that it holds', () => {
+  it('is charged for all the memory that it holds', () => {
     expect(requestBytes(batch([put(0, 1_000), put(1, 2_000)]), VALUE_MAX)).toBeGreaterThan(3_000);
     expect(requestBytes(batch(many(1_024, remove)), VALUE_MAX)).toBeGreaterThan(300_000);
   });
 });
 
-it('an idempotency key has at most so many bytes', () => {
+it('an idempotency key has a limited length', () => {
   const asked = (length: number): Request => batch([remove(1)], { idempotencyKey: Buffer.alloc(length, 1) });
   expect(codeOf(asked(IDEMPOTENCY_KEY_BYTES_MAX))).toBeUndefined();
   expect(codeOf(asked(IDEMPOTENCY_KEY_BYTES_MAX + 1))).toBe('INVALID_ARGUMENT');

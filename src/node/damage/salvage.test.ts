@@ -1,4 +1,4 @@
-/** What a salvaged replica knows about its clients' earlier writes. */
+/** Tests a salvaged replica's knowledge of its clients' earlier writes. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { call, temporaryDirectory } from '../../../test/contract/callbacks.ts';

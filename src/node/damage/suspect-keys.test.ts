@@ -5,7 +5,7 @@ import { storeKey, storeRange, TABLE_META, TABLE_VALUES } from '../core/state/la
 import { isLost } from '../core/state/lost-keys.ts';
 import { SuspectKeys } from './suspect-keys.ts';
 
-it('names every key that it was told, in few ranges, and no other one while there is room', () => {
+it('covers every given key in few ranges, and no other key while there is room', () => {
   const key = fc.uint8Array({ minLength: 1, maxLength: 3 });
   fc.assert(
     fc.property(fc.array(key, { maxLength: 400, size: 'max' }), key, (keys, other) => {
@@ -20,7 +20,7 @@ it('names every key that it was told, in few ranges, and no other one while ther
   );
 });
 
-it('takes of a range of the store what lies among the values of its replica', () => {
+it('takes from a range of the store only the part that lies among the values of its replica', () => {
   const doubts = new SuspectKeys([]);
   const values = storeRange(1, 5, TABLE_VALUES);
   const at = (partition: number, table: number, byte: number) =>

@@ -1,4 +1,4 @@
-/** What a partition's only replica keeps of its transactions when it is salvaged from a real store. */
+/** Tests which transactions a partition's only replica keeps when it is salvaged from a real store. */
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { call, temporaryDirectory } from '../../../test/contract/callbacks.ts';
@@ -78,7 +78,7 @@ interface Scenario {
   readonly baseIndex?: number;
 }
 
-/** Applies a log to a store, damages the store, and returns what the salvage makes of it. */
+/** Applies a log to a store, damages the store, and returns the result of the salvage. */
 async function salvaged({
   log,
   applied = log.length,

@@ -12,7 +12,7 @@ function topology(generation: number): Topology {
   return { generation } as unknown as Topology;
 }
 
-it('writes the first at once, and of those that come soon after it the newest, after a pause', async () => {
+it('writes the first topology at once, and after a pause the newest of those that soon follow', async () => {
   const disk = new MemoryDisk();
   const file = new TopologyFile(disk, (error) => {
     throw error;

@@ -11,7 +11,7 @@ import {
 } from '../../wire/protocol/index.ts';
 import { ControllerLinks } from './controller-links.ts';
 
-/** A router that says what the test has it say. */
+/** A fake router whose messages the test controls. */
 async function startFakeRouter(id: string, identity: Partial<ServerIdentity>) {
   const streams = new Set<ControlPush>();
   const received: NodeMessage[] = [];
@@ -74,7 +74,7 @@ function linksTo(routers: readonly string[]) {
   return { links, obeyed: accepted };
 }
 
-it('refuses a controller while one of a later term is attached, and not once that has gone', async () => {
+it('refuses a controller while one of a later term is attached, and accepts it once that one has gone', async () => {
   const [old, present] = [await startFakeRouter('r1', { term: 5 }), await startFakeRouter('r2', { term: 9 })];
   const { obeyed: accepted } = linksTo([old.server.address, present.server.address]);
   await until(() => old.streams.size + present.streams.size === 2, 'both are attached');
@@ -103,7 +103,7 @@ it('finds a router that it was started with at its new address', async () => {
   await until(() => after.streams.size === 1, 'it is attached at the new address');
 });
 
-it('attaches once to each router that it is told of, until it is not told any more', async () => {
+it('attaches once to each announced router, until it is no longer announced', async () => {
   const [given, told] = [
     await startFakeRouter('r1', { standby: true }),
     await startFakeRouter('r2', { term: 1 }),

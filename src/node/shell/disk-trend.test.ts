@@ -45,7 +45,7 @@ it('withdraws the prediction when space is freed, or the growth stops', () => {
   expect(forecasts(160, (second) => filling(Math.min(second, 120))).at(-1)).toBeNull();
 });
 
-it('takes a long pause of the process for no growth', () => {
+it('does not count a long pause of the process as growth', () => {
   const trend = new DiskTrend();
   trend.record(0, 10 * GIB);
   for (const second of [1e7, 1e7 + 5]) trend.record(second * 1_000, GIB);

@@ -13,7 +13,7 @@ it.each([
   ['it takes one too, which may need the room', ['n2', 'n1'], false],
   ['only a node that is away is to take one', ['away'], false],
   ['a live one does beside that', ['away', 'n3'], true],
-])('lets removals wait or not when %s', (_, takers, waits) => {
+])('decides whether removals are deferred when %s', (_, takers, waits) => {
   const records = takers.map((node, partition) => ({
     ...partitionRecord(partition, 'n2'),
     learners: [{ id: `${node}-new`, node }],
@@ -21,6 +21,6 @@ it.each([
   expect(areOnlyOthersCopying(topologyOf(NODES, records), 'n1')).toBe(waits);
 });
 
-it('lets nothing wait before there is a topology', () => {
+it('defers no removal before there is a topology', () => {
   expect(areOnlyOthersCopying(null, 'n1')).toBe(false);
 });

@@ -7,7 +7,7 @@ import { BatchTimes } from './write-queue.ts';
 const EMPTY = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
 
 describe('BatchTimes', () => {
-  it('counts all batches, and the time of the slow ones by itself', () => {
+  it('counts all batches, and the time of the slow ones separately', () => {
     const times = new BatchTimes();
     times.add(10, 1);
     times.add(20, SLOW_BATCH_MS);
@@ -26,7 +26,7 @@ describe('BatchTimes', () => {
 describe('storageFigures', () => {
   const none = { ...new BatchTimes().stats, ...EMPTY_VIEW_STATS, valueLogBytes: 0, valueLogBytesWritten: 0 };
 
-  it('relates what was written to what clients wrote, and all tables to the deepest level', () => {
+  it('relates the written bytes to the bytes that clients wrote, and all tables to the deepest level', () => {
     const store = { level0Files: 2, tableBytes: 1_200, deepestBytes: 1_000, tableBytesWritten: 2_500 };
     const mib = 1024 * 1024;
     expect(computeStorageStats(mib, 4 * mib - 2_500, { ...store, ...none })).toEqual({
@@ -45,7 +45,7 @@ describe('storageFigures', () => {
     expect(computeStorageStats(mib, mib, store).writeAmplification).toBe(2.5);
   });
 
-  it('knows no ratio to next to nothing', () => {
+  it('gives no ratio if the denominator is almost zero', () => {
     const little = computeStorageStats(1024 * 1024 - 1, 4_000_000, { ...EMPTY, ...none });
     const { writeAmplification, spaceAmplification } = little;
     expect({ writeAmplification, spaceAmplification }).toEqual({

@@ -42,7 +42,7 @@ describe('the reserve', () => {
     expect(head()).toEqual(first);
   });
 
-  test('keeps what it has if the disk gets full while it is filled', () => {
+  test('keeps its space if the disk fills up while it is being refilled', () => {
     const { disk, clock, reserve } = setUp(4 * MIB);
     reserve.allocateInitial();
     disk.limitFreeBytes(1.5 * MIB);
@@ -54,14 +54,14 @@ describe('the reserve', () => {
     expect([reserve.free(), disk.freeBytesSync()]).toEqual([true, 2 * MIB]);
   });
 
-  test('has nothing to give after another process has used it up to start', () => {
+  test('has no space to release after another process has used it up to start', () => {
     const { disk, reserve } = setUp(MIB, MIB);
     disk.limitFreeBytes(0);
     makeRoomToStart(disk, 'wal', MIB);
     expect([reserve.free(), reserve.isPresent]).toEqual([false, false]);
   });
 
-  test('is not made whole behind the back of who has taken its space', () => {
+  test('is not refilled while its released space is still needed', () => {
     const { disk, clock, reserve } = setUp(4 * MIB);
     reserve.allocateInitial();
     const ends: unknown[] = [];
@@ -97,7 +97,7 @@ describe('the reserve', () => {
     expect(machine.open().replicas).toMatchObject([{ lastIndex: 20, damage: null }]);
   });
 
-  test('gives the space of an old one that a full disk does not let it replace', () => {
+  test('releases the space of an old reserve that it cannot replace on a full disk', () => {
     const { disk, reserve } = setUp(8192, 4096);
     disk.limitFreeBytes(0);
     expect(reserve.allocateInitial()).toBe(false);

@@ -1,4 +1,7 @@
-/** Starts from summaries: they find what reading every segment finds, and hide no damage for long. */
+/**
+ * Tests that a start from summaries recovers the same state as reading every segment, and hides no damage for
+ * long.
+ */
 import { describe, expect, test, vi } from 'vitest';
 import { meta, payload, seededRandom, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { segmentName, segmentNumber } from './segment.ts';
@@ -82,7 +85,7 @@ function writePlainLog(): WalMachine {
 }
 
 describe('a start from summaries', () => {
-  test('finds what reading every segment finds', () => {
+  test('recovers the same state as reading every segment', () => {
     let copies = 0;
     for (let seed = 1; seed <= 40; seed++) {
       const machine = writeRandomLog(seed);
@@ -113,7 +116,7 @@ describe('a start from summaries', () => {
     expect(machine.damage).toEqual([]);
   });
 
-  test('goes by no summary with any bit flipped, cut short, or of another segment, and writes it anew', () => {
+  test('ignores and rewrites a summary that has a flipped bit, is truncated, or belongs to another segment', () => {
     const machine = writePlainLog();
     const { disk } = machine;
     const { found, summarized } = openAndRestore(machine, ALL);
@@ -137,7 +140,7 @@ describe('a start from summaries', () => {
     expect(machine.replica(1)?.damage).toMatch(/payload damaged/);
   });
 
-  test('finds damage below the checkpoint while it runs, once, and the next start knows whose it is', () => {
+  test('finds damage below the checkpoint once while it runs, and the next start knows its partition', () => {
     const machine = writePlainLog();
     const segment = corruptEntry(machine);
     machine.checkpointOf = () => 60;
@@ -154,7 +157,7 @@ describe('a start from summaries', () => {
     expect(summariesOf(machine)).not.toContain(summaryName(segment));
   });
 
-  test('tells of damage in a segment of this run when it reads it back, and not again after the next start', () => {
+  test('reports damage in a segment of this process when it reads it back, and not again after the next start', () => {
     const machine = new WalMachine(1, { segmentBytes: 1_000, backgroundWorkDelayMs: 50 });
     machine.open().wal.append({ type: 'meta', partition: 1, meta: meta('a') });
     machine.entries(1, 1, 6);
@@ -170,7 +173,7 @@ describe('a start from summaries', () => {
     expect(machine.damage).toEqual([`${segmentName(segment)} fails its checksums`]);
   });
 
-  test('misses a segment that is gone, or cut short, though its summary is there', () => {
+  test('detects a missing or truncated segment although its summary exists', () => {
     for (const length of [null, 300]) {
       const machine = writePlainLog();
       const path = `wal/${segmentName(machine.firstSegment + 1)}`;
@@ -184,7 +187,7 @@ describe('a start from summaries', () => {
 });
 
 describe('summaries', () => {
-  test('go with their segments, also with those that an earlier build has dropped', () => {
+  test('are deleted with their segments, also with those that an earlier build has dropped', () => {
     const machine = writePlainLog();
     machine.disk.replaceSync(`wal/${summaryName(999)}`, new Uint8Array(30));
     machine.open().wal.truncateHead(new Map([[1, 61]]), 0);
@@ -192,7 +195,7 @@ describe('summaries', () => {
     expect(summariesOf(machine)).toEqual([]);
   });
 
-  test('are not written to a full disk, and a stop there ends all the same', () => {
+  test('are not written to a full disk, and a stop still completes', () => {
     const machine = writePlainLog();
     for (const name of summariesOf(machine)) machine.disk.removeSync(`wal/${name}`);
     machine.open();

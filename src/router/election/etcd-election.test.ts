@@ -1,4 +1,7 @@
-/** Runs of the controller that overlap at one router, with an etcd in memory whose answers can be held back. */
+/**
+ * Tests overlapping controller instances at one router, with an etcd in memory whose answers can be held
+ * back.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLog } from '../../common/log.ts';
@@ -75,7 +78,7 @@ async function start(etcd: MemoryEtcd) {
   return { seat: election, stores };
 }
 
-it('leaves the present run its store when one that has ended gets a late answer', async () => {
+it('leaves the current controller its store when an ended one gets a late answer', async () => {
   const etcd = new MemoryEtcd();
   let answer = (): void => {};
   etcd.opening = new Promise((resolve) => {
@@ -93,7 +96,7 @@ it('leaves the present run its store when one that has ended gets a late answer'
   await expect(loadStore(stores[0]!)).resolves.toMatchObject({ revision: 0 });
 });
 
-it('keeps out the late writes of an earlier run in the same term', async () => {
+it('keeps out the late writes of an earlier controller in the same term', async () => {
   const etcd = new MemoryEtcd();
   const { seat: election, stores } = await start(etcd);
   await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
@@ -101,7 +104,7 @@ it('keeps out the late writes of an earlier run in the same term', async () => {
   await election.withControllerStopped(async () => {});
   await vi.waitFor(() => expect(stores).toHaveLength(2), 60_000);
 
-  // What is on its way to etcd is conditional on that head.
+  // The writes in flight to etcd are conditional on that head.
   expect(etcd.rows.get(KEYS.head)!.value).not.toBe(known);
   await expect(loadStore(stores[0]!)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   await expect(loadStore(stores[1]!)).resolves.toMatchObject({ revision: 0 });

@@ -72,7 +72,7 @@ it('sums up a failover in one event, which appears only when the failover has en
   expect(news()).toEqual(['node_back: Node n2 is back after a restart.']);
 });
 
-it('tells a planned stop with its handovers from a failure', () => {
+it('distinguishes a planned stop with its handovers from a failure', () => {
   const { node, elect, news } = setUp();
   node('n2', { reason: STOP_ANNOUNCED });
   for (const partition of ledBy('n2')) elect(partition, 'n1');

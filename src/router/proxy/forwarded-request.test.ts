@@ -18,7 +18,7 @@ describe('forwardAgain', () => {
     expect(decideReforward(sent, 5, route('n1', 6), 0)).toBe('immediately');
   });
 
-  it('goes to the same node after a moment while that has not heard of its epoch', () => {
+  it('goes to the same node after a moment if that node has not learned of its epoch yet', () => {
     expect(decideReforward(sent, 4, route('n1', 5), 0)).toBe('deferred');
   });
 
@@ -62,7 +62,7 @@ describe('createForward', () => {
     expect(Buffer.from(forward.request.put?.value ?? []).toString()).toBe('value');
   });
 
-  it('counts all that a batch holds, and keeps its own copy of that too', () => {
+  it('counts all the bytes of a batch, and keeps its own copy of those too', () => {
     const message = Buffer.from('keyvalue'.padEnd(100_008, 'v'));
     const item = {
       key: message.subarray(0, 3),

@@ -1,4 +1,4 @@
-/** What clients hear of routers, over the real wire. */
+/** Tests the lists of routers that clients receive over real connections. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { routerRecord } from '../../../test/support/doubles/client-network.ts';
 import { found, get, ProxyUnderTest, topologyOf } from '../../../test/support/fixtures/router.ts';
@@ -29,8 +29,8 @@ async function roundTrip(client: ReturnType<ProxyUnderTest['client']>): Promise<
   await until(() => client.replies.has(id), 'an answer');
 }
 
-describe('the routers', () => {
-  it('are told after the welcome and when they change, and not while there are none', async () => {
+describe('the list of routers', () => {
+  it('is sent after the welcome and when it changes, and not while it is empty', async () => {
     await start();
     const early = router.client();
     await roundTrip(early);
@@ -48,7 +48,7 @@ describe('the routers', () => {
     }
   });
 
-  it('cost one list however often they change before it leaves', async () => {
+  it('is sent once, however often it changes before it is sent', async () => {
     await start();
     const client = router.client();
     await roundTrip(client);
@@ -57,7 +57,7 @@ describe('the routers', () => {
     expect(client.routers).toEqual([['r1', 'r5000']]);
   });
 
-  it('lack the one that tells them while it reaches fewer than half of the nodes', async () => {
+  it('omits the sending router while that reaches fewer than half of the nodes', async () => {
     await start();
     publishRouters('r1', 'r2');
     const client = router.client();

@@ -37,7 +37,7 @@ function harness() {
   return { inquiries: poller, calls, warn, asker: observer, fail };
 }
 
-it('asks a router by its name until it has answered, and then no more', () => {
+it('asks a router by its name until it has answered, and then stops', () => {
   const { inquiries: poller, calls, warn, asker: observer, fail } = harness();
   fail(6);
   calls.at(-1)!.onTopology(KNOWN);
@@ -47,7 +47,7 @@ it('asks a router by its name until it has answered, and then no more', () => {
   expect([observer.observeRouterTopology.mock.calls, warn.mock.calls]).toEqual([[[KNOWN]], []]);
 });
 
-it('says once that it does not reach a router, and gives up when that has gone', () => {
+it('warns once that a router is unreachable, and gives up when that router has left', () => {
   const { inquiries: poller, calls, warn, asker: observer, fail } = harness();
   fail(20);
   poller.follow(observer, []);
@@ -61,7 +61,7 @@ it('says once that it does not reach a router, and gives up when that has gone',
   ]);
 });
 
-it('asks again for another controller, and a router that has come again', () => {
+it('asks again after a change of controller, and when a router has returned', () => {
   const { inquiries: poller, calls } = harness();
   const next = { observeRouterTopology: vi.fn() };
   for (const router of [R2, { ...R2 }]) {

@@ -154,7 +154,7 @@ it('learns of a majority through one of its nodes, if it cannot reach the others
 });
 
 it.each([10, 30, 300])(
-  'does not take clocks that are wrong in turn, %i ms apart, for a majority',
+  'does not mistake clocks that are wrong in turn, %i ms apart, for a majority',
   (gapMs) => {
     const nodes = new Nodes(DAY_MS, 0, 0);
     nodes.run(3_100);

@@ -1,4 +1,7 @@
-/** Expiry in a partition of three replicas: what writes see of an expired key, and how fast the leader removes due keys. */
+/**
+ * Tests expiry in a partition of three replicas: how writes see an expired key, and how fast the leader
+ * removes due keys.
+ */
 import { describe, expect, it, vi } from 'vitest';
 import { type BenchNode, CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -72,7 +75,7 @@ class Bench extends CoreBench {
     }
   }
 
-  /** What a watch is told of the entries behind `after`. */
+  /** The changes that a watch receives for the entries after `after`. */
   changesAfter(after: number): string[] {
     const range = { from: Buffer.alloc(0), to: Buffer.alloc(0), allKeyspaces: false, keysOnly: false };
     const watch = { partition: 0, after, now: false, ...range, bytesMax: 1_000_000, waitMs: 0 };
@@ -112,7 +115,7 @@ function expired(gate?: number, fields: Partial<Request> = { put: value(TTL_MS) 
   return { bench, version };
 }
 
-it('does not search the distant future in a round that found due keys, and still expires what lies there', () => {
+it('does not search the distant future in a round that found due keys, and still expires the keys there', () => {
   const bench = new Bench();
   bench.ask({ key: OTHER, put: value(20_000) });
   bench.ask({ put: value(TTL_MS) });
@@ -129,7 +132,7 @@ it('does not search the distant future in a round that found due keys, and still
   expect(bench.expiries()).toEqual([['{t}k'], ['{t}other']]);
 });
 
-describe('a write behind the expiry time of its key', () => {
+describe('a write after the expiry time of its key', () => {
   const ofVersion = (version: number): Condition => ({ kind: 'CONDITION_VERSION', version });
   const failing: Record<string, (version: number) => Partial<Request>> = {
     'a put if it exists': () => ({ condition: EXISTS }),
@@ -148,7 +151,7 @@ describe('a write behind the expiry time of its key', () => {
     'a put with an idempotency key': () => ({ condition: EXISTS, idempotencyKey: Buffer.from('i') }),
   };
 
-  it.each(Object.keys(failing))('fails, removes the key and tells watches: %s', (name) => {
+  it.each(Object.keys(failing))('fails, removes the key and notifies watches: %s', (name) => {
     const { bench, version } = expired();
     const { receipt } = bench.ask(failing[name]!(version));
     expect(receipt).toMatchObject({ conditionFailed: true, version: 0 });
@@ -159,7 +162,7 @@ describe('a write behind the expiry time of its key', () => {
     expect(bench.expiries()).toEqual([]);
   });
 
-  it('takes the key if it asks for an absent one', () => {
+  it('succeeds if it requires an absent key', () => {
     const { bench, version } = expired();
     expect(bench.ask({ condition: ABSENT }).receipt).toMatchObject({ conditionFailed: false });
     expect(bench.changesAfter(version)).toEqual(['{t}k put']);
@@ -218,7 +221,7 @@ describe('a write behind the expiry time of its key', () => {
 });
 
 describe('the table of expiry times', () => {
-  it('keeps one row of a key that is renewed by puts, runs and `expire`', () => {
+  it('keeps one row of a key that is renewed by puts, coalesced writes and `expire`', () => {
     const bench = new Bench();
     for (let turn = 0; turn < 10; turn++) {
       bench.ask({ put: value(60_000) });

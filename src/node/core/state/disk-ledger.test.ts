@@ -1,4 +1,4 @@
-/** What a node counts as promised disk space, and when it stops counting it. */
+/** Tests which disk space a node counts as promised, and when it stops counting it. */
 import { describe, expect, it } from 'vitest';
 import { key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { DiskLedger } from './disk-ledger.ts';

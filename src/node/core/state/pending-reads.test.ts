@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { StoredValue } from './layout.ts';
 import { PendingReads } from './pending-reads.ts';
 
-/** What one entry does to the key, in order. */
+/** The operations of one entry on the key, in order. */
 const ENTRIES = [[], ['put'], ['delete'], ['delete', 'put'], ['put', 'delete'], ['delete', 'delete', 'put']];
 const LENGTH = 4;
 

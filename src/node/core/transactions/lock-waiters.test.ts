@@ -1,4 +1,7 @@
-/** Plain calls at the locks of transactions: when they resume, when they give up, and what they claim meanwhile. */
+/**
+ * Tests plain calls at the locks of transactions: when they resume, when they give up, and the priority that
+ * they get meanwhile.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   checkItem,

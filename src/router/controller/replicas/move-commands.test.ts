@@ -76,7 +76,7 @@ class Lab {
   }
 }
 
-describe('an order', () => {
+describe('a command', () => {
   it('to run or to abort is answered with the plan that it has made, joined or ended, and never with an earlier one', async () => {
     const lab = new Lab(['n1', 'n2', 'n3']);
     await lab.ask({ order: 'MOVES_CONFIGURE', settings: { automatic: false } });
@@ -91,7 +91,7 @@ describe('an order', () => {
     expect(await lab.ask({ order: 'MOVES_RUN' })).toMatchObject({ plan: made.plan });
     const ended = await lab.until('the end', ({ state }) => state === 'done');
     expect(ended.plan).toBe(made.plan);
-    // A plan of fourteen moves was carried out before: that is not what these have done.
+    // An earlier plan of fourteen moves is complete, and must not be reported for these commands.
     for (const order of ['MOVES_RUN', 'MOVES_ABORT'] as const)
       expect(await lab.ask({ order })).toMatchObject(nothing);
     await lab.ask({ order: 'MOVES_MEMBERSHIP', node: 'n4', membership: 'NODE_LEAVING' });
@@ -100,7 +100,7 @@ describe('an order', () => {
     expect(await lab.ask({ order: 'MOVES_ABORT' })).toMatchObject({ plan: second.plan });
   });
 
-  it('to change a setting leaves the others as they are, also when two come at once', async () => {
+  it('to change a setting leaves the others unchanged, even if two commands arrive at once', async () => {
     const lab = new Lab(['n1', 'n2', 'n3', 'n4']);
     const both = [
       lab.ask({ order: 'MOVES_CONFIGURE', settings: { bytesPerSecond: 2 ** 24 + 1 } }),
@@ -160,7 +160,7 @@ describe('an order', () => {
 });
 
 describe('the progress of a plan', () => {
-  it('never goes back, nor changes its size, while leaders change', async () => {
+  it('never decreases, and its total never changes, while leaders change', async () => {
     const lab = new Lab(['n1', 'n2', 'n3']);
     // n1 has not told its sizes yet.
     lab.sizes.bytesOf = (_?: number, node?: string) => (node === 'n1' ? 0 : 1_000);
@@ -189,7 +189,7 @@ describe('the progress of a plan', () => {
 });
 
 describe('the explanation of a partition', () => {
-  it('names the learner and what becomes of the voter whose place it takes, and what the move waits for', async () => {
+  it('names the learner, the fate of the voter that it replaces, and the reason why the move waits', async () => {
     const lab = new Lab(['n1', 'n2', 'n3']);
     lab.cluster.linked = (_, b) => b !== 'n4';
     const n4 = lab.cluster.join('n4');
@@ -219,8 +219,8 @@ describe('the explanation of a partition', () => {
   });
 });
 
-describe('what is told of copies', () => {
-  it('is never more than there is, and stays while a learner catches up', async () => {
+describe('the reported progress of transfers', () => {
+  it('never exceeds the total, and is kept while a learner catches up', async () => {
     const lab = new Lab(['n1', 'n2', 'n3']);
     lab.cluster.linked = (_, b) => b !== 'n4';
     lab.cluster.join('n4');
@@ -247,7 +247,7 @@ describe('what is told of copies', () => {
     expect(bytesPerSecond).toBeGreaterThan(0);
   });
 
-  it('is of one plan', () => {
+  it('covers only one plan', () => {
     const copies = new TransferProgress();
     const move = { partition: 3, from: 'n1', to: 'n4' };
     copies.sample('p1', [move, { partition: 4, from: 'n1', to: null }], () => 70);
@@ -258,8 +258,8 @@ describe('what is told of copies', () => {
   });
 });
 
-describe('the meter of copies', () => {
-  it('tells the rate of the last seconds, and asks once a second at most', () => {
+describe('the transfer meter', () => {
+  it('reports the rate of the last seconds, and polls at most once a second', () => {
     const meter = new RateMeter();
     let asked = 0;
     const at = (now: number, value: number): void =>
@@ -275,14 +275,14 @@ describe('the meter of copies', () => {
     for (let second = 1; second <= 20; second += 1) at(second * 1_000, second * 500);
     expect(asked).toBe(21);
     expect(meter.rate).toBe(500);
-    // It stands still: after ten seconds nothing is left of what was.
+    // Without progress, the rate drops to zero after ten seconds.
     for (let second = 21; second <= 25; second += 1) at(second * 1_000, 10_000);
     expect(meter.rate).toBe(250);
     for (let second = 26; second <= 31; second += 1) at(second * 1_000, 10_000);
     expect(meter.rate).toBe(0);
   });
 
-  it('begins anew with another plan, and where a move is none any more', () => {
+  it('restarts with another plan, and when a move has ended', () => {
     const meter = new RateMeter();
     for (const [now, plan, value] of [
       [0, 'p1', 1_000],

@@ -28,29 +28,29 @@ function attached(incarnation: string, runs: readonly string[], admittedBoot = 8
 }
 
 describe('a directory', () => {
-  it('is new, or goes on from the run that the store names', () => {
+  it('is new, or continues from the start that the store names', () => {
     expect(rollbackProblem(null, attached('i', ['r1']))).toBe('');
     expect(rollbackProblem(stored('i', 'r1'), attached('i', ['r1', 'r2']))).toBe('');
     expect(rollbackProblem(stored('i', 'r1'), attached('i', ['r1']))).toBe('');
     expect(rollbackProblem(stored('i', 'r1'), attached('j', ['s1']))).toBe('');
   });
 
-  it('goes on after starts that nobody has heard of, and after one that was named without its knowledge', () => {
+  it('continues after starts that were never reported, and after one that was recorded without its knowledge', () => {
     expect(rollbackProblem(stored('i', 'r1'), attached('i', ['r1', 'r2', 'r3']))).toBe('');
     expect(rollbackProblem(stored('i', 'r2'), attached('i', ['r1', 'r2', 'r3']))).toBe('');
   });
 
-  it('is an old copy when it does not know the run that the store names, however often it was started', () => {
+  it('is an old copy when it does not know the start that the store names, however often it was started', () => {
     expect(rollbackProblem(stored('i', 'r2'), attached('i', ['r1', 'c1']))).toContain('r2');
     expect(rollbackProblem(stored('i', 'r2'), attached('i', ['r1', 'c1', 'c2', 'c3']))).toContain('r2');
   });
 
-  it('is no old copy where the store is one: that names a run from before those that are remembered', () => {
+  it('is not an old copy if the store is one, which names a start older than those that are remembered', () => {
     expect(rollbackProblem(stored('i', 'r1', [], 3), attached('i', ['r4', 'r5'], 6))).toBe('');
     expect(rollbackProblem(stored('i', 'r7', [], 7), attached('i', ['r4', 'r5'], 6))).toContain('r7');
   });
 
-  it('is an old copy also when another directory has been used since', () => {
+  it('is an old copy even if another directory has been used since', () => {
     const former = [{ incarnation: 'i', boot: 9, run: 'r2' }];
     expect(rollbackProblem(stored('j', 's1', former), attached('i', ['r1', 'c1']))).toContain('r2');
     expect(rollbackProblem(stored('j', 's1', former), attached('i', ['r1', 'r2', 'r3']))).toBe('');
@@ -58,7 +58,7 @@ describe('a directory', () => {
 });
 
 describe('the store', () => {
-  it('names a run of another directory after one has attached: that one may be over', () => {
+  it('may name a start of another directory after one has attached, which may then be over', () => {
     const node = { incarnation: 'i', storedRun: 'r1' };
     expect(isSupersededStart(null, node)).toBe(false);
     expect(isSupersededStart(stored('i', 'r2'), node)).toBe(false);
@@ -66,14 +66,14 @@ describe('the store', () => {
     expect(isSupersededStart(stored('j', 's1'), node)).toBe(true);
   });
 
-  it('admits the run that it names, and no other', () => {
+  it('admits the start that it names, and no other', () => {
     expect(isAdmitted(stored('i', 'r2'), attached('i', ['r1', 'r2']))).toBe(true);
     expect(isAdmitted(stored('i', 'r1'), attached('i', ['r1', 'r2']))).toBe(false);
     expect(isAdmitted(stored('j', 'r2'), attached('i', ['r1', 'r2']))).toBe(false);
     expect(isAdmitted(null, attached('i', ['r1']))).toBe(false);
   });
 
-  it('remembers the directories that were used before, the last ones first', () => {
+  it('remembers the directories that were used before, the latest first', () => {
     expect(nextFormerStarts(null, 'i')).toEqual([]);
     const first = { incarnation: 'i', boot: 9, run: 'r2' };
     expect(nextFormerStarts(stored('i', 'r2'), 'j')).toEqual([first]);

@@ -1,4 +1,4 @@
-/** When the controller raises and lowers the protocol gate, and whom it refuses. */
+/** When the controller raises and lowers the protocol gate, and which nodes it refuses. */
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
 import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
