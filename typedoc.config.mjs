@@ -1,5 +1,6 @@
-/** Configures the API reference. `npm run docs` builds it, and `npm run check` validates it. */
+/** Configures the HTML form of the manual and the SDK. `npm run docs` builds it, and `npm run check` validates it. */
 import { readFileSync } from 'node:fs';
+import { adaptToManual, keepCodeInAnchors } from './scripts/typedoc-manual.mjs';
 
 const errors = readFileSync(new URL('src/common/errors.ts', import.meta.url), 'utf8');
 const errorCodes = errors.match(/(?<=[,{]\n {2})[A-Z_]+(?=:)/g);
@@ -17,16 +18,19 @@ export default {
   tsconfig: 'tsconfig.build.json',
   skipErrorChecking: true,
   out: 'docs/reference/sdk',
-  readme: 'docs/develop/keys.md',
+  readme: 'docs/README.md',
+  // Every Markdown file that the manual links to must be here, or TypeDoc copies it without rendering it.
   projectDocuments: [
-    'docs/develop/failures.md',
-    'docs/concepts/consistency.md',
-    'docs/reference/limits.md',
-    'docs/operate/hot-keys.md',
-    'docs/reference/circuit-breaker.md',
-    'docs/operate/tracing.md',
-    'docs/reference/diagnostics-channels.md',
+    'docs/*.md',
+    'docs/*/*.md',
+    '{README,CHANGELOG,CONTRIBUTING}.md',
+    '{bench,deploy,examples}/README.md',
   ],
+  plugin: [adaptToManual],
+  markdownItLoader: keepCodeInAnchors,
+  searchInDocuments: true,
+  searchInComments: true,
+  highlightLanguages: ['bash', 'diff', 'javascript', 'json', 'python', 'typescript', 'yaml'],
   disableSources: true,
   excludeInternal: true,
   excludePrivate: true,

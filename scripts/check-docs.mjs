@@ -5,7 +5,7 @@
  * Reads sources only, so that it needs no build. Prints every breach; exits 1.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { anchorOf } from './reference/markdown.mjs';
@@ -50,6 +50,8 @@ function checkLinks(file, text) {
       const [path, anchor] = target.split('#');
       const linked = path === '' ? file : normalize(join(dirname(file), path));
       if (!existsSync(join(ROOT, linked))) say(file, number, `${target} does not exist`);
+      else if (statSync(join(ROOT, linked)).isDirectory())
+        say(file, number, `${target} is a directory, which the HTML form cannot link to`);
       else if (anchor && !anchors(linked).has(anchor))
         say(file, number, `${linked} has no heading #${anchor}`);
     }
@@ -111,20 +113,15 @@ function checkNamedFiles(file, text) {
   });
 }
 
-const cliSources = files
-  .filter((file) => /^(?:src\/cli|lab|bench)\/.*(?<!\.test)\.ts$/.test(file))
-  .map(read)
-  .join('\n');
-const flags = new Set(['--help', '--version']);
-for (const [, flag] of cliSources.matchAll(/(?:ption\(\s*|')'?(?:-[a-z], )?(--[a-z][a-z-]*)/g))
-  flags.add(flag);
-const commands = new Set(['help']);
-for (const [, name] of cliSources.matchAll(/\.(?:command|alias)\('([a-z-]+)'\)/g)) commands.add(name);
+/** The generated page has every command and flag that `--help` shows. */
+const cliPage = read('docs/reference/cli.md');
+const flags = new Set(['--help', '--version', ...cliPage.match(/(?<=`(?:-\w, )?)--[a-z][a-z\d-]*/g)]);
+const commands = new Set(['help', ...cliPage.match(/(?<=^## ringkeep |Also called `)[a-z-]+/gm)]);
 
 function checkCommandLine(file, number, command, rest) {
   if (command !== undefined && !commands.has(command))
     say(file, number, `there is no command "ringkeep ${command}"`);
-  for (const [, flag] of rest.split(' -- ')[0].matchAll(/(?:^|\s)(--[a-z][a-z-]*)/g)) {
+  for (const [, flag] of rest.split(' -- ')[0].matchAll(/(?:^|\s)(--[a-z][a-z\d-]*)/g)) {
     if (!flags.has(flag)) say(file, number, `there is no flag ${flag}`);
   }
 }

@@ -1,4 +1,5 @@
 /** Generates docs/reference/http.md from the OpenAPI document. */
+import { basename } from 'node:path';
 import { ERROR_CODES } from '../../src/common/errors.ts';
 import { createOpenApi } from '../../src/gateway/http/index.ts';
 import { OPERATIONS } from '../../src/gateway/routes/index.ts';
@@ -77,7 +78,7 @@ function describeSchema([title, { properties, required }]) {
 }
 
 function errorsTable(problems, commonStatuses) {
-  const linkToCode = (name) => `[${code(name)}](errors.md#${anchorOf(name)})`;
+  const linkToCode = (name) => `[${code(name)}](${basename('docs/reference/errors.md')}#${anchorOf(name)})`;
   const rows = Object.entries(problems).map(([name, { description }]) => {
     const status = name.replace('Problem', '');
     const names = Object.keys(ERROR_CODES).filter((error) => `${httpStatusOf(error)}` === status);
