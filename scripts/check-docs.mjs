@@ -1,8 +1,8 @@
 /**
- * Holds the documents to the repository: links resolve, files and tests that are named exist, command lines use commands
- * and flags that there are, numbers beside the name of a limit are that limit, and no text names a path of somebody's
- * machine. Holds all other files to the documents: the pages and headings that they refer to exist.
- * Reads sources only, so that it needs no build. Prints every breach; exits 1.
+ * Checks the hand-written documents against the repository: links resolve, named files and tests exist, command lines use
+ * existing commands and flags, a number beside the name of a limit is its value, and no text has a path of somebody's
+ * machine. It also checks that the pages and headings that other files refer to exist. scripts/reference checks the
+ * generated lists. This script reads only sources, so it needs no build. It prints every breach, and then exits with 1.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
@@ -191,6 +191,7 @@ for (const file of documents) {
   checkLinks(file, text);
   checkNamedFiles(file, text);
   checkCommandLines(file, text);
+  // The values on that page are generated, and some are no plain products.
   if (file !== 'docs/reference/limits.md') checkLimits(file, text);
 }
 for (const file of files.filter((name) => /^deploy\/.*(?:yaml|service|Dockerfile)$/.test(name))) {

@@ -185,7 +185,7 @@ function refuseSharedKeys(
 
 /**
  * Checks that a history's operations are linearizable, key by key, and that its transactions are strictly
- * serializable. The two checks are independent. Events may be in any order; docs/verify/histories.md defines their
+ * serializable. The two checks are independent. Events may be in any order; docs/reference/formats.md defines their
  * meaning. Transactions and short histories are checked in the calling thread, and block it.
  *
  * Resolves with the report. Rejects with INVALID_ARGUMENT if transactions append an element to the same key

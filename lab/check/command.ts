@@ -1,6 +1,6 @@
 /**
  * The `check-history` command. It reads a history, checks it with check.ts, and prints the result as text or
- * JSON, and optionally writes an HTML page. docs/verify/histories.md describes the history format.
+ * JSON, and optionally writes an HTML page. docs/reference/formats.md describes the history format.
  * INVARIANT: the exit status is 0 only if the check of every key finished and found the key linearizable, and
  * the transactions are strictly serializable.
  */
@@ -123,7 +123,7 @@ export function addCheckHistoryCommand(program: Command, done: (status: number) 
       'after',
       '\nOperations on single keys must be linearizable, and transactions strictly serializable.\n' +
         'The exit status is 0 if they are, 1 if they are not, 3 if the check did not finish,\n' +
-        'and 2 if the history cannot be read. The format is described in docs/verify/histories.md.\n' +
+        'and 2 if the history cannot be read. The format is described in docs/reference/formats.md.\n' +
         '\nExample:\n  ringkeep check-history history.jsonl --html timeline.html\n',
     )
     .action(async (file: string, flags: CheckFlags) => {

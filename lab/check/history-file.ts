@@ -1,5 +1,5 @@
 /**
- * Parses histories in the JSON Lines format of docs/verify/histories.md: one event per line, in any order. Unknown
+ * Parses histories in the JSON Lines format of docs/reference/formats.md: one event per line, in any order. Unknown
  * fields are ignored, so that recorders can add information. A line that has `event` instead of `op` is a
  * remark and is skipped.
  * INVARIANT: a line that cannot be parsed causes an error with its line number. Skipping it silently would

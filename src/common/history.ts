@@ -1,7 +1,7 @@
 /**
  * Defines the events of an operation history: one per operation, with the caller's request and the result it
  * received. The client records the events, the consistency checker verifies them, and a history file has one
- * per line (docs/verify/histories.md). An event is an operation on one key, or a whole transaction. This file has only
+ * per line (docs/reference/formats.md). An event is an operation on one key, or a whole transaction. This file has only
  * types; `toJson` (text.ts) serializes an event.
  * INVARIANT: the history contains every write that may ever have been sent. Reads may be missing.
  */

@@ -22,7 +22,10 @@ const GET_STATUS = defineOperation<TimeoutQuery>({
   path: '/status',
   tag: 'Cluster',
   summary: 'Describe the health, nodes, routers and replica moves',
-  description: 'If no router answers, the status is still 200, and the health is `unavailable`.',
+  description:
+    'If no router answers, the status is still 200, the health is `unavailable`, and the lists are empty. ' +
+    'In a secure cluster, that takes a credential which the gateway has already verified. ' +
+    'The other operations on the cluster then respond with 503 or 504.',
   query: ADMIN_TIMEOUT,
   responses: okJson('The state of the cluster.', STATUS),
   handle: ({ caller, query }): Promise<StatusResponse> => caller.db.admin.status({ ...query }),
@@ -47,6 +50,7 @@ const LIST_EVENTS = defineOperation<TimeoutQuery & { after?: number; limit: numb
   path: '/events',
   tag: 'Cluster',
   summary: 'List recent cluster events',
+  description: 'To get the next events, pass the last `id` as `after`.',
   query: {
     after: schema.integer('Selects the first events with a higher id. By default, the latest are selected.'),
     ...limitParameter('events', EVENTS_KEPT, EVENTS_REPORTED_DEFAULT),

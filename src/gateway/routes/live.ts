@@ -88,11 +88,16 @@ export const LIVE_OPERATION = defineOperation<LiveQuery>({
   tag: 'Cluster',
   summary: 'Follow throughput, latency, health and events as server-sent events',
   description:
-    'Each unnamed event is a `LiveFrame`. The first comes at once and has no rates, and then one comes every second, also during an outage. If the caller loses its right, the last event is named `problem`.',
+    'Each unnamed event is a `LiveFrame`. The first comes at once and has no rates, and then one comes every second, also during an outage. ' +
+    '`health` is null until its first check ends. It is checked when a process or a leader changes, and otherwise every 2 to 10 s. ' +
+    'If the credentials expire or lose their right, the last event is named `problem`.',
   query: {
-    partitionRates: schema.flag('Whether frames have the reads and writes of every partition.', {
-      default: false,
-    }),
+    partitionRates: schema.flag(
+      'Whether frames have the reads and writes of every partition. Each key of a batch counts, and scans do not.',
+      {
+        default: false,
+      },
+    ),
   },
   responses: { 200: eventStreamOf(LIVE_FRAME) },
   handle: followCluster,

@@ -1,5 +1,5 @@
 /**
- * Tests the downgrade to the version before moves (docs/operate/upgrades.md). Its router must start on a
+ * Tests the downgrade to the version before moves. Its router must start on a
  * store that this version has written, and this version must continue from the store that it leaves. The
  * rules here are frozen copies of that version's rules, and must not be updated.
  */

@@ -35,7 +35,7 @@
  *         Also BackupTargetReport.state and BackupsRequest.start_failure, which earlier versions ignore
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
- * (docs/operate/upgrades.md).
+ * (docs/reference/compatibility.md).
  * INVARIANT: no Scrub message without a hash is sent to a version 1 leader, which treats every Scrub message
  * for the running scrub as a replica's hash. The equal empty hashes of two damaged replicas would otherwise
  * outvote the intact replica.
