@@ -82,7 +82,9 @@ it('runs the examples of docs/operate/local.md', { timeout: 400_000 }, async () 
         const owner = new ManualReader();
         await startOwnCluster(owner, code);
         // `--follow` runs until it is interrupted.
-        expect(await owner.shell(withoutFirstLine(code), { '--follow': '' })).toMatch(/^healthy.*n5/s);
+        expect(await owner.shell(withoutFirstLine(code), { '--follow': '' })).toMatch(
+          /take writes.*5 nodes run/s,
+        );
       },
     },
     {
