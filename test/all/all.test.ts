@@ -1,4 +1,4 @@
-/** What `npm run test:all` remembers between runs, and how it refuses a suite that cannot run. */
+/** Tests the state that `npm run test:all` keeps between runs, and how it refuses a suite that cannot run. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -41,7 +41,7 @@ it('keeps results and the seed for one state of the sources, and starts afresh f
   expect(new TestRecord(root, stateOf(root)).get('store')).toBeUndefined();
 });
 
-it('keeps the results of runs that go on at the same time', () => {
+it('keeps the results of concurrent runs', () => {
   const root = repository();
   const [one, other] = [new TestRecord(root, 'state'), new TestRecord(root, 'state')];
   one.set('store', { passed: true, seed: one.seed, seconds: 1 });

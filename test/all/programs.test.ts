@@ -1,4 +1,4 @@
-/** What a test says when its fault cannot be injected. */
+/** Tests the error message of a test whose fault cannot be injected. */
 import { expect, it } from 'vitest';
 import { requireFault } from '../support/programs.ts';
 

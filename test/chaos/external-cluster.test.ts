@@ -1,6 +1,6 @@
 /**
- * `ringkeep chaos --url` on somebody else's cluster: `ringkeep up` with keys of its users. What it does there, that nothing of the
- * run is left, that what it has paused is continued however it ends, and what it refuses.
+ * Tests `ringkeep chaos --url` on an existing cluster: `ringkeep up` with the keys of its users. The run must
+ * leave nothing behind, resume every paused process however it ends, and refuse unsuitable options.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -62,10 +62,10 @@ async function stateOf(pid: number): Promise<string> {
   return /^State:\s+(\S)/m.exec(text)?.[1] ?? '';
 }
 
-describe('a cluster of others', () => {
+describe('an existing cluster', () => {
   beforeEach(requireLinux);
 
-  it('is paused, killed and flooded, keeps its guarantees and its keys, and no key of the run', {
+  it('is paused, killed and flooded, keeps its guarantees and its keys, and keeps no key of the run', {
     timeout: TIMEOUT_MS,
   }, async () => {
     forceFloodRefusal();
@@ -119,7 +119,7 @@ describe('a cluster of others', () => {
     expect(up.ended).toBe(false);
   });
 
-  it('has its nodes continued when the run is killed while one is paused', {
+  it('has its nodes resumed when the run is killed while one is paused', {
     timeout: TIMEOUT_MS,
   }, async () => {
     const up = await clusterOfOthers();
@@ -141,7 +141,7 @@ describe('a cluster of others', () => {
     expect(up.events).toEqual([]);
   });
 
-  it('is left in good order when the run is interrupted', { timeout: TIMEOUT_MS }, async () => {
+  it('is left healthy when the run is interrupted', { timeout: TIMEOUT_MS }, async () => {
     forceFloodRefusal();
     const up = await clusterOfOthers();
     const before = await rowsOf(up);
@@ -149,13 +149,13 @@ describe('a cluster of others', () => {
     expect(await end('SIGINT'), output.stderr).toBe(0);
     const summary = JSON.parse(output.stdout.trim()) as ChaosSummary;
     expect(summary.verdict).toBe('held');
-    // Nobody has named a fault.
+    // The command line names no fault.
     expect(new Set(summary.kinds.map(({ family }) => family))).toEqual(new Set(['clients']));
     expect(await rowsOf(up)).toEqual(before);
     expect(up.events).toEqual([]);
   });
 
-  it('is found not to have recovered when nobody starts again what was killed', {
+  it('is reported as not recovered if a killed process is never restarted', {
     timeout: TIMEOUT_MS,
   }, async () => {
     const cluster = await startCluster({ partitions: 4 });
@@ -189,7 +189,7 @@ describe('a cluster of others', () => {
     expect(breaches.map(({ text }) => text).join('\n')).toContain('the cluster is not healthy at the end');
   });
 
-  it('is worked on through the router alone where its nodes are not reached', {
+  it('is tested through the router alone if its nodes are unreachable', {
     timeout: TIMEOUT_MS,
   }, async () => {
     // As behind a router whose port alone is published.
@@ -210,7 +210,7 @@ describe('a cluster of others', () => {
     expect(rulings.find(({ guarantee }) => guarantee === 'recovery')?.reason).toContain('equal');
   });
 
-  it('is told of in the list: what is possible, and why the rest is not', {
+  it('has its possible faults listed, with the reasons why the others are impossible', {
     timeout: TIMEOUT_MS,
   }, async () => {
     const up = await clusterOfOthers();
@@ -272,7 +272,7 @@ it('says that no cluster answers', async () => {
   expect(stderr).toContain('no cluster answers at ringkeep://127.0.0.1:1');
 });
 
-it('takes no cluster that only the environment names', async () => {
+it('is not taken from the environment alone', async () => {
   const env = { ...process.env, RINGKEEP_URL: 'ringkeep://127.0.0.1:1' };
   const { status, stdout } = await runCommand(['chaos', '--list'], { env });
   expect(status).toBe(0);

@@ -1,6 +1,7 @@
 /**
- * Each call takes effect once, whatever is retried inside it while leaders are killed: counters count the increments that
- * succeeded and at most those that ended as unknown; a request that is sent again to the next leader is a duplicate.
+ * Tests that each call takes effect once despite its retries while leaders are killed. A counter includes
+ * every successful increment, and at most the ones that ended as unknown. A request that is resent to the
+ * next leader is recognized as a duplicate.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -22,12 +23,12 @@ const KILLS = 3;
 /** Increments of one counter that are open at once. */
 const LANES = 4;
 
-/** What was done to one counter. */
+/** The increments of one counter. */
 interface Counter {
   readonly key: string;
   succeeded: number;
   unknown: number;
-  /** What each success was told the value was after it: all different if each took effect once. */
+  /** The value that each successful increment returned. They all differ if each took effect once. */
   readonly values: number[];
 }
 
@@ -170,7 +171,9 @@ it('answers a request that is sent again to the next leader with its first resul
   expect(row).toBe('second');
 });
 
-/** The stored bytes of a key, as text: what a raw session has written has no codec of ours. */
+/**
+ * Returns the stored bytes of a key as text, because a raw session writes without one of the SDK's codecs.
+ */
 async function rowsOf(client: RingkeepClient, partition: number, key: string): Promise<string[]> {
   const found: string[] = [];
   for await (const { rows } of client.pages({ partition }))

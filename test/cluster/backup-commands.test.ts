@@ -1,4 +1,7 @@
-/** `ringkeep backup create`, `restore` and `prune`: what they select, what they refuse, and what happens to existing keys. */
+/**
+ * Tests `ringkeep backup create`, `restore` and `prune`: their selection, their refusals, and their effect on
+ * existing keys.
+ */
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -113,7 +116,7 @@ describe('a cluster that has keys', () => {
     expect(await contentOf(db)).toEqual(LIVE);
   });
 
-  it('says what a restore would delete', async () => {
+  it('lists the keys that a restore would delete', async () => {
     expect((await restore(['--clean', '--dry-run'])).stdout).toMatch(
       /3 keys .* into the default keyspace\n.*2 keys .* into keyspace users\nAll keys are DELETED first, in .*keyspace other/,
     );

@@ -1,4 +1,4 @@
-/** What a cluster says about the backups that are reported to it. */
+/** Tests a cluster's status of the backups that are reported to it. */
 import { Command } from 'commander';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { backupsText } from '../../src/cli/admin/format-backups.ts';

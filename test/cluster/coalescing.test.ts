@@ -1,4 +1,7 @@
-/** Many calls at once against real servers: they go as runs, and each takes effect once, whatever becomes of leaders and replies. */
+/**
+ * Tests many concurrent calls against real servers. They are sent as coalesced requests, and each takes
+ * effect once, even if leaders fail and replies are lost.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -89,8 +92,8 @@ async function expectOnce(name: string, write: () => Promise<readonly { version:
   expect([...versions.values()]).toEqual(receipts.map(({ version }) => [version]));
 }
 
-describe.each(['routed', 'direct'] as const)('runs in mode %s', (mode) => {
-  it('write and read what single calls would, and fail only the call that a salted counter refuses', async () => {
+describe.each(['routed', 'direct'] as const)('coalesced requests in mode %s', (mode) => {
+  it('write and read the same as single calls, and fail only the call that a salted counter refuses', async () => {
     const { tap, client } = await tapped(mode);
     const db = client.keyspace(`plain-${mode}`);
     await db.increment('k100', 5);
@@ -120,7 +123,7 @@ describe.each(['routed', 'direct'] as const)('runs in mode %s', (mode) => {
   });
 });
 
-it('runs take effect once though their replies are lost and their leader dies', async () => {
+it('coalesced requests take effect once although their replies are lost and their leader dies', async () => {
   const { tap, client } = await tapped('routed');
   await expectOnce('failover', async () => {
     tap.isHolding = true;
@@ -135,7 +138,7 @@ it('runs take effect once though their replies are lost and their leader dies', 
   });
 });
 
-it('many calls at once are served by a node of protocol 4, through a router that knows runs and directly', async () => {
+it('concurrent calls are served by a node of protocol 4, directly and through a router that supports coalescing', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'ringkeep-runs-'));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const common = { log: silentLog, listen: '127.0.0.1:0' };

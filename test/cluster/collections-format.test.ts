@@ -1,4 +1,7 @@
-/** Holds the stored format of collections to its golden sample, which lists each key with its codec and value. */
+/**
+ * Compares the stored format of collections with its golden sample, which lists each key with its codec and
+ * value.
+ */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';

@@ -85,7 +85,7 @@ it('leaves the result where version 0.2.0 looks for it', async () => {
   ]);
 });
 
-it('does not take a transaction for a repeat of transact, or the reverse', async () => {
+it('does not mistake a transaction for a repeat of transact, or the reverse', async () => {
   const put = [{ type: 'put', key: 'k', value: 1 }] as const;
   await db.transact(put, ONCE);
   await expect(db.transaction((tx) => tx.put('other', 1), ONCE)).rejects.toMatchObject(CONFLICT);

@@ -9,7 +9,7 @@ const PAGES = ['docs/develop/collections.md', 'docs/reference/collections.md']
   .map((page) => readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8'))
   .join('\n');
 
-it('the examples print what the manual says', async () => {
+it('the examples print the output that the manual shows', async () => {
   const db = (await openCluster({ nodes: 1 })).connect();
   const code = [...PAGES.matchAll(/```js\n(.*?)```/gs)].map(([, example]) => example).join('\n');
   const printed: string[] = [];

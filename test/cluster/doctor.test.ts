@@ -33,7 +33,7 @@ it.runIf(isLinux)('finds a low limit on open files', async () => {
   expect(status).toBe(1);
 });
 
-it('tells free ports, those of Ringkeep and those of other programs apart, beside a running node', async () => {
+it('distinguishes free ports, those of Ringkeep and those of other programs, beside a running node', async () => {
   const site = new InProcessCluster();
   await site.router('r1', { ...HTTP, replicationFactor: 1 });
   await site.startNodes(['r1'], ['n1']);

@@ -1,4 +1,4 @@
-/** Exports with the command line: all keyspaces, compression, and what happens to a file that is replaced. */
+/** Exports with the command line: all keyspaces, compression, and the replacement of a file. */
 import {
   chmodSync,
   existsSync,

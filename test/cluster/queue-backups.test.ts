@@ -1,4 +1,4 @@
-/** What a backup and a restore do to queues, consumer groups and collections. */
+/** Tests the effect of a backup and a restore on queues, consumer groups and collections. */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -213,7 +213,7 @@ it('warns before a restore that can break a queue, a group or a collection', asy
   ] as const)
     expect(await causesOf(flags), flags).toEqual(causes);
 
-  // The advice for a collection repairs what a merge has broken.
+  // The advice for a collection repairs the damage of a merge.
   await users.put('0', { email: 'changed' });
   const { warnings } = await restore('--keyspace @collection:users --overwrite --yes');
   expect(warnings).toEqual([expect.stringContaining('verify({ repair: true })')]);

@@ -1,4 +1,7 @@
-/** The usual slips with queues and consumer groups give the intended result, or an error that names the slip. */
+/**
+ * Common mistakes with queues and consumer groups give the intended result, or an error that names the
+ * mistake.
+ */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { CODEC_TAGS, EncodedValue } from '../../src/client/calls/index.ts';
 import type { GroupChange, Message, RingkeepClient, Transaction } from '../../src/client/index.ts';
@@ -31,7 +34,7 @@ const NOT_VALUES = [undefined, new Map(), Promise.resolve(1), /a/, handle, { nes
 const FILTERS = ['abc', { group: 'a' }, ['abc']];
 const SELECTORS = [...FILTERS, undefined];
 
-/** A call, the wrong arguments to try in it, and what its error must say. */
+/** A call, the wrong arguments to try in it, and the expected error message. */
 type Slip = [name: string, call: (wrong: never) => unknown, wrong: unknown[], message: RegExp];
 
 /** Returns a slip for each option of a call, and those of the options as a whole. */
@@ -199,7 +202,7 @@ describe('a wrong argument', () => {
     expect(await stored()).toEqual(before);
   });
 
-  it('is not what `then` or a retry helper passes to stats', async () => {
+  it('is not assumed for the arguments that `then` or a retry helper passes to stats', async () => {
     for (const extra of [undefined, 1])
       for (const owner of [queue(), group()])
         expect(await Reflect.apply(owner.stats, owner, [extra])).toMatchObject({ dead: 1 });

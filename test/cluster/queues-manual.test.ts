@@ -19,13 +19,13 @@ async function runPage(page: string, key: string, value: number): Promise<string
   return printed;
 }
 
-it('the examples of queues do what the manual says', async () => {
+it('the examples of queues behave as the manual says', async () => {
   expect(await runPage('docs/develop/queues.md', 'invoiced', 1)).toEqual([
     '{ id: 7 }',
     '{ ready: 0, delayed: 1, active: 0, dead: 0 }',
   ]);
 });
 
-it('the examples of consumer groups do what the manual says', async () => {
+it('the examples of consumer groups behave as the manual says', async () => {
   expect(await runPage('docs/develop/consumer-groups.md', 'sold', 2)).toEqual([]);
 });

@@ -44,7 +44,7 @@ it('raises the versions of all partitions, and loses no write that races with th
   await expect(db.admin.raiseVersions(2 ** 52)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
-it('continues from a survivor that is behind, and tells sessions and watches what they have lost', async () => {
+it('continues from a survivor that is behind, and reports the loss to sessions and watches', async () => {
   const cluster = await openCluster({ partitions: 1 });
   const db = cluster.connect();
   const session = db.session();

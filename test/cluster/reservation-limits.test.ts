@@ -1,4 +1,4 @@
-/** Reservations cannot use up what commits and other reservations need. */
+/** Tests that reservations cannot use up the memory that commits and other reservations need. */
 import { expect, it } from 'vitest';
 import { KEY_BYTES_MAX, NODE_LOCK_BYTES_MAX, NODE_RESERVATION_BYTES_MAX } from '../../src/common/limits.ts';
 import type { LocalNode } from '../../src/testing/node.ts';

@@ -1,6 +1,6 @@
 /**
- * Scans and watches of clients while nodes are killed, join and leave: what the SDK promises of them. How they behave in every order
- * of events is for the simulation to show.
+ * Tests the SDK's guarantees for scans and watches while nodes are killed, join and leave. The simulation
+ * covers the possible orders of events.
  */
 import { expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
@@ -42,7 +42,7 @@ function churn(keyspace: Pick<RingkeepClient, 'put' | 'delete'>): () => Promise<
   };
 }
 
-it('scans have every key once and in order, both ways, while a node dies and another one joins', async () => {
+it('scans return every key once and in order, in both directions, while a node dies and another joins', async () => {
   const cluster = await openCluster({ partitions: 6 });
   const expected = Array.from({ length: 3_000 }, (_, at) => named(at));
   await withClient(cluster, false, async (db) => {
@@ -102,7 +102,7 @@ it.each([
   ['routed', false],
   ['direct', true],
 ])(
-  'a watch tells every change once and in order while leaders are killed, and goes on from its token (%s)',
+  'a watch delivers every change once and in order while leaders are killed, and resumes from its token (%s)',
   async (_, direct) => {
     const cluster = await openCluster({ partitions: 6 });
     await withClient(cluster, direct, async (db) => {

@@ -54,7 +54,7 @@ it('a queue and a consumer group each handle a transaction once', async () => {
   await Promise.all([consumer.close(), worker.close()]);
 });
 
-it('an import brings back what an export has written', async () => {
+it('an import restores the keys of an export', async () => {
   const file = join(temporaryFolder(), 'keys.jsonl');
   await db.keyspace('orders').put('id', { total: 5 });
   await runInProcess('export', file, '--all-keyspaces', '--url', cluster.url);
@@ -63,7 +63,7 @@ it('an import brings back what an export has written', async () => {
   expect(await contentOf(db)).toEqual({ orders: { id: { total: 5 } } });
 });
 
-it('a restore brings back what a verified backup has stored', async () => {
+it('a restore brings back the keys of a verified backup', async () => {
   const target = temporaryFolder();
   await db.put('kept', 1);
   await backupJson('create', '--to', target, '--url', cluster.url);

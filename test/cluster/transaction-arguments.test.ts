@@ -1,6 +1,6 @@
 /**
- * The usual slips with the arguments of transactions, snapshots, updates and collections. Each gives the intended
- * result, or an error that names it and leaves the data unchanged.
+ * Common mistakes with the arguments of transactions, snapshots, updates and collections. Each gives the
+ * intended result, or an error that names it and leaves the data unchanged.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {

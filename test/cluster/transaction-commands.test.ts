@@ -126,7 +126,7 @@ describe('export --snapshot', () => {
     return child;
   }
 
-  /** Starts an export that has printed its first rows, and waits because nobody reads them. */
+  /** Starts an export that has printed its first rows, and waits because they are not read. */
   async function startBlockedExport(): Promise<ChildProcessWithoutNullStreams> {
     await db.putMany(KEYS.map((key) => [key, 'x'.repeat(100_000)]));
     const child = startExport();
@@ -135,7 +135,7 @@ describe('export --snapshot', () => {
     return child;
   }
 
-  it('holds every transfer whole although transfers go on, and can be imported', async () => {
+  it('contains every transfer whole although transfers continue, and can be imported', async () => {
     let isOver = false;
     let transfers = 0;
     const workers = [1, 5, 7].map(async (distance) => {

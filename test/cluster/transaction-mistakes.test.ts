@@ -217,7 +217,7 @@ describe('a write through the client', () => {
     expect(await state()).toEqual([undefined, 90, 100, { credit: 90 }]);
   });
 
-  it('of other keys goes on, with a warning if the function is repeated', async () => {
+  it('of other keys succeeds, with a warning if the function is repeated', async () => {
     await ordering(() => space.increment('runs'));
     expect(warn).not.toHaveBeenCalled();
     await ordering(async (tx) => {
@@ -254,7 +254,7 @@ describe('a unique index that is not built', () => {
   const indexes = { credit: { on: 'credit' }, email: { on: 'email', unique: true } };
   const UNBUILT = { ok: false, problems: [{ kind: 'unbuilt', index: 'email' }] };
 
-  it('lets writes go on, warns once, and fails the verification until it is ready', async () => {
+  it('lets writes continue, warns once, and fails the verification until it is ready', async () => {
     const next = db.collection(users.name, { indexes });
     for (const key of ['ada', 'eve']) await next.put(key, { email: 'ada@example.com' });
     expect(warn.mock.calls).toEqual([[{}, expect.stringMatching(/"email" is not built.*buildIndexes/)]]);
@@ -316,7 +316,7 @@ it('warns that a Date finds nothing that the codec json has stored', async () =>
 it.each<[string, (body: () => User) => Promise<unknown>]>([
   ['a transaction', (body) => space.transaction(body, { idempotencyKey: 'request' })],
   ['an update', (body) => users.update('ada', body, { idempotencyKey: 'request' })],
-])('warns if %s is taken for a repeat of another function', async (_, run) => {
+])('warns if %s is mistaken for a repeat of another function', async (_, run) => {
   for (let call = 0; call < 2; call++) await run(() => ({ credit: 1 }));
   expect(warn).not.toHaveBeenCalled();
   expect(await run(() => ({ credit: 2 }))).toEqual({ credit: 1 });

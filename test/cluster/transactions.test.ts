@@ -1,4 +1,6 @@
-/** Transactions through the SDK, against a real cluster in this process: what they promise, and what they refuse. */
+/**
+ * Transactions through the SDK, against a real cluster in this process: their guarantees and their refusals.
+ */
 import { AsyncResource } from 'node:async_hooks';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Keyspace, RingkeepClient, Transaction } from '../../src/client/index.ts';
@@ -334,7 +336,7 @@ describe('a transaction', () => {
     await snapshot.close();
   });
 
-  it('refuses what exceeds its limits, and use after its end', async () => {
+  it('refuses operations beyond its limits, and use after its end', async () => {
     const space = fresh();
     const many = (count: number): string[] => Array.from({ length: count }, (_, number) => `k${number}`);
     const refusals: [(tx: Transaction) => unknown, string][] = [

@@ -1,4 +1,7 @@
-/** Users who share a secure cluster: what a key prefix allows, and what one user cannot do to another. */
+/**
+ * Tests users who share a secure cluster: the access that a key prefix allows, and their isolation from each
+ * other.
+ */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Grant } from '../../src/access/policy/index.ts';
 import type { AccessOptions, RingkeepError } from '../../src/client/index.ts';

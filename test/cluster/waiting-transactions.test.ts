@@ -1,4 +1,4 @@
-/** What operators see of conflicts and of transactions that wait, and how they settle one whose home is lost. */
+/** Tests how operators see conflicts and waiting transactions, and how they settle one whose home is lost. */
 import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';

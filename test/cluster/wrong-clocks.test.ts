@@ -1,4 +1,7 @@
-/** What applications, operators and restores see when wall clocks are wrong. test/sim/wrong-clocks.test.ts has the deadlines. */
+/**
+ * Tests the effect of wrong wall clocks on applications, operators and restores.
+ * test/sim/wrong-clocks.test.ts has the deadlines.
+ */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Archiver } from '../../src/backup/capture/index.ts';
 import { decodeSegment, encodeSegment, nameSegment } from '../../src/backup/files/index.ts';

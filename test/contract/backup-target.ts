@@ -36,14 +36,14 @@ export function describeTargetContract(name: string, createPlace: () => Promise<
       ]);
     });
 
-    it('tells the size of exactly the named file', async () => {
+    it('reports the size of exactly the named file', async () => {
       const target = await open();
       await target.put('a/bc', BYTE);
       const sizes = await Promise.all(['a/bc', 'a/b', 'a', 'b/c'].map((file) => target.sizeOf(file)));
       expect(sizes).toEqual([1, null, null, null]);
     });
 
-    it('returns what another opener has stored, from no bytes to 16 MiB', async () => {
+    it('returns the files that another opener has stored, from no bytes to 16 MiB', async () => {
       const { location } = await createPlace();
       const [writer, reader] = [await openForTest(location), await openForTest(location)];
       expect(reader.location).toBe(location);

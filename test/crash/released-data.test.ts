@@ -20,7 +20,10 @@ function expiryOf(row: string): number | undefined {
   return JSON.parse(row).$ringkeep.expiresAt;
 }
 
-/** Returns the rows of an export that have not expired, sorted, without what an import does not restore. Parsing would round numbers. */
+/**
+ * Returns the rows of an export that have not expired, sorted, without the fields that an import does not
+ * restore. Parsing would round numbers.
+ */
 function rowsOf(text: string): string[] {
   return text
     .trim()
@@ -43,7 +46,7 @@ describe.each(WITH_SAMPLES)('the data of $commit', ({ commit }) => {
   const golden = goldenDirectory<{ lockToken: number }>(`${commit}-plain`);
   const exportFile = join(EXPORTS, `${commit}.jsonl`);
 
-  it('opens every kind of data, and goes on from there', async () => {
+  it('opens with every kind of data, and keeps working', async () => {
     const { cluster, db } = await startOn(golden);
     const { acks } = await cluster.whenHealthy();
     expect(acks?.keyspaces).toEqual([{ keyspace: 'orders', ack: 'ACK_ALL' }]);
@@ -103,7 +106,10 @@ describe(`the queue, group, collection and transactions of ${LAST_RELEASE.commit
     `${LAST_RELEASE.commit}-plain`,
   );
 
-  /** Expects what scripts/golden/managed.mjs has left in the queue and the collection, and that both still work. */
+  /**
+   * Expects the data that scripts/golden/managed.mjs has left in the queue and the collection, and that both
+   * still work.
+   */
   async function expectQueueAndCollection(db: RingkeepClient): Promise<void> {
     const queue = db.queue<string>('sample');
     const seen: string[] = [];

@@ -1,4 +1,4 @@
-/** Damage of a node that has nobody to ask, as its users see it: by the SDK and on the command line. */
+/** Tests damage of a node without other replicas, as users see it in the SDK and on the command line. */
 import { existsSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -40,7 +40,7 @@ async function setUp(nodeFlags: readonly string[]) {
   return { db, node, values, flip, run, router: cluster.router.address };
 }
 
-it('makes its rows anew from a log that has every entry, without ending', async () => {
+it('rebuilds its rows from a log that has every entry, without exiting', async () => {
   const { db, node, values, flip, run } = await setUp([]);
   const { pid } = node;
   await flip();
@@ -53,7 +53,7 @@ it('makes its rows anew from a log that has every entry, without ending', async 
   });
 });
 
-it('serves what is whole, names the rest, never calls it absent, and gives it up when told', async () => {
+it('serves intact keys, lists the lost ones, never reports them as absent, and gives them up on request', async () => {
   const { db, node, values, flip, run } = await setUp(SHORT_LOG);
   await flip();
   const refused = {
@@ -132,7 +132,7 @@ it('runs the examples of docs/operate/damage.md', { timeout: 400_000 }, async ()
   ]);
 });
 
-it('names what an acknowledged batch has written, if it cannot be decided again', async () => {
+it('lists the keys of an acknowledged batch that cannot be decided again', async () => {
   const { db, node, flip, router } = await setUp(SHORT_LOG);
   // No checkpoint from here on: the batch is in the WAL alone.
   await node.kill('SIGTERM');
@@ -170,7 +170,7 @@ it('loses nothing by a flipped bit in its log below the stored deduplication tab
   });
 });
 
-it('keeps what was written behind a flipped bit in an old part of its log', async () => {
+it('keeps the writes after a flipped bit in an old part of its log', async () => {
   const { db, node, values, run } = await setUp([]);
   // Too little for the deduplication table to be stored again.
   values.set(HIT, makeValues().get(HIT)!);
@@ -189,7 +189,7 @@ it('keeps what was written behind a flipped bit in an old part of its log', asyn
 });
 
 it.each(['cut short', 'missing, and the first start is interrupted'])(
-  'does not take its log for whole if its end is %s',
+  'does not consider its log complete if its end is %s',
   async (how) => {
     const { db, node, values, run } = await setUp(['--wal-segment-bytes', '65536']);
     const { version } = await db.put('last', 'x'.repeat(5_000));

@@ -34,7 +34,7 @@ export interface CorruptionContext {
   readonly sparesLogEnd: boolean;
 }
 
-/** What was done. */
+/** A description of the damage. */
 export interface Corruption {
   /** The line of the summary that it is counted in. */
   readonly kind: string;
@@ -88,7 +88,7 @@ function tryCorrupt(context: CorruptionContext, random: Random): Corruption | nu
   };
 }
 
-/** What the file has held earlier, or else one of its kind. */
+/** Returns earlier contents of the file, or else those of another file of its kind. */
 function earlierBytes(
   { directory, earlier }: CorruptionContext,
   path: string,
@@ -122,7 +122,10 @@ export function corruptFile(context: CorruptionContext, random: Random): Corrupt
   }
 }
 
-/** Has the system write the files in a directory and forget their pages, so that what is read next comes from the disk. GNU tools. */
+/**
+ * Makes the system write the files of a directory and drop their cached pages, so that the next read comes
+ * from the disk. Needs GNU tools.
+ */
 export function dropCaches(directory: string): void {
   const drop =
     'for f; do dd of="$f" oflag=nocache conv=nocreat,notrunc,fdatasync count=0 status=none || test ! -e "$f" || exit 1; done';

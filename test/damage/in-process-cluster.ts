@@ -65,7 +65,7 @@ export class InProcessCluster {
       this.#log.warn('ended', { node: id, error: await node.failed });
       if (this.#nodes.get(id) === started) this.#supervise(id, start, node);
     };
-    // Who asks for the node is told why it has not started.
+    // A caller that asks for the node gets the error of its start.
     started.then(watch, () => {});
   }
 

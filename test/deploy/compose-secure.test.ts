@@ -1,4 +1,7 @@
-/** The secure Compose file, and what its service `certs` puts into each volume. Folders stand in for the volumes. */
+/**
+ * Tests the secure Compose file, and the files that its service `certs` puts into each volume. Folders stand
+ * in for the volumes.
+ */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -82,7 +85,7 @@ it.each(servers)(
   },
 );
 
-it('gives the gateway a command line that it takes', async () => {
+it('gives the gateway a valid command line', async () => {
   expect(await parseServer(services.gateway!.command)).toMatchObject({ id: 'gateway', certs: '/certs' });
 });
 

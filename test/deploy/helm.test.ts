@@ -1,4 +1,4 @@
-/** What can be checked of the Helm chart without `helm`. The suite `kubernetes` checks the rest. */
+/** Checks the Helm chart as far as possible without `helm`. The suite `kubernetes` checks the rest. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';

@@ -1,6 +1,6 @@
 /**
- * Nodes whose data directories are file systems of their own: one that fills up, and ones whose power is cut, of one node and of all at
- * once. Under load; nothing that was acknowledged at quorum is lost.
+ * Tests nodes whose data directories are separate file systems, under load. One fills up, and others lose
+ * power, on one node and on all at once. No write that was acknowledged at quorum may be lost.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';

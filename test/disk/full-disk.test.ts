@@ -117,7 +117,8 @@ const WRITES: [name: string, write: (db: Client, at: number) => Promise<unknown>
       }),
   ],
   ['sends to a queue', (db) => db.client.queue('jobs', { codec: 'bytes' }).send(VALUE)],
-  // Below gate 8, a renewal writes its value again. The puts use up what collecting that garbage frees.
+  // Below gate 8, a renewal writes its value again. The puts use up the space that collecting that garbage
+  // frees.
   [
     'renewals below protocol 8',
     (db, at) => (at % 4 === 0 ? db.values.put(`new:${at}`, VALUE) : renew(db, at)),

@@ -1,6 +1,6 @@
 /**
- * System calls of a running node that fail or are slow, under load: what a failed fsync had promised is recovered, a full disk
- * refuses writes only, and every history is linearizable.
+ * Tests failing and slow system calls of a running node, under load. The node recovers from a failed fsync
+ * without losing acknowledged writes, a full disk refuses only writes, and every history is linearizable.
  */
 import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
@@ -21,7 +21,7 @@ function driverOf(kind: string): FaultDriver {
 
 const missingOf = (kind: string): string | null => driverOf(kind).unsupportedReason({ nodes: [] });
 
-/** Nobody traces it, and its limits are those of this process. */
+/** Expects that the process is not traced, and has the limits of this process. */
 async function expectUntouched(node: ClusterProcess): Promise<void> {
   expect(await readFile(`/proc/${node.pid}/status`, 'utf8')).toMatch(/^TracerPid:\s+0$/m);
   const sizeLimit = /^Max file size\s+(\S+)/m;

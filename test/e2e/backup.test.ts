@@ -137,7 +137,7 @@ it('runs every command of the manual', async () => {
   expect(lines).toEqual([]);
 });
 
-it('throttles, shows progress, and goes on after Ctrl-C', async () => {
+it('throttles, shows progress, and resumes after Ctrl-C', async () => {
   const cluster = await openCluster({ nodes: 1, partitions: 1 });
   const db = cluster.connect();
   const values = Array.from({ length: 400 }, (_, at): [string, Buffer] => [`key${at}`, randomBytes(16_384)]);

@@ -1,4 +1,7 @@
-/** Commands that take long: what a terminal shows of them, what Ctrl-C leaves, and `npm run bench:waits` as short as it can be. */
+/**
+ * Tests long commands: their progress on a terminal, and their state after Ctrl-C. Also runs `npm run
+ * bench:waits` as briefly as possible.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -55,7 +58,7 @@ describe('on a slow cluster', () => {
     expect(existsSync(file)).toBe(false);
   }
 
-  it('an export goes on after Ctrl-C, twice, and comes to the same file', async () => {
+  it('an export resumes after Ctrl-C, twice, and produces the same file', async () => {
     await interrupt();
     await interrupt('--resume');
     await cluster.heal();
@@ -81,7 +84,7 @@ describe('on a slow cluster', () => {
     expect(gunzipSync(readFileSync(file)).toString()).toBe(whole);
   });
 
-  it('an export goes on only when it is told to, and only with what it has left', async () => {
+  it('an export resumes only on request, and only from its own partial file', async () => {
     await interrupt();
     await cluster.heal();
     const refusal = async (...flags: string[]) =>
@@ -112,7 +115,7 @@ describe('on a slow cluster', () => {
 describe('scale', () => {
   cleanUpAfterEach();
 
-  it('names a node that an interrupted one has drained, and forgets one that it has ended', async () => {
+  it('names a node that an interrupted scale has drained, and forgets one that it has stopped', async () => {
     const up = await startUp(['--ephemeral', '--port', '0', '--nodes', '2', '--replication-factor', '1']);
     const nodes = async () =>
       (JSON.parse((await up.run(['status', '--json'])).stdout) as StatusSummary).nodes;

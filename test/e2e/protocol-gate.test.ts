@@ -142,7 +142,7 @@ class MixedCluster {
     }
   }
 
-  /** Expects what `renew` has written. */
+  /** Expects the values that `renew` has written. */
   async expectRenewed(): Promise<void> {
     expect(await this.client.getMany(['large', 'batched', ...ACCOUNTS])).toEqual([LARGE, 3, 3, 3, 3]);
     const { expiresAt } = (await this.client.getEntry('large'))!;

@@ -1,4 +1,7 @@
-/** What the last release added, beside the present build: queues, groups, collections, backups, the HTTP API and `deploy`. */
+/**
+ * Tests the features that the last release added, beside the current build: queues, groups, collections,
+ * backups, the HTTP API and `deploy`.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';

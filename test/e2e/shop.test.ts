@@ -9,7 +9,7 @@ import { WorkerProcess } from '../support/worker-process.ts';
 
 const SHOP = fileURLToPath(new URL('../../examples/shop.mjs', import.meta.url));
 const ORDERS = 120;
-/** What `shop.mjs order` supplies for that many orders. */
+/** The stock that `shop.mjs order` supplies for that many orders. */
 const STOCK = { tea: 2 * ORDERS, coffee: ORDERS / 2 };
 const MONEY = { ada: 5 * ORDERS, ben: 5 * ORDERS, cleo: 1 };
 const HISTORIES = [

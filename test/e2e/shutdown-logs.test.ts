@@ -1,4 +1,4 @@
-/** What real processes log when they are stopped cleanly, and when they crash. */
+/** Tests the logs of real processes when they are stopped cleanly, and when they crash. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

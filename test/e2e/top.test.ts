@@ -85,7 +85,7 @@ describe('ringkeep top', () => {
     await plain.shows(/LAG *\n.*^n3 /ms);
   });
 
-  it('outlasts a paused node and a paused router', async () => {
+  it('survives a paused node and a paused router', async () => {
     const up = await startUp(['--ephemeral']);
     const top = await openTop(up.ready.url);
     for (const [{ pid }, trouble] of [

@@ -61,7 +61,7 @@ describe.each(WITH_SAMPLES)('a topology of $commit in etcd', ({ commit, packed }
     return () => etcd.stop();
   });
 
-  it('is opened by present routers, which go on with failovers', async () => {
+  it('is opened by current routers, which can perform failovers', async () => {
     const { site, topology } = await restore();
     for (const id of ['r1', 'r2']) await site.router(id, { topology });
     await site.startNodes(['r1', 'r2']);

@@ -1,4 +1,6 @@
-/** What a gateway refuses, and how it behaves when its cluster or its options are wrong. */
+/**
+ * Tests the requests that a gateway refuses, and how it behaves when its cluster or its options are wrong.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';

@@ -57,7 +57,7 @@ describe('values', () => {
     });
   });
 
-  it('shows what the SDK has written', async () => {
+  it('shows the values that the SDK has written', async () => {
     const value = { big: 2n ** 62n + 1n, when: new Date(0), bytes: Buffer.of(255), nan: Number.NaN };
     await Promise.all([
       db.put('sdk:1', value),
@@ -79,7 +79,7 @@ describe('values', () => {
     });
   });
 
-  it('writes what the SDK can read', async () => {
+  it('writes values that the SDK can read', async () => {
     const send = (key: string, type: string, body: string | Uint8Array) =>
       http.send('PUT', `/v1/keyspaces/shop/keys/${key}`, { body, headers: { 'content-type': type } });
     await send('a', 'application/json', '{"a":[1]}');

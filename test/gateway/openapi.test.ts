@@ -147,7 +147,7 @@ it('answers as documented in an open cluster', LIMIT, async () => {
   expect(neverSucceeded.filter((path) => !/^\/v1\/(login|logout|whoami|playground)/.test(path))).toEqual([]);
 });
 
-it('answers as documented in a secure cluster, whoever asks', LIMIT, async () => {
+it('answers as documented in a secure cluster, for any caller', LIMIT, async () => {
   const cluster = await SecureCluster.start();
   await issue(cluster.certs, { role: 'gateway', name: 'gateway', hosts: LOOPBACK });
   const gateway = await openGateway(cluster.url('r1'), { certs: cluster.certs }, cluster.ca);

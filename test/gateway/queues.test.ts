@@ -248,7 +248,7 @@ describe('lists and dead letters', () => {
   });
 });
 
-it('lists what a user may not inspect with its problem, and gives her no messages of another user', async () => {
+it('lists the resources that a user may not inspect with their problem, and gives her no messages of another user', async () => {
   const secure = await SecureCluster.start();
   await issue(secure.certs, { role: 'gateway', name: 'gateway', hosts: LOOPBACK });
   const { http } = await openGateway(secure.url('r1'), { certs: secure.certs }, secure.ca);

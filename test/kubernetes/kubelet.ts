@@ -40,7 +40,9 @@ interface RunningPod {
 
 /** Whoever creates it stops it. */
 export class Kubelet {
-  /** What has happened, such as `node-a-0 ready`, `node-a-0 deleted` or `node-a-0 failed its liveness probe`. */
+  /**
+   * The events so far, such as `node-a-0 ready`, `node-a-0 deleted` or `node-a-0 failed its liveness probe`.
+   */
   readonly events: string[] = [];
   readonly certManager: CertManager;
   readonly #plane: ControlPlane;

@@ -138,7 +138,7 @@ it('restores a moment from a volume after a wrong key and an eviction, and never
   const backups = async () => JSON.parse(await kubelet.exec('backup', 'backup list --json')).backups;
   await expect.poll(backups, POLLING).toMatchObject([{ keys: 600 }]);
 
-  // The record now says what it would if the Job had given up, and the operator had gone on without it.
+  // The record now looks as if the Job had given up, and the operator had continued without it.
   await kubelet.exec('router-a-0', 'del key0');
   await plane.call('PATCH', '/api/v1/namespaces/ringkeep/configmaps/restore', { data: { finishedAt: null } });
   await plane.run(`helm upgrade ${release} --set restore.keySecret=old-key,restore.extraArgs=null`);

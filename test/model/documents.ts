@@ -26,7 +26,7 @@ export function drawLookup(actor: Actor, indexes: readonly Lookup['index'][]): L
   return { index, value: actor.pick(VALUES[index]) };
 }
 
-/** Returns what the result of a lookup claims about each document: it is a match that was returned, or no match. */
+/** Returns the state that a lookup shows for each document: a match that was returned, or no match. */
 export function sawMatches({ index, value }: Lookup, found: readonly ScannedEntry<Document>[]): Read[] {
   return slotsOf(DOCUMENTS).flatMap((slot): Read[] => {
     const matches: Read['accepts'] = ({ content }) =>

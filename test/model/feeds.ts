@@ -1,4 +1,7 @@
-/** The model of watches and consumer groups: what they must have delivered when they have passed a barrier. */
+/**
+ * The model of watches and consumer groups: the changes that they must have delivered once they have passed a
+ * barrier.
+ */
 import type { Change } from '../../src/client/index.ts';
 import type { Actor } from './actor.ts';
 import { peopleOf } from './documents.ts';
@@ -21,7 +24,7 @@ export async function writeBarriers(actor: Actor, slots: readonly Slot[]): Promi
   return new Map(await Promise.all(written));
 }
 
-/** What one watch or group has delivered, over all of its resumptions. */
+/** The changes that one watch or group has delivered, across all of its resumptions. */
 export class Feed {
   readonly prefix: string;
   readonly #actor: Actor;
@@ -111,7 +114,7 @@ export class Feed {
         `${this.#label} delivered the versions ${got} of ${slot.name}, not ${had}`,
       );
     }
-    // What remains is whether the feed began at the right change.
+    // It remains to check that the feed began at the right change.
     const first = delivered[0];
     const before = states[first?.initial ? start : start - 1]!;
     const label = this.#label;

@@ -64,7 +64,7 @@ export function documentId({ key }: Slot): string {
   return key.slice(DOCUMENTS.prefix.length);
 }
 
-/** What a put writes. */
+/** The value that a put writes. */
 export interface Document {
   readonly id: string;
   readonly key: string;

@@ -1,4 +1,7 @@
-/** The model of single writes: what each makes of a key, whether it is sent alone, in a batch or in a transaction. */
+/**
+ * The model of single writes: the effect of each on a key, whether it is sent alone, in a batch or in a
+ * transaction.
+ */
 import type { BatchConditions, BatchOperation } from '../../src/client/index.ts';
 import type { Actor } from './actor.ts';
 import { contentOf, type Read, type State, seenByWrites, type Write } from './history.ts';
@@ -99,7 +102,7 @@ export function drawOperations(actor: Actor, slots: readonly Slot[]): Operation[
   });
 }
 
-/** Returns what the receipt of `batch` or `transact` claims. */
+/** Returns the writes that the receipt of `batch` or `transact` reports. */
 export function claimsOf(
   operations: readonly Operation[],
   { applied, results }: { applied: boolean; results: readonly { failed: boolean; value: number | null }[] },

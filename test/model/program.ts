@@ -14,7 +14,7 @@ import { collect } from './world.ts';
 /** The error codes with which a program may be refused. */
 export const PROGRAM_REFUSALS = ['NOT_A_COUNTER', 'UNIQUE_VIOLATION'];
 
-/** What one run of a program has read and written. */
+/** The reads and writes of one run of a program. */
 export interface Claims {
   readonly reads: Read[];
   readonly writes: Write[];

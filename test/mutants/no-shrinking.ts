@@ -1,4 +1,7 @@
-/** The setup file of a unit test that has to catch a mutant. Nobody reads the counterexample, so it is not shrunk. */
+/**
+ * The setup file of a unit test that has to catch a mutant. The counterexample is never read, so it is not
+ * shrunk.
+ */
 import fc from 'fast-check';
 import '../support/seed.ts';
 

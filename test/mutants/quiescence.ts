@@ -1,22 +1,22 @@
-/** Deliberate bugs in what keeps an idle cluster quiet, and in frames. */
+/** Deliberate bugs in quiescence, and in frames. */
 import type { Mutant } from './mutant.ts';
 
 /** A part of list.ts. */
 export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
   {
-    name: 'replicas at rest miss the beat',
+    name: 'quiescent replicas miss the idle heartbeat',
     breaks: [13],
     edits: [{ in: 'NodeCore.tick', variable: 'drivers', to: 'this.#awakeDrivers()' }],
     test: 'sends one heartbeat to each follower with every beat',
   },
   {
-    name: 'a leader rests before it has told its commit',
+    name: 'a leader becomes quiescent before it has announced its commit',
     breaks: [13],
     edits: [{ in: 'Leader.isQuiescent', read: 'commitSent', to: 'Infinity' }],
     test: 'is woken by a write, and becomes quiescent again only when followers have applied it',
   },
   {
-    name: 'a leader rests beside a follower that cannot wake it',
+    name: 'a leader becomes quiescent beside a follower that cannot wake it',
     breaks: [12],
     edits: [{ in: 'Leader.isQuiescent', call: 'supports', to: 'true' }],
     test: 'is not quiescent while it leads a node of protocol 4',
@@ -28,7 +28,7 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
     test: 'answers the first stale read with a bound below a beat',
   },
   {
-    name: 'the controller rests while a node is silent',
+    name: 'the controller becomes quiescent while a node is silent',
     breaks: [13],
     edits: [{ in: 'NodeRegistry.isStable', returns: 'true' }],
     test: 'detects a silent node as quickly as an active controller (',

@@ -70,7 +70,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'a participant does not lock the keys that a transaction reads',
     breaks: ['G11'],
     edits: [{ in: 'Participant.prepare', property: 'reads', to: '[]' }],
-    test: 'keep two transactions from each writing what the other has read',
+    test: 'keep two transactions from each writing a key that the other has read',
   },
   {
     name: 'the home checks its part only before the votes',
@@ -179,7 +179,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     test: 'if its requests to prepare and to commit both arrive again',
   },
   {
-    name: 'a snapshot adds a part that is not the vote',
+    name: 'a cluster snapshot adds a part that is not the vote',
     breaks: ['G11'],
     edits: [{ in: 'findUnfinishedParts', variable: 'voteOf', to: '({ transaction }) => transaction' }],
     test: 'does not add a part that a late request has prepared again',
@@ -251,7 +251,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   },
   // A snapshot adds unfinished parts.
   {
-    name: 'a snapshot omits the unfinished parts of committed transactions',
+    name: 'a cluster snapshot omits the unfinished parts of committed transactions',
     breaks: ['G11'],
     edits: [{ in: 'describePartition', property: 'committed', to: '[]' }],
     test: 'adds the locked part of a transaction that has committed',
@@ -286,7 +286,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     reason: /transaction invariant 3/,
   },
   {
-    name: 'a snapshot reports no prepared parts',
+    name: 'a cluster snapshot reports no prepared parts',
     breaks: ['G11'],
     edits: [{ in: 'describePartition', variable: 'prepared', to: '[]' }],
     simulation: 'transactions',

@@ -27,7 +27,7 @@ interface Who {
 const KEYSPACE = 'shop';
 const key = Buffer.from('k');
 const put = { value: Buffer.from('1'), codec: 5 };
-/** What is sent with the calls that carry a request, and the rights that this needs. */
+/** The bodies for the calls that carry a request, and the rights that each needs. */
 const REQUESTS: Record<string, [object, Right[]]> = {
   Session: [{ requests: [{ id: 1, keyspace: KEYSPACE, watch: { now: true } }] }, ['watch']],
   Get: [{ request: { keyspace: KEYSPACE, key } }, ['read']],
@@ -175,7 +175,7 @@ it('answers every call and page, at routers and at nodes, as the table says for 
   expect([...served].sort()).toEqual(Object.keys(CALLS).sort());
 });
 
-it('takes from a user who does not administer only the orders of the table, and only about that user', async () => {
+it('accepts from a user who is not an administrator only the commands of the table, and only about that user', async () => {
   const site = await SecureCluster.start();
   const byToken = await site.user('ada', { rights: ['administer'], keyspace: KEYSPACE, prefix: '' });
   const byPassword = { username: 'ada', password: 'correct horse' };

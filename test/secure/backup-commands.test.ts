@@ -55,7 +55,7 @@ it.each(GOLDEN_BACKUPS)(
   },
 );
 
-it('goes on archiving with a new certificate after the one that it started with is revoked', async () => {
+it('keeps archiving with a new certificate after the one that it started with is revoked', async () => {
   const cluster = await SecureCluster.start();
   await cluster.accessCommand({ order: 'addUser', name: 'backup', password: null, roles: ['admin'] });
   const newKey = () => issue(cluster.certs, { role: 'user', name: 'backup' });

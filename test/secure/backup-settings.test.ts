@@ -4,7 +4,7 @@ import { planSettings, readSettings } from '../../src/backup/settings.ts';
 import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 
-it('restores passwords, tokens and settings, and skips what the cluster cannot use', async () => {
+it('restores passwords, tokens and settings, and skips those that the cluster cannot use', async () => {
   const source = await SecureCluster.start();
   const byToken = await source.user('ada', { rights: ['read', 'write'], keyspace: 'shop', prefix: '' });
   const byPassword = { username: 'ada', password: 'correct horse' };

@@ -1,4 +1,7 @@
-/** Whom the bounds of a secure server hold for: one with a real guard, and with bounds that a test reaches at once. */
+/**
+ * Tests to which callers the limits of a secure server apply. The server has a real guard, and limits that a
+ * test reaches at once.
+ */
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
@@ -39,7 +42,7 @@ async function serve(limits: Partial<StreamLimits>, beforeStatus?: Promise<void>
   return { site, server, asAda, asRouter: site.connector({ tls: pemsOf(site.certs, 'router', 'r1') }) };
 }
 
-it('closes a connection with the certificate of somebody who is no user any more, as that of any stranger', async () => {
+it('closes a connection with the certificate of a removed user, like any unauthenticated one', async () => {
   const { site, server } = await serve({ helloTimeoutMs: 2_000 });
   await issue(site.certs, { role: 'user', name: 'removed' });
   const open = async (role: 'node' | 'user', name: string) => {
@@ -65,7 +68,7 @@ it('closes a connection with the certificate of somebody who is no user any more
   expect(await ask(node)).toContain('a node may not call');
 });
 
-it('takes the stream of a member when users have all slots', async () => {
+it('accepts the stream of a member when users have all slots', async () => {
   const { site, server, asRouter } = await serve({ streamsMax: 1 });
   const open = (connector: Connector) =>
     new Promise<string>((resolve) => {
@@ -82,7 +85,7 @@ it('takes the stream of a member when users have all slots', async () => {
   expect(await open(asRouter)).toBe('allowed');
 });
 
-it('takes the call of a member when users have all slots', async () => {
+it('accepts the call of a member when users have all slots', async () => {
   let answer = (): void => {};
   const answered = new Promise<void>((resolve) => {
     answer = resolve;
@@ -147,7 +150,7 @@ it('closes a stream of the user who has all slots when another user connects', a
   expect(ends.filter((code) => code === 'UNAVAILABLE')).toHaveLength(2);
 });
 
-it('takes the stream of a user when streams without a hello have all slots', async () => {
+it('accepts the stream of a user when streams without a hello have all slots', async () => {
   const { site, server, asAda } = await serve({ streamsMax: 2, helloTimeoutMs: 100_000 });
   const session = connect(`https://${server.address}`, pemsOf(site.certs, 'user', 'admin'));
   onTestFinished(() => session.on('error', () => {}).destroy());
@@ -163,7 +166,7 @@ it('takes the stream of a user when streams without a hello have all slots', asy
   expect(welcome).toMatchObject({ nodeId: 'n1' });
 });
 
-it('takes the call of a second user when the first has used up its share', async () => {
+it('accepts the call of a second user when the first has used up its share', async () => {
   let answer = (): void => {};
   const answered = new Promise<void>((resolve) => {
     answer = resolve;

@@ -1,4 +1,6 @@
-/** What changes while clients go on: certificates, and an open cluster into a secure one. */
+/**
+ * Tests changes under running clients: renewing certificates, and turning an open cluster into a secure one.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -16,7 +18,7 @@ import { HTTP, httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../su
 const DAY_MS = 24 * 3_600_000;
 const NODES = ['n1', 'n2', 'n3'];
 
-it('warns of a certificate near its end, and takes up renewed files without a failed operation', async () => {
+it('warns of a certificate near its expiry, and loads renewed files without a failed operation', async () => {
   const site = await SecureCluster.prepare();
   await issue(site.certs, { role: 'node', name: 'n1', hosts: LOOPBACK, days: 29 });
   const security = { certs: site.certs };
@@ -55,7 +57,7 @@ it('warns of a certificate near its end, and takes up renewed files without a fa
   expect(site.logged('node_attached')).toHaveLength(3);
 });
 
-it('goes from open to secure, one process after the other, while clients go on', async () => {
+it('goes from open to secure, one process at a time, while clients keep working', async () => {
   const site = await SecureCluster.prepare();
   await site.router('r1');
   await site.startNodes(['r1']);
@@ -122,7 +124,7 @@ it('goes from open to secure, one process after the other, while clients go on',
   expect(await outcomeOf(late.get('k')).finally(() => late.destroy())).toMatch(/^TLS_FAILED/);
 });
 
-it('listens beyond loopback with TLS alone, and else only with --insecure, which it tells', async () => {
+it('listens beyond loopback only with TLS or with --insecure, which it reports', async () => {
   const site = await SecureCluster.prepare();
   const start = (options: object) => site.router('r1', { listen: '0.0.0.0:0', ...options });
   const security = { certs: site.certs };

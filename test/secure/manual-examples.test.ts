@@ -167,7 +167,7 @@ it('runs the examples of docs/operate/users.md', async () => {
   const password = 'correct horse';
   const ada = cluster.client('r1', { username: 'ada', password });
   const shop = ada.keyspace('shop');
-  /** Runs a block, and checks that it is what allows ada's calls. */
+  /** Runs a block, and checks that ada's calls are allowed only after it. */
   const allows =
     (...calls: (() => Promise<unknown>)[]) =>
     async (code: string) => {

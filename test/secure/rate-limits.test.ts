@@ -46,7 +46,7 @@ it.each([
   },
 );
 
-it('counts the bytes of a keyspace, written and read, over all its users, and tells the time to wait', async () => {
+it('counts the bytes of a keyspace, written and read, over all its users, and reports the time to wait', async () => {
   const site = await SecureCluster.start();
   const ada = site.client('r1', await site.user('ada', ALL));
   await ada.keyspace('files').put('large', 'x'.repeat(500_000));

@@ -24,7 +24,7 @@ interface SecureFacts {
     readonly password: string;
     readonly tokens: Record<'lasting' | 'expired' | 'revoked', string>;
   };
-  /** What `ringkeep NAME list --json` of the release printed. */
+  /** The output of the release's `ringkeep NAME list --json`. */
   readonly lists: Record<string, unknown>;
 }
 
@@ -120,7 +120,7 @@ describe.each(WITH_SAMPLES)('a cluster of $commit', (release) => {
       expect(site.logged(event), event).toEqual([]);
   });
 
-  it('takes over the directory of `up --secure` with its authority, and renews its certificates', async () => {
+  it('takes over the directory of `up --secure` with its CA, and renews its certificates', async () => {
     const data = join(project, 'up');
     const certs = join(data, 'certs');
     const old = await startUp(['--data', data, '--secure', '--nodes', '1', '--partitions', '2'], program);

@@ -1,4 +1,7 @@
-/** Revoking the certificates of nodes, routers and gateways, and what restarts, restores and older servers do to revocations. */
+/**
+ * Revoking the certificates of nodes, routers and gateways, and the effect of restarts, restores and older
+ * servers on revocations.
+ */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { planSettings, readSettings } from '../../src/backup/settings.ts';

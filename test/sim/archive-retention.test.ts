@@ -1,4 +1,7 @@
-/** A slow backup service, while clients write and the WAL keeps little: the nodes keep what it has not archived. */
+/**
+ * A slow backup service, while clients write and the WAL keeps little: the nodes keep the entries that it has
+ * not archived.
+ */
 import { describe, expect, it } from 'vitest';
 import { ARCHIVE_STALLED_MS } from '../../src/common/limits.ts';
 import type { BackupsCall } from '../../src/wire/protocol/index.ts';

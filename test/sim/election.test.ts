@@ -1,4 +1,7 @@
-/** The faults of controllers with a lease really occur, and break no promise; and the checks would tell if there were no fence. */
+/**
+ * Tests that the faults of controllers with a lease really occur and break no guarantee, and that the checks
+ * would detect a missing fence.
+ */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { ELECTION_FAULT_KINDS } from './faults/nemesis.ts';
 import { type SimulationOptions, simulate } from './run.ts';
@@ -24,7 +27,7 @@ afterEach(() => {
 });
 
 describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
-  it('each strike in a fifth of the seeds, and lead to every state that is of interest', () => {
+  it('each occur in a fifth of the seeds, and lead to every relevant state', () => {
     const paths = pathsOf(ELECTION_OPTIONS);
     const seedsWith = (kind: string): number => paths.filter((path) => path === `fault ${kind}`).length;
     expect(ELECTION_FAULT_KINDS.filter((kind) => seedsWith(kind) < SEEDS / 5)).toEqual([]);
@@ -38,7 +41,7 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
   // 781: only routers knew of a reservation that a restored etcd had lost.
   // 2133: a write of an earlier run in the same term came late. 2280: a leader that was only late stayed "unavailable".
   // 5482215: a restored etcd gave the same term to a second router.
-  it.each([781, 2133, 2280, 5482215])('are got over in seed %i', (seed) => {
+  it.each([781, 2133, 2280, 5482215])('are survived in seed %i', (seed) => {
     expect(() => simulate(seed, {})).not.toThrow();
   });
 

@@ -1,5 +1,5 @@
 /**
- * Watches of keys that nobody writes, while clients write other keys and the WAL keeps little. Their positions
+ * Watches of keys without writes, while clients write other keys and the WAL keeps little. Their positions
  * must stay in the log of every voter, so that they can continue after any failure.
  */
 import { expect, it } from 'vitest';

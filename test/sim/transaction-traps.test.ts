@@ -140,7 +140,7 @@ describe('a write of a locked key', () => {
 });
 
 describe('the reads of a transaction', () => {
-  it('keep two transactions from each writing what the other has read', () => {
+  it('keep two transactions from each writing a key that the other has read', () => {
     const [x, y] = [scene.read(X), scene.read(Y)];
     const [prepares, votes] = [scene.delay(requests('TRANSACTION_PREPARE')), scene.delay(replies)];
     const first = scene.transact([put(X, 'new')], [y]);
@@ -379,7 +379,7 @@ it('unlocks a part whose coordinator has died before the commit', () => {
   expect(outcomeOf(get())).toBe('old');
 });
 
-describe('a snapshot', () => {
+describe('a cluster snapshot', () => {
   /** Holds the node that first led a partition, and returns a function that releases it. */
   function hold(partition: number): { view: string; release(): SnapshotPartition[] } {
     const node = 'abc'[partition]!;

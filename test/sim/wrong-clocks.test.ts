@@ -38,14 +38,14 @@ function putLiving(bench: SimBench): number {
 }
 
 describe.each([DAY_MS, -DAY_MS])('one clock of three that is wrong by %i ms', (wrongMs) => {
-  it('does not change the end of a value that was written before', () => {
+  it('does not change the expiry of a value that was written before', () => {
     const bench = startWithEqualClocks();
     const endsAt = putLiving(bench);
     step([bench.leader], wrongMs);
     expectEnd(bench, endsAt);
   });
 
-  it('does not change the end of a value that is written meanwhile', () => {
+  it('does not change the expiry of a value that is written meanwhile', () => {
     const bench = startWithEqualClocks();
     step([bench.leader], wrongMs);
     bench.run(300);

@@ -97,7 +97,7 @@ class Soak {
     }
   }
 
-  /** Keeps one view open at a time, and overwrites what it shows. */
+  /** Keeps one view open at a time, and overwrites the keys that it shows. */
   async #readViews(): Promise<void> {
     const random = createRandom(SEED * 100 + WRITERS);
     while (!this.#isOver) {

@@ -76,7 +76,7 @@ describe('a store on a full disk', () => {
     expect(await fixture.expectIntact()).toEqual([]);
   });
 
-  it('closes with ENOSPC, and keeps what was durable', async () => {
+  it('closes with ENOSPC, and keeps the durable data', async () => {
     const { fixture } = await openOnFullDisk();
     const durable = new Map(fixture.model);
     await fixture.put(span(16, 48));

@@ -4,7 +4,7 @@ import { runStoreSeed } from './run.ts';
 
 // Seed 3 has a cap on views, and uses and drains the value log. Seed 1 does neither.
 it.each([1, 3])(
-  'shows exactly what was written, through compactions, open views, syncs and crashes (seed %i)',
+  'shows exactly the written data, through compactions, open views, syncs and crashes (seed %i)',
   { timeout: 900_000 },
   async (seed) => {
     const crashes = await runStoreSeed(seed, 100);

@@ -1,4 +1,4 @@
-/** What the real store makes of a damaged value log, at rest and while it is open. */
+/** Tests how the real store handles a damaged value log, at rest and while it is open. */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { basename } from 'node:path';

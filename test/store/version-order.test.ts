@@ -12,7 +12,9 @@ import { goldenDirectory, unpackGolden } from '../support/golden.ts';
 
 const GOLDEN = goldenDirectory('stale-versions');
 const KEYS = GOLDEN.entries.map(({ key }) => key).filter((key) => key.includes('/3-key'));
-/** What 0.1.0 returns for: a stale value, a stale deletion, a lost deletion, a split value, a split deletion. */
+/**
+ * The results of 0.1.0 for a stale value, a stale deletion, a lost deletion, a split value, a split deletion.
+ */
 const UNREPAIRED = ['old', null, 'old', 'new', null];
 /** A lost deletion has left no trace in this store. Only a scrub finds it: test/crash/stale-versions.test.ts. */
 const REPAIRED = ['new', 'new', 'old', 'new', null];
@@ -44,7 +46,7 @@ class Directory {
     return storeKey(0, this.#generation, TABLE_VALUES, userKey('', Buffer.from(key)));
   }
 
-  /** Decodes the values of the five keys from what `get` returns for them. */
+  /** Decodes the values of the five keys from the results of `get`. */
   async values(get: (key: Buffer) => Promise<Uint8Array | undefined> | Uint8Array | undefined) {
     const read = async (key: Buffer): Promise<string | null> => {
       const row = await get(key);
@@ -53,7 +55,7 @@ class Directory {
     return Promise.all(KEYS.map((key) => read(this.keyOf(key))));
   }
 
-  /** Opens the store, and resolves with what the check found and with what gets and a page return. */
+  /** Opens the store, and resolves with the findings of the check and the results of gets and a page. */
   async open(options: Partial<LevelStoreOptions> = {}) {
     const place = { disk: new NodeDisk(this.root), path: 'n1/store' };
     const store: LevelStore = await openLevelStore(this.store, { ...place, ...options });
@@ -64,7 +66,10 @@ class Directory {
     return { repair: store.checked.repair, gets, page };
   }
 
-  /** Lets LevelDB alone compact the table before each split key, and then everything. Resolves with what it reads. */
+  /**
+   * Lets LevelDB alone compact the table before each split key, and then everything. Resolves with the values
+   * that it reads.
+   */
   async compact(): Promise<(string | null)[]> {
     const level = new Level(this.store, {
       keyEncoding: 'buffer',

@@ -1,4 +1,6 @@
-/** What open views of the real store retain, and which of them end when they retain too much. */
+/**
+ * Tests which data the open views of the real store retain, and which views end when they retain too much.
+ */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { Level } from 'level';
@@ -199,7 +201,7 @@ describe('views that retain too much', () => {
     expect(await roundsIn(views)).toEqual([0, 'ESTALE', 'ESTALE', 3]);
   });
 
-  it('count what they share once', async () => {
+  it('count shared data once', async () => {
     const fixture = await Fixture.open({ viewDiskBytes: 3 * MIB });
     await fixture.replace('a', 0);
     const views = await Promise.all([1, 2, 3].map(() => fixture.view('a')));

@@ -1,4 +1,4 @@
-/** Waits for what queues and consumer groups do in the background. */
+/** Waits for the background work of queues and consumer groups. */
 import { expect, onTestFinished } from 'vitest';
 import type { Queue, QueueStats } from '../../src/client/index.ts';
 

@@ -112,11 +112,11 @@ export class HttpClient {
 
 export interface TestGateway extends RunningGateway {
   readonly http: HttpClient;
-  /** What the gateway has logged. */
+  /** The gateway's log lines. */
   readonly lines: Record<string, unknown>[];
 }
 
-/** Starts a gateway for all tests of a file. Its caller stops it. `ca` is what its HTTP client trusts. */
+/** Starts a gateway for all tests of a file. Its caller stops it. Its HTTP client trusts `ca`. */
 export async function sharedGateway(
   url: string,
   options: Partial<GatewayOptions> = {},

@@ -66,7 +66,7 @@ export class InProcessCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   readonly routers = new Map<string, RunningRouter>();
   readonly nodes = new Map<string, Awaited<ReturnType<typeof startNode>>>();
-  /** What all have logged, each with the id of the process as `by`. */
+  /** The log lines of all processes, each with the id of its process as `by`. */
   readonly lines: Record<string, unknown>[] = [];
   readonly #ports = new Map<string, number>();
   readonly #cleanups: (() => unknown)[] = [];
@@ -170,7 +170,10 @@ export class InProcessCluster {
     return this.lines.filter((line) => line.event === event);
   }
 
-  /** Counts up through a router until what it returns is called, which expects that nothing failed and nothing was lost. */
+  /**
+   * Increments through a router until the returned function is called, which expects that nothing failed and
+   * nothing was lost.
+   */
   load(router: string, client = this.client(router)): () => Promise<{ slowestMs: number }> {
     this.#cleanups.push(() => client.destroy());
     const keys = Array.from({ length: 8 }, (_, n) => `${router}-${this.#cleanups.length}-${n}`);

@@ -1,7 +1,7 @@
 /** Finds the processes that a program under test has left behind. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/** Returns the processes that work in a folder, or in what was one. */
+/** Returns the processes whose working directory is a folder, even if it has been deleted. */
 export function processesIn(folder: string): string[] {
   if (process.platform !== 'linux') return [];
   return readdirSync('/proc').filter((pid) => {

@@ -14,7 +14,7 @@ import { requireLinux, requirePackages } from './programs.ts';
 import { ShellUser } from './shell-user.ts';
 import { ROOT } from './user-project.ts';
 
-/** What a test does with one block, whose text begins with `begins`. */
+/** How a test handles one block, whose text begins with `begins`. */
 export type ExampleStep = { readonly begins: string } & (
   | { run(code: string): Promise<unknown> }
   | { readonly runBy: string }
@@ -23,13 +23,13 @@ export type ExampleStep = { readonly begins: string } & (
 
 /** A command that runs until it is stopped. */
 export interface StartedExample {
-  /** Returns what it has written to stdout and stderr. */
+  /** Returns its output on stdout and stderr. */
   output(): string;
   /** Sends a signal, and resolves when it has exited. */
   end(signal: NodeJS.Signals): Promise<void>;
 }
 
-/** Maps texts of a page to what replaces them. Where several match, the longest one is used. */
+/** Maps texts of a page to their replacements. Where several match, the longest one is used. */
 export type Replacements = Readonly<Record<string, string>>;
 
 /** Only detects a hang. */

@@ -1,4 +1,4 @@
-/** Starts a real MinIO on loopback, and keeps tests away from the AWS settings of whoever runs them. */
+/** Starts a real MinIO on loopback, and keeps tests away from the AWS settings of the user who runs them. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';

@@ -1,4 +1,6 @@
-/** What transactions and snapshots do in a cluster that has a server from before them. */
+/**
+ * Checks the behaviour of transactions and cluster snapshots in a cluster that has a server from before them.
+ */
 import { expect, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../src/common/limits.ts';

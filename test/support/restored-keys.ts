@@ -1,4 +1,4 @@
-/** Reads what a restore would write, without a cluster. */
+/** Reads the keys that a restore would write, without a cluster. */
 import {
   findState,
   Inspection,
@@ -27,7 +27,7 @@ export async function readKeys(state: RestoredState): Promise<Keys> {
   return keys;
 }
 
-/** Resolves with what the listing of a target shows about it. */
+/** Resolves with the state of a target as its listing shows it. */
 export async function inspect(repository: Repository): Promise<Inspection> {
   return new Inspection(repository, await readCatalog(repository));
 }

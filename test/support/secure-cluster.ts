@@ -1,4 +1,4 @@
-/** A secure cluster in the test's own process: a `Site` with an authority, and the ways that users reach it. */
+/** A secure cluster in the test's own process: a `Site` with a CA, and the ways that users reach it. */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:http';
@@ -157,7 +157,7 @@ export function httpGet(address: string, path: string, tls: TlsOptions | null, a
   });
 }
 
-/** Resolves with `CODE: text` of what a call rejects with, or with `allowed`. */
+/** Resolves with `CODE: text` of a call's error, or with `allowed`. */
 export function outcomeOf(call: Promise<unknown>): Promise<string> {
   return call.then(
     () => 'allowed',

@@ -13,7 +13,7 @@ export const SEED = Number(process.env.RINGKEEP_SEED ?? 1);
 if (!Number.isSafeInteger(SEED) || SEED < 1)
   throw new Error(`RINGKEEP_SEED must be a positive integer, not "${process.env.RINGKEEP_SEED}"`);
 
-/** Gives each file and each test a sequence of its own, so that it does not depend on what ran before. */
+/** Gives each file and each test a sequence of its own, so that it does not depend on earlier tests. */
 function seedMathRandom(name: string): void {
   const digest = createHash('sha256').update(`${SEED} ${name}`).digest();
   Math.random = createRandom(digest.readUIntBE(0, 6)).next;

@@ -1,6 +1,6 @@
 /**
- * Lists what a built package offers to programs and scripts, one fact a line. A later build keeps them working only if
- * it has every line of the earlier one.
+ * Lists the interface that a built package offers to programs and scripts, one fact a line. A later build
+ * keeps them working only if it has every line of the earlier one.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

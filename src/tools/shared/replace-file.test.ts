@@ -1,4 +1,4 @@
-/** Checks what `replaceFile` keeps of the file that it replaces. */
+/** Checks which properties of a file `replaceFile` keeps. */
 import {
   chmodSync,
   lstatSync,

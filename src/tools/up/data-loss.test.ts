@@ -60,7 +60,7 @@ async function reopen(wanted = {}): Promise<string[]> {
   return layout.warnings;
 }
 
-describe('between two runs', () => {
+describe('data loss between two runs of up', () => {
   it.each([
     ['n2', 3, /^the data of n2 .* rebuilt from the other nodes/],
     ['n2', 2, /^the data of n2 .* rebuilt/],
@@ -68,7 +68,7 @@ describe('between two runs', () => {
     ['router', 3, /held no keys/],
     ['router n1 n2 n3', 3, /new, empty one/],
     ['router n1 n2 n3 up.json', 3, /new, empty one/],
-  ])('warns without %s, of %i copies', async (names, copies, text) => {
+  ])('gives a warning without %s, of %i copies', async (names, copies, text) => {
     await form(copies);
     remove(names);
     expect(await reopen()).toEqual([expect.stringMatching(text)]);
@@ -78,18 +78,18 @@ describe('between two runs', () => {
     ['n1 n2', 3, /left on n3 is not enough for 1 of 1 partitions.*put it back.*delete all of/],
     ['n1', 1, /left on n2, n3 is not enough/],
     ['n1 n2 n3', 3, /no keys are left.*delete all of/],
-  ])('refuses without %s, of %i copies', async (names, copies, text) => {
+  ])('is refused without %s, of %i copies', async (names, copies, text) => {
     await form(copies);
     remove(names);
     await expect(reopen()).rejects.toThrow(text);
   });
 
-  it('does not miss nodes that have never run', async () => {
+  it('is not reported for nodes that have never run', async () => {
     await form();
     expect(await reopen({ nodes: 7 })).toEqual([]);
   });
 
-  it('tells an up.json that works', async () => {
+  it('is reported with an up.json that works', async () => {
     await form(2);
     remove('up.json');
     const told = await reopen().then(String, String);
@@ -98,15 +98,18 @@ describe('between two runs', () => {
     expect(layout).toMatchObject({ existed: true, shape: { nodes: 3, replicationFactor: 2, partitions: 1 } });
   });
 
-  it.each(['letter.txt', 'logs/app.log', 'router/index.js'])('never suggests deleting %s', async (file) => {
-    await form();
-    remove('up.json');
-    writeFileSync(join(data, file), '');
-    await expect(reopen()).rejects.toThrow(/name a new or empty directory with --data$/);
-  });
+  it.each(['letter.txt', 'logs/app.log', 'router/index.js'])(
+    'is reported without suggesting to delete %s',
+    async (file) => {
+      await form();
+      remove('up.json');
+      writeFileSync(join(data, file), '');
+      await expect(reopen()).rejects.toThrow(/name a new or empty directory with --data$/);
+    },
+  );
 });
 
-describe('while it runs', () => {
+describe('a running up', () => {
   function look(times: number): string[] {
     const restarted: string[] = [];
     const watchdog = new Watchdog(layout, { warn: () => {}, restart: (name) => restarted.push(name) });
@@ -115,13 +118,13 @@ describe('while it runs', () => {
     return restarted;
   }
 
-  it('goes on with the partitions that are left', async () => {
+  it('continues with the remaining partitions', async () => {
     await form(1, ['n2']);
     remove('n2');
     expect(look(2)).toEqual(['n2']);
   });
 
-  it('restarts an emptied node once, at the second look, and ends without a quorum', async () => {
+  it('restarts an emptied node once, at the second check, and exits without a quorum', async () => {
     await form();
     remove('n2');
     expect([look(1), look(5)]).toEqual([[], ['n2']]);
@@ -129,7 +132,7 @@ describe('while it runs', () => {
     expect(() => look(2)).toThrow('left on n1 is not enough');
   });
 
-  it('makes its own files again', async () => {
+  it('recreates its own files', async () => {
     await form(2);
     remove('up.json logs');
     look(2);
@@ -138,7 +141,7 @@ describe('while it runs', () => {
     expect(layout.shape.replicationFactor).toBe(2);
   });
 
-  it('ends when another directory is in the place of its own, and leaves that alone', async () => {
+  it('exits when another directory replaces its own, and leaves that one alone', async () => {
     await form();
     renameSync(data, `${data}.old`);
     cpSync(`${data}.old`, data, { recursive: true });
@@ -149,14 +152,14 @@ describe('while it runs', () => {
 });
 
 describe('down', () => {
-  it('takes a stale pid for no cluster', async () => {
+  it('does not mistake a stale pid for a cluster', async () => {
     await form();
     await layout.close();
     writeFileSync(join(data, 'up.pid'), `${process.pid}\n`);
     expect(await stopUp(data, 1)).toBe(false);
   });
 
-  it('names an up that does not stop; the next one is not stopped in its place', async () => {
+  it('names an up that does not stop, and does not stop its successor instead', async () => {
     await form();
     await expect(stopUp(data, 1)).rejects.toThrow(`pid ${process.pid}`);
     expect(layout.isStopRequested()).toBe(true);

@@ -86,7 +86,7 @@ describe('the protobufjs codec', () => {
     ]);
   });
 
-  it('accepts what it writes for an unpaired surrogate', () => {
+  it('accepts its own encoding of an unpaired surrogate', () => {
     const bytes = failureCodec.serialize({ message: 'a\ud83d' } as never);
     expect(failureCodec.deserialize(bytes).message).toMatch(/^a\ufffd+$/);
   });
@@ -117,7 +117,7 @@ describe('checkWellFormed', () => {
       expect(() => checkWellFormed(hex(bytes), { 1: { type: 'int32' } })).toThrow(MALFORMED);
   });
 
-  it('does not take bytes for text', () => {
+  it('does not mistake bytes for text', () => {
     expect(() => checkWellFormed(delimited(1, hex('ff')), { 1: { type: 'bytes' } })).not.toThrow();
   });
 });

@@ -12,7 +12,7 @@ describe('frames', () => {
     for (const preface of Object.values(PREFACES)) expect(preface).toHaveLength(PREFACE_BYTES);
   });
 
-  it('give back their messages however the bytes are cut, and whatever becomes of the chunks', () => {
+  it('yield their messages however the bytes are split, even if the chunks are reused', () => {
     const frames = fc.array(fc.option(fc.uint8Array({ maxLength: 300 })));
     fc.assert(
       fc.property(frames, fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1 }), (sent, cuts) => {
@@ -59,10 +59,10 @@ describe('frames', () => {
   });
 });
 
-describe('signs of life', () => {
+describe('keepalives', () => {
   afterEach(() => void vi.useRealTimers());
 
-  it('are given while nothing else is said, and missed after a silence', () => {
+  it('are sent while the connection is idle, and their absence is detected', () => {
     vi.useFakeTimers();
     const socket = new Socket();
     const write = vi.spyOn(socket, 'write').mockReturnValue(true);

@@ -27,7 +27,7 @@ function harness() {
 }
 
 describe('reconnecting', () => {
-  it('ends a pause when it is hurried, and never has two connections for that', () => {
+  it('ends a pause early on request, without ever having two connections', () => {
     const { handle, opened } = harness();
     handle.retryNow();
     expect(opened).toHaveLength(1);

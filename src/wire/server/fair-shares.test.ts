@@ -20,7 +20,7 @@ class Bench {
     return this.fill(share, count, units);
   }
 
-  /** Starts what is open until nothing more may start. */
+  /** Starts open requests until no more may start. */
   fill(share: Share, most: number, units = 1): StartedRequest[] {
     const tickets: StartedRequest[] = [];
     while (tickets.length < most && share.mayStart(this.now)) tickets.push(share.start(units, this.now));
@@ -45,7 +45,7 @@ describe('a fair share', () => {
     expect([0, 100, 16_383, 16_384, 1024 * 1024].map(unitsOf)).toEqual([1, 1, 1, 2, 65]);
   });
 
-  it('is everything for one alone', () => {
+  it('is unlimited for a single connection', () => {
     const bench = new Bench();
     const share = bench.join();
     expect(bench.open(share, 5_000)).toHaveLength(5_000);
@@ -53,7 +53,7 @@ describe('a fair share', () => {
     expect(bench.open(share, 5_000, 65)).toHaveLength(5_000);
   });
 
-  it('of one that floods is a quarter of what ordinary ones have in progress', () => {
+  it('of a flooding connection is a quarter of the work that ordinary ones have in progress', () => {
     const bench = new Bench();
     const ordinary = Array.from({ length: 16 }, () => bench.join());
     for (const share of ordinary) expect(bench.open(share, 4)).toHaveLength(4);
@@ -67,7 +67,7 @@ describe('a fair share', () => {
     for (const share of ordinary) expect(share.mayStart(bench.now)).toBe(true);
   });
 
-  it('of several that flood is shared by them, and no smaller than what is typical', () => {
+  it('is divided among several flooding connections, and is no smaller than the typical use', () => {
     const bench = new Bench();
     for (let n = 0; n < 18; n += 1) bench.open(bench.join(), 4);
     const floods = [bench.join(), bench.join(), bench.join()];
@@ -82,7 +82,7 @@ describe('a fair share', () => {
     for (const flood of floods) expect(flood.limit).toBe(4);
   });
 
-  it('does not shrink where everybody wants much', () => {
+  it('does not shrink if all connections are busy', () => {
     const bench = new Bench();
     const many = [bench.join(), bench.join(), bench.join()];
     const open = many.map((share) => bench.open(share, 256));
@@ -97,7 +97,7 @@ describe('a fair share', () => {
     expect(open.map((tickets) => tickets.length)).toEqual([256, 256, 256]);
   });
 
-  it('leaves one that wants much some room beside many that seldom want anything', () => {
+  it('leaves a busy connection some room beside many that are mostly idle', () => {
     const bench = new Bench();
     const bulk = bench.join();
     const idlers = Array.from({ length: 100 }, () => bench.join());
@@ -114,7 +114,7 @@ describe('a fair share', () => {
     expect(bulk.limit).toBe(8);
   });
 
-  it('is one for all streams of a connection, until the last of them has left', () => {
+  it('is common to all streams of a connection, until the last of them has closed', () => {
     const { shares, ...bench } = { shares: new FairShares(), now: 0 };
     const other = shares.join('another', 1, true);
     other.addRequest(1, bench.now);
@@ -133,7 +133,7 @@ describe('a fair share', () => {
     expect(shares.join('a connection', 1, true).mayStart(bench.now)).toBe(true);
   });
 
-  it('counts others that pause for a moment, and no longer', () => {
+  it('counts other connections during a brief pause, but not during a longer one', () => {
     const bench = new Bench();
     const [first, second] = [bench.join(), bench.join()];
     const tickets = bench.open(first, 1);
@@ -147,7 +147,7 @@ describe('a fair share', () => {
     expect(bench.fill(second, 92)).toHaveLength(92);
   });
 
-  it('does not count what is in progress for longer than two periods', () => {
+  it('does not count requests that are in progress for longer than two periods', () => {
     const bench = new Bench();
     const [first, second] = [bench.join(), bench.join()];
     bench.open(first, 1);
@@ -158,7 +158,7 @@ describe('a fair share', () => {
     expect(second.mayStart(bench.now)).toBe(false);
   });
 
-  it('limits by weight, and a connection of other clients not at all', () => {
+  it('limits by weight, and does not limit a connection that carries other clients', () => {
     const bench = new Bench();
     const router = bench.join(8, false);
     const client = bench.join(2);
@@ -167,7 +167,7 @@ describe('a fair share', () => {
   });
 });
 
-it('is one thing at a time for one that takes more than its credit, beside others', () => {
+it('is one request at a time for a connection that exceeds its credit, if there are others', () => {
   const bench = new Bench();
   const flood = bench.join();
   flood.exceedsInFlightLimit = true;
@@ -179,7 +179,7 @@ it('is one thing at a time for one that takes more than its credit, beside other
   expect(bench.fill(flood, 20)).toHaveLength(7);
 });
 
-describe('what is longer than a share', () => {
+describe('a request that is larger than a share', () => {
   it('may start, one at a time, and is paid for with a pause as if it had been done in pieces', () => {
     const bench = new Bench();
     bench.open(bench.join(), 1);
@@ -195,7 +195,7 @@ describe('what is longer than a share', () => {
     expect(bench.fill(bulk, 2, 65)).toHaveLength(1);
   });
 
-  it('is paid for by reads too, once it shows, and each time', () => {
+  it('is also charged for a read, each time, once its size is known', () => {
     const bench = new Bench();
     bench.open(bench.join(), 1);
     const reader = bench.join();
@@ -208,7 +208,7 @@ describe('what is longer than a share', () => {
     expect(reader.mayStart(bench.now)).toBe(true);
   });
 
-  it('is not paid for endlessly after it had to wait for something else', () => {
+  it('is not charged endlessly after it had to wait for another reason', () => {
     const bench = new Bench();
     bench.open(bench.join(), 1);
     const bulk = bench.join();

@@ -1,4 +1,4 @@
-/** How long a port with a guard keeps a connection on which nobody has signed in. */
+/** Tests how long a port with a guard keeps an unauthenticated connection. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -51,7 +51,7 @@ it('closes a connection that makes no call in time', async () => {
   expect([isOpenAfter(HELLO_TIMEOUT_MS - 1), isOpenAfter(1)]).toEqual([true, false]);
 });
 
-it('keeps a connection while its password waits to be checked, and for good if that is right', async () => {
+it('keeps a connection while its password waits to be checked, and permanently if that is correct', async () => {
   const { checks, signIn, isOpenAfter } = await setUp();
   const signedIn = signIn();
   expect(isOpenAfter(3 * HELLO_TIMEOUT_MS)).toBe(true);

@@ -267,7 +267,7 @@ describe('Attach', () => {
     expect(seen.push?.send({})).toBe(false);
   });
 
-  it('takes nodes only', async () => {
+  it('accepts only nodes', async () => {
     const server = stopLater(
       await listen({ control: { onAttach: () => ({ onMessage: () => {}, onEnd: () => {} }) } }),
     );
@@ -301,46 +301,49 @@ describe('Subscribe', () => {
   it.each([
     ['the server', 2, 1],
     ['the subscriber', 1, 2],
-  ])('carries what version 1 knows if %s speaks no later one', async (_who, offered, protocolMax) => {
-    const pushes: PeerPush[] = [];
-    const protocols: number[] = [];
-    const replication = {
-      onSubscribe: (peer: Peer, push: PeerPush) => {
-        pushes.push(push);
-        protocols.push(peer.protocol);
-        return { onEnd: () => {} };
-      },
-    };
-    const server = stopLater(await listen({ replication }, { identity: { protocolMax } }));
-    const got: PeerMessage[] = [];
-    later(
-      grpcConnector.subscribePeer(
-        server.address,
-        { ...NODE, protocolMax: offered },
-        {
-          onWelcome: ({ protocol }) => protocols.push(protocol),
-          onMessages: (messages) => got.push(...messages),
-          onEnd: () => {},
+  ])(
+    'carries only the messages of version 1 if %s speaks no later one',
+    async (_who, offered, protocolMax) => {
+      const pushes: PeerPush[] = [];
+      const protocols: number[] = [];
+      const replication = {
+        onSubscribe: (peer: Peer, push: PeerPush) => {
+          pushes.push(push);
+          protocols.push(peer.protocol);
+          return { onEnd: () => {} };
         },
-      ),
-    );
-    await until(() => protocols.length === 2, 'the welcome');
-    expect(protocols).toEqual([1, 1]);
-    const head = { partition: 1, from: 'r1', to: 'r2', epoch: 3, body: 'scrub' } as const;
-    const none = { index: 0, hash: '', damaged: false, underWay: 0, rows: 0, bytes: 0 };
-    const scrubs = [
-      { ...none, underWay: 9, rows: 3, bytes: 70 },
-      { ...none, index: 9, damaged: true },
-      { ...none, index: 9, hash: 'ab', rows: 4, bytes: 90 },
-    ];
-    expect(pushes[0]?.push(scrubs.map((scrub) => ({ ...head, scrub })))).toBe(true);
-    pushes[0]?.push([append(2, Buffer.alloc(3))]);
-    await until(() => got.length === 2, 'two messages');
-    expect(got[0]).toMatchObject({ body: 'scrub', scrub: { ...none, index: 9, hash: 'ab' } });
-    expect(got[1]).toMatchObject({ body: 'append', partition: 2 });
-  });
+      };
+      const server = stopLater(await listen({ replication }, { identity: { protocolMax } }));
+      const got: PeerMessage[] = [];
+      later(
+        grpcConnector.subscribePeer(
+          server.address,
+          { ...NODE, protocolMax: offered },
+          {
+            onWelcome: ({ protocol }) => protocols.push(protocol),
+            onMessages: (messages) => got.push(...messages),
+            onEnd: () => {},
+          },
+        ),
+      );
+      await until(() => protocols.length === 2, 'the welcome');
+      expect(protocols).toEqual([1, 1]);
+      const head = { partition: 1, from: 'r1', to: 'r2', epoch: 3, body: 'scrub' } as const;
+      const none = { index: 0, hash: '', damaged: false, underWay: 0, rows: 0, bytes: 0 };
+      const scrubs = [
+        { ...none, underWay: 9, rows: 3, bytes: 70 },
+        { ...none, index: 9, damaged: true },
+        { ...none, index: 9, hash: 'ab', rows: 4, bytes: 90 },
+      ];
+      expect(pushes[0]?.push(scrubs.map((scrub) => ({ ...head, scrub })))).toBe(true);
+      pushes[0]?.push([append(2, Buffer.alloc(3))]);
+      await until(() => got.length === 2, 'two messages');
+      expect(got[0]).toMatchObject({ body: 'scrub', scrub: { ...none, index: 9, hash: 'ab' } });
+      expect(got[1]).toMatchObject({ body: 'append', partition: 2 });
+    },
+  );
 
-  it('coalesces what is pushed and refuses beyond its bound, all or none', async () => {
+  it('coalesces pushed messages, and refuses a whole push beyond its bound', async () => {
     const pushes: PeerPush[] = [];
     let ended = 0;
     const server = stopLater(

@@ -13,7 +13,7 @@ function fill(budget: ReplyBudget, unread = 0): number {
   return count;
 }
 
-it('starts carefully, and follows what answers turn out to be', () => {
+it('starts with a cautious estimate, and adapts it to the actual size of answers', () => {
   const budget = new ReplyBudget(8 * MIB);
   expect(fill(budget)).toBe(32);
   for (let n = 0; n < 8; n += 1) budget.release(null);
@@ -36,7 +36,7 @@ it('starts nothing for a client that leaves its answers unread', () => {
   expect(fill(budget, 8 * MIB)).toBe(0);
 });
 
-it('always lets a stream start a read whose answers are read', () => {
+it('always lets a stream start a read if its answers are being read', () => {
   const budget = new ReplyBudget(1 * MIB);
   for (let n = 0; n < 50; n += 1) {
     expect(budget.mayStart(0)).toBe(true);

@@ -100,7 +100,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     expect(String(client.replies.get(1)?.rows?.cursor)).toBe('b');
   });
 
-  it('tells its end once to both sides', async () => {
+  it('reports its end once to both sides', async () => {
     const handler = recorder();
     const server = await serve(handler);
     const client = connect(server);
@@ -172,7 +172,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     expect(client.goaways).toBe(1);
   });
 
-  it('ends a session whose request id is still open, or that says hello twice', async () => {
+  it('ends a session that reuses an open request id, or that says hello twice', async () => {
     const handler = recorder();
     const server = await serve(handler);
     const client = connect(server);
@@ -204,7 +204,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     expect(code).toBe('DEADLINE_EXCEEDED');
   });
 
-  it('takes no more streams than it has slots, and frees them', async () => {
+  it('accepts no more streams than it has slots, and frees them', async () => {
     const server = await serve(recorder(), { limits: { streamsMax: 1 } });
     const first = connect(server);
     await until(() => first.session.ready, 'the first');
@@ -237,7 +237,7 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     }
   });
 
-  it('stops reading beyond the credit and reads on when requests are answered', async () => {
+  it('stops reading beyond the credit, and resumes when requests are answered', async () => {
     const handler = recorder();
     const server = await serve(handler, { limits: { inFlightMax: 10 } });
     const client = connect(server);
@@ -273,7 +273,7 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     cleanups.push(() => slow.destroy());
     slow.sendRequests(1, 4000);
     await until(() => server.stats().replyBytes > replyBytesMax, 'replies to pile up');
-    // Everything is answered at once here, so what is buffered is what the bound lets through.
+    // Every request is answered at once here, so only the bound limits the buffered bytes.
     let most = 0;
     let settled = 0;
     let before = -1;
@@ -294,7 +294,7 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     );
   });
 
-  it('answers a reply that fits into no message with MESSAGE_TOO_LARGE, and goes on', async () => {
+  it('answers a reply that fits into no message with MESSAGE_TOO_LARGE, and continues', async () => {
     const huge = Buffer.alloc(17 * 1024 * 1024);
     const server = await serve(
       recorder((request) => (request.id === 1 ? valueReply(1, huge) : receiptReply(request))),

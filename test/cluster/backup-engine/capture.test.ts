@@ -1,4 +1,4 @@
-/** Takes backups and archives of a cluster in this process, and reads what a restore would write. */
+/** Takes backups and archives of a cluster in this process, and reads the rows that a restore would write. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Archiver, type CreateOptions } from '../../../src/backup/capture/index.ts';
 import {
@@ -136,7 +136,7 @@ describe('a backup', () => {
     expect(time).toBeLessThan(times[1]!);
   });
 
-  it('resumes in the middle of a partition, and corrects what has changed since', async () => {
+  it('resumes in the middle of a partition, and corrects the keys that have changed since', async () => {
     const keys = ['a', 'b', 'c', 'd', 'e', 'f'].map((prefix) => keyIn(0, prefix));
     const large = 'v'.repeat(800_000);
     for (const key of keys) await db.put(key, large);

@@ -175,7 +175,7 @@ describe('a location without a target', () => {
     expect((await create()).status).toBe(0);
   });
 
-  it('is not taken for a damaged one because of other files in a folder `backups`', async () => {
+  it('is not mistaken for a damaged one because of other files in a folder `backups`', async () => {
     const root = temporaryFolder();
     await backup('create', '--to', join(root, 'backups'), '--url', cluster.url);
     writeFileSync(join(root, 'backups/shop.sql'), 'select 1;');

@@ -1,4 +1,6 @@
-/** Puts a cluster back to a copy of its disks, and checks that no backup or archive mixes the two histories. */
+/**
+ * Rolls a cluster back to a copy of its disks, and checks that no backup or archive mixes the two histories.
+ */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';

@@ -1,4 +1,7 @@
-/** What the backup service does when its tasks fail, its files are damaged or a clock is wrong, and what health shows. */
+/**
+ * Tests the backup service and its health reports when its tasks fail, its files are damaged or a clock is
+ * wrong.
+ */
 import { expect, it, onTestFinished } from 'vitest';
 import { decodeSegment, encodeSegment } from '../../../src/backup/files/index.ts';
 import {

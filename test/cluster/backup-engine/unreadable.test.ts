@@ -24,7 +24,7 @@ async function open(fails: (name: string) => boolean = () => false, code: ErrorC
   return { target, repository: new Repository(target, null) };
 }
 
-/** Resolves with what the intact target gives, and with the names of its newest files. */
+/** Resolves with the restored state of the intact target, and with the names of its newest files. */
 async function readIntact() {
   const { repository } = await open();
   const { backups, segments } = await readCatalog(repository);
@@ -47,7 +47,7 @@ it.each(['UNAVAILABLE', 'PERMISSION_DENIED', 'INVALID_ARGUMENT'] as const)(
   },
 );
 
-it('goes on after an unreadable segment only in a salvage', async () => {
+it('continues after an unreadable segment only in a salvage', async () => {
   const { latest, segment } = await readIntact();
   const { repository } = await open((name) => name === segment);
   await expect(readRestoredKeys(repository, {})).rejects.toThrow(`${segment} cannot be read`);

@@ -1,6 +1,6 @@
 /**
- * Salting. Key copies must not change what any call sees, so the shared keys get them. The increments of a salted
- * counter are not in the journal, so that counter has a key and a model of its own.
+ * Salting. Key copies must not change the result of any call, so the shared keys get them. The increments of
+ * a salted counter are not in the journal, so that counter has a key and a model of its own.
  */
 import type { Actor } from '../actor.ts';
 import { type Period, sawEntry } from '../history.ts';

@@ -1,6 +1,6 @@
 /**
- * Invariants 14 to 16, of controllers with a lease: what routers and nodes do is compared with the controller's key as etcd holds it at
- * that moment. Nothing that a router believes counts.
+ * Checks invariants 14 to 16, of controllers with a lease. The actions of routers and nodes are compared with
+ * the controller's key as etcd holds it at that moment. A router's own beliefs do not count.
  */
 
 import type { ElectionKey, SimEtcd } from '../servers/sim-etcd.ts';
@@ -28,7 +28,10 @@ export class ElectionChecks {
     );
   }
 
-  /** A router sends or writes as the controller. There is one key, so those who pass unexcused never act at once. */
+  /**
+   * Checks a message or write of a router as the controller. There is one key, so two routers that pass
+   * without an excuse never act at once.
+   */
   onAction(process: SimProcess, electionKey: ElectionKey): void {
     const { etcd } = this;
     const world: World = this.world;

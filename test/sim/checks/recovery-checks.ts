@@ -1,6 +1,7 @@
 /**
- * Checks recoveries from a lost quorum and jumps of the log index (docs/internals/recovery.md), and keeps the ghost in
- * step with them: a recovery takes the ghost back to what the survivor holds, and a jump fills it with empty entries.
+ * Checks recoveries from a lost quorum and jumps of the log index (docs/internals/recovery.md), and keeps the
+ * ghost in step with them: a recovery takes the ghost back to the survivor's log, and a jump fills it with
+ * empty entries.
  */
 import type { PartitionRecord } from '../../../src/common/topology.ts';
 import type { World } from '../world.ts';

@@ -1,7 +1,8 @@
 /**
- * What clients may see of counters that are salted and unsalted all the time: each increment counts at most once, wherever it was sent, as it was
- * told; and a read shows what was acknowledged before its call, and nothing that was not called before its end. Where all add the same, what was
- * read linearizably never goes back: then there is an order of all operations that explains every read.
+ * Checks the results that clients see of counters that are constantly salted and unsalted. Each increment
+ * counts at most once, wherever it was sent, and as its outcome said. A read includes every increment
+ * acknowledged before its call, and none that was called after its end. If all increments are equal,
+ * linearizable reads never go back, so some order of all operations explains every read.
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
@@ -125,7 +126,7 @@ export class SaltedCounterChecks {
     return appliedPins.length;
   }
 
-  /** Everything has ended: what every counter has come to is what has taken effect. */
+  /** Checks at the end that every counter equals the sum of the increments that took effect. */
   finish(): void {
     for (const [key, increments] of this.increments) {
       const [first] = increments;

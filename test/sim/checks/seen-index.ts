@@ -1,6 +1,7 @@
 /**
- * Compares the result of a get with the ghost at the index that the result names (invariant 10). It runs on every reply that leaves a node,
- * and again on every result that reaches a client, which covers what routers and the client's engine do in between.
+ * Compares the result of a get with the ghost at the index that the result names (invariant 10). It runs on
+ * every reply that leaves a node, and again on every result that reaches a client, which also covers the
+ * routers and the client's engine.
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { partitionOf } from '../../../src/common/hash.ts';

@@ -1,6 +1,7 @@
 /**
- * Records what the clients of transactions were told. At the end of a run, the checker that ships (lab/check) judges
- * the history of the lists without knowing any log, and the ghost logs confirm the reads of all other keys.
+ * Records the results that the clients of transactions got. At the end of a run, the shipped checker
+ * (lab/check) judges the history of the lists without knowing any log, and the ghost logs confirm the reads
+ * of all other keys.
  */
 import { checkTransactions, formatTransactionReport } from '../../../lab/check/transactions/check.ts';
 import type { Outcome } from '../../../src/common/errors.ts';

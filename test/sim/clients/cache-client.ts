@@ -25,7 +25,7 @@ import type { World } from '../world.ts';
 import { RangeClient, type RangeClientDeps } from './range-client.ts';
 import { DEFAULT_READ, SINGLE_KEY, type Workload, type WorkloadClient } from './workload.ts';
 
-/** What a cache client works with. */
+/** The options and dependencies of a cache client. */
 export interface CacheClientOptions extends RangeClientDeps {
   readonly checks: ClientChecks;
   readonly ghosts: readonly GhostPartition[];

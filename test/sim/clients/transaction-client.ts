@@ -32,7 +32,7 @@ import { type CallSpec, RangeClient, type RangeClientDeps } from './range-client
 import { all, allSettled, settled, sleep, type Task, unwrap, wait } from './tasks.ts';
 import { DEFAULT_READ, SINGLE_KEY, type Workload } from './workload.ts';
 
-/** What a transaction client works with. */
+/** The dependencies of a transaction client. */
 export interface TransactionClientDeps extends RangeClientDeps {
   readonly checks: ClientChecks;
   readonly ranges: RangeChecks;
@@ -51,7 +51,7 @@ export class Attempt {
   readonly reads: TransactionRead[] = [];
   /** The writes and checks. The function names each key at most once, and does not read a key after writing it. */
   readonly items: TransactionItem[] = [];
-  /** What the function has done with lists, for the history. */
+  /** The function's operations on lists, for the history. */
   readonly steps: TransactionStep[] = [];
   readonly #client: TransactionClient;
   readonly #deadline: number;

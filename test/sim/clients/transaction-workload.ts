@@ -1,5 +1,5 @@
 /**
- * Chooses what the simulation's transaction clients do, and kills them at random times. They use three sets of keys:
+ * Chooses the transactions of the simulation's clients, and kills them at random times. They use three sets of keys:
  * - lists, to which transactions and conditional puts append, for the history checker;
  * - accounts, between which transactions move amounts, so that their sum stays 0;
  * - the keys and counters of the plain clients, which those write blindly, let expire, salt and watch meanwhile.

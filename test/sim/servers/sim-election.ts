@@ -16,19 +16,19 @@ import type { StoreState, TopologyStore } from '../../../src/router/store/topolo
 import { type Call, call, launch, type Task } from './etcd-caller.ts';
 import { type EtcdDeps, TermStore } from './term-store.ts';
 
-/** By what right a router is the controller. */
+/** The term and lease under which a router is the controller. */
 export interface ControllerTerm {
   readonly store: Pick<TopologyStore, 'read' | 'compareAndSwap'>;
   readonly state: StoreState;
   /** 0: there is no lease. */
   readonly term: number;
-  /** Asked before anything is sent or written; who says no ends the run. */
+  /** Called before anything is sent or written. Returning false stops the controller. */
   mayAct(): boolean;
   /** See `Controller.load`. */
   readonly waitedMs?: (node: string) => number;
 }
 
-/** What begins and ends controller runs. */
+/** Starts and stops controllers. */
 export interface ControlService {
   open(controllerTerm: ControllerTerm): void;
   close(): void;

@@ -1,13 +1,13 @@
 /**
- * Which controllers one run of a simulated node obeys, where they have terms: what src/node/shell/controller-links.ts does with the production
- * `FollowedStore` and `isSuperseded`.
- * INVARIANT: whatever it lets through has been shown to the checks.
+ * Decides which controllers with terms a simulated node process obeys, as src/node/shell/controller-links.ts
+ * does with the production `FollowedStore` and `isSuperseded`.
+ * INVARIANT: every message that it lets through has been shown to the checks.
  */
 import { FollowedStore, isSuperseded } from '../../../src/node/shell/followed-store.ts';
 import { checkAcceptedTerm } from '../checks/election-checks.ts';
 import type { World } from '../world.ts';
 
-/** What a router says first on a control stream; one that stands by has no store and the term 0. */
+/** A router's first message on a control stream. A standby router has no store and the term 0. */
 export interface ControllerWelcome {
   readonly storeId: string;
   readonly term: number;

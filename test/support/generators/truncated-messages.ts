@@ -86,7 +86,10 @@ export function samplesOf(type: protobuf.Type): Sample[] {
   ];
 }
 
-/** Returns what `decode` gets wrong: complete samples that it refuses, and cut ones that it does not refuse as malformed. */
+/**
+ * Returns the mistakes of `decode`: complete samples that it refuses, and cut ones that it does not refuse as
+ * malformed.
+ */
 export function findDecodeErrors(samples: readonly Sample[], decode: (bytes: Buffer) => unknown): string[] {
   return samples.flatMap(({ label, bytes, isComplete }) => {
     try {

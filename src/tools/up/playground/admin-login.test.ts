@@ -26,7 +26,7 @@ it('creates one token for concurrent and repeated sign-ins', async () => {
   expect(tokens.get('t1')).toMatchObject({ user: 'admin', note: UP_LOGIN_NOTE, ttlMs: PLAYGROUND_LOGIN_MS });
 });
 
-it('replaces a token that was revoked, that ends soon, or that an earlier run has created', async () => {
+it('replaces a token that was revoked, that expires soon, or that an earlier run has created', async () => {
   const { tokens, login, newLogin } = setUp();
   await login.logIn();
   tokens.delete('t1');
