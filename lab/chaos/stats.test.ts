@@ -51,7 +51,7 @@ describe('gaps', () => {
     expect(longestGapMs(gaps, whole)).toBe(1_300);
   });
 
-  it('do not count while no request was open', () => {
+  it('exclude the time in which the test program was stalled', () => {
     const gaps = [{ partition: 0, from: 100 * MS, to: 500 * MS }];
     const still = [
       { from: 50 * MS, to: 120 * MS },

@@ -168,7 +168,7 @@ describe.each(RUNNERS)('under $name', { timeout: 120_000 }, (runner) => {
   });
 });
 
-it('`import` and `require` give the same object for every export', { timeout: 60_000 }, async () => {
+it('`import` and `require` give the same exports', { timeout: 60_000 }, async () => {
   const source = `for (const name of ['', '/keyv', '/level', '/testing'])
     import('ringkeep' + name).then((all) => assert.deepStrictEqual({ ...all }, { ...require('ringkeep' + name) }));
     console.log(require('ringkeep').RingkeepError === require('ringkeep/testing').RingkeepError)`;

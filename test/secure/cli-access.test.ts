@@ -25,7 +25,7 @@ async function start() {
   return { site, admin, at };
 }
 
-it('grants and revokes rights, and lists the rights of each user', async () => {
+it('grants and revokes rights, and says whether a user may make a call', async () => {
   const { site, admin, at } = await start();
   await admin.ok('role add shop');
   expect(await admin.ok('role allow shop read,write --prefix cart:')).toContain(

@@ -156,7 +156,7 @@ describe('a coalesced request that is refused', () => {
     },
   );
 
-  it('by a leader of protocol 4 is not followed by another one', async () => {
+  it('because its leader speaks protocol 4 is not followed by another one', async () => {
     const { putAll, shapes } = await setUp([refuse('VERSION_MISMATCH')]);
     await Promise.all(atOnce(putAll));
     await Promise.all(atOnce(putAll));

@@ -252,7 +252,7 @@ describe('a fence', () => {
     expect(await db.put('report', 'next', { ifFence: next.fence })).toMatchObject({ applied: true });
   });
 
-  it('belongs to a keyspace, regardless of the codec', async () => {
+  it('belongs to the keyspace of its lock, even one with another codec', async () => {
     const { db } = setUp();
     const pages = db.keyspace<Uint8Array>('pages', { codec: 'bytes', ack: 'all' });
     const { fence } = await pages.lock('report', { ttlMs: TTL_MS });

@@ -61,7 +61,7 @@ describe('the reserve', () => {
     expect([reserve.free(), reserve.isPresent]).toEqual([false, false]);
   });
 
-  test('is not refilled while its released space is still needed', () => {
+  test('stops a refill that is running when its space is released', () => {
     const { disk, clock, reserve } = setUp(4 * MIB);
     reserve.allocateInitial();
     const ends: unknown[] = [];

@@ -211,7 +211,7 @@ export class SimClient implements WorkloadClient {
     const waitMs = attemptTimeMs(RETRY_DEFAULTS, leftMs, pending.operation.ack === 'all');
     const { sessionTime, sub } = pending;
     link.waiting.set(id, (reply) => {
-      // This may be a request that was sent to the sub-counter before it reported that it is closed.
+      // Ignores late replies from a sub-counter that has reported that it is closed.
       if (pending.sub === sub) this.onReply(pending, sessionTime, reply);
     });
     link.connection.sendRight({ request: this.buildRequest(pending, id, waitMs) });

@@ -282,7 +282,7 @@ describe('the transfer meter', () => {
     expect(meter.rate).toBe(0);
   });
 
-  it('restarts with another plan, and when a move has ended', () => {
+  it('restarts with another plan, and when the byte count decreases', () => {
     const meter = new RateMeter();
     for (const [now, plan, value] of [
       [0, 'p1', 1_000],

@@ -58,7 +58,7 @@ describe('a directory', () => {
 });
 
 describe('the store', () => {
-  it('may name a start of another directory after one has attached, which may then be over', () => {
+  it('supersedes an attached start once it names a new start of another directory', () => {
     const node = { incarnation: 'i', storedRun: 'r1' };
     expect(isSupersededStart(null, node)).toBe(false);
     expect(isSupersededStart(stored('i', 'r2'), node)).toBe(false);
