@@ -12,7 +12,10 @@ spaces='--mount --propagation private'
 if [ "$(id -u)" -ne 0 ] || ! unshare $spaces true 2>/dev/null; then
   exec npx vitest run --project "$project" "$@"
 fi
-[ "$project" != netns ] || export RINGKEEP_NETWORK_BEFORE="$(readlink /proc/self/ns/net)"
+if [ "$project" = netns ]; then
+  RINGKEEP_NETWORK_BEFORE=$(readlink /proc/self/ns/net)
+  export RINGKEEP_NETWORK_BEFORE
+fi
 # shellcheck disable=SC2086,SC2016
 exec unshare $spaces sh -c '
   if [ "$1" = netns ] && command -v ip >/dev/null; then

@@ -241,6 +241,51 @@ describe('deploy render', () => {
   });
 });
 
+describe('the rendered scripts', () => {
+  /** Runs `sh hosts/push.sh` with an `ssh` that only prints its destination, and returns the output. */
+  function push(args: string[], env: NodeJS.ProcessEnv = {}): string {
+    writeFileSync(path('ssh'), '#!/bin/sh\ncat >/dev/null\necho "$1"\n', { mode: 0o755 });
+    return execFileSync('sh', ['hosts/push.sh', ...args], {
+      cwd: root,
+      env: { PATH: `${root}:${process.env.PATH}`, ...env },
+      encoding: 'utf8',
+      stdio: 'pipe',
+    });
+  }
+
+  it('get exactly the variables that ShellCheck knows from the example settings', async () => {
+    const namesIn = (...texts: string[]) => new Set(texts.join('\n').match(/^\w+(?==)/gm));
+    const rendered: string[] = [];
+    const renderSettings = async (...flags: string[]) => {
+      await render(...flags);
+      rendered.push(...Object.values(filesIn('hosts', /settings\.sh$/)));
+    };
+    await init();
+    await renderSettings();
+    edit('db3: { address: 10.0.0.3', 'db4: { address: 10.0.0.4');
+    await renderSettings();
+    edit('to: /mnt/backups', 'to: /mnt/new\n  restoreFrom: /mnt/backups');
+    await renderSettings('--new-cluster');
+    const example = new URL('../../deploy/scripts/settings.example.sh', import.meta.url);
+    expect(namesIn(...rendered)).toEqual(namesIn(readFileSync(example, 'utf8')));
+  });
+
+  it('push to all hosts in order, or to the named ones, and refuse an unknown host', async () => {
+    await init(['db1=10.0.0.1@a', 'db2=[fd00::2]@b', 'db3=db3.example.com@c']);
+    await render();
+    expect(push([])).toBe('root@10.0.0.1\nroot@fd00::2\nroot@db3.example.com\n');
+    expect(push(['db3', '--restart'], { RINGKEEP_SSH_USER: 'ada' })).toBe('ada@db3.example.com\n');
+    expect(() => push(['db'])).toThrow('db is not a host or an option: the hosts are db1, db2, db3');
+  });
+
+  it('push their own hosts when CDPATH leads to another folder of that name', async () => {
+    await init();
+    await render();
+    mkdirSync(path('staging/hosts'), { recursive: true });
+    expect(push(['db1'], { CDPATH: path('staging') })).toBe('root@10.0.0.1\n');
+  });
+});
+
 describe('a description with restoreFrom', () => {
   const restoreFrom = (from: string) => edit('to: /mnt/backups', `to: /mnt/new\n  restoreFrom: ${from}`);
 
@@ -269,7 +314,7 @@ describe('a description with restoreFrom', () => {
 
   it("keeps the lost cluster's machines and etcd members out, and restarts nothing when it is removed", async () => {
     const identities = () => [
-      /^identity=.*/m.exec(read('hosts/db2/install.sh'))![0],
+      /^identity=.*/m.exec(read('hosts/db2/settings.sh'))![0],
       /--initial-cluster-token=\S+/.exec(read('hosts/db2/units/ringkeep-etcd.service'))![0],
     ];
     await init();

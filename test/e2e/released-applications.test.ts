@@ -188,7 +188,7 @@ it('keeps every route, parameter and field of the HTTP API', async () => {
   expect(missingFrom(await schemaOf('present'), then)).toEqual([]);
 });
 
-it('renders the files of a deployment again without a new key or a restart', async () => {
+it('renders the files of a deployment again without a new key or the restart of a server', async () => {
   const folder = temporaryFolder();
   const deploy = async (build: Build, ...args: string[]): Promise<unknown> => {
     const env = { ...process.env, RINGKEEP_CONFIG: join(folder, 'config.json') };
@@ -207,6 +207,16 @@ it('renders the files of a deployment again without a new key or a restart', asy
   const before = secrets();
   expect(before.length).toBeGreaterThan(30);
   for (const build of BUILDS.toReversed()) {
+    // The builds have different scripts. Only the two setup scripts run again, and no server restarts.
+    const restart = ['ringkeep-etcd-setup', 'ringkeep-user-setup'];
+    const changed = ['db1', 'db2', 'db3'].map((name) => ({
+      name,
+      isNew: false,
+      start: [],
+      restart,
+      remove: [],
+    }));
+    expect(await deploy(build, 'render')).toMatchObject({ isNew: false, hosts: changed, retired: [] });
     expect(await deploy(build, 'render')).toMatchObject({ isNew: false, hosts: [], retired: [] });
     expect(secrets()).toEqual(before);
   }

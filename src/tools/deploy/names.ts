@@ -1,4 +1,7 @@
-/** Derives the ids, addresses and paths of a deployed cluster from its description. */
+/**
+ * Derives the ids, addresses and paths of a deployed cluster from its description. The scripts in deploy/scripts
+ * use the same two directories, and push.sh the same ids.
+ */
 import { isIP } from 'node:net';
 import { formatAddress } from '../../wire/dial/index.ts';
 import { type Description, type Host, hostsWith, type Role } from './description.ts';

@@ -7,14 +7,15 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseJson } from '../../common/json-source.ts';
-import { DEPLOY_DESCRIPTION_BYTES_MAX } from '../../common/limits.ts';
+import { DEPLOY_DESCRIPTION_BYTES_MAX, DEPLOY_STOP_WAIT_SECONDS } from '../../common/limits.ts';
 import { invalidArgument, nullIfMissing, PRIVATE_MODE, readTextFile, replaceFile } from '../shared/index.ts';
 import { type Description, type Mistake, parseDescription } from './description.ts';
 import { advance, type History, impossibleChanges, type Placement, without } from './history.ts';
 import { digestOf, hostFolder } from './host-folder.ts';
 import { type EtcdSerials, Keys } from './keys.ts';
 import { monitoringFiles } from './monitoring.ts';
-import { pushScript } from './push-script.ts';
+import { clusterUrl } from './names.ts';
+import { formatSettings, readScript, SETTINGS_FILE } from './scripts.ts';
 
 /** The options of `ringkeep deploy render`. */
 export interface RenderOptions {
@@ -122,6 +123,18 @@ function writeHostFolder(folder: string, files: Readonly<Record<string, string>>
     if (!wanted.has(path)) rmSync(join(folder, path), { recursive: true, force: true });
 }
 
+/** Writes the script that installs the hosts over SSH in the given order, and its settings. */
+function writePushScript(folder: string, description: Description, order: readonly string[]): void {
+  const addresses = new Map(description.hosts.map(({ name, address }) => [name, address]));
+  const settings = formatSettings({
+    host_addresses: order.map((name) => `${name}=${addresses.get(name)}`),
+    cluster_url: clusterUrl(description),
+    stop_wait_seconds: DEPLOY_STOP_WAIT_SECONDS,
+  });
+  writeIfChanged(join(folder, SETTINGS_FILE), settings);
+  writeIfChanged(join(folder, 'push.sh'), readScript('push'));
+}
+
 function changeOf(now: HostState, earlier: HostState | undefined): HostChange[] {
   if (now.digest === earlier?.digest) return [];
   const [units, before] = [Object.keys(now.units), earlier?.units ?? {}];
@@ -172,7 +185,7 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
   });
   for (const { host } of retired.filter((one) => !history.order.includes(one.host)))
     rmSync(join(root, 'hosts', host), { recursive: true, force: true });
-  writeIfChanged(join(root, 'hosts', 'push.sh'), pushScript(description, history.order));
+  writePushScript(join(root, 'hosts'), description, history.order);
   for (const [path, text] of Object.entries({
     ...monitoringFiles(description),
     ...keys.filesForPrometheus(),

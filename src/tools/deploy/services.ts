@@ -7,7 +7,7 @@ import { type Description, type Host, hostsWith, type Role } from './description
 import type { History } from './history.ts';
 import type { Keys } from './keys.ts';
 import { addressOf, BACKUP_USER, DATA, ETCD_PREFIX, idOf, listenAddressOf, SETTINGS } from './names.ts';
-import { doneFile, etcdctl, etcdJoinScript, etcdSetupScript, userSetupScript } from './setup-scripts.ts';
+import { readScript, type Variables } from './scripts.ts';
 
 /** All services, in the order in which they are started. The unit of each is `ringkeep-NAME.service`. */
 export const SERVICE_NAMES = [
@@ -41,8 +41,8 @@ export interface Service {
   /** The program whose upgrade restarts the service. Null for a setup script, which ends when it has succeeded. */
   readonly program: 'ringkeep' | 'etcd' | null;
   readonly ports: readonly number[];
-  /** A command of the install script that succeeds once the next host may be restarted. */
-  readonly readyCheck?: string;
+  /** The variables that the service's scripts, and its part of the install script, read from the host's settings. */
+  readonly variables?: Variables;
   /** A directory outside the data directory to which the service writes. */
   readonly writesTo?: string;
   /** Further lines for the unit's section `[Service]`. */
@@ -61,6 +61,8 @@ function etcdService({ description, history, keys, host }: Site): Service {
   const { etcd: client, etcdPeer: peer } = description.ports;
   const [id, folder] = [idOf(host.name, 'etcd'), `${SETTINGS}/etcd`];
   const isFounder = history.founders.etcd.some((member) => member.startsWith(`${id}=`));
+  const urlOf = (member: Host, port: number) => `https://${addressOf(member, port)}`;
+  const others = hostsWith(description, 'etcd').filter((member) => member !== host);
   const tls = (prefix: string) => [
     `--${prefix}client-cert-auth --${prefix}trusted-ca-file=${folder}/ca.crt`,
     `--${prefix}cert-file=${folder}/etcd-${id}.crt --${prefix}key-file=${folder}/etcd-${id}.key`,
@@ -72,9 +74,9 @@ function etcdService({ description, history, keys, host }: Site): Service {
     command: [
       `${isFounder ? '/usr/bin/env' : `/bin/sh ${folder}/join.sh`} etcd --name=${id} --data-dir=${DATA}/etcd`,
       `--listen-client-urls=https://${listenAddressOf(host, client)}`,
-      `--advertise-client-urls=https://${addressOf(host, client)}`,
+      `--advertise-client-urls=${urlOf(host, client)}`,
       `--listen-peer-urls=https://${listenAddressOf(host, peer)}`,
-      `--initial-advertise-peer-urls=https://${addressOf(host, peer)}`,
+      `--initial-advertise-peer-urls=${urlOf(host, peer)}`,
       `--initial-cluster-token=ringkeep-${keys.fingerprint()}${history.restoredFrom ?? ''}`,
       ...(isFounder ? [`--initial-cluster=${history.founders.etcd.join(',')}`] : []),
       ...tls(''),
@@ -85,28 +87,48 @@ function etcdService({ description, history, keys, host }: Site): Service {
     ],
     files: {
       ...keys.filesFor(host.name, 'etcd'),
-      ...(!isFounder && { 'join.sh': etcdJoinScript(description, host) }),
+      ...(!isFounder && { 'join.sh': readScript('etcd-join') }),
     },
     readAtStart: ['ca.crt'],
     program: 'etcd',
     ports: [client, peer],
-    readyCheck: `${etcdctl(description, host)} endpoint health`,
+    variables: {
+      etcd_url: urlOf(host, client),
+      ...(!isFounder && {
+        etcd_peer_url: urlOf(host, peer),
+        etcd_other_urls: others.map((member) => urlOf(member, client)).join(','),
+      }),
+    },
     settings: ['OOMScoreAdjust=-500'],
   };
 }
 
-function setupService(name: Service['name'], role: Role, title: string, script: string): Service {
-  const file = `${SETTINGS}/${role}/setup.sh`;
+function setupService(name: 'etcd-setup' | 'user-setup', role: Role, title: string): Service {
   return {
     name,
     role,
     title,
-    command: [`/bin/sh ${file}`],
-    files: { 'setup.sh': script },
+    command: [`/bin/sh ${SETTINGS}/${role}/setup.sh`],
+    files: { 'setup.sh': readScript(name) },
     readAtStart: ['setup.sh'],
     program: null,
     ports: [],
-    readyCheck: `cmp -s ${file} ${doneFile(name)}`,
+  };
+}
+
+function etcdSetupService({ description, history, host }: Site): Service {
+  const ids = (role: Role) => hostsWith(description, role).map(({ name }) => idOf(name, role));
+  const retired = history.retired.filter(({ role }) => role === 'etcd' || role === 'router');
+  return {
+    ...setupService('etcd-setup', 'etcd', "Setup of etcd's members and users"),
+    variables: {
+      etcd_url: `https://${addressOf(host, description.ports.etcd)}`,
+      etcd_prefix: ETCD_PREFIX,
+      etcd_members: history.etcd,
+      etcd_root_users: ids('etcd'),
+      etcd_router_users: ids('router'),
+      etcd_retired: retired.map((one) => idOf(one.host, one.role)),
+    },
   };
 }
 
@@ -127,7 +149,7 @@ function serverService({ description, keys, host }: Site, role: 'node' | 'router
     readAtStart: [],
     program: 'ringkeep',
     ports: [port, metrics],
-    readyCheck: `answers 'https://${addressOf(host, metrics)}/readyz' ${SETTINGS}/${role}/ca.crt`,
+    variables: { [`${role}_ready_url`]: `https://${addressOf(host, metrics)}/readyz` },
     settings: ['OOMScoreAdjust=-500'],
   };
 }
@@ -184,6 +206,7 @@ function backupService({ description, keys, host }: Site): Service {
     readAtStart: Object.keys(files).filter((name) => name.startsWith('backup.')),
     program: 'ringkeep',
     ports: [],
+    variables: { backup_directory: to.startsWith('/') ? to : '' },
     ...(to.startsWith('/') && { writesTo: to }),
     ...('backup.env' in files && { settings: [`EnvironmentFile=${folder}/backup.env`] }),
   };
@@ -195,18 +218,12 @@ export function servicesOf(site: Site): Service[] {
   const has = (role: Role) => host.roles.includes(role);
   const services: (Service | false)[] = [
     has('etcd') && etcdService(site),
-    has('etcd') &&
-      setupService(
-        'etcd-setup',
-        'etcd',
-        "Setup of etcd's members and users",
-        etcdSetupScript(description, history, host),
-      ),
+    has('etcd') && etcdSetupService(site),
     has('node') && nodeService(site),
     has('router') && routerService(site),
     has('router') &&
       history.founders.hosts.includes(host.name) &&
-      setupService('user-setup', 'router', "Setup of Ringkeep's service users", userSetupScript(host)),
+      setupService('user-setup', 'router', "Setup of Ringkeep's service users"),
     has('gateway') && gatewayService(site),
     // The service would back up a cluster that is empty or half restored.
     has('backup') && description.backup!.restoreFrom === null && backupService(site),
