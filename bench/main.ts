@@ -6,7 +6,7 @@
 import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { EXIT, print, printJson, printNote } from '#src/cli/shared/index.ts';
+import { declareCommand, type Effects, EXIT, print, printJson, printNote } from '#src/cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '#src/common/errors.ts';
 import { readBaseline } from './baseline.ts';
 import { type Experiment, runExperiment } from './experiment.ts';
@@ -152,9 +152,12 @@ function createPlan(flags: BenchFlags, command: Command): Plan {
   }
 }
 
+/** With --spawn, it uses a temporary cluster. */
+const EFFECTS: Effects = { changesCluster: ({ spawn }) => spawn === undefined, removes: false };
+
 /** Registers the `bench` command. `done` receives the command's exit status. */
 export function addBenchCommand(program: Command, done: (status: number) => void): void {
-  const command = program.command('bench').description('measure throughput and latency');
+  const command = declareCommand(program, 'bench', EFFECTS).description('measure throughput and latency');
   addOptions(command)
     .addHelpText('after', HELP)
     .action(async (flags: BenchFlags) => {

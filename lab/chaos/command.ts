@@ -5,7 +5,15 @@
  * enough.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { EXIT, integerParser, printError, withCredentials, withJson } from '#src/cli/shared/index.ts';
+import {
+  declareCommand,
+  type Effects,
+  EXIT,
+  integerParser,
+  printError,
+  withCredentials,
+  withJson,
+} from '#src/cli/shared/index.ts';
 import type { ChaosFlags } from './main.ts';
 import { CONCURRENT_FAULTS_MAX, SCENARIOS } from './plan.ts';
 
@@ -103,11 +111,14 @@ function addOptions(command: Command): Command {
     .option('--list', 'print all faults and scenarios', false);
 }
 
+/** Without --url, it uses a temporary cluster. */
+const EFFECTS: Effects = { changesCluster: ({ url, list }) => url !== undefined && !list, removes: false };
+
 /** Adds the `chaos` command to the program. `done` is called with the command's exit status. */
 export function addChaosCommand(program: Command, done: (status: number) => void): void {
-  const command = program
-    .command('chaos')
-    .description('inject faults into a temporary or running cluster and check that the guarantees hold');
+  const command = declareCommand(program, 'chaos', EFFECTS).description(
+    'inject faults into a temporary or running cluster and check that the guarantees hold',
+  );
   withCredentials(addOptions(command))
     .addHelpText('after', HELP)
     .action(async (given: Omit<ChaosFlags, 'scenarioNamed'>) => {

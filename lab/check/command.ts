@@ -8,11 +8,13 @@ import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import {
+  declareCommand,
   EXIT,
   escapeJsonControls,
   escapeText,
   print,
   printError,
+  READS,
   requireFile,
   requireWritable,
   withJson,
@@ -112,9 +114,9 @@ async function check(file: string, flags: CheckFlags): Promise<number> {
 
 /** Adds the `check-history` command to the program. `done` is called with the command's exit status. */
 export function addCheckHistoryCommand(program: Command, done: (status: number) => void): void {
-  const command = program
-    .command('check-history')
-    .description('check a recorded history of operations and transactions');
+  const command = declareCommand(program, 'check-history', READS).description(
+    'check a recorded history of operations and transactions',
+  );
   withJson(command)
     .argument('<file>', 'the history as JSON Lines; - is stdin')
     .option('--html <file>', 'write the violations as an HTML page, with timelines')

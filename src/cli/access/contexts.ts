@@ -16,6 +16,7 @@ import {
   type Context,
   credentialsFromFlags,
   currentContext,
+  declareCommand,
   EXIT,
   escapeText,
   formatHelp,
@@ -25,12 +26,15 @@ import {
   omitUndefined,
   printNote,
   printResult,
+  READS,
+  REMOVES_LOCALLY,
   readConfig,
   requireContext,
   reserveExitOne,
   type SetStatus,
   type StoredCredentials,
   secureEndpoint,
+  WRITES_LOCALLY,
   withCredentials,
   withJson,
   writeConfig,
@@ -159,9 +163,9 @@ export function addContextCommand(program: Command, setStatus: SetStatus): void 
   context.addHelpText('after', formatHelp([SET_EXAMPLE, 'context use prod', 'status --context prod'], HELP));
   const defineCommand = (command: Command, description: string, ...examples: string[]) =>
     withJson(command.description(description)).addHelpText('after', formatHelp(examples));
-  defineCommand(context.command('list'), 'list the contexts', 'context list').action(list);
+  defineCommand(declareCommand(context, 'list', READS), 'list the contexts', 'context list').action(list);
   defineCommand(
-    context.command('use'),
+    declareCommand(context, 'use', WRITES_LOCALLY),
     'make a context the current one',
     'context use prod',
     'context use --none',
@@ -169,7 +173,13 @@ export function addContextCommand(program: Command, setStatus: SetStatus): void 
     .argument('[name]', 'the context')
     .option('--none', 'select no context: commands use the local cluster')
     .action(use);
-  withCredentials(defineCommand(context.command('set'), 'add a context, or change one', SET_EXAMPLE))
+  withCredentials(
+    defineCommand(
+      declareCommand(context, 'set', WRITES_LOCALLY),
+      'add a context, or change one',
+      SET_EXAMPLE,
+    ),
+  )
     .argument('<name>', 'the context')
     .option('--url <url>', 'the cluster, ringkeeps://HOST:PORT[,HOST:PORT]')
     .addOption(
@@ -180,11 +190,15 @@ export function addContextCommand(program: Command, setStatus: SetStatus): void 
     )
     .option('--user <name>', `the user whose certificate in --certs is used (default: ${ADMIN})`)
     .action(set);
-  defineCommand(context.command('remove'), 'remove a context, with its login', 'context remove prod')
+  defineCommand(
+    declareCommand(context, 'remove', REMOVES_LOCALLY),
+    'remove a context, with its login',
+    'context remove prod',
+  )
     .argument('<name>', 'the context')
     .action(remove);
   defineCommand(
-    context.command('current'),
+    declareCommand(context, 'current', READS),
     'print the name of the current context; exit status 1 if there is none',
     'context current',
   )

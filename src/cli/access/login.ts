@@ -15,6 +15,7 @@ import {
   credentialsFromEnv,
   credentialsFromFlags,
   currentContext,
+  declareCommand,
   durationParser,
   envCredentialsFor,
   escapeText,
@@ -24,12 +25,15 @@ import {
   type LoginCredentials,
   printNote,
   printResult,
+  READS,
+  REMOVES,
   readConfig,
   readSecret,
   resolveCluster,
   resolveEndpoint,
   saveLocalCluster,
   secureUrl,
+  WRITES_LOCALLY,
   writeConfig,
 } from '../shared/index.ts';
 import { checkContextName, isStorablePath, resolvePaths } from './contexts.ts';
@@ -202,7 +206,7 @@ export function addLoginCommands(program: Command): void {
   const ttl = new Option('--ttl <time>', 'how long the login lasts, as in 30m or 7d').argParser(parseTtl);
   const file = new Option('--password-file <file>', 'a file with the password; - is stdin');
   defineAccessCommand(
-    program.command('login'),
+    declareCommand(program, 'login', WRITES_LOCALLY),
     'log in to a secure cluster and save the token for later commands',
     examples,
     LOGIN_HELP,
@@ -211,11 +215,11 @@ export function addLoginCommands(program: Command): void {
     .addOption(file.conflicts('tokenFile'))
     .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT).conflicts('tokenFile'))
     .action(login);
-  defineAccessCommand(program.command('logout'), 'log out of a secure cluster', [
+  defineAccessCommand(declareCommand(program, 'logout', REMOVES), 'log out of a secure cluster', [
     'logout',
     'logout --context prod',
   ]).action(logout);
-  defineAccessCommand(program.command('whoami'), 'show the current user and cluster', ['whoami']).action(
-    whoami,
-  );
+  defineAccessCommand(declareCommand(program, 'whoami', READS), 'show the current user and cluster', [
+    'whoami',
+  ]).action(whoami);
 }

@@ -7,6 +7,7 @@ import { EMAIL_CLAIM, PROVIDER_ALGORITHMS, type Provider } from '../../access/po
 import { RingkeepError } from '../../common/errors.ts';
 import {
   collect,
+  declareCommand,
   durationParser,
   escapeText,
   formatHelp,
@@ -14,6 +15,9 @@ import {
   invalidArgument,
   printNote,
   printResult,
+  READS,
+  REMOVES,
+  WRITES,
 } from '../shared/index.ts';
 import { readKeySet } from './key-set.ts';
 import { changePolicy, defineAccessCommand, type RequestFlags, sendPolicyRequest } from './requests.ts';
@@ -141,7 +145,12 @@ export function addProviderCommand(program: Command): void {
   provider.addHelpText('after', formatHelp([SET_EXAMPLE, 'provider list']));
   const skew = new Option('--clock-skew <time>', 'maximum clock difference to the provider');
   const keyFile = new Option('--jwks-file <file>', 'a file with its public keys, to store; - is stdin');
-  defineAccessCommand(provider.command('set'), 'add a provider, or replace it', [SET_EXAMPLE], SET_HELP)
+  defineAccessCommand(
+    declareCommand(provider, 'set', WRITES),
+    'add a provider, or replace it',
+    [SET_EXAMPLE],
+    SET_HELP,
+  )
     .argument('<name>', 'the name of the provider in this cluster')
     .requiredOption('--issuer <iss>', 'the issuer that its tokens name')
     .requiredOption('--audience <aud>', 'the audience that its tokens must name')
@@ -158,21 +167,21 @@ export function addProviderCommand(program: Command): void {
     .option('--allow-unverified-email', 'trust email addresses that are not marked as verified')
     .option('--allow-unknown-users', 'let in users who have no role and were not added')
     .action(set);
-  defineAccessCommand(provider.command('remove'), 'remove a provider, with its users', [
+  defineAccessCommand(declareCommand(provider, 'remove', REMOVES), 'remove a provider, with its users', [
     'provider remove corp',
   ])
     .argument('<name>', 'the provider')
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'removeProvider', name }, `Removed provider ${name}.`),
     );
-  defineAccessCommand(provider.command('list'), 'list the providers', ['provider list']).action(
-    async (flags: RequestFlags) => {
-      const { providers } = await sendPolicyRequest(flags, { order: 'show' });
-      await printResult(
-        flags,
-        { providers },
-        providers.map(providerText).join('\n\n') || 'There are no providers.',
-      );
-    },
-  );
+  defineAccessCommand(declareCommand(provider, 'list', READS), 'list the providers', [
+    'provider list',
+  ]).action(async (flags: RequestFlags) => {
+    const { providers } = await sendPolicyRequest(flags, { order: 'show' });
+    await printResult(
+      flags,
+      { providers },
+      providers.map(providerText).join('\n\n') || 'There are no providers.',
+    );
+  });
 }

@@ -2,7 +2,16 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { EVERY_USER, type Rate } from '../../access/policy/index.ts';
 import { formatBytes } from '../../common/format.ts';
-import { formatHelp, integerParser, invalidArgument, withFlagForEmpty } from '../shared/index.ts';
+import {
+  declareCommand,
+  formatHelp,
+  integerParser,
+  invalidArgument,
+  READS,
+  REMOVES,
+  WRITES,
+  withFlagForEmpty,
+} from '../shared/index.ts';
 import {
   changePolicy,
   defineAccessCommand,
@@ -93,12 +102,23 @@ export function addRateCommand(program: Command): void {
     'rate set --keyspace logs --bytes 10MiB',
   ];
   rate.addHelpText('after', formatHelp([examples[0]!, 'rate list']));
-  withSubject(defineAccessCommand(rate.command('set'), 'limit a user or a keyspace', examples, SET_HELP))
+  withSubject(
+    defineAccessCommand(
+      declareCommand(rate, 'set', WRITES),
+      'limit a user or a keyspace',
+      examples,
+      SET_HELP,
+    ),
+  )
     .option('--requests <n>', 'requests per second', integerParser(1, 1e9))
     .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', parseBytes)
     .action(set);
   withSubject(
-    defineAccessCommand(rate.command('remove'), 'remove a limit', ['rate remove --user app']),
+    defineAccessCommand(declareCommand(rate, 'remove', REMOVES), 'remove a limit', [
+      'rate remove --user app',
+    ]),
   ).action(remove);
-  defineAccessCommand(rate.command('list'), 'list the rate limits', ['rate list']).action(list);
+  defineAccessCommand(declareCommand(rate, 'list', READS), 'list the rate limits', ['rate list']).action(
+    list,
+  );
 }

@@ -15,13 +15,17 @@ import {
 } from '../../access/policy/index.ts';
 import { MANAGED_KINDS, type ManagedKind } from '../../common/managed-keyspaces.ts';
 import {
+  declareCommand,
   EXIT,
   escapeText,
   formatHelp,
   printNote,
   printResult,
+  READS,
+  REMOVES,
   reserveExitOne,
   type SetStatus,
+  WRITES,
 } from '../shared/index.ts';
 import { allowManaged, disallowManaged } from './managed-grants.ts';
 import {
@@ -113,19 +117,25 @@ async function list(flags: RequestFlags): Promise<void> {
 export function addRoleCommand(program: Command): void {
   const role = program.command('role').description('add and remove roles, and set their rights');
   role.addHelpText('after', formatHelp(['role add shop', 'role allow shop read,write --prefix cart:']));
-  defineAccessCommand(role.command('add'), 'add a role that allows nothing yet', ['role add shop'])
+  defineAccessCommand(declareCommand(role, 'add', WRITES), 'add a role that allows nothing yet', [
+    'role add shop',
+  ])
     .argument('<name>', 'the role')
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'addRole', name }, `Added role ${name}.`),
     );
-  defineAccessCommand(role.command('remove'), 'remove a role, and revoke it from all users', [
-    'role remove shop',
-  ])
+  defineAccessCommand(
+    declareCommand(role, 'remove', REMOVES),
+    'remove a role, and revoke it from all users',
+    ['role remove shop'],
+  )
     .argument('<name>', 'the role')
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'removeRole', name }, `Removed role ${name}.`),
     );
-  defineAccessCommand(role.command('list'), 'list the roles and what they allow', ['role list']).action(list);
+  defineAccessCommand(declareCommand(role, 'list', READS), 'list the roles and what they allow', [
+    'role list',
+  ]).action(list);
   const allowExamples = [
     'role allow shop read,write --prefix cart:',
     'role allow shop read,watch --keyspace catalogue',
@@ -134,7 +144,12 @@ export function addRoleCommand(program: Command): void {
   ];
   const help = 'The right to administer all keys in all keyspaces also covers the cluster and its users.';
   addGrantCommand(
-    defineAccessCommand(role.command('allow'), 'give a role rights to keys', allowExamples, help),
+    defineAccessCommand(
+      declareCommand(role, 'allow', WRITES),
+      'give a role rights to keys',
+      allowExamples,
+      help,
+    ),
     'allow',
   );
   const disallowExamples = [
@@ -145,7 +160,7 @@ export function addRoleCommand(program: Command): void {
     'Name the keyspace and the prefix as they were allowed. Other grants stay as they are.';
   addGrantCommand(
     defineAccessCommand(
-      role.command('disallow'),
+      declareCommand(role, 'disallow', REMOVES),
       'revoke rights from a role',
       disallowExamples,
       disallowHelp,
@@ -161,7 +176,7 @@ Exit status: 0 for yes, 1 for no, 4 after an error.`;
 export function addCanCommand(program: Command, setStatus: SetStatus): void {
   const examples = ['can ada put cart:1', 'can ada scan item: --keyspace catalogue'];
   defineAccessCommand(
-    program.command('can'),
+    declareCommand(program, 'can', READS),
     'check whether a user may perform an operation, and by which role',
     examples,
     CAN_HELP,

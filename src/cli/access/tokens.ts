@@ -4,7 +4,17 @@
  * output can be redirected to a token file.
  */
 import { type Command, Option } from 'commander';
-import { durationParser, formatHelp, formatTime, printNote, printResult } from '../shared/index.ts';
+import {
+  declareCommand,
+  durationParser,
+  formatHelp,
+  formatTime,
+  printNote,
+  printResult,
+  READS,
+  REMOVES,
+  WRITES,
+} from '../shared/index.ts';
 import {
   changePolicy,
   defineAccessCommand,
@@ -60,7 +70,7 @@ export function addTokenCommand(program: Command): void {
   const ttl = new Option('--ttl <time>', 'time until it expires, as in 12h or 30d').argParser(parseTtl);
   const examples = ['token create app > app.token', "token create app --ttl 7d --note 'load test'"];
   defineAccessCommand(
-    token.command('create'),
+    declareCommand(token, 'create', WRITES),
     'print a new token, which has the rights of its user',
     examples,
   )
@@ -69,15 +79,17 @@ export function addTokenCommand(program: Command): void {
     .addOption(new Option('--forever', 'never expire; valid until it is revoked').conflicts('ttl'))
     .option('--note <text>', 'what it is for')
     .action(create);
-  defineAccessCommand(token.command('list'), 'list the tokens, without their secrets', [
+  defineAccessCommand(declareCommand(token, 'list', READS), 'list the tokens, without their secrets', [
     'token list',
     'token list app',
   ])
     .argument('[user]', 'only those of this user')
     .action(list);
-  defineAccessCommand(token.command('revoke'), 'revoke a token and close the connections that use it', [
-    'token revoke 5f0c1d2e3a4b6978',
-  ])
+  defineAccessCommand(
+    declareCommand(token, 'revoke', REMOVES),
+    'revoke a token and close the connections that use it',
+    ['token revoke 5f0c1d2e3a4b6978'],
+  )
     .argument('<id>', 'the token ID, as shown by `ringkeep token list`')
     .action((id: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'revokeToken', id }, `Revoked token ${id}.`),

@@ -1,7 +1,17 @@
 /** Implements `ringkeep user`, which manages users, their passwords and their roles. */
 import { type Command, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
-import { collect, findTarget, formatHelp, isInteractive, resolveEndpoint } from '../shared/index.ts';
+import {
+  collect,
+  declareCommand,
+  findTarget,
+  formatHelp,
+  isInteractive,
+  READS,
+  REMOVES,
+  resolveEndpoint,
+  WRITES,
+} from '../shared/index.ts';
 import { type NewPasswordFlags, readNewPassword, readPassword } from './passwords.ts';
 import {
   changePolicy,
@@ -81,25 +91,33 @@ export function addUserCommand(program: Command): void {
     'user add ada --password-file ./password',
     'user add app --no-password',
   ];
-  withNewPassword(defineAccessCommand(user.command('add'), 'add a user', addExamples))
+  withNewPassword(defineAccessCommand(declareCommand(user, 'add', WRITES), 'add a user', addExamples))
     .argument('<name>', 'the user name; PROVIDER:NAME for a user of an identity provider')
     .option('--role <role>', 'a role of the user; repeatable', collect, [])
     .action(add);
-  defineAccessCommand(user.command('remove'), 'remove a user, with all tokens', ['user remove ada'])
+  defineAccessCommand(declareCommand(user, 'remove', REMOVES), 'remove a user, with all tokens', [
+    'user remove ada',
+  ])
     .argument('<name>', 'the user')
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'removeUser', name }, `Removed user ${name}.`),
     );
-  defineAccessCommand(user.command('list'), 'list the users', ['user list']).action(list);
+  defineAccessCommand(declareCommand(user, 'list', READS), 'list the users', ['user list']).action(list);
   const passwordExamples = [
     'user password ada',
     'user password ada --password-file new --current-password-file old',
   ];
-  withNewPassword(defineAccessCommand(user.command('password'), "change a user's password", passwordExamples))
+  withNewPassword(
+    defineAccessCommand(
+      declareCommand(user, 'password', REMOVES),
+      "change a user's password",
+      passwordExamples,
+    ),
+  )
     .argument('<name>', 'the user')
     .option('--current-password-file <file>', 'a file with the current password; non-administrators need it')
     .action(setPassword);
-  defineAccessCommand(user.command('grant'), 'give a user a role', [
+  defineAccessCommand(declareCommand(user, 'grant', WRITES), 'give a user a role', [
     'user grant ada shop',
     'user grant ada admin',
   ])
@@ -108,7 +126,9 @@ export function addUserCommand(program: Command): void {
     .action((name: string, role: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'grantRole', name, role }, `User ${name} has the role ${role}.`),
     );
-  defineAccessCommand(user.command('revoke'), 'revoke a role from a user', ['user revoke ada shop'])
+  defineAccessCommand(declareCommand(user, 'revoke', REMOVES), 'revoke a role from a user', [
+    'user revoke ada shop',
+  ])
     .argument('<name>', 'the user')
     .argument('<role>', 'the role')
     .action((name: string, role: string, flags: RequestFlags) =>

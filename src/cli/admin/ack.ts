@@ -12,9 +12,11 @@ import {
   ACK_LEVELS,
   callCluster,
   clusterStatus,
+  declareCommand,
   escapeText,
   type KeyspaceFlags,
   printResult,
+  removesIf,
   withCluster,
 } from '../shared/index.ts';
 
@@ -59,9 +61,14 @@ function formatAcks({ cluster, keyspaces }: AcksSummary): string {
   return [`cluster: ${cluster}`, ...keyspaceLines].join('\n');
 }
 
+/** With an empty --keyspace, a level would replace the default of the whole cluster. */
+const EFFECTS = removesIf(({ unset }, [level]) => Boolean(unset) || level !== undefined);
+
 /** Adds the command `ack`. */
 export function addAckCommand(program: Command): void {
-  const command = program.command('ack').description('show or set when writes are acknowledged by default');
+  const command = declareCommand(program, 'ack', EFFECTS).description(
+    'show or set when writes are acknowledged by default',
+  );
   const level = new Argument('[level]', 'the new default; leave it out to see the current ones');
   withCluster(command)
     .addArgument(level.choices(ACK_LEVELS))

@@ -11,12 +11,14 @@ import {
   type ClusterOptions,
   clusterStatus,
   confirm,
+  declareCommand,
   EXIT,
   integerParser,
   invalidArgument,
   plural,
   printNote,
   printResult,
+  removesIf,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
@@ -95,9 +97,11 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
   return true;
 }
 
+const EFFECTS = removesIf(({ giveUp }) => Boolean(giveUp));
+
 /** Adds the command `damage`. */
 export function addDamageCommand(program: Command, setStatus: SetStatus): void {
-  const command = withCluster(program.command('damage'));
+  const command = withCluster(declareCommand(program, 'damage', EFFECTS));
   command
     .description('show what was damaged, and give up keys that are lost')
     .option('--give-up', 'stop refusing the keys that a partition’s only replica has lost', false)

@@ -8,11 +8,13 @@ import { HOT_REPORTED_DEFAULT, HOT_REPORTED_MAX } from '../../common/limits.ts';
 import { keyJson } from '../../common/text.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   escapeJsonControls,
   escapeText,
   formatTable,
   integerParser,
   print,
+  READS,
   withClient,
   withCluster,
 } from '../shared/index.ts';
@@ -64,7 +66,7 @@ export function hotText({ seconds, reads, writes, keys, partitions, nodes, salts
 
 /** Adds the command `hot`. */
 export function addHotCommand(program: Command): void {
-  withCluster(program.command('hot'))
+  withCluster(declareCommand(program, 'hot', READS))
     .description('show the keys, partitions and nodes that receive the most requests')
     .option(
       '--limit <n>',

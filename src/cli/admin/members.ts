@@ -7,9 +7,11 @@ import type { Command } from 'commander';
 import { type MovesSummary, summarizeMoves } from '../../admin/reports/index.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   EXIT,
   plural,
   printResult,
+  REMOVES,
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
@@ -83,7 +85,11 @@ Examples:
 
 /** Adds the command `drain`. */
 export function addDrainCommand(program: Command, setStatus: SetStatus): void {
-  withCluster(program.command('drain').description('move all replicas off a node, so that it can be stopped'))
+  withCluster(
+    declareCommand(program, 'drain', REMOVES).description(
+      'move all replicas off a node, so that it can be stopped',
+    ),
+  )
     .argument('<node>', 'id of the node, as `ringkeep status` shows it')
     .option('--undo', 'make the node a member again', false)
     .option('--no-wait', 'do not wait until all replicas have moved')
@@ -103,7 +109,11 @@ Examples:
 
 /** Adds the command `forget`. */
 export function addForgetCommand(program: Command): void {
-  withCluster(program.command('forget').description('remove a drained and stopped node, or a stopped router'))
+  withCluster(
+    declareCommand(program, 'forget', REMOVES).description(
+      'remove a drained and stopped node, or a stopped router',
+    ),
+  )
     .argument('<id>', 'id of the node or router, as `ringkeep status` shows it')
     .addHelpText('after', FORGET_HELP)
     .action(async (node: string, flags: ClusterOptions) => {

@@ -11,6 +11,8 @@ import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../
 import {
   type ClusterOptions,
   callCluster,
+  declareCommand,
+  type Effects,
   EXIT,
   integerParser,
   omitUndefined,
@@ -216,9 +218,13 @@ async function rebalance(flags: RebalanceFlags): Promise<number> {
   return startOrAbort(flags);
 }
 
+const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show, removes: true };
+
 /** Adds the command `rebalance`. */
 export function addRebalanceCommand(program: Command, setStatus: SetStatus): void {
-  const command = program.command('rebalance').description('move replicas to where they belong');
+  const command = declareCommand(program, 'rebalance', EFFECTS).description(
+    'move replicas to where they belong',
+  );
   withCluster(command)
     .option('--plan', 'show what would be moved, with bytes and an estimate, and move nothing', false)
     .option('--abort', 'stop the moves: those under way are undone, or finished if it is too late', false)

@@ -7,6 +7,8 @@ import type { RingkeepClient } from '../../client/index.ts';
 import {
   type ClusterOptions,
   confirm,
+  declareCommand,
+  type Effects,
   EXIT,
   escapeText,
   formatHelp,
@@ -61,9 +63,11 @@ async function recover({ admin }: RingkeepClient, lostNodes: string[], flags: Re
   return EXIT.OK;
 }
 
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: true };
+
 /** Adds the command `recover`. */
 export function addRecoverCommand(program: Command, setStatus: SetStatus): void {
-  withCluster(program.command('recover'))
+  withCluster(declareCommand(program, 'recover', EFFECTS))
     .description('restart partitions that have lost their quorum for good')
     .argument('[nodes...]', 'ids of the nodes that are stopped and whose data is lost')
     .option('--allow-empty', 'start a partition empty if none of its replicas survives', false)

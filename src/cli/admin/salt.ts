@@ -6,10 +6,13 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RingkeepClient, SaltedKey } from '../../client/index.ts';
 import { SALT_COPIES_DEFAULT, SALT_COPIES_MAX } from '../../common/limits.ts';
 import {
+  declareCommand,
   integerParser,
   type KeyspaceFlags,
   plural,
   printResult,
+  REMOVES,
+  WRITES,
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
@@ -68,7 +71,7 @@ export function addSaltCommands(program: Command): void {
     '--mixed',
     'allow increments of any size; reads of the sum are then not linearizable',
   );
-  withKeyspace(program.command('salt'))
+  withKeyspace(declareCommand(program, 'salt', WRITES))
     .description('spread the reads of a hot key over copies on other nodes')
     .argument('<key>')
     .option(
@@ -92,7 +95,11 @@ export function addSaltCommands(program: Command): void {
       const names = counter ? (['part', 'parts'] as const) : undefined;
       await printResult(flags, { key, asked, ...salted }, formatSalted(key, salted, asked, names));
     });
-  withKeyspace(program.command('unsalt').description('undo `salt`: serve a key from its own partition only'))
+  withKeyspace(
+    declareCommand(program, 'unsalt', REMOVES).description(
+      'undo `salt`: serve a key from its own partition only',
+    ),
+  )
     .argument('<key>')
     .addHelpText('after', '\nExample:\n  ringkeep unsalt front-page\n')
     .action(async (key: string, flags: KeyspaceFlags) => {

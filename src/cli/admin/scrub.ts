@@ -25,6 +25,7 @@ import {
   type ClusterOptions,
   callCluster,
   clusterStatus,
+  declareCommand,
   EXIT,
   FIRST_REPLY_TIMEOUT_MS,
   formatTimeLeft,
@@ -36,6 +37,7 @@ import {
   resolveCluster,
   type SetStatus,
   showStatusLine,
+  WRITES,
   withJson,
   withUrl,
 } from '../shared/index.ts';
@@ -301,7 +303,7 @@ Examples:
 
 /** Adds the command `scrub`. */
 export function addScrubCommand(program: Command, setStatus: SetStatus): void {
-  withJson(withUrl(program.command('scrub')))
+  withJson(withUrl(declareCommand(program, 'scrub', WRITES)))
     .description('compare all replicas now, and repair the bad ones')
     .option('--partition <n>', 'this partition only; repeatable', collectPartition, [])
     .option(

@@ -8,11 +8,13 @@ import { describeCauses } from '../../common/latency/index.ts';
 import { SLOW_REQUEST_MS, SLOW_REQUESTS_KEPT, SLOW_REQUESTS_REPORTED_DEFAULT } from '../../common/limits.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   escapeJsonControls,
   escapeText,
   formatTable,
   integerParser,
   print,
+  READS,
   withClient,
   withCluster,
 } from '../shared/index.ts';
@@ -47,7 +49,7 @@ export function slowText({ requests, missing }: SlowRequests): string {
 
 /** Adds the command `slow`. */
 export function addSlowCommand(program: Command): void {
-  withCluster(program.command('slow'))
+  withCluster(declareCommand(program, 'slow', READS))
     .description('list the latest slow requests, and why they were slow')
     .option(
       '--limit <n>',

@@ -11,12 +11,14 @@ import { maskSecrets } from '../../common/secrets.ts';
 import { connectionFailureReason } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   EXIT,
   formatTable,
   integerParser,
   print,
   printJson,
   printResult,
+  READS,
   reserveExitOne,
   type SetStatus,
   withCluster,
@@ -118,7 +120,9 @@ async function explain(flags: StatusFlags, partition: number): Promise<void> {
 
 /** Adds the command `status`. */
 export function addStatusCommand(program: Command, setStatus: SetStatus): void {
-  withCluster(program.command('status').description('show health, routers, nodes and partitions'))
+  withCluster(
+    declareCommand(program, 'status', READS).description('show health, routers, nodes and partitions'),
+  )
     .addOption(
       new Option('--check', 'exit with 0 if healthy, 1 if degraded, 3 if unavailable')
         .default(false)

@@ -9,6 +9,8 @@ import { type MoveTopologyReply, makeHello } from '../../wire/protocol/index.ts'
 import {
   type ClusterOptions,
   callCluster,
+  declareCommand,
+  type Effects,
   printNote,
   printResult,
   resolveCluster,
@@ -78,9 +80,13 @@ async function move(flags: MoveFlags): Promise<void> {
   await printResult(flags, reply, formatResult(reply));
 }
 
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: true };
+
 /** Adds the command `topology`. */
 export function addTopologyCommand(program: Command): void {
-  withCluster(program.command('topology').description('move the topology between a router and etcd'))
+  withCluster(
+    declareCommand(program, 'topology', EFFECTS).description('move the topology between a router and etcd'),
+  )
     .addArgument(new Argument('<action>', 'what to do').choices(['move']))
     .requiredOption('--to <place>', 'embedded, or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]')
     .option('--dry-run', 'only check whether it can be moved', false)

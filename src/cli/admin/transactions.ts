@@ -11,6 +11,7 @@ import {
   type ClusterOptions,
   callCluster,
   confirm,
+  declareCommand,
   EXIT,
   escapeJsonControls,
   formatHelp,
@@ -19,6 +20,7 @@ import {
   print,
   printNote,
   printResult,
+  removesIf,
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
@@ -91,9 +93,11 @@ async function settle(id: string, flags: TransactionsFlags): Promise<number> {
   return remaining.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
 }
 
+const EFFECTS = removesIf((_, [action]) => action === 'settle');
+
 /** Adds the command `transactions`. */
 export function addTransactionsCommand(program: Command, setStatus: SetStatus): void {
-  const command = withCluster(program.command('transactions'));
+  const command = withCluster(declareCommand(program, 'transactions', EFFECTS));
   command
     .description('show conflicts and waiting transactions, and settle one whose home is lost')
     .addArgument(new Argument('[action]', 'end a waiting transaction').choices(['settle']))

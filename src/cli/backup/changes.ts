@@ -10,6 +10,7 @@ import {
   summarizeChanges,
 } from '../../backup/index.ts';
 import {
+  declareCommand,
   EXIT,
   escapeJsonControls,
   formatBar,
@@ -18,6 +19,7 @@ import {
   invalidArgument,
   print,
   printNote,
+  READS,
   type SetStatus,
   showStatusLine,
   withFlagForEmpty,
@@ -89,9 +91,9 @@ async function printChanges(repository: Repository, flags: ChangesFlags): Promis
 
 /** Adds the subcommand `changes` to the command `backup`. */
 export function addChangesCommand(backup: Command, setStatus: SetStatus): void {
-  const command = backup
-    .command('changes')
-    .description('list the archived changes, to find the moment of a mistake');
+  const command = declareCommand(backup, 'changes', READS).description(
+    'list the archived changes, to find the moment of a mistake',
+  );
   const time = (text: string): number => parseTime(text);
   withTarget(command, 'from')
     .option(

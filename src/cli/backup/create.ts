@@ -12,7 +12,16 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { formatBytes } from '../../common/format.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
-import { EXIT, escapeText, formatHelp, omitUndefined, printResult, type SetStatus } from '../shared/index.ts';
+import {
+  declareCommand,
+  EXIT,
+  escapeText,
+  formatHelp,
+  omitUndefined,
+  printResult,
+  type SetStatus,
+  WRITES,
+} from '../shared/index.ts';
 import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withAdvice, withCapture } from './capturing.ts';
 import { formatKeys, summarizeBackup, withProgress } from './format.ts';
 import { interruptibly, note } from './options.ts';
@@ -81,7 +90,11 @@ async function create(
 export function addCreateCommand(backup: Command, setStatus: SetStatus): void {
   const createHelp =
     'The first backup is full, and later ones store only changes. To resume an interrupted one, repeat the command.';
-  withCapture(backup.command('create').description('back up all keys, users and settings as of one moment'))
+  withCapture(
+    declareCommand(backup, 'create', WRITES).description(
+      'back up all keys, users and settings as of one moment',
+    ),
+  )
     .option('--full', 'copy everything, even if there is an earlier backup', false)
     .addHelpText(
       'after',

@@ -3,10 +3,12 @@ import type { Command } from 'commander';
 import { maskSecrets } from '../../common/secrets.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   escapeText,
   formatHelp,
   invalidArgument,
   printResult,
+  REMOVES,
   withClient,
   withCluster,
 } from '../shared/index.ts';
@@ -33,7 +35,9 @@ async function forget(location: string, flags: ClusterOptions): Promise<void> {
 
 /** Adds the subcommand `forget` to the command `backup`. */
 export function addForgetCommand(backup: Command): void {
-  withCluster(backup.command('forget').description('make the cluster forget a retired backup target'))
+  withCluster(
+    declareCommand(backup, 'forget', REMOVES).description('make the cluster forget a retired backup target'),
+  )
     .argument('<location>', 'the directory, URL or id of the target, as `ringkeep status` shows it')
     .addHelpText('after', formatHelp(['backup forget /mnt/backups'], HELP))
     .action(forget);

@@ -13,11 +13,15 @@ import {
 } from '../../backup/index.ts';
 import { formatBytes } from '../../common/format.ts';
 import {
+  declareCommand,
+  type Effects,
   EXIT,
   formatBar,
   formatHelp,
   plural,
   printResult,
+  READS,
+  REMOVES_LOCALLY,
   reserveExitOne,
   type SetStatus,
   showStatusLine,
@@ -138,20 +142,20 @@ async function pruneOld(repository: Repository, flags: PruneFlags): Promise<void
 
 /** Adds the subcommands `list`, `verify` and `prune` to the command `backup`. */
 export function addInspectCommands(backup: Command, setStatus: SetStatus): void {
-  const add = (name: string, text: string): Command =>
-    withJson(withTarget(backup.command(name).description(text), 'from'));
-  add('list', 'list the backups, and the periods that the archive covers')
+  const add = (name: string, effects: Effects, text: string): Command =>
+    withJson(withTarget(declareCommand(backup, name, effects).description(text), 'from'));
+  add('list', READS, 'list the backups, and the periods that the archive covers')
     .addHelpText('after', formatHelp(['backup list --from /mnt/backups']))
     .action((flags: TargetFlags) => readingBackups(flags, (repository) => list(repository, flags)));
   const verifyHelp =
     'Exit status: 0 if all files are intact; 1 if one is not, or there is no backup; 4 if one cannot be read, or after another error.';
-  add('verify', 'read every file, and say which moments can be restored')
+  add('verify', READS, 'read every file, and say which moments can be restored')
     .addHelpText('after', formatHelp(['backup verify --from /mnt/backups'], verifyHelp))
     .action(async (flags: TargetFlags) => {
       reserveExitOne();
       setStatus(await readingBackups(flags, (repository) => verifyAll(repository, flags)));
     });
-  add('prune', 'remove old backups, and the files that no kept backup needs')
+  add('prune', REMOVES_LOCALLY, 'remove old backups, and the files that no kept backup needs')
     .requiredOption('--keep <rules>', 'what to keep, such as 7d,4w', parseKeep)
     .option('--dry-run', 'only say what would be removed', false)
     .addHelpText('after', formatHelp(['backup prune --from /mnt/backups --keep 7d,4w'], PRUNE_HELP))

@@ -26,6 +26,8 @@ import {
   type ClusterOptions,
   clusterStatus,
   confirm,
+  declareCommand,
+  type Effects,
   EXIT,
   escapeJsonControls,
   formatHelp,
@@ -270,10 +272,17 @@ function parsePartitions(text: string): number[] {
   throw new InvalidArgumentError('It must be numbers with commas between them, such as 3,5.');
 }
 
+const EFFECTS: Effects = {
+  changesCluster: ({ dryRun }) => !dryRun,
+  removes: ({ clean, overwrite, overwriteSettings }) => Boolean(clean || overwrite || overwriteSettings),
+};
+
 /** Adds the subcommand `restore` to the command `backup`. */
 export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
   const command = withTarget(
-    backup.command('restore').description('restore the latest state, a backup, or any archived moment'),
+    declareCommand(backup, 'restore', EFFECTS).description(
+      'restore the latest state, a backup, or any archived moment',
+    ),
     'from',
   );
   command

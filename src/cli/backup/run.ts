@@ -12,7 +12,9 @@ import {
 import { createLog, LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import {
+  declareCommand,
   durationParser,
+  type Effects,
   EXIT,
   escapeText,
   formatHelp,
@@ -96,12 +98,17 @@ function durationOption(flags: string, text: string, fallback: string, max: stri
     .default(parseDurationMs(fallback), fallback);
 }
 
+/** The cluster keeps a record of each backup target. */
+const EFFECTS: Effects = { changesCluster: true, removes: ({ keep }) => keep !== undefined };
+
 /** Adds the subcommand `run` to the command `backup`. */
 export function addRunCommand(backup: Command): void {
   const runHelp =
     'The nodes keep their logs for this service while it is stopped. To retire it, run `ringkeep backup forget`.';
   withCapture(
-    backup.command('run').description('archive all changes continuously, and take backups on a schedule'),
+    declareCommand(backup, 'run', EFFECTS).description(
+      'archive all changes continuously, and take backups on a schedule',
+    ),
     'that a backup or a verification reads',
   )
     .addOption(durationOption('--every <duration>', 'time between two backups', '6h', '30d'))

@@ -22,6 +22,7 @@ import {
 import { parseAddress } from '../../wire/dial/index.ts';
 import {
   collect,
+  declareCommand,
   escapeText,
   formatHelp,
   formatTable,
@@ -32,7 +33,10 @@ import {
   plural,
   printNote,
   printResult,
+  READS,
+  REMOVES_LOCALLY,
   shellQuote,
+  WRITES_LOCALLY,
   withJson,
 } from '../shared/index.ts';
 import { addRevocationCommands } from './revocations.ts';
@@ -247,12 +251,16 @@ export function addCertsCommand(program: Command): void {
     .description('create, renew and revoke the certificates of a secure cluster');
   const examples = ['certs init', 'certs router r1 --host db.example.com', 'certs node n1 --host 10.0.0.1'];
   certs.addHelpText('after', formatHelp(examples, CA_KEY_WARNING));
-  defineCommand(certs.command('init'), `create a CA and the certificate of the user ${ADMIN}`, 'certs init')
+  defineCommand(
+    declareCommand(certs, 'init', WRITES_LOCALLY),
+    `create a CA and the certificate of the user ${ADMIN}`,
+    'certs init',
+  )
     .option('--days <n>', 'validity of the CA in days (default: 3650)', days)
     .action(init);
   for (const [role, subjectText, name, example] of LEAF_ROLES) {
     const command = defineCommand(
-      certs.command(role),
+      declareCommand(certs, role, { changesCluster: false, removes: ({ force }) => Boolean(force) }),
       `create the certificate of ${subjectText}`,
       `certs ${role} ${example}`,
     )
@@ -269,7 +277,7 @@ export function addCertsCommand(program: Command): void {
       );
   }
   defineCommand(
-    certs.command('renew'),
+    declareCommand(certs, 'renew', REMOVES_LOCALLY),
     'renew the certificates, keeping their keys and hosts',
     'certs renew',
     'certs renew --within-days 60',
@@ -277,8 +285,10 @@ export function addCertsCommand(program: Command): void {
     .option('--days <n>', 'validity in days from now (default: 365)', days)
     .option('--within-days <n>', 'only those that expire within this many days', days)
     .action(renewAll);
-  defineCommand(certs.command('list'), 'list the certificates, and when they expire', 'certs list').action(
-    list,
-  );
+  defineCommand(
+    declareCommand(certs, 'list', READS),
+    'list the certificates, and when they expire',
+    'certs list',
+  ).action(list);
   addRevocationCommands(certs);
 }

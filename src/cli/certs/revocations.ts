@@ -12,7 +12,16 @@ import {
   type RequestFlags,
   sendPolicyRequest,
 } from '../access/requests.ts';
-import { escapeText, formatTime, invalidArgument, printNote, resolveCluster } from '../shared/index.ts';
+import {
+  declareCommand,
+  escapeText,
+  formatTime,
+  invalidArgument,
+  printNote,
+  READS,
+  REMOVES,
+  resolveCluster,
+} from '../shared/index.ts';
 
 interface RevokeFlags extends RequestFlags {
   readonly dir: string;
@@ -97,7 +106,7 @@ export function addRevocationCommands(certs: Command): void {
     'a .crt file, or a fingerprint as shown by `ringkeep certs list`',
   ] as const;
   defineAccessCommand(
-    certs.command('revoke'),
+    declareCommand(certs, 'revoke', REMOVES),
     "make a cluster refuse a certificate's key, and close its connections",
     ["certs revoke certs/user-ada.crt --note 'lost laptop'", 'certs revoke 5f0c1d2e3a4b69785f0c1d2e3a4b6978'],
   )
@@ -106,12 +115,14 @@ export function addRevocationCommands(certs: Command): void {
     .option('--note <text>', 'why it is revoked')
     .option('--force', 'also if a running node or standby router uses it')
     .action(revoke);
-  defineAccessCommand(certs.command('unrevoke'), 'make a cluster accept a revoked key again', [
-    'certs unrevoke certs/user-ada.crt',
-  ])
+  defineAccessCommand(
+    declareCommand(certs, 'unrevoke', REMOVES),
+    'make a cluster accept a revoked key again',
+    ['certs unrevoke certs/user-ada.crt'],
+  )
     .argument(...argument)
     .action(unrevoke);
-  defineAccessCommand(certs.command('revocations'), "list a cluster's revoked keys", [
+  defineAccessCommand(declareCommand(certs, 'revocations', READS), "list a cluster's revoked keys", [
     'certs revocations',
   ]).action(list);
 }

@@ -3,7 +3,7 @@
  * install the script.
  */
 import { Argument, type Command } from 'commander';
-import { print } from '../shared/index.ts';
+import { declareCommand, print, READS } from '../shared/index.ts';
 import { outlineOf } from './outline.ts';
 import { SCRIPTS } from './scripts.ts';
 
@@ -18,8 +18,7 @@ Write the file again after an upgrade.
 
 /** Adds the command `completion`. */
 export function addCompletionCommand(program: Command): void {
-  program
-    .command('completion')
+  declareCommand(program, 'completion', READS)
     .description('print a script that lets a shell complete commands and options')
     .addArgument(new Argument('<shell>', 'the shell').choices(Object.keys(SCRIPTS)))
     .addHelpText('after', HELP)

@@ -15,6 +15,7 @@ import { clusterUrl, idOf, usesS3 } from '../../tools/deploy/names.ts';
 import { type HostChange, type Rendered, type RenderOptions, render } from '../../tools/deploy/render.ts';
 import { OLD_TARGET_SCRIPT } from '../../tools/deploy/restore-files.ts';
 import {
+  declareCommand,
   escapeText,
   formatHelp,
   integerParser,
@@ -22,8 +23,10 @@ import {
   plural,
   printNote,
   printResult,
+  REMOVES_LOCALLY,
   readConfig,
   shellQuote,
+  WRITES_LOCALLY,
   withJson,
   writeConfig,
 } from '../shared/index.ts';
@@ -160,7 +163,9 @@ export function addDeployCommand(program: Command): void {
   deploy.addHelpText('after', formatHelp([INIT_EXAMPLE, 'deploy render']));
   const withFile = (command: Command) =>
     withJson(command).option('--file <file>', 'the description', FILE_DEFAULT);
-  withFile(deploy.command('init').description('write the description of a new cluster'))
+  withFile(
+    declareCommand(deploy, 'init', WRITES_LOCALLY).description('write the description of a new cluster'),
+  )
     .argument('<hosts...>', 'NAME=ADDRESS@ZONE for each machine, in at least three zones')
     .option('--name <name>', 'the name of the cluster, and of its context', 'prod')
     .option(
@@ -171,7 +176,11 @@ export function addDeployCommand(program: Command): void {
     .option('--backup-to <location>', 'a directory on the first host, or s3://BUCKET/PREFIX')
     .addHelpText('after', formatHelp([INIT_EXAMPLE]))
     .action(init);
-  withFile(deploy.command('render').description("write each host's certificates, units and install script"))
+  withFile(
+    declareCommand(deploy, 'render', REMOVES_LOCALLY).description(
+      "write each host's certificates, units and install script",
+    ),
+  )
     .option('--renew', 'renew all certificates for a year, keeping their keys', false)
     .option(
       '--new-cluster',

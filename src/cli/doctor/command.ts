@@ -17,10 +17,12 @@ import { parseAddress } from '../../wire/dial/index.ts';
 import {
   type ClusterOptions,
   collect,
+  declareCommand,
   EXIT,
   escapeText,
   plural,
   printResult,
+  READS,
   red,
   resolveCluster,
   type SetStatus,
@@ -83,7 +85,9 @@ async function examine(flags: DoctorFlags): Promise<[string, Finding[]]> {
 /** Adds the command `doctor`. */
 export function addDoctorCommand(program: Command, setStatus: SetStatus): void {
   withCluster(
-    program.command('doctor').description('check whether a cluster or this machine is fit for production'),
+    declareCommand(program, 'doctor', READS).description(
+      'check whether a cluster or this machine is fit for production',
+    ),
   )
     .option('--host', 'check this machine instead of a cluster', false)
     .option(

@@ -15,6 +15,7 @@ import {
 import { ExportReader } from '../../tools/import-export/export-reader.ts';
 import type { ExportOutcome, SinkFlags } from '../../tools/import-export/export-writer.ts';
 import {
+  declareCommand,
   EXIT,
   escapeText,
   formatHelp,
@@ -22,6 +23,7 @@ import {
   isProgressVisible,
   type KeyspaceFlags,
   printNote,
+  READS,
   type SetStatus,
   showProgress,
   withClient,
@@ -188,7 +190,7 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
 
 /** Adds the command `export`. */
 export function addExportCommand(program: Command, setStatus: SetStatus): void {
-  withKeyspace(program.command('export'), TIMEOUT_MS)
+  withKeyspace(declareCommand(program, 'export', READS), TIMEOUT_MS)
     .description('print the values of a keyspace as JSON Lines, or back up all keyspaces')
     .argument('[file]', 'where to write; - is stdout', '-')
     .option(

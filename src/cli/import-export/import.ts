@@ -19,6 +19,8 @@ import { ImportRun, type ImportStart, type RunFlags } from '../../tools/import-e
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
 import {
   ackOption,
+  declareCommand,
+  type Effects,
   EXIT,
   inKeyspace,
   integerParser,
@@ -168,9 +170,13 @@ function parseColumns(text: string): string[] {
   throw new InvalidArgumentError('Give each column a different name, as in id,name,price.');
 }
 
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: false };
+
 /** Adds the command `import`. */
 export function addImportCommand(program: Command, setStatus: SetStatus): void {
-  const command = program.command('import').description('write the records of a file, or restore an export');
+  const command = declareCommand(program, 'import', EFFECTS).description(
+    'write the records of a file, or restore an export',
+  );
   withKeyspace(command, TIMEOUT_MS)
     .argument('<file>', 'JSON Lines, a JSON array, CSV or TSV; - reads stdin')
     .option('--key <field>', 'column, field or path such as user.id that is the key; an export needs none')

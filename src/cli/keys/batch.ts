@@ -13,6 +13,7 @@ import { compactJson, fieldSource, parseExact, parseJson } from '../../common/js
 import { toJson } from '../../common/text.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import {
+  declareCommand,
   EXIT,
   escapeText,
   inKeyspace,
@@ -20,6 +21,7 @@ import {
   plural,
   print,
   printNote,
+  REMOVES,
   requireFile,
   reserveExitOne,
   type SetStatus,
@@ -126,7 +128,7 @@ async function batch(file: string, flags: BatchFlags): Promise<number> {
 
 /** Adds the command `batch`. */
 export function addBatchCommand(program: Command, setStatus: SetStatus): void {
-  withWrite(withKeyspace(program.command('batch')))
+  withWrite(withKeyspace(declareCommand(program, 'batch', REMOVES)))
     .description('atomically write several keys; exit status 1 if a condition fails')
     .argument('<file>', 'lines of JSON; - reads them from stdin')
     .option('--transaction', 'allow keys with any hash tags, in any keyspaces', false)

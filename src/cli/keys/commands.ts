@@ -12,6 +12,7 @@ import type { ReadLevel } from '../../client/index.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import { isInt64, toJson } from '../../common/text.ts';
 import {
+  declareCommand,
   EXIT,
   inKeyspace,
   type KeyspaceFlags,
@@ -21,8 +22,11 @@ import {
   printJson,
   printNote,
   printResult,
+  READS,
+  REMOVES,
   reserveExitOne,
   type SetStatus,
+  WRITES,
   withKeyspace,
   write,
 } from '../shared/index.ts';
@@ -119,7 +123,7 @@ function withExpiry(command: Command): Command {
 
 /** Adds the commands `put`, `get`, `incr`, `add`, `expire` and `persist`. */
 export function addKeyCommands(program: Command, setStatus: SetStatus): void {
-  withWrite(withConditions(withKeyspace(program.command('put').description('write a value'))))
+  withWrite(withConditions(withKeyspace(declareCommand(program, 'put', WRITES).description('write a value'))))
     .argument('<key>')
     .argument('<value>', 'the value; - reads it from stdin')
     .addOption(codecOption())
@@ -131,7 +135,11 @@ export function addKeyCommands(program: Command, setStatus: SetStatus): void {
     .action(async (key: string, text: string, flags: PutFlags) => setStatus(await put(key, text, flags)));
 
   const read = new Option('--read <level>', 'consistency level of the read').default('linearizable');
-  withKeyspace(program.command('get').description('print the value of a key; exit status 1 if it is absent'))
+  withKeyspace(
+    declareCommand(program, 'get', READS).description(
+      'print the value of a key; exit status 1 if it is absent',
+    ),
+  )
     .argument('<key>')
     .addOption(read.choices(['linearizable', 'quorum', 'session', 'stale']))
     .option('--max-staleness <time>', 'with --read stale: maximum age of the value', parseTtl)
@@ -144,23 +152,23 @@ export function addKeyCommands(program: Command, setStatus: SetStatus): void {
     .hook('preAction', reserveExitOne)
     .action(async (key: string, flags: GetFlags) => setStatus(await get(key, flags)));
 
-  withCounter(program.command('incr').description('add to a counter and print it'))
+  withCounter(declareCommand(program, 'incr', WRITES).description('add to a counter and print it'))
     .addHelpText('after', '\nExamples:\n  ringkeep incr visits\n  ringkeep incr stock:7 --by -3\n')
     .action(increment);
 
-  withCounter(program.command('add'))
+  withCounter(declareCommand(program, 'add', WRITES))
     .description('add to a counter, which may be salted, without printing it')
     .addHelpText('after', '\nExample:\n  ringkeep add visits\n')
     .action(add);
 
-  withExpiry(program.command('expire').description('set a key to expire after a time'))
+  withExpiry(declareCommand(program, 'expire', REMOVES).description('set a key to expire after a time'))
     .argument('<time>', 'as in 500ms, 30s, 15m, 2h or 7d', parseTtl)
     .addHelpText('after', '\nExample:\n  ringkeep expire session:1 30m\n')
     .action(async (key: string, ttlMs: number, flags: WriteFlags) =>
       setStatus(await writeKey('changed', key, flags, (keys, options) => keys.expire(key, ttlMs, options))),
     );
 
-  withExpiry(program.command('persist').description('remove the expiry of a key'))
+  withExpiry(declareCommand(program, 'persist', WRITES).description('remove the expiry of a key'))
     .addHelpText('after', '\nExample:\n  ringkeep persist session:1\n')
     .action(async (key: string, flags: WriteFlags) =>
       setStatus(await writeKey('changed', key, flags, (keys, options) => keys.persist(key, options))),

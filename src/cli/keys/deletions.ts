@@ -10,6 +10,7 @@ import type { RingkeepClient } from '../../client/index.ts';
 import {
   ackOption,
   confirm,
+  declareCommand,
   EXIT,
   inKeyspace,
   isInteractive,
@@ -18,6 +19,7 @@ import {
   print,
   printJson,
   printNote,
+  REMOVES,
   resolveCluster,
   type SetStatus,
   showProgress,
@@ -130,12 +132,18 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
 
 /** Adds the commands `del` and `clear`. */
 export function addDeleteCommands(program: Command, setStatus: SetStatus): void {
-  withWrite(withConditions(withKeyspace(program.command('del').alias('delete').description('delete keys'))))
+  withWrite(
+    withConditions(
+      withKeyspace(declareCommand(program, 'del', REMOVES).alias('delete').description('delete keys')),
+    ),
+  )
     .argument('<key...>')
     .option('-y, --yes', 'do not ask for confirmation before deleting several keys', false)
     .addHelpText('after', '\nExamples:\n  ringkeep del user:1\n  ringkeep del user:1 user:2 user:3\n')
     .action(async (keys, flags, command) => setStatus(await deleteKeys(keys, flags, command)));
-  withKeyspace(program.command('clear').description('delete all keys that begin with a prefix'))
+  withKeyspace(
+    declareCommand(program, 'clear', REMOVES).description('delete all keys that begin with a prefix'),
+  )
     .argument('[prefix]', 'the key prefix', '')
     .option('--all', 'every key of the keyspace, instead of a prefix')
     .option('-y, --yes', 'do not ask for confirmation', false)

@@ -2,11 +2,13 @@
 import type { Command } from 'commander';
 import {
   type ClusterOptions,
+  declareCommand,
   escapeText,
   formatHelp,
   print,
   printJson,
   printNote,
+  READS,
   withClient,
   withCluster,
 } from '../shared/index.ts';
@@ -23,7 +25,7 @@ async function printKeyspaces(flags: ClusterOptions): Promise<void> {
 
 /** Adds the command `keyspaces`. */
 export function addKeyspacesCommand(program: Command): void {
-  withCluster(program.command('keyspaces'))
+  withCluster(declareCommand(program, 'keyspaces', READS))
     .description('print the names of the keyspaces')
     .addHelpText('after', formatHelp(['keyspaces', 'keyspaces --json'], HELP))
     .action(printKeyspaces);

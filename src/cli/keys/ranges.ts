@@ -10,6 +10,7 @@ import { type Stored, scanStored, watchStored } from '../../client/features/inde
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
 import { keyJson } from '../../common/text.ts';
 import {
+  declareCommand,
   escapeJsonControls,
   inKeyspace,
   integerParser,
@@ -18,6 +19,7 @@ import {
   print,
   printNote,
   printResult,
+  READS,
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
@@ -131,7 +133,9 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
 
 /** Adds the commands `scan` and `watch`. */
 export function addRangeCommands(program: Command): void {
-  withRange(program.command('scan').description('print keys and values in the order of the keys'))
+  withRange(
+    declareCommand(program, 'scan', READS).description('print keys and values in the order of the keys'),
+  )
     .option('--reverse', 'from the last key to the first', false)
     .addOption(new Option('--count', 'print only the number of keys').default(false).conflicts(['limit']))
     .addHelpText(
@@ -142,7 +146,7 @@ export function addRangeCommands(program: Command): void {
     )
     .action(scan);
   const from = new Option('--from <token>', 'resume an earlier watch of the same keys');
-  withRange(program.command('watch'))
+  withRange(declareCommand(program, 'watch', READS))
     .description('print every committed change of keys until interrupted')
     .option('--snapshot', 'print the existing keys first', false)
     .addOption(from.conflicts('snapshot'))

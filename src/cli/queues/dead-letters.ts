@@ -7,6 +7,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { keyJson } from '../../common/text.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   EXIT,
   escapeJsonControls,
   escapeText,
@@ -14,6 +15,8 @@ import {
   plural,
   print,
   printNote,
+  READS,
+  REMOVES,
   type SetStatus,
 } from '../shared/index.ts';
 import {
@@ -156,7 +159,7 @@ export function addDeadLetterCommands(parent: Command, kind: Kind, setStatus: Se
   const pageHelp = 'With --json, each dead letter is one line. The last page has fewer lines than --limit.';
   const pageExamples = [example('dead', '--limit 10'), example('dead', `--after ${EXAMPLE_ID} --json`)];
   defineNamed(
-    parent.command('dead'),
+    declareCommand(parent, 'dead', READS),
     kind,
     'list the dead letters, with errors and values',
     pageExamples,
@@ -168,12 +171,18 @@ export function addDeadLetterCommands(parent: Command, kind: Kind, setStatus: Se
 
   const retryExamples = [example('retry', EXAMPLE_ID), example('retry', '--all')];
   withChoice(
-    defineNamed(parent.command('retry'), kind, 'deliver dead letters again', retryExamples, RETRY_HELP[kind]),
+    defineNamed(
+      declareCommand(parent, 'retry', REMOVES),
+      kind,
+      'deliver dead letters again',
+      retryExamples,
+      RETRY_HELP[kind],
+    ),
     RETRY,
   );
   const discardExamples = [example('discard', EXAMPLE_ID), example('discard', '--all --yes')];
   withChoice(
-    defineNamed(parent.command('discard'), kind, 'delete dead letters', discardExamples),
+    defineNamed(declareCommand(parent, 'discard', REMOVES), kind, 'delete dead letters', discardExamples),
     DISCARD,
   ).option('-y, --yes', 'do not ask for confirmation before deleting all', false);
 }

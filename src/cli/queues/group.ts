@@ -4,9 +4,12 @@ import type { GroupStats } from '../../client/index.ts';
 import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   EXIT,
   formatHelp,
   plural,
+  READS,
+  REMOVES,
   type SetStatus,
   withClient,
 } from '../shared/index.ts';
@@ -117,7 +120,7 @@ export function addGroupCommand(program: Command, setStatus: SetStatus): void {
   group.addHelpText('after', formatHelp(['group', 'group show totals', 'group dead totals'], LAG_HELP));
   addListCommand(group, 'show the lag of all consumer groups (the default)', LISTING, setStatus);
   defineNamed(
-    group.command('show'),
+    declareCommand(group, 'show', READS),
     'group',
     'show the members and partitions of a group',
     ['group show totals'],
@@ -125,11 +128,19 @@ export function addGroupCommand(program: Command, setStatus: SetStatus): void {
   ).action(async (name: string, flags: ClusterOptions) => setStatus(await show(name, flags)));
   addDeadLetterCommands(group, 'group', setStatus);
   const resetExamples = ['group reset totals --snapshot', 'group reset totals --yes'];
-  defineNamed(group.command('reset'), 'group', 'move the offsets to the present', resetExamples, RESET_HELP)
+  defineNamed(
+    declareCommand(group, 'reset', REMOVES),
+    'group',
+    'move the offsets to the present',
+    resetExamples,
+    RESET_HELP,
+  )
     .option('--snapshot', 'deliver the current entries first', false)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .action(async (name: string, flags) => setStatus(await reset(name, flags)));
-  defineNamed(group.command('delete'), 'group', 'delete a group that has no members', ['group delete totals'])
+  defineNamed(declareCommand(group, 'delete', REMOVES), 'group', 'delete a group that has no members', [
+    'group delete totals',
+  ])
     .option('-y, --yes', 'do not ask for confirmation', false)
     .action(async (name: string, flags: ConfirmFlags) => setStatus(await remove(name, flags)));
 }

@@ -5,11 +5,14 @@ import type { QueueStats } from '../../client/index.ts';
 import { codecOption, encodeArgument } from '../keys/input-value.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   durationParser,
   EXIT,
   escapeText,
   formatHelp,
+  READS,
   type SetStatus,
+  WRITES,
   withClient,
   withCluster,
 } from '../shared/index.ts';
@@ -71,7 +74,7 @@ export function addQueueCommand(program: Command, setStatus: SetStatus): void {
   queue.addHelpText('after', formatHelp(examples, STATES_HELP));
   addListCommand(queue, 'count the messages of all queues (the default)', LISTING, setStatus);
   defineNamed(
-    queue.command('show'),
+    declareCommand(queue, 'show', READS),
     'queue',
     'count the messages of a queue',
     ['queue show invoices'],
@@ -82,7 +85,7 @@ export function addQueueCommand(program: Command, setStatus: SetStatus): void {
     'queue send reminders hello --delay 15m --group user:1 --idempotency-key welcome:1',
   ];
   const sendHelp = 'If the value begins with a dash, write the options, then -- and the arguments.';
-  withCluster(queue.command('send').description('send a message'))
+  withCluster(declareCommand(queue, 'send', WRITES).description('send a message'))
     .argument('<name>', 'the queue, which need not exist')
     .argument('<value>', 'the value; - reads it from stdin')
     .addOption(codecOption())

@@ -12,6 +12,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import {
   type ClusterOptions,
   confirm,
+  declareCommand,
   EXIT,
   escapeJsonControls,
   escapeText,
@@ -21,6 +22,7 @@ import {
   isInteractive,
   print,
   printNote,
+  READS,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
@@ -163,7 +165,7 @@ export function addListCommand<Stats extends object>(
 ): void {
   const { kind } = listing;
   const help = `A ${kind} that cannot be inspected is listed without numbers. Unless the reason is a missing right,\nthe exit status is then 1.`;
-  withCluster(parent.command('list', { isDefault: true }).description(description))
+  withCluster(declareCommand(parent, 'list', READS, { isDefault: true }).description(description))
     .addHelpText('after', formatHelp([kind, `${kind} list --json`], help))
     .allowExcessArguments()
     .action(async (flags: ClusterOptions, command: Command) => {

@@ -21,11 +21,13 @@ import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import {
+  declareCommand,
   integerParser,
   newClusterAckOption,
   omitUndefined,
   type SetStatus,
   slowRequestOption,
+  WRITES_LOCALLY,
   withJson,
 } from '../shared/index.ts';
 import { type ProcessFlags, parseProcessId, runService, withProcessOptions } from './process.ts';
@@ -128,7 +130,7 @@ function withService(command: Command, listen: string): Command {
 
 /** Adds the command `node`. */
 export function addNodeCommand(program: Command, setStatus: SetStatus): void {
-  const command = program.command('node').description('run one storage node');
+  const command = declareCommand(program, 'node', WRITES_LOCALLY).description('run one storage node');
   command.requiredOption('--data <dir>', 'data directory');
   withService(command, '127.0.0.1:0')
     .requiredOption('--id <id>', 'name of the node, unique in its cluster and never reused', parseProcessId)
@@ -183,7 +185,9 @@ function fromEnv(flags: string, text: string, name: string): Option {
 
 /** Adds the command `router`. */
 export function addRouterCommand(program: Command, setStatus: SetStatus): void {
-  const command = program.command('router').description('run a router; one of them is the controller');
+  const command = declareCommand(program, 'router', WRITES_LOCALLY).description(
+    'run a router; one of them is the controller',
+  );
   command.option('--data <dir>', 'data directory; needed for the embedded topology store');
   withService(command, '127.0.0.1:7400')
     .option('--id <id>', 'name of the router, unique in its cluster', parseProcessId)

@@ -9,10 +9,12 @@ import {
 import { type GatewayOptions, startGateway } from '../../gateway/index.ts';
 import {
   collect,
+  declareCommand,
   formatHelp,
   integerParser,
   type SetStatus,
   URL_DEFAULT,
+  WRITES_LOCALLY,
   withJson,
 } from '../shared/index.ts';
 import { type ProcessFlags, parseProcessId, runService, withProcessOptions } from './process.ts';
@@ -43,7 +45,9 @@ function channelToUp(): GatewayOptions['up'] {
 
 /** Adds the command `gateway`. */
 export function addGatewayCommand(program: Command, setStatus: SetStatus): void {
-  const command = program.command('gateway').description('serve the HTTP API and the console');
+  const command = declareCommand(program, 'gateway', WRITES_LOCALLY).description(
+    'serve the HTTP API and the console',
+  );
   command
     .addOption(new Option('--url <url>', "the cluster's routers").env('RINGKEEP_URL').default(URL_DEFAULT))
     .option(

@@ -8,10 +8,12 @@ import type { Command } from 'commander';
 import { NodeDisk } from '../../disk/node-disk.ts';
 import { type DumpLine, dumpWal } from '../../node/wal/index.ts';
 import {
+  declareCommand,
   EXIT,
   integerParser,
   invalidArgument,
   print,
+  READS,
   reserveExitOne,
   type SetStatus,
   withJson,
@@ -71,7 +73,9 @@ function locate(directory: string): NodeDisk {
  * WAL's manifest file has a problem.
  */
 export function addWaldumpCommand(program: Command, setStatus: SetStatus): void {
-  withJson(program.command('waldump').description("print a node's write-ahead log; changes nothing"))
+  withJson(
+    declareCommand(program, 'waldump', READS).description("print a node's write-ahead log; changes nothing"),
+  )
     .argument('<dir>', 'data directory of a node')
     .option('--partition <n>', 'records of this partition only', integerParser(0, PARTITION_CEILING))
     .addHelpText(

@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import type { Command } from 'commander';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { commandPath, leavesOf } from '../../../test/support/command-tree.ts';
 import { configFile, localClusters, registerOpenCluster } from '../../tools/shared/index.ts';
 import { buildProgram } from '../main.ts';
-import { CHANGES_CLUSTER, commandPath } from './changing-commands.ts';
+import { effectsOf } from './effects.ts';
 import { confirm, printNote } from './output.ts';
 
 const PROD = { url: 'ringkeeps://prod:1,prod:2', token: 'secret' };
@@ -28,10 +28,6 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-function leavesOf(command: Command): Command[] {
-  return command.commands.length === 0 ? [command] : command.commands.flatMap(leavesOf);
-}
-
 /** Runs a command line with `action` in place of the command's own, and resolves with its stderr. */
 async function stderrOf(line: string, action: () => Promise<void> = async () => {}): Promise<string> {
   const argv = ['node', 'ringkeep', ...line.split(' ')];
@@ -44,9 +40,13 @@ async function stderrOf(line: string, action: () => Promise<void> = async () => 
   return stderr.mock.calls.map(([text]) => text).join('');
 }
 
-it('classifies every command, and no command that does not exist', async () => {
+it('knows the effects of every command', async () => {
   const program = await buildProgram(['node', 'ringkeep', '--help'], () => {});
-  expect([...CHANGES_CLUSTER.keys()].sort()).toEqual(leavesOf(program).map(commandPath).sort());
+  expect(
+    leavesOf(program)
+      .filter((command) => effectsOf(command) === undefined)
+      .map(commandPath),
+  ).toEqual([]);
 });
 
 it.each([

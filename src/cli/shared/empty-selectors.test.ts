@@ -1,11 +1,12 @@
 /** Walks the command tree. The commands' actions are replaced, so nothing connects or is removed. */
-import { type Argument, type Command, CommanderError } from 'commander';
+import { type Argument, CommanderError } from 'commander';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { commandPath, leavesOf } from '../../../test/support/command-tree.ts';
 import { buildProgram } from '../main.ts';
-import { commandPath, never } from './changing-commands.ts';
-import { NOT_SELECTORS, REMOVES } from './empty-selectors.ts';
+import { effectsOf } from './effects.ts';
+import { NOT_SELECTORS } from './empty-selectors.ts';
 
-/** The words with which a command of `REMOVES` removes something, or that another command requires. */
+/** The words with which a command removes something, or that it requires. */
 const WORDS: Readonly<Record<string, string>> = {
   'backup restore': '--from b --clean',
   'backup run': '--to b --keep 7d',
@@ -18,12 +19,8 @@ const WORDS: Readonly<Record<string, string>> = {
   topology: '--to embedded',
 };
 
-function leavesOf(command: Command): Command[] {
-  return command.commands.length === 0 ? [command] : command.commands.flatMap(leavesOf);
-}
-
 const leaves = leavesOf(await buildProgram(['node', 'ringkeep', '--help'], () => {}));
-const removing = leaves.filter((command) => REMOVES.get(commandPath(command)) !== never);
+const removing = leaves.filter((command) => effectsOf(command)?.removes !== false);
 
 beforeEach(() => {
   for (const name of ['URL', 'CONTEXT', 'BACKUP']) vi.stubEnv(`RINGKEEP_${name}`, undefined);
@@ -57,9 +54,7 @@ function sampleOf(argument: Argument): string {
   return argument.argChoices?.at(-1) ?? (argument.name() === 'time' ? '5s' : 'x');
 }
 
-it('exempts no command that does not exist, and none that says that it removes something', () => {
-  const paths = leaves.map(commandPath);
-  expect([...REMOVES.keys()].filter((path) => !paths.includes(path))).toEqual([]);
+it('exempts no command whose description or options say that it removes something', () => {
   const removal = /\b(delet|remov|revok|forget|purg|prun|discard|drop|wipe|reset|clean)\w*/;
   const suspects = leaves
     .filter((command) => !removing.includes(command))

@@ -1,44 +1,11 @@
 /**
  * Makes commands that remove data or state refuse empty arguments and options. A script passes an unset variable as
  * an empty value, which would select every key, or another keyspace or cluster than it meant.
- * INVARIANT: A command is checked unless `REMOVES` exempts it, and so is every value unless `NOT_SELECTORS` exempts it.
- * A new command or option therefore needs no declaration to be safe.
+ * INVARIANT: A command is checked unless it declares that it removes nothing, and so is every value unless
+ * `NOT_SELECTORS` exempts it. A new command or option therefore needs no declaration to be safe.
  */
 import { type Command, Option } from 'commander';
-import { always, commandPath, commands, never, type Rule } from './changing-commands.ts';
-
-/** The commands that remove nothing, or only with certain options, by their words after `ringkeep`. */
-export const REMOVES: ReadonlyMap<string, Rule> = new Map([
-  ...commands(
-    ({ clean, overwrite, overwriteSettings }) => Boolean(clean || overwrite || overwriteSettings),
-    'backup restore',
-  ),
-  ...commands(({ keep }) => keep !== undefined, 'backup run'),
-  ...commands(({ giveUp }) => Boolean(giveUp), 'damage'),
-  ...commands((_, [action]) => action === 'settle', 'transactions'),
-  // With an empty --keyspace, a level would replace the default of the whole cluster.
-  ...commands(({ unset }, [level]) => Boolean(unset) || level !== undefined, 'ack'),
-  ...commands(
-    ({ force }) => Boolean(force),
-    'certs node, certs router, certs gateway, certs user, certs etcd',
-  ),
-  // These write only what they are given.
-  ...commands(
-    never,
-    'put, incr, add, persist, import, queue send, salt, scrub, backup create, bench, chaos',
-    'login, user add, user grant, role add, role allow, token create, provider set, rate set',
-    'context set, context use, certs init, deploy init, up, node, router, gateway',
-  ),
-  // These only read.
-  ...commands(
-    never,
-    'get, scan, watch, keyspaces, export, backup list, backup changes, backup verify',
-    'queue list, queue show, queue dead, group list, group show, group dead',
-    'status, doctor, top, hot, slow, upgrade plan, upgrade check, logs, waldump, check-history, completion',
-    'whoami, can, user list, role list, token list, provider list, rate list',
-    'certs list, certs revocations, context list, context current',
-  ),
-]);
+import { hasEffect } from './effects.ts';
 
 /** The options that select nothing, and may be empty. */
 export const NOT_SELECTORS: ReadonlySet<string> = new Set(['note', 'tls-servername', 's3-ca', 's3-region']);
@@ -109,7 +76,7 @@ function isEmpty({ name, value }: Selector): boolean {
 /** Makes each command of `program` that removes something end with a usage error if one of its values is empty. */
 export function refuseEmptySelectors(program: Command): void {
   program.hook('preAction', (_, command) => {
-    if (!(REMOVES.get(commandPath(command)) ?? always)(command.opts(), command.args)) return;
+    if (!hasEffect(command, 'removes')) return;
     const empty = [...argumentsOf(command), ...optionsOf(command), ...variablesOf(command)].find(isEmpty);
     if (empty === undefined) return;
     const advice = ADVICE.find(

@@ -7,6 +7,7 @@ export * from '../../tools/shared/index.ts';
 export { announceChanges } from './changing-commands.ts';
 export { announceCluster } from './cluster-name.ts';
 export * from './connection.ts';
+export * from './effects.ts';
 export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
 export * from './endpoint.ts';
 export * from './options.ts';

@@ -10,6 +10,7 @@ import { maskUrl } from '../../common/secrets.ts';
 import { textOf, toJson } from '../../common/text.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   durationParser,
   EXIT,
   escapeJsonControls,
@@ -17,6 +18,7 @@ import {
   integerParser,
   isColorEnabled,
   print,
+  READS,
   resolveCluster,
   type SetStatus,
   withClient,
@@ -115,7 +117,7 @@ async function display(monitor: Monitor, first: MonitorFrame, flags: TopFlags): 
 /** Adds the command `top`. */
 export function addTopCommand(program: Command, setStatus: SetStatus): void {
   const interval = new Option('--interval <duration>', 'time between frames, such as 500ms or 5s');
-  withCluster(program.command('top'))
+  withCluster(declareCommand(program, 'top', READS))
     .description('show health, throughput, latency, nodes and hot keys, live')
     .addOption(interval.argParser(durationParser('100ms', '1h')).default(1_000, '1s'))
     .option('--count <n>', 'print this many frames and exit', integerParser(1, 2 ** 31))

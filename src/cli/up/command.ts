@@ -20,6 +20,7 @@ import { makePrivate, publishCredentials, scheduleRenewal } from '../../tools/up
 import { Watchdog } from '../../tools/up/watchdog.ts';
 import {
   asError,
+  declareCommand,
   EXIT,
   ignoreClosedOutput,
   integerParser,
@@ -30,6 +31,7 @@ import {
   type SetStatus,
   showStatusLine,
   slowRequestOption,
+  WRITES_LOCALLY,
   withJson,
 } from '../shared/index.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
@@ -241,7 +243,7 @@ Examples:
 /** Adds the command `up`. */
 export function addUpCommand(program: Command, setStatus: SetStatus): void {
   const logLevel = new Option('--log-level <level>', 'log level of the processes').choices(LOG_LEVELS);
-  const command = program.command('up').description('run a cluster on this machine');
+  const command = declareCommand(program, 'up', WRITES_LOCALLY).description('run a cluster on this machine');
   withJson(command)
     .option('-d, --background', 'return once it takes writes; it runs until `ringkeep down`', false)
     .addOption(new Option('--handed-over').hideHelp())

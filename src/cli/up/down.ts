@@ -5,7 +5,14 @@ import type { Command } from 'commander';
 import { commandFor, findCluster, shortPath } from '../../tools/up/data-directory.ts';
 import { readRunning } from '../../tools/up/layout.ts';
 import { stopUp } from '../../tools/up/stop.ts';
-import { announceCluster, integerParser, printResult, withJson } from '../shared/index.ts';
+import {
+  announceCluster,
+  declareCommand,
+  type Effects,
+  integerParser,
+  printResult,
+  withJson,
+} from '../shared/index.ts';
 import { withDataOption } from './data-option.ts';
 
 interface DownFlags {
@@ -23,10 +30,15 @@ function downText(directory: string, stopped: boolean): string {
   return `Stopped. The data stays in ${where}; \`${commandFor('up', directory)}\` starts it again.`;
 }
 
+/** The command finds its cluster in a data directory, and names it itself. */
+const EFFECTS: Effects = { changesCluster: false, removes: true };
+
 /** Adds the command `down`. */
 export function addDownCommand(program: Command): void {
   withDataOption(
-    withJson(program.command('down').description('stop the cluster that `up` runs; its data stays')),
+    withJson(
+      declareCommand(program, 'down', EFFECTS).description('stop the cluster that `up` runs; its data stays'),
+    ),
   )
     .option(
       '--timeout <ms>',

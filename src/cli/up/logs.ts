@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import { entryJson, entryText } from '../../tools/up/log-lines.ts';
 import { ClusterLogs } from '../../tools/up/logs.ts';
-import { print, printNote, withJson } from '../shared/index.ts';
+import { declareCommand, print, printNote, READS, withJson } from '../shared/index.ts';
 import { withDataOption } from './data-option.ts';
 
 interface LogsFlags {
@@ -36,7 +36,9 @@ Examples:
 /** Adds the command `logs`. */
 export function addLogsCommand(program: Command): void {
   withDataOption(
-    withJson(program.command('logs').description('print the logs of the cluster that `up` runs')),
+    withJson(
+      declareCommand(program, 'logs', READS).description('print the logs of the cluster that `up` runs'),
+    ),
   )
     .argument('[process...]', 'up, gateway, router, router2, ..., n1, n2, ... (default: all)')
     .option('-n, --lines <n>', 'how many of the newest lines, or all', parseLineCount, LINES_DEFAULT)

@@ -19,6 +19,8 @@ import {
   type ClusterEndpoint,
   type ClusterOptions,
   clusterStatus,
+  declareCommand,
+  type Effects,
   integerParser,
   invalidArgument,
   plainEndpoint,
@@ -157,10 +159,15 @@ export async function scaleTo(directory: string, nodes: number): Promise<MovesSu
   return (nodes > before ? grow : shrink)(options, before, nodes);
 }
 
+/** The command finds its cluster in a data directory, and names it itself. */
+const EFFECTS: Effects = { changesCluster: false, removes: true };
+
 /** Adds the command `scale`. */
 export function addScaleCommand(program: Command): void {
   withDataOption(
-    withJson(program.command('scale').description('add nodes to a running `up`, or remove some')),
+    withJson(
+      declareCommand(program, 'scale', EFFECTS).description('add nodes to a running `up`, or remove some'),
+    ),
   )
     .requiredOption('--nodes <n>', 'number of nodes afterwards', integerParser(1, NODES_MAX))
     .addHelpText(

@@ -10,12 +10,14 @@ import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import { VERSION } from '../../common/version.ts';
 import {
   type ClusterOptions,
+  declareCommand,
   EXIT,
   formatTable,
   integerParser,
   print,
   printNote,
   printResult,
+  READS,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
@@ -169,7 +171,9 @@ export function addUpgradeCommand(program: Command, setStatus: SetStatus): void 
   const next = new Option('--next', 'print only the id of the process to restart now, or nothing').conflicts(
     'json',
   );
-  withWaiting(upgrade.command('plan').description('list the steps of a rolling upgrade to this build'))
+  withWaiting(
+    declareCommand(upgrade, 'plan', READS).description('list the steps of a rolling upgrade to this build'),
+  )
     .addOption(next)
     .addHelpText('after', PLAN_HELP)
     .action(async (flags: UpgradeFlags) => {
@@ -180,7 +184,11 @@ export function addUpgradeCommand(program: Command, setStatus: SetStatus): void 
         printNote(line);
       if (plan.next !== null) await print(plan.next.id);
     });
-  withWaiting(upgrade.command('check').description('check whether one node or router may be stopped now'))
+  withWaiting(
+    declareCommand(upgrade, 'check', READS).description(
+      'check whether one node or router may be stopped now',
+    ),
+  )
     .argument('<id>', 'id of the node or router, as `ringkeep status` shows it')
     .addHelpText('after', CHECK_HELP)
     .action(async (id: string, flags: UpgradeFlags) => {
