@@ -6,7 +6,7 @@ import { textTable } from '../report/table.ts';
 import type { CaseResult, Measurement, Metric, Report, Section, Table } from './report.ts';
 
 function formatRatio(value: number): string {
-  return value.toFixed(2);
+  return value.toFixed(value < 0.1 ? 3 : 2);
 }
 
 function formatDifference(value: number): string {

@@ -1,10 +1,11 @@
 /** The transfer workload and the transactions study with real processes, at tiny sizes. Speed is not checked. */
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { BenchmarkDocument } from '../../bench/report/document.ts';
 import { formatDocument } from '../../bench/report/table.ts';
+import type { Report } from '../../bench/study/index.ts';
 import { formatBalance, OPENING_BALANCE } from '../../bench/workload/accounts.ts';
 import { connect } from '../../src/client/index.ts';
 import { runCommand, runProgram } from '../support/command.ts';
@@ -78,7 +79,16 @@ it('bench:transactions compares transactions with puts in both modes, measures e
   const args = [program, '--quick', '--data', folder, '--output', join(folder, 'result.json')];
   const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: TIMEOUT_MS });
   expect(status, stderr).toBe(0);
-  expect(stdout.match(/^(commit|transfer|delay by a snapshot), (routed|direct) +[-\d]/gm)).toHaveLength(8);
+  const { sections } = JSON.parse(readFileSync(join(folder, 'result.json'), 'utf8')) as Report;
+  const compared = sections
+    .flatMap(({ cases }) => cases)
+    .filter(({ baseline }) => /^put, (routed|direct)$/.test(baseline ?? ''));
+  expect(compared.map(({ name, samples }) => [name, samples.length])).toEqual(
+    ['commit', 'transfer', 'delay by a snapshot'].flatMap((load) => [
+      [`${load}, routed`, 1],
+      [`${load}, direct`, 1],
+    ]),
+  );
   expect(stdout.match(/^transfer, etcd +\d/gm)).toHaveLength(2);
   expect(stdout.match(/^(Ringkeep|etcd): the total of all balances is unchanged \(200,000\)/gm)).toHaveLength(
     2,
