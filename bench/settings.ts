@@ -6,7 +6,7 @@
 import type { ClusterEndpoint } from '#src/cli/shared/index.ts';
 import type { AccessOptions, Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import type { RequestedShape } from '#src/tools/up/layout.ts';
+import type { RequestedShape } from '#src/tools/up/settings.ts';
 import type { ArrivalKind } from './load/arrivals.ts';
 import type { Variant } from './load/messages.ts';
 import type { SweepPlan } from './report/knee.ts';

@@ -12,7 +12,8 @@ import { type ClusterEndpoint, callCluster, plainEndpoint, statusAt } from '#src
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { Cluster } from '#src/tools/up/cluster.ts';
-import { type Layout, openLayout, type RequestedShape } from '#src/tools/up/layout.ts';
+import { type Layout, openLayout } from '#src/tools/up/layout.ts';
+import type { RequestedShape } from '#src/tools/up/settings.ts';
 import { formatAddress, isLoopback, parseAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
 import { type Connector, makeHello, type StatusReply } from '#src/wire/protocol/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';

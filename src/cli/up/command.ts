@@ -14,9 +14,10 @@ import { tracingSettingProblems } from '../../telemetry/server/index.ts';
 import { Cluster, type ReadyCluster } from '../../tools/up/cluster.ts';
 import { DATA_DEFAULT, GATEWAY_NAME, shortPath } from '../../tools/up/data-directory.ts';
 import { LocalGateway, type ReadyGateway } from '../../tools/up/gateway.ts';
-import { type Layout, NODES_MAX, openLayout, type RequestedShape } from '../../tools/up/layout.ts';
+import { type Layout, openLayout } from '../../tools/up/layout.ts';
 import { ROUTERS_MAX } from '../../tools/up/routers.ts';
 import { makePrivate, publishCredentials, scheduleRenewal } from '../../tools/up/secure.ts';
+import { NODES_MAX, type RequestedShape } from '../../tools/up/settings.ts';
 import { Watchdog } from '../../tools/up/watchdog.ts';
 import {
   asError,

@@ -18,10 +18,11 @@ import { asError, type ClusterEndpoint, plainEndpoint, summarizeError } from '..
 import type { ReadyLine } from './child.ts';
 import { commandFor } from './data-directory.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';
-import { type Layout, makeRoom, urlOf } from './layout.ts';
+import { type Layout, makeRoom } from './layout.ts';
 import { attachedBoots, lacksQuorum, notReadyReason, pendingRouters } from './readiness.ts';
 import { isRouter } from './routers.ts';
 import { certsIn, ensureCertificates, routerEndpoint } from './secure.ts';
+import { urlOf } from './settings.ts';
 import { ANY_ADDRESS, type ProcessReporter, SupervisedProcess } from './supervised-process.ts';
 
 export interface ClusterFlags {

@@ -10,7 +10,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Layout, openLayout, type RequestedShape, readRunning, requestScale } from './layout.ts';
+import { type Layout, openLayout, readRunning, requestScale } from './layout.ts';
+import type { RequestedShape } from './settings.ts';
 
 let root: string;
 let directory: string;

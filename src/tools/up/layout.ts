@@ -1,7 +1,7 @@
 /**
  * Owns the data directory of `ringkeep up`, which has this layout:
  *
- *     DIR/up.json     the node count, replication factor and partition count, and the addresses used last
+ *     DIR/up.json     the node count, replication factor and partition count, and the addresses used last; see settings.ts
  *     DIR/scale.json  the node count that `ringkeep scale` requests from the running `up`
  *     DIR/stop        created by `ringkeep down` to ask the running `up` to stop
  *     DIR/up.pid      the pid of the running `up`; left behind if that process is killed
@@ -31,7 +31,6 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
-import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
 import { makeDirectories } from '../../disk/directories.ts';
 import { type DirectoryLock, LOCK_NAME, lockDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import { makeRoomToStart } from '../../node/wal/index.ts';
@@ -47,124 +46,27 @@ import {
   UP_FILE_NAME,
 } from './data-directory.ts';
 import { assessLoss, findWiped, formatMissingUpFile, formatWiped, isMissing } from './data-loss.ts';
-import { type RouterShape, Routers, routerNames } from './routers.ts';
+import { Routers } from './routers.ts';
+import {
+  type Addresses,
+  FORMAT,
+  FORMAT_INSECURE,
+  isCount,
+  mergeShape,
+  NODES_MAX,
+  newShape,
+  nodeNames,
+  parseUpFile,
+  type RequestedShape,
+  type Shape,
+  savedUrl,
+  type UpFile,
+} from './settings.ts';
 import { ANY_ADDRESS } from './supervised-process.ts';
 
-/**
- * The format versions of up.json. Only secure clusters use version 2, so that older builds, which would start
- * them without security, reject the file.
- */
-const FORMAT = 2;
-const FORMAT_INSECURE = 1;
 const STOP_NAME = 'stop';
 const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
-
-/**
- * The cluster's size, router settings and security, as requested on the command line of `up`. A field is
- * undefined if its option was not given.
- */
-export type RequestedShape = Partial<Shape> &
-  RouterShape & { readonly secure?: boolean; readonly forRecovery?: boolean };
-
-/** The size of a cluster: its node count, replication factor and partition count. */
-export interface Shape {
-  readonly nodes: number;
-  readonly replicationFactor: number;
-  readonly partitions: number;
-}
-
-/**
- * The addresses on which the processes listened when they last ran, by process name (`router`, `n1`, ...).
- */
-export type Addresses = Readonly<Record<string, string>>;
-
-interface UpFile extends Shape, RouterShape {
-  readonly format: number;
-  readonly secure?: boolean;
-  /**
-   * True once the cluster's nodes have been started. From then on, `up` cannot change the partition count or
-   * replication factor, or lower the node count.
-   */
-  readonly formed: boolean;
-  readonly addresses: Addresses;
-}
-
-const NODES_DEFAULT = 3;
-/** The maximum number of nodes that one `up` runs. */
-export const NODES_MAX = 64;
-
-/** Returns the names of the first `nodes` nodes: n1, n2, ... */
-export function nodeNames(nodes: number): string[] {
-  return Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
-}
-
-function newShape(requested: RequestedShape): Shape {
-  const { nodes = NODES_DEFAULT, partitions = PARTITIONS_DEFAULT } = requested;
-  const { replicationFactor = Math.min(REPLICATION_FACTOR_DEFAULT, nodes) } = requested;
-  if (replicationFactor > nodes) {
-    throw invalidArgument(`replication factor ${replicationFactor} needs as many nodes; there are ${nodes}`);
-  }
-  return { nodes, replicationFactor, partitions };
-}
-
-/**
- * The settings that `up` cannot change in an existing cluster, each with its display name and advice for the
- * user.
- */
-const IMMUTABLE_FIELDS = [
-  [
-    'replicationFactor',
-    'replication factor',
-    'start it, and then `ringkeep rebalance --replication-factor N`',
-  ],
-  ['partitions', 'partitions', 'leave --partitions out, or start a new cluster with --data'],
-] as const;
-
-/**
- * Returns the size of an existing cluster after applying the options given to `up`. Only the node count may
- * change, and only upwards; any other change throws.
- */
-function mergeShape(saved: UpFile, requested: RequestedShape): Shape {
-  for (const [field, name, advice] of IMMUTABLE_FIELDS) {
-    const value = requested[field] ?? saved[field];
-    const has = `the cluster in this directory has ${name} ${saved[field]}`;
-    if (value !== saved[field])
-      throw invalidArgument(`${has}; it cannot be changed to ${value} here: ${advice}`);
-  }
-  const { nodes = saved.nodes } = requested;
-  if (nodes < saved.nodes) {
-    const text = `the cluster in this directory has ${saved.nodes} nodes, and starting only ${nodes} would leave data unavailable`;
-    throw invalidArgument(`${text}: start it, and then \`ringkeep scale --nodes ${nodes}\``);
-  }
-  return { nodes, replicationFactor: saved.replicationFactor, partitions: saved.partitions };
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 1;
-}
-
-function parse(text: string, path: string): UpFile {
-  const advice = 'delete this file, and `ringkeep up` shows what it must contain';
-  let saved: Partial<UpFile> | null;
-  try {
-    saved = JSON.parse(text);
-  } catch (cause) {
-    throw new RingkeepError('DAMAGED', `${path} cannot be parsed; ${advice}`, 'not_applied', { cause });
-  }
-  const { format, formed = true, nodes, replicationFactor, partitions, addresses = {} } = saved ?? {};
-  if (isCount(format) && format > FORMAT) {
-    throw new RingkeepError('FORMAT_TOO_NEW', `${path} has format ${format}, this build supports ${FORMAT}`);
-  }
-  if (!isCount(format) || !isCount(nodes) || !isCount(replicationFactor) || !isCount(partitions)) {
-    throw new RingkeepError('DAMAGED', `${path} lacks a field; ${advice}`);
-  }
-  const { routers = 1, topology = 'embedded' } = saved ?? {};
-  if (!isCount(routers) || typeof topology !== 'string')
-    throw new RingkeepError('DAMAGED', `${path} has an invalid field; ${advice}`);
-  const secure = Boolean(saved?.secure);
-  return { format, secure, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
-}
 
 /** Returns true if the directory entry is one that `up` creates and that holds no cluster data. */
 function isDisposable(directory: string, name: string): boolean {
@@ -191,7 +93,7 @@ function isProcessDirectory(directory: string, name: string): boolean {
 
 function readSaved(directory: string): UpFile | null {
   const path = join(directory, UP_FILE_NAME);
-  if (existsSync(path)) return parse(readFileSync(path, 'utf8'), path);
+  if (existsSync(path)) return parseUpFile(readFileSync(path, 'utf8'), path);
   const names = readdirSync(directory).filter((name) => !isDisposable(directory, name));
   if (names.length === 0) return null;
   const foreign = names.find((name) => !isProcessDirectory(directory, name));
@@ -364,16 +266,6 @@ export class Layout {
     await this.#lock.release();
     if (this.ephemeral) rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
   }
-}
-
-/** Returns the cluster URL for the given router addresses. */
-export function urlOf(addresses: readonly string[], secure = false): string {
-  return `ringkeep${secure ? 's' : ''}://${addresses.join(',')}`;
-}
-
-function savedUrl(saved: UpFile | null): string | null {
-  const addresses = routerNames(saved?.routers ?? 1).flatMap((name) => saved?.addresses[name] ?? []);
-  return addresses.length === 0 ? null : urlOf(addresses, saved?.secure);
 }
 
 /**

@@ -7,7 +7,8 @@ import {
   readLocationFile,
   writeLocationFile,
 } from '../../router/election/topology-location.ts';
-import { type Layout, openLayout, type RequestedShape, readRunning } from './layout.ts';
+import { type Layout, openLayout, readRunning } from './layout.ts';
+import type { RequestedShape } from './settings.ts';
 
 const ETCD = 'etcd://a:2379';
 let directory: string;
