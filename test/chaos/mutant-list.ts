@@ -56,13 +56,13 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
     key: /^(lonely|register)-\d+-\d+$/,
   },
   G7: {
-    bug: named('a planned change asks the old leader neither to pause nor for what it has'),
+    bug: named('a planned change neither pauses the old leader nor asks for its log position'),
     faults: 'rolling-restart',
     rounds: 1,
     key: /^early-\d+$/,
   },
   G9: {
-    bug: named('what is refused with OVERLOADED is handed on all the same'),
+    bug: named('a request that is refused with OVERLOADED is still forwarded'),
     faults: 'flood',
     rounds: 1,
     key: /^\{?(flood|opening)/,
@@ -94,13 +94,13 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
     key: /^account-\d$/,
   },
   session: {
-    bug: named('a session read does not wait for what the session has seen'),
+    bug: named('a session read does not wait for the index that the session has seen'),
     faults: 'delay',
     rounds: 1,
     key: /^session-\d-\d$/,
   },
   stale: {
-    bug: named('the bound of a stale read is told in seconds'),
+    bug: named('the bound of a stale read is sent in seconds'),
     faults: 'delay',
     rounds: 1,
     key: /^seen-\d+-\d+$/,
