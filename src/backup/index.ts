@@ -23,7 +23,7 @@ export {
 export { prune } from './prune.ts';
 export { Inspection } from './restorable/index.ts';
 export * from './restore/index.ts';
-export { KEEP_UNITS_MS, type KeepRule } from './retention.ts';
+export { type KeepRule, parseKeepRules } from './retention.ts';
 export { runBackupService } from './service/index.ts';
 export * from './settings.ts';
 export * from './targets/index.ts';

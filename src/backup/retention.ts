@@ -31,6 +31,17 @@ export interface KeepRule {
   readonly unitMs: number;
 }
 
+/** Parses rules such as `7d,4w`. Returns null for any other text. */
+export function parseKeepRules(text: string): KeepRule[] | null {
+  const rules: KeepRule[] = [];
+  for (const term of text.split(',')) {
+    const [, count, unit] = /^([1-9]\d{0,3})(h|d|w|mo|y)$/.exec(term.trim()) ?? [];
+    if (unit === undefined) return null;
+    rules.push({ count: Number(count), unitMs: KEEP_UNITS_MS[unit as keyof typeof KEEP_UNITS_MS] });
+  }
+  return rules;
+}
+
 /** A backup that is kept only because a newer one is damaged. */
 export interface StandIn {
   readonly backup: Manifest;

@@ -3,11 +3,11 @@ import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseSecret, secretFile } from '../../access/credentials/index.ts';
 import {
-  KEEP_UNITS_MS,
   type KeepRule,
   openForReading,
   openForWriting,
   openTarget,
+  parseKeepRules,
   type Repository,
   type Target,
 } from '../../backup/index.ts';
@@ -58,12 +58,9 @@ export function rateOption(what: string): Option {
 
 /** Parses `--keep`, such as `7d,4w`. */
 export function parseKeep(text: string): KeepRule[] {
-  return text.split(',').map((term) => {
-    const [, count, unit] = /^([1-9]\d{0,3})(h|d|w|mo|y)$/.exec(term.trim()) ?? [];
-    if (unit !== undefined)
-      return { count: Number(count), unitMs: KEEP_UNITS_MS[unit as keyof typeof KEEP_UNITS_MS] };
-    throw new InvalidArgumentError('It must be numbers with the units h, d, w, mo or y, such as 7d,4w.');
-  });
+  const rules = parseKeepRules(text);
+  if (rules !== null) return rules;
+  throw new InvalidArgumentError('It must be numbers with the units h, d, w, mo or y, such as 7d,4w.');
 }
 
 /** Parses `--until` into Unix ms: a date with a time, which is local unless it has a zone, or `15m ago`. */

@@ -5,7 +5,7 @@
  */
 import { isIP } from 'node:net';
 import { isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
-import { parseKeep } from '../../cli/backup/options.ts';
+import { parseKeepRules } from '../../backup/index.ts';
 import { durationParser } from '../../cli/shared/index.ts';
 import { GATEWAY_PORT, PARTITIONS_MAX } from '../../common/limits.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
@@ -122,7 +122,7 @@ const EVERY: Rule = {
   advice: 'a duration of at most 30d, such as 6h',
 };
 const KEEP: Rule = {
-  accepts: (text) => /^[\w,]+$/.test(text) && succeeds(() => parseKeep(text)),
+  accepts: (text) => /^[\w,]+$/.test(text) && parseKeepRules(text) !== null,
   advice: 'numbers with the units h, d, w, mo or y, without spaces, such as 7d,4w',
 };
 
