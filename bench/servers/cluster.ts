@@ -4,9 +4,11 @@
  * a node of a temporary cluster.
  * INVARIANT: signals are sent only to processes that were started here.
  */
+
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
+import { buildModel, parseStatus } from '#src/admin/model/index.ts';
 import { type StatusSummary, summarizeStatus } from '#src/cli/admin/status-summary.ts';
 import { type ClusterEndpoint, callCluster, plainEndpoint, statusAt } from '#src/cli/shared/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
@@ -90,10 +92,14 @@ function fetchStatus(endpoint: ClusterEndpoint): Promise<StatusReply> {
   );
 }
 
+async function fetchSummary(endpoint: ClusterEndpoint): Promise<StatusSummary> {
+  return summarizeStatus(buildModel(await fetchStatus(endpoint), {}, Date.now()));
+}
+
 async function pollUntilHealthy(endpoint: ClusterEndpoint): Promise<void> {
   const until = monotonicMs() + START_TIMEOUT_MS;
   for (;;) {
-    const { nodes, partitions } = summarizeStatus(await fetchStatus(endpoint));
+    const { nodes, partitions } = await fetchSummary(endpoint);
     const allAlive = nodes.length > 0 && nodes.every(({ alive }) => alive) && partitions.length > 0;
     if (allAlive && partitions.every(({ established, reason }) => established && reason === '')) return;
     if (monotonicMs() > until) throw new RingkeepError('NOT_READY', 'the cluster did not recover in time');
@@ -125,7 +131,7 @@ export function localServers(status: StatusReply, url: string): Server[] {
     ({ address, pid, alive }) => alive && isLocalAddress(address) && isRingkeep(pid),
   );
   const servers: Server[] = nodes.map(({ id, pid }) => ({ name: id, pid, metricsUrl: null }));
-  const { pid } = (status.json === '' ? {} : JSON.parse(status.json)) as { pid?: number };
+  const { pid } = parseStatus(status);
   const address = formatAddress(parseClusterUrl(url)[0]!);
   if (pid !== undefined && isLocalAddress(address) && isRingkeep(pid)) {
     servers.push({ name: 'router', pid, metricsUrl: null });
@@ -153,7 +159,7 @@ export async function attachCluster(
     dataDirectory: null,
     events: [],
     servers: () => servers,
-    status: async () => summarizeStatus(await fetchStatus(endpoint)),
+    status: () => fetchSummary(endpoint),
     waitUntilHealthy: () => pollUntilHealthy(endpoint),
     signal: (node) => {
       throw new RingkeepError('INVALID_ARGUMENT', `${node} is not part of a spawned cluster`);
@@ -219,7 +225,7 @@ class SpawnedCluster implements ClusterUnderTest {
   }
 
   async status(): Promise<StatusSummary> {
-    return summarizeStatus(await fetchStatus(this.endpoint));
+    return fetchSummary(this.endpoint);
   }
 
   waitUntilHealthy(): Promise<void> {

@@ -4,9 +4,13 @@
  * measure.
  * INVARIANT: no process or data remains after `close`, or after a failed `open`.
  */
+
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { queryStorage, type StorageByNode } from '#src/cli/admin/query-processes.ts';
+import { parseStatus } from '#src/admin/model/index.ts';
+import { askNodes } from '#src/admin/survey/index.ts';
+import { statusRequester } from '#src/cli/shared/index.ts';
+import type { StorageStats } from '#src/disk/storage-stats.ts';
 import { type BackgroundTask, createJob, runExperiment, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { monotonicMs } from '../load/monotonic.ts';
@@ -211,9 +215,16 @@ export class Testbed {
   }
 
   /** Fetches each node's storage statistics, such as write amplification, accumulated since it started. */
-  async storage(): Promise<StorageByNode> {
+  async storage(): Promise<ReadonlyMap<string, StorageStats>> {
     const { nodes } = await this.#unlessStopped(this.cluster.status());
-    return queryStorage(nodes, REQUEST_TIMEOUT_MS, this.cluster.endpoint.connector);
+    const alive = nodes.filter((node) => node.alive);
+    const replies = await askNodes(alive, statusRequester(this.cluster.endpoint), REQUEST_TIMEOUT_MS);
+    return new Map(
+      [...replies].flatMap(([id, reply]) => {
+        const { storage } = parseStatus(reply);
+        return storage ? [[id, storage] as const] : [];
+      }),
+    );
   }
 
   /** Stops the client processes and the cluster, and removes the cluster's data. */

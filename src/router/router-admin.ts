@@ -4,10 +4,9 @@
  */
 
 import type { TokenFacts } from '../admin/health/index.ts';
-import type { RouterHealthStats } from '../admin/model/index.ts';
+import type { OwnRouterJson, RouterHealthStats, RouterJson } from '../admin/model/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import type { NodeRecord, RouterRecord, Topology } from '../common/topology.ts';
-import type { HostReport } from '../disk/host-report.ts';
 import type {
   AdminHandler,
   Connector,
@@ -17,7 +16,6 @@ import type {
   Peer,
   SampleCall,
   SampleReply,
-  Security,
   SlowReply,
   StatusReply,
 } from '../wire/protocol/index.ts';
@@ -30,49 +28,20 @@ import {
   type ClusterScrubs,
   type ControllerShell,
   collectTransactions,
-  type NodeProtocol,
   RecordsTag,
   SAMPLE_PROCESS_TIMEOUT_MS,
   settleTransaction,
   type TransactionSources,
 } from './shell/index.ts';
 
-/** The contents of `StatusReply.json` in a router's status reply. */
-export interface RouterStats extends LocalRouterStats, RouterHealthStats {
+/** The contents of `StatusReply.json` in a router's status reply: the fields that are parsed, and further counters. */
+export interface RouterStats extends Omit<RouterJson, 'proxy'>, LocalRouterStats {
   readonly mode: ControllerStatus['mode'];
-  /**
-   * What the controller is waiting for, or a note that there is no controller. Empty if nothing is awaited.
-   */
-  readonly waitingFor: string;
-  /** The unavailable partitions, each with its controller phase and the reason. */
-  readonly unavailable: readonly { partition: number; phase: string; reason: string }[];
   readonly nodes: ControllerStatus['nodes'];
-  /** The highest protocol version that each attached node reports. */
-  readonly protocols: readonly NodeProtocol[];
-  /** The nodes that cannot be reached at their advertised address. */
-  readonly addressTroubles: readonly AddressProblem[];
-  /** All known routers. None is marked as the controller if no controller answered this router. */
-  readonly routers: readonly RouterRecord[];
 }
 
 /** The part of the status that each router reports about itself. */
-export interface LocalRouterStats {
-  readonly id: string;
-  readonly pid: number;
-  /** The version of the Ringkeep package. */
-  readonly version: string;
-  /** The highest protocol version that this process supports. */
-  readonly protocol: number;
-  /**
-   * Where the router gets the topology, in the format of `--topology`. `storeTrouble` says why etcd or the
-   * router named there is unreachable, and is empty if it is reachable.
-   */
-  readonly store: string;
-  readonly storeTrouble: string;
-  /** The router's security status. Absent if it uses plain text on a loopback address. */
-  readonly security?: Security | undefined;
-  /** The router's clock and limits, for `ringkeep doctor`. Since protocol 7. */
-  readonly host?: HostReport;
+export interface LocalRouterStats extends OwnRouterJson {
   readonly proxy: ProxyStats;
   readonly watchers: number;
 }

@@ -2,11 +2,12 @@
  * A real router and real nodes in this process, on real files and loopback: thousands of starts take minutes. A node that fails is
  * started again, as a supervisor would. Logs are short and checkpoints frequent, so that new replicas are filled by snapshots.
  */
+
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findHealthProblem } from '../../lab/chaos/cluster/health.ts';
 import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
-import { damageIn } from '../../src/cli/admin/format-damage.ts';
+import { parseStatus } from '../../src/admin/model/index.ts';
 import { statusAt } from '../../src/cli/shared/connection.ts';
 import type { DamageReport } from '../../src/common/damage.ts';
 import { createLog } from '../../src/common/log.ts';
@@ -111,7 +112,7 @@ export class InProcessCluster {
   }
 
   async damageOf(id: string): Promise<DamageReport> {
-    return damageIn(await statusAt((await this.#nodes.get(id)!).address, RECOVERY_TIMEOUT_MS))!;
+    return parseStatus(await statusAt((await this.#nodes.get(id)!).address, RECOVERY_TIMEOUT_MS)).damage!;
   }
 
   async abandonLostKeys(id: string, partitions: readonly number[]): Promise<void> {

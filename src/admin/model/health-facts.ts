@@ -3,45 +3,13 @@
  * holds nearly all of them. Replies of other processes fill the gaps: those of routers for their own
  * certificates and store connections, and those of nodes if there is no controller or a process is too old to
  * pass the nodes' measurements on.
- * INVARIANT: every field of a reply's JSON may be absent, because the process may run an older version.
  */
+
 import type { DamageReport } from '../../common/damage.ts';
-import type { NodeRecord, RouterRecord } from '../../common/topology.ts';
-import type { NodeVitals, Security, StatusReply } from '../../wire/protocol/index.ts';
+import type { NodeRecord } from '../../common/topology.ts';
+import type { NodeVitals, StatusReply } from '../../wire/protocol/index.ts';
 import type { ClusterFacts, NodeFacts, RouterFacts } from '../health/index.ts';
-
-/** The fields that a router adds to its status JSON for health checks. */
-export interface RouterHealthStats
-  extends Pick<
-    ClusterFacts,
-    'missingRouters' | 'routerAddressTroubles' | 'etcdMembers' | 'backups' | 'backupsExpectedMs'
-  > {
-  /** The partitions that are in the short pause of a planned change of leader. */
-  readonly handovers: readonly number[];
-  /** True if `etcdMembers` is out of date. The router is checking the members, so the caller can ask again. */
-  readonly isEtcdCheckPending: boolean;
-  /** The tokens that expire soon. Only an authenticated administrator gets them. */
-  readonly expiringTokens?: ClusterFacts['expiringTokens'];
-}
-
-/** The fields of a router's or node's status JSON that matter for health. */
-interface StatusJson extends RouterHealthStats {
-  readonly id: string;
-  /** Present only in the reply of a router. */
-  readonly mode: string;
-  readonly waitingFor: string;
-  readonly store: string;
-  readonly storeTrouble: string;
-  readonly security: Security;
-  readonly routers: readonly RouterRecord[];
-  readonly unavailable: readonly { readonly partition: number; readonly reason: string }[];
-  readonly addressTroubles: ClusterFacts['nodeAddressTroubles'];
-  readonly proxy: { readonly nodes: readonly { readonly node: string; readonly connected: boolean }[] };
-  /** The remaining fields are present only in the reply of a node. */
-  readonly controllerAttached: boolean;
-  readonly diskFull: boolean;
-  readonly damage: DamageReport;
-}
+import { parseStatus, type StatusJson, unavailableIn } from './status-json.ts';
 
 /** The replies that individual processes gave to the caller, in addition to the cluster's status. */
 export interface DirectStatuses {
@@ -53,17 +21,14 @@ export interface DirectStatuses {
   readonly silentRouters?: ClusterFacts['silentRouters'];
 }
 
-function jsonOf({ json }: StatusReply): Partial<StatusJson> {
-  return json === '' ? {} : JSON.parse(json);
-}
-
 /** Returns whether the reply was built by the controller, which knows the current state of every node. */
-function isControllersView({ routers, controllerAttached }: Partial<StatusJson>): boolean {
+function isControllersView({ routers, controllerAttached }: StatusJson): boolean {
   // A router that is too old to list routers is the controller, or forwards the controller's reply.
   return routers?.some(({ controller }) => controller) ?? controllerAttached === undefined;
 }
 
-function membersOf({ topology }: StatusReply): NodeRecord[] {
+/** Returns the nodes of the cluster. The topology of a node may still list removed ones, which are left out. */
+export function membersOf({ topology }: StatusReply): NodeRecord[] {
   return (topology?.nodes ?? []).filter(({ membership }) => membership !== 'NODE_GONE');
 }
 
@@ -72,43 +37,24 @@ function membersOf({ topology }: StatusReply): NodeRecord[] {
  * of the addresses in a URL. The controller's view ranks as Infinity: no other address need be asked.
  */
 export function statusRank(status: StatusReply): number {
-  const json = jsonOf(status);
+  const json = parseStatus(status);
   if (isControllersView(json)) return Number.POSITIVE_INFINITY;
   const routerBonus = json.mode === undefined ? 0 : 1;
   if (!status.topology?.clusterId) return routerBonus;
   return json.controllerAttached ? 4 : 2 + routerBonus;
 }
 
-/** Lists the processes whose own status adds facts to the cluster's `status`, and says whether to ask again. */
-export function healthSourcesOf(status: StatusReply): {
-  readonly isEtcdCheckPending: boolean;
-  readonly nodes: readonly NodeRecord[];
-  readonly routers: readonly RouterRecord[];
-} {
-  const json = jsonOf(status);
+/** Returns the nodes whose own status is needed to judge the cluster's health, in addition to `status`. */
+export function nodesNeededForHealth(status: StatusReply): NodeRecord[] {
   const reported = new Set(status.nodes.filter(({ vitals }) => vitals).map(({ id }) => id));
-  const hasView = isControllersView(json);
-  return {
-    isEtcdCheckPending: json.isEtcdCheckPending ?? false,
-    nodes: membersOf(status).filter(({ id, alive }) => !hasView || (alive && !reported.has(id))),
-    routers: (json.routers ?? []).filter(({ id, clientAddress }) => id !== json.id && clientAddress !== ''),
-  };
+  const hasView = isControllersView(parseStatus(status));
+  return membersOf(status).filter(({ id, alive }) => !hasView || (alive && !reported.has(id)));
 }
 
-function ownRouterFacts(json: Partial<StatusJson>): RouterFacts[] {
+function ownRouterFacts(json: StatusJson): RouterFacts[] {
   const { mode, id = 'router', store = '', storeTrouble = '', security } = json;
   if (mode === undefined) return [];
   return [{ id, store, storeTrouble, certificateExpiresAt: security?.expiresAt || null }];
-}
-
-/** Returns the routers that a status reply lists. An older router lists none. */
-export function listedRoutersOf(status: StatusReply): readonly RouterRecord[] {
-  return jsonOf(status).routers ?? status.topology?.routers ?? [];
-}
-
-/** Returns what a router says about itself in its status reply. Empty for the reply of a node. */
-export function routerFactsOf(status: StatusReply): RouterFacts[] {
-  return ownRouterFacts(jsonOf(status));
 }
 
 /** Returns the part of a node's vitals that follows from its damage report. */
@@ -124,7 +70,7 @@ export function damageVitals(
 
 /** Derives as much as possible of the vitals of a node that is too old to report them. */
 function vitalsOfOlderNode(reply: StatusReply): NodeVitals {
-  const { diskFull = false, damage } = jsonOf(reply);
+  const { diskFull = false, damage } = parseStatus(reply);
   const unknown = { diskFreeBytes: 0, diskTotalBytes: 0, diskFullInMs: 0, diskFillBytesPerSecond: 0 };
   return {
     ...unknown,
@@ -136,7 +82,7 @@ function vitalsOfOlderNode(reply: StatusReply): NodeVitals {
   };
 }
 
-function nodeFactsOf(status: StatusReply, json: Partial<StatusJson>, direct: DirectStatuses): NodeFacts[] {
+function nodeFactsOf(status: StatusReply, json: StatusJson, direct: DirectStatuses): NodeFacts[] {
   const { nodes: replies = new Map<string, StatusReply>() } = direct;
   // The controller keeps the topology of an attached node up to date.
   const hasView = isControllersView(json) || json.controllerAttached === true;
@@ -168,12 +114,8 @@ function nodeFactsOf(status: StatusReply, json: Partial<StatusJson>, direct: Dir
  * Returns the reasons why partitions cannot serve requests. Without a controller, the topology does not show
  * that a leader has restarted or stepped down, but the reply of the leader's node does.
  */
-function unavailableOf(
-  status: StatusReply,
-  json: Partial<StatusJson>,
-  direct: DirectStatuses,
-): Map<number, string> {
-  const reasons = new Map(json.unavailable?.map(({ partition, reason }) => [partition, reason]));
+function unavailableOf(status: StatusReply, json: StatusJson, direct: DirectStatuses): Map<number, string> {
+  const reasons = unavailableIn(status);
   if (isControllersView(json)) return reasons;
   for (const { partition, leader } of status.topology?.records ?? []) {
     const replicas = leader && direct.nodes?.get(leader.node)?.replicas;
@@ -183,7 +125,7 @@ function unavailableOf(
   return reasons;
 }
 
-function noControllerReasonOf(json: Partial<StatusJson>): string | null {
+function noControllerReasonOf(json: StatusJson): string | null {
   const { controllerAttached, store = '', storeTrouble = '', waitingFor = '' } = json;
   if (isControllersView(json) || controllerAttached === true) return null;
   if (controllerAttached === false) return 'the node that answered is connected to none';
@@ -194,14 +136,9 @@ function noControllerReasonOf(json: Partial<StatusJson>): string | null {
   return isEtcd ? 'no router has taken over yet' : `${source} does not answer`;
 }
 
-/** Explains why there is no controller, as the process that sent `status` sees it. Null if there is one. */
-export function explainNoController(status: StatusReply): string | null {
-  return noControllerReasonOf(jsonOf(status));
-}
-
 /** Collects the facts from a cluster's `status` and the `direct` replies. `now` is in ms since the Unix epoch. */
 export function healthFactsOf(status: StatusReply, direct: DirectStatuses, now: number): ClusterFacts {
-  const json = jsonOf(status);
+  const json = parseStatus(status);
   const { clusterId = '', partitions = 0, replicationFactor = 0, records = [] } = status.topology ?? {};
   const routers = [...(direct.routers ?? []), ...ownRouterFacts(json)];
   return {

@@ -1,25 +1,14 @@
-/**
- * Builds the results of the SDK's `status()` and `partitions()` from a status reply and the health facts. The
- * states that they show come from these facts, so they always agree with the verdict of `judgeHealth`.
- */
+/** Presents the model of a cluster as the results of the SDK's `status()` and `partitions()`. */
 
-import type { PartitionRecord } from '../../common/topology.ts';
-import type { MovesReply, StatusReply } from '../../wire/protocol/index.ts';
-import {
-  type BackupStatus,
-  type ClusterFacts,
-  checkPartitions,
-  type HealthReport,
-  judgeHealth,
-} from '../health/index.ts';
-import { listedRoutersOf } from '../model/index.ts';
+import type { MovesReply } from '../../wire/protocol/index.ts';
+import { type BackupStatus, checkPartitions, type HealthReport } from '../health/index.ts';
+import type { ClusterModel, NodeModel } from '../model/index.ts';
 import {
   byId,
   type DiskSample,
   type LagSample,
   type NodeSample,
   type PartitionLag,
-  worstLags,
 } from '../samples/index.ts';
 import { summarizeMoves } from './moves-summary.ts';
 
@@ -140,45 +129,19 @@ export interface PartitionStatus {
   readonly lag: Omit<PartitionLag, 'partition'> | null;
 }
 
-/** Counts the partitions that a node leads, and those in which it votes. */
-export function countReplicas(
-  records: readonly PartitionRecord[],
-  id: string,
-): Pick<StatusNode, 'leads' | 'votes'> {
-  return {
-    leads: records.filter(({ leader }) => leader?.node === id).length,
-    votes: records.filter(({ voters }) => voters.some((voter) => voter.node === id)).length,
-  };
+function toStatusNode({ id, zone, clientAddress: address, leads, votes, observed }: NodeModel): StatusNode {
+  const { state, reason, disk, lag } = observed;
+  return { id, zone, address, state, reason, leads, votes, disk, lag };
 }
 
-function nodesOf(status: StatusReply, { nodes, records }: ClusterFacts): StatusNode[] {
-  const followers = nodes.flatMap(({ vitals }) => vitals?.followers ?? []);
-  const lags = worstLags(followers.map(({ node, entries, lagMs }) => ({ node, entries, ms: lagMs })));
-  return nodes.map(({ id, zone, isUp, isLeaving, downReason, vitals }): StatusNode => {
-    const reported = isUp ? status.nodes.find((node) => node.id === id) : undefined;
-    const space = vitals?.diskTotalBytes ? vitals : null;
-    const sizes = { freeBytes: space?.diskFreeBytes ?? null, totalBytes: space?.diskTotalBytes ?? null };
-    return {
-      id,
-      zone,
-      address: status.topology!.nodes.find((node) => node.id === id)!.clientAddress,
-      state: !isUp ? 'down' : isLeaving || reported?.draining ? 'draining' : 'up',
-      reason: downReason,
-      ...countReplicas(records, id),
-      disk: reported ? { usedBytes: reported.diskBytes, ...sizes } : null,
-      lag: lags.get(id) ?? null,
-    };
-  });
-}
-
-function routersOf(status: StatusReply, facts: ClusterFacts): StatusRouter[] {
+function routersOf({ routerRecords, facts }: ClusterModel): StatusRouter[] {
   // Without a controller, the list may name routers that have stopped since.
   const isUp = (id: string): boolean =>
     facts.noControllerReason === null
       ? !facts.silentRouters.some((router) => router.id === id)
       : facts.routers.some((router) => router.id === id);
   return [
-    ...listedRoutersOf(status).map(
+    ...routerRecords.map(
       ({ id, zone, clientAddress: address, controller }): StatusRouter => ({
         id,
         zone,
@@ -206,20 +169,17 @@ function progressOf(reply: MovesReply): MoveProgress {
 }
 
 /** Describes a cluster. `moves` is null if the controller has not reported them. */
-export function toClusterStatus(
-  status: StatusReply,
-  facts: ClusterFacts,
-  moves: MovesReply | null,
-): ClusterStatus {
+export function toClusterStatus(model: ClusterModel, moves: MovesReply | null): ClusterStatus {
   return {
-    ...judgeHealth(facts),
-    clusterId: status.topology?.clusterId ?? '',
-    replicationFactor: facts.replicationFactor,
-    partitionCount: facts.partitionCount,
-    nodes: nodesOf(status, facts).sort(byId),
-    routers: routersOf(status, facts).sort(byId),
+    health: model.health,
+    problems: model.problems,
+    clusterId: model.clusterId,
+    replicationFactor: model.replicationFactor,
+    partitionCount: model.facts.partitionCount,
+    nodes: model.nodes.map(toStatusNode),
+    routers: routersOf(model).sort(byId),
     moves: moves && progressOf(moves),
-    backups: facts.backups ?? null,
+    backups: model.backups,
   };
 }
 
@@ -239,11 +199,11 @@ export function unansweredStatus(report: HealthReport): ClusterStatus {
 
 /** Describes all partitions in ascending order. `nodes` are from a sample with the option `partitionLags`. */
 export function toPartitionStatuses(
-  facts: ClusterFacts,
+  { facts, partitions }: ClusterModel,
   nodes: readonly Pick<NodeSample, 'id' | 'partitionLags'>[],
 ): PartitionStatus[] {
   const { unavailable } = checkPartitions(facts);
-  const records = new Map(facts.records.map((record) => [record.partition, record]));
+  const records = new Map(partitions.map((record) => [record.partition, record]));
   const lagsByLeader = new Map<string, Map<number, PartitionStatus['lag']>>();
   for (const { id, partitionLags } of nodes) {
     // The worst voter of a partition is sorted last, and so replaces the others.
@@ -252,13 +212,13 @@ export function toPartitionStatuses(
   }
   return Array.from({ length: facts.partitionCount }, (_, partition) => {
     const { epoch = 0, leader = null, voters = [], learners = [] } = records.get(partition) ?? {};
-    const lags = lagsByLeader.get(leader?.node ?? '');
+    const lags = lagsByLeader.get(leader ?? '');
     return {
       partition,
       epoch,
-      leader: leader?.node ?? null,
-      voters: voters.map(({ node }) => node),
-      learners: learners.map(({ node }) => node),
+      leader,
+      voters,
+      learners,
       problem: unavailable.get(partition) ?? '',
       lag: lags ? (lags.get(partition) ?? { node: '', entries: 0, ms: 0 }) : null,
     };

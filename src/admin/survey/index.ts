@@ -1,2 +1,3 @@
-/** Asks a cluster's processes for their state. */
-export { awaitEtcdCheck, nullIfUnanswered, surveyFacts } from './health-survey.ts';
+/** Sends administration calls to a cluster's endpoints, and asks its processes for their state. */
+export * from './endpoints.ts';
+export * from './survey.ts';

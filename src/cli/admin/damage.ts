@@ -3,7 +3,11 @@
  * repair, and the key ranges that cannot be repaired. With `--give-up`, the operator accepts the loss of
  * those ranges, and the nodes serve them again.
  */
+
 import type { Command } from 'commander';
+import { membersOf, parseStatus } from '../../admin/model/index.ts';
+import { byId } from '../../admin/samples/index.ts';
+import { askNodes } from '../../admin/survey/index.ts';
 import type { DamageReport } from '../../common/damage.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
@@ -22,10 +26,10 @@ import {
   reserveExitOne,
   resolveCluster,
   type SetStatus,
+  statusRequester,
   withCluster,
 } from '../shared/index.ts';
-import { damageIn, damageLines, lostRangeLine } from './format-damage.ts';
-import { queryNodes } from './query-processes.ts';
+import { damageLines, lostRangeLine } from './format-damage.ts';
 
 interface DamageFlags extends ClusterOptions {
   readonly giveUp: boolean;
@@ -44,12 +48,13 @@ const GIVE_UP_WARNING =
   'Once you give them up, these keys are served as stored: each may be correct, missing, or out of date.';
 
 async function fetchDamage(flags: DamageFlags): Promise<NodeDamage[]> {
-  const { topology } = await clusterStatus(flags);
-  const nodes = topology?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
-  const reports = await queryNodes(nodes, flags.timeout, damageIn, resolveCluster(flags).connector);
-  return nodes
-    .map(({ id, clientAddress }) => ({ id, clientAddress, damage: reports.get(id) ?? null }))
-    .sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }));
+  const nodes = membersOf(await clusterStatus(flags)).sort(byId);
+  const alive = nodes.filter((node) => node.alive);
+  const replies = await askNodes(alive, statusRequester(resolveCluster(flags)), flags.timeout);
+  return nodes.map(({ id, clientAddress }) => {
+    const reply = replies.get(id);
+    return { id, clientAddress, damage: (reply && parseStatus(reply).damage) ?? null };
+  });
 }
 
 async function printDamage(nodes: readonly NodeDamage[], flags: DamageFlags): Promise<boolean> {

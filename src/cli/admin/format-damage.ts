@@ -4,13 +4,7 @@
  */
 import type { DamageReport, Finding, KeyPosition, LostRange } from '../../common/damage.ts';
 import { keyJson } from '../../common/text.ts';
-import type { StatusReply } from '../../wire/protocol/index.ts';
-import { escapeJsonControls, statsFromStatus } from '../shared/index.ts';
-
-/** Returns the damage report in a node's own status reply, or null if the node is too old to send one. */
-export function damageIn(status: StatusReply): DamageReport | null {
-  return statsFromStatus<{ damage: DamageReport }>(status).damage ?? null;
-}
+import { escapeJsonControls } from '../shared/index.ts';
 
 /**
  * Formats one bound of a key range. A bound that ends in a zero byte is the position just after the key

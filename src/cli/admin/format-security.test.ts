@@ -1,12 +1,13 @@
 import { afterEach, expect, it, vi } from 'vitest';
+import { summarizeSecurity } from '../../admin/model/index.ts';
 import type { Security } from '../../wire/protocol/index.ts';
-import { highlightExposed, securityLines, summarizeSecurity } from './format-security.ts';
+import { highlightExposed, securityLines } from './format-security.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const PLAIN: Security = { tls: 'off', exposed: false, expiresAt: 0, plainConnections: 0 };
 const processWith = (id: string, reported: Partial<Security>) => ({
   id,
-  ...summarizeSecurity({ ...PLAIN, ...reported }),
+  ...summarizeSecurity({ ...PLAIN, ...reported }, Date.now()),
 });
 
 afterEach(() => void vi.unstubAllEnvs());

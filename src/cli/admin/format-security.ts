@@ -1,40 +1,6 @@
-/**
- * Summarizes the TLS state of nodes and routers for `ringkeep status`, and formats warnings about it. Scripts
- * depend on the JSON output, so fields may be added but never renamed or removed.
- */
-import { CERTIFICATE_WARNING_MS } from '../../common/limits.ts';
-import type { Security } from '../../wire/protocol/index.ts';
+/** Formats the warnings of `ringkeep status` about nodes and routers that accept plain text. */
+import type { ProcessSecurity, SecuritySummary } from '../../admin/model/index.ts';
 import { red } from '../shared/index.ts';
-
-/** The `security` field of a node or a router in the output of `status --json`. */
-export interface SecuritySummary extends Pick<Security, 'tls' | 'exposed' | 'plainConnections'> {
-  /**
-   * When the process's certificate or its CA expires, in milliseconds since the Unix epoch. Null if the
-   * process has no certificate.
-   */
-  readonly expiresAt: number | null;
-  /** True if the certificate expires within 30 days or has already expired. */
-  readonly expiresSoon: boolean;
-}
-
-/** The id and security state of a node or a router. */
-export interface ProcessSecurity {
-  readonly id: string;
-  /**
-   * The process's TLS state. Absent if the process accepts only plain text and only on loopback, or if its
-   * TLS state is unknown.
-   */
-  readonly security?: SecuritySummary;
-}
-
-/** Converts the security state that a process reported into the `security` field of its summary. */
-export function summarizeSecurity(reported: Security | null | undefined): Pick<ProcessSecurity, 'security'> {
-  if (!reported) return {};
-  const { tls, exposed, plainConnections } = reported;
-  const expiresAt = reported.expiresAt || null;
-  const expiresSoon = expiresAt !== null && expiresAt - Date.now() <= CERTIFICATE_WARNING_MS;
-  return { security: { tls, exposed, plainConnections, expiresAt, expiresSoon } };
-}
 
 /**
  * Colors a table row red if its process accepts connections without TLS from other machines. `processes` must

@@ -1,6 +1,7 @@
 /** Formats the summary of a cluster as the text and tables that `status` prints. */
 
 import { partitionsWith } from '../../admin/health/index.ts';
+import type { NodeSummary, PartitionSummary } from '../../admin/model/index.ts';
 import { formatBytes, plural } from '../../common/format.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
 import { formatTable } from '../shared/index.ts';
@@ -8,7 +9,7 @@ import { backupsText } from './format-backups.ts';
 import { healthText } from './format-health.ts';
 import { isMultiRouterSetup, routerTable, storeText } from './format-routers.ts';
 import { highlightExposed, securityLines } from './format-security.ts';
-import type { NodeSummary, PartitionSummary, StatusSummary } from './status-summary.ts';
+import type { StatusSummary } from './status-summary.ts';
 
 function nodeState(node: NodeSummary): string {
   // The node replied to this command (it sent its storage stats), but the topology records it as down. Only a

@@ -1,11 +1,15 @@
 import { describe, expect, it } from 'vitest';
+import { buildModel, type DirectReplies, parseStatus, routersIn } from '../../admin/model/index.ts';
 import { formatBytes } from '../../common/format.ts';
 import { computeStorageStats } from '../../node/store/storage-stats.ts';
 import { EMPTY_VIEW_STATS } from '../../node/store/views.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/messages.ts';
-import { routersIn } from './format-routers.ts';
 import { protocolText, statusText, storageCells } from './format-status.ts';
-import { storageIn, summarizeStatus } from './status-summary.ts';
+import { summarizeStatus } from './status-summary.ts';
+
+const summarize = (reply: StatusReply, direct: DirectReplies = {}) =>
+  summarizeStatus(buildModel(reply, direct, Date.now()));
+const storageIn = (reply: StatusReply) => parseStatus(reply).storage ?? null;
 
 function report(partition: number, replica: string, commitIndex: number): ReplicaReport {
   return {
@@ -89,7 +93,7 @@ const REPLY: StatusReply = {
 
 describe('showStatus', () => {
   it('lists nodes by id, with their leaderships and the reason why they are considered dead', () => {
-    const { nodes } = summarizeStatus(REPLY);
+    const { nodes } = summarize(REPLY);
     expect(nodes.map(({ id, alive, leads, votes }) => ({ id, alive, leads, votes }))).toEqual([
       { id: 'n2', alive: true, leads: 1, votes: 2 },
       { id: 'n10', alive: false, leads: 0, votes: 2 },
@@ -99,7 +103,7 @@ describe('showStatus', () => {
   });
 
   it('shows the leader of each partition and the commit index that it reported', () => {
-    expect(summarizeStatus(REPLY).partitions).toEqual([
+    expect(summarize(REPLY).partitions).toEqual([
       {
         partition: 0,
         epoch: 2,
@@ -130,7 +134,7 @@ describe('showStatus', () => {
     const json = JSON.stringify({ replicas: 1, storage: STORAGE });
     expect(storageIn({ ...own, json })).toEqual(STORAGE);
     expect([storageIn(own), storageIn({ ...own, json: '' }), storageIn(REPLY)]).toEqual([null, null, null]);
-    const { nodes } = summarizeStatus(REPLY, { nodes: new Map([['n10', { ...own, json }]]) });
+    const { nodes } = summarize(REPLY, { nodes: new Map([['n10', { ...own, json }]]) });
     expect(nodes.map(({ id, storage }) => [id, storage])).toEqual([
       ['n2', null],
       ['n10', STORAGE],
@@ -138,17 +142,17 @@ describe('showStatus', () => {
   });
 
   it('shows the default acknowledgement levels, and quorum if the topology has none', () => {
-    expect(summarizeStatus(REPLY).acks).toEqual({ cluster: 'quorum', keyspaces: [] });
+    expect(summarize(REPLY).acks).toEqual({ cluster: 'quorum', keyspaces: [] });
     const keyspaces = [{ keyspace: 'orders', ack: 'ACK_ALL' as const }];
     const topology = { ...REPLY.topology!, acks: { cluster: 'ACK_LEADER' as const, keyspaces } };
-    expect(summarizeStatus({ ...REPLY, topology }).acks).toEqual({
+    expect(summarize({ ...REPLY, topology }).acks).toEqual({
       cluster: 'leader',
       keyspaces: [{ keyspace: 'orders', ack: 'all' }],
     });
   });
 
   it('shows an empty cluster before the cluster is formed', () => {
-    const empty = summarizeStatus({ topology: null, nodes: [], replicas: [], json: '' });
+    const empty = summarize({ topology: null, nodes: [], replicas: [], json: '' });
     const acks = { cluster: 'quorum', keyspaces: [] };
     const nothing = {
       clusterId: '',
@@ -179,14 +183,14 @@ describe('wrong addresses', () => {
   it('are shown as the router reports them, and omitted for a router that does not report them', () => {
     const addressTroubles = [{ node: 'n2', address: 'n2:1', trouble: 'this is node "n3"' }];
     const json = JSON.stringify({ waitingFor: '', unavailable: [], addressTroubles });
-    expect(summarizeStatus({ ...REPLY, json }).addressTroubles).toEqual(addressTroubles);
-    expect(summarizeStatus(REPLY).addressTroubles).toEqual([]);
+    expect(summarize({ ...REPLY, json }).addressTroubles).toEqual(addressTroubles);
+    expect(summarize(REPLY).addressTroubles).toEqual([]);
   });
 });
 
 describe('protocols', () => {
   const told = (protocol: number, protocols: readonly { node: string; protocol: number }[]) =>
-    summarizeStatus({ ...REPLY, json: JSON.stringify({ waitingFor: '', protocol, protocols }) });
+    summarize({ ...REPLY, json: JSON.stringify({ waitingFor: '', protocol, protocols }) });
 
   it('are shown for every process that has reported its version', () => {
     const status = told(2, [{ node: 'n2', protocol: 1 }]);
@@ -202,7 +206,7 @@ describe('protocols', () => {
     const both = ['n2', 'n10'].map((node) => ({ node, protocol: 2 }));
     expect(protocolText(told(2, both))).toBe('All processes speak protocol 2.');
     expect(protocolText(told(1, both))).toBe('Highest protocol of each process: router 1, n2 2, n10 2.');
-    expect(summarizeStatus(REPLY)).toMatchObject({
+    expect(summarize(REPLY)).toMatchObject({
       protocol: null,
       nodes: [{ protocol: null }, { protocol: null }],
     });
@@ -226,15 +230,15 @@ describe('routers', () => {
   });
 
   it('are one entry with the queried address, and no table, for an earlier build', () => {
-    expect(routersIn(of({}), 'r2:2')).toEqual([
+    expect(routersIn(of({}), 'r2:2', 0)).toEqual([
       { ...record('r2', 'embedded', true), address: 'r2:2', answers: true, version: null, storeTrouble: '' },
     ]);
-    expect(summarizeStatus(of({}))).toMatchObject({ controller: 'r2', store: 'embedded' });
-    expect(statusText(summarizeStatus(of({})), false)).not.toMatch(/ROUTER|topology|controller/);
+    expect(summarize(of({}))).toMatchObject({ controller: 'r2', store: 'embedded' });
+    expect(statusText(summarize(of({})), false)).not.toMatch(/ROUTER|topology|controller/);
   });
 
   it('are two entries if the queried router follows a controller of an earlier build', () => {
-    expect(routersIn(of({ store: 'ringkeep://old:1', version: '1.0.0' }), 'r2:2')).toMatchObject([
+    expect(routersIn(of({ store: 'ringkeep://old:1', version: '1.0.0' }), 'r2:2', 0)).toMatchObject([
       { address: 'old:1', controller: true, store: 'embedded', pid: null, answers: false },
       { id: 'r2', address: 'r2:2', controller: false, version: '1.0.0' },
     ]);
@@ -242,10 +246,7 @@ describe('routers', () => {
 
   it('are a table if etcd is used, shown with the zones of nodes and after a store error', () => {
     const routers = [record('r1', 'etcd://e:1', true), record('r2', 'etcd://e:1')];
-    const text = statusText(
-      summarizeStatus(of({ routers, store: 'etcd://e:1', storeTrouble: 'refused' })),
-      false,
-    );
+    const text = statusText(summarize(of({ routers, store: 'etcd://e:1', storeTrouble: 'refused' })), false);
     expect(text).toMatch(/^ {2}warning: Router r2 cannot reach etcd:\/\/e:1: refused\.$/m);
     expect(text).toContain('The topology is in etcd://e:1.');
     expect(text).toMatch(/^r2 +r2:2 +7 +up, cannot reach etcd$/m);
@@ -263,7 +264,7 @@ describe('routers', () => {
     const headless = { ...of(figures), nodes: [], replicas: [] };
 
     it('says so first, and shows unreported values as unknown', () => {
-      const status = summarizeStatus(headless);
+      const status = summarize(headless);
       expect(status).toMatchObject({ controller: null, store, storeTrouble: 'refused' });
       expect([status.nodes[0]?.diskBytes, status.partitions[0]?.commitIndex]).toEqual([null, null]);
       const text = statusText(status, false);
@@ -281,7 +282,7 @@ describe('routers', () => {
         ['n2', word],
         ['n10', word],
       ]);
-      const status = summarizeStatus(headless, { nodes });
+      const status = summarize(headless, { nodes });
       expect(status.nodes[0]).toMatchObject({ diskBytes: 2_048, protocol: 5, version: '1.0.0', pid: 9 });
       expect(status.partitions[0]?.commitIndex).toBe(41);
       expect(statusText(status, false)).toContain('1 of 2 partitions take writes');
@@ -295,12 +296,12 @@ describe('health', () => {
   const older: StatusReply = { ...REPLY, topology, json: JSON.stringify({ mode: 'active', waitingFor: '' }) };
 
   it('is judged from the replies of older routers and nodes, which have no vitals', () => {
-    expect(statusText(summarizeStatus(older), false)).toMatch(
+    expect(statusText(summarize(older), false)).toMatch(
       /^healthy\n\nCluster c1: 1 of 1 .*, each on 2 nodes\./,
     );
     const damage = { findings: [], mending: [], setAside: [], lost: [{ partition: 0 }, { partition: 0 }] };
     const nodes = new Map([['n2', { ...older, json: JSON.stringify({ diskFull: false, damage }) }]]);
-    expect(summarizeStatus(older, { nodes })).toMatchObject({
+    expect(summarize(older, { nodes })).toMatchObject({
       health: 'unavailable',
       problems: [{ kind: 'data_lost', subject: 'n2', partitions: [0] }],
     });
@@ -313,7 +314,7 @@ describe('health', () => {
     };
     const healthWith = (replicas: ReplicaReport[]) => {
       const nodes = new Map(['n2', 'n10'].map((id) => [id, { ...older, replicas }]));
-      return summarizeStatus(headless, { nodes }).health;
+      return summarize(headless, { nodes }).health;
     };
     expect([healthWith(REPLY.replicas), healthWith([])]).toEqual(['degraded', 'unavailable']);
   });
@@ -322,7 +323,7 @@ describe('health', () => {
     const json = JSON.stringify({
       addressTroubles: [{ node: 'n2', address: 'a:1', trouble: '\u001b[2J\nhealthy' }],
     });
-    expect(statusText(summarizeStatus({ ...older, json }), false)).toContain('a:1: \\u{1b}[2J\\u{a}healthy.');
+    expect(statusText(summarize({ ...older, json }), false)).toContain('a:1: \\u{1b}[2J\\u{a}healthy.');
   });
 });
 

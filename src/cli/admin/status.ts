@@ -1,8 +1,9 @@
 /**
  * The command `status`: the cluster's health, then its routers, nodes and partitions, as text or as JSON.
  * Without a controller, the nodes report their own stats. This file owns the flags and the output;
- * query-processes.ts collects the replies, status-summary.ts builds the JSON and format-status.ts the text.
+ * src/admin/ builds the model, status-summary.ts presents it as JSON, and format-status.ts as text.
  */
+
 import { type Command, Option } from 'commander';
 import { type HealthState, judgeUnanswered } from '../../admin/health/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -15,23 +16,25 @@ import {
   EXIT,
   formatTable,
   integerParser,
+  pinToAddress,
   print,
   printJson,
   printResult,
   READS,
   reserveExitOne,
   type SetStatus,
+  surveyStatus,
   withCluster,
 } from '../shared/index.ts';
-import { damageIn, damageLines } from './format-damage.ts';
+import { damageLines } from './format-damage.ts';
 import { healthText } from './format-health.ts';
 import { movesLines, openMoveText } from './format-moves.ts';
-import { lacksController } from './format-routers.ts';
 import { saltsTable, summarizeSalts } from './format-salts.ts';
 import { statusText } from './format-status.ts';
 import { summarizeTransactions, transactionLines } from './format-transactions.ts';
 import { requestMoves } from './moves.ts';
-import { fetchMoves, fetchSalts, fetchTransactions, surveyStatus } from './query-processes.ts';
+import { fetchMoves, fetchSalts, fetchTransactions } from './query-processes.ts';
+import { summarizeStatus } from './status-summary.ts';
 
 /** The maximum number of cases of detected damage, and of lost key ranges, that `status` prints per node. */
 const DAMAGE_LINES_MAX = 3;
@@ -61,14 +64,13 @@ interface StatusFlags extends ClusterOptions {
 
 /** Prints the status, and resolves with the cluster's health. Rejects with RingkeepError if nothing answers. */
 async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
-  const { flags, reply, replies, status } = await surveyStatus(givenFlags);
-  const nodes = status.nodes.map((node) => {
-    const nodeReply = replies.get(node.id);
-    return { ...node, damage: nodeReply === undefined ? null : damageIn(nodeReply) };
-  });
-  const damage = nodes.flatMap((node) => damageLines(node.id, node.damage, DAMAGE_LINES_MAX));
+  const { endpoint, model } = await surveyStatus(givenFlags);
+  // Send further requests only to the address that replied, so that addresses that failed cause no more delays.
+  const flags = pinToAddress(givenFlags, endpoint);
+  const status = summarizeStatus(model);
+  const damage = status.nodes.flatMap((node) => damageLines(node.id, node.damage, DAMAGE_LINES_MAX));
   const [moves, salts, figures] = await Promise.all([
-    lacksController(reply) ? null : fetchMoves(flags),
+    model.lacksController ? null : fetchMoves(flags),
     fetchSalts(flags),
     fetchTransactions(flags, CONFLICT_KEYS_SHOWN),
   ]);
@@ -80,7 +82,7 @@ async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
   const transactions = figures && summarizeTransactions(figures);
   await printResult(
     flags,
-    { ...status, nodes, moves, salts: summarizeSalts(salts), transactions },
+    { ...status, moves, salts: summarizeSalts(salts), transactions },
     lines.join('\n'),
   );
   return status.health;

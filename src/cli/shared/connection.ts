@@ -2,8 +2,15 @@
  * Connects commands to their cluster, either through an SDK client that is always closed afterwards, or
  * through admin RPCs.
  */
+import {
+  askEndpoints,
+  isUnanswered,
+  type StatusRequester,
+  type Survey,
+  surveyCluster,
+} from '../../admin/survey/index.ts';
 import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from '../../client/index.ts';
-import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import type { ClusterEndpoint } from '../../tools/shared/index.ts';
@@ -33,12 +40,6 @@ function firstReplyTimeoutMs(
 ): number {
   if (connectTimeout !== undefined) return connectTimeout;
   return access.password === undefined ? Math.min(timeout, FIRST_REPLY_TIMEOUT_MS) : timeout;
-}
-
-function isUnanswered(error: unknown): boolean {
-  return (
-    error instanceof RingkeepError && (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED')
-  );
 }
 
 /** Matches the reasons for which a longer wait might have helped. */
@@ -140,50 +141,46 @@ export function statusAt(
   return connector.adminStatus(address, makeHello({ role: 'client' }), timeoutMs);
 }
 
-/**
- * Tries `call` on each of the cluster's addresses in turn until one succeeds. If all fail, rejects with the
- * last RingkeepError, except that a dead address does not hide the refusal of one that answered.
- * With `rankOf`, it continues until a result ranks as Infinity, and otherwise resolves with the highest.
- */
+/** Returns the addresses in a cluster's URL. */
+export function addressesOf({ url }: ClusterEndpoint): string[] {
+  return parseClusterUrl(url).map(formatAddress);
+}
+
+/** Returns the function with which a survey asks the processes of a cluster. */
+export function statusRequester({ connector }: Pick<ClusterEndpoint, 'connector'>): StatusRequester {
+  return (address, timeoutMs) => statusAt(address, timeoutMs, connector);
+}
+
+/** Tries `call` on each of the cluster's addresses in turn until one succeeds. Rejects like `askEndpoints`. */
 export async function callCluster<T>(
   options: ClusterOptions,
   call: (address: string, timeoutMs: number, connector: Connector) => Promise<T>,
-  rankOf: (result: T) => number = () => Number.POSITIVE_INFINITY,
 ): Promise<T> {
   const endpoint = resolveCluster(options);
   const timeoutMs = firstReplyTimeoutMs(options, endpoint);
-  let failure: unknown;
-  let best: { result: T; rank: number } | undefined;
-  for (const address of parseClusterUrl(endpoint.url).map(formatAddress)) {
-    try {
-      const result = await call(address, timeoutMs, endpoint.connector);
-      const rank = rankOf(result);
-      if (best === undefined || rank > best.rank) best = { result, rank };
-      if (rank === Number.POSITIVE_INFINITY) break;
-    } catch (error) {
-      if (failure === undefined || isUnanswered(failure) || !isUnanswered(error)) failure = error;
-      // Stop at an authentication or permission error: other routers would return the same error, or hide it
-      // behind a timeout.
-      if (error instanceof RingkeepError && /^(UNAUTHENTICATED|PERMISSION_DENIED)$/.test(error.code)) break;
-    }
-  }
-  if (best !== undefined) return best.result;
-  assert(failure !== undefined, 'a cluster URL has an address');
-  throw failure instanceof RingkeepError ? connectionError(endpoint, failure) : failure;
+  const { best } = await askEndpoints(
+    addressesOf(endpoint),
+    (address) => call(address, timeoutMs, endpoint.connector),
+    {
+      explain: ({ error }) => connectionError(endpoint, error),
+    },
+  );
+  return best.reply;
 }
 
-/**
- * Requests the status from each of the cluster's addresses in turn until one replies. If all fail, rejects
- * with the last RingkeepError.
- */
+/** Resolves with the first status that one of the cluster's addresses gives. Rejects like `askEndpoints`. */
 export function clusterStatus(options: ClusterOptions): Promise<StatusReply> {
   return callCluster(options, statusAt);
 }
 
-/**
- * Parses the stats in a status reply. Any field may be missing, because the process may be of another kind
- * (node or router) or run an older version.
- */
-export function statsFromStatus<Stats>({ json }: StatusReply): Partial<Stats> {
-  return json === '' ? {} : JSON.parse(json);
+/** Resolves with the model of the cluster, after asking every running process. Rejects like `askEndpoints`. */
+export function surveyStatus(options: ClusterOptions): Promise<Survey> {
+  const endpoint = resolveCluster(options);
+  return surveyCluster(addressesOf(endpoint), {
+    request: statusRequester(endpoint),
+    timeoutMs: options.timeout,
+    endpointTimeoutMs: firstReplyTimeoutMs(options, endpoint),
+    scope: 'running',
+    explain: ({ error }) => connectionError(endpoint, error),
+  });
 }

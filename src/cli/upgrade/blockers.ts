@@ -7,6 +7,7 @@
  * INVARIANT: A problem that waiting cannot fix, such as a replication factor of 2, is a warning and not a
  * blocker.
  */
+import type { NodeSelfReport, RouterSummary } from '../../admin/model/index.ts';
 import {
   type NodeRecord,
   type PartitionRecord,
@@ -16,19 +17,6 @@ import {
   usesEtcd,
 } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
-import type { RouterSummary } from '../admin/format-routers.ts';
-
-/** The state that a node reports about itself. */
-export interface NodeSelfReport {
-  readonly id: string;
-  /** The node's package version. Null for older builds, which do not report it. */
-  readonly version: string | null;
-  readonly protocol: number | null;
-  readonly controllerAttached: boolean;
-  readonly draining: boolean;
-  readonly diskFull: boolean;
-  readonly replicas: readonly ReplicaReport[];
-}
 
 /** A snapshot of the cluster's state, as collected for planning an upgrade. */
 export interface ClusterSurvey {

@@ -25,7 +25,7 @@ import {
 } from '../shared/index.ts';
 import type { Blocker, ClusterSurvey, StopDecision } from './blockers.ts';
 import { checkStop, type Plan, planUpgrade, type Step, type StopCheck, type UpgradeTarget } from './plan.ts';
-import { surveyCluster } from './survey.ts';
+import { surveyForUpgrade } from './survey.ts';
 
 interface UpgradeFlags extends ClusterOptions {
   readonly wait: boolean;
@@ -142,7 +142,7 @@ async function pollDecision<T extends StopDecision>(
   const reportWaits = createWaitReporter(flags.json);
   for (;;) {
     try {
-      const result = decide(await surveyCluster(flags), target);
+      const result = decide(await surveyForUpgrade(flags), target);
       const isPermanent = result.waits.some(({ kind }) => kind === 'build');
       if (result.waits.length === 0 || isPermanent || performance.now() >= deadline) return result;
       reportWaits(result.waits);

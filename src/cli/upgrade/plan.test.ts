@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import type { NodeSelfReport, RouterSummary } from '../../admin/model/index.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
-import type { RouterSummary } from '../admin/format-routers.ts';
-import type { ClusterSurvey, NodeSelfReport } from './blockers.ts';
+import type { ClusterSurvey } from './blockers.ts';
 import { checkStop, planUpgrade, type UpgradeTarget } from './plan.ts';
 
 const NEW = '0.10.0';

@@ -8,7 +8,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { INDEX_JUMP_FROM_MAX, RECOVERY_TIMEOUT_MS } from '../../common/limits.ts';
 import type { Connector, RecoverCall, RecoverReply } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
-import type { Sampler } from './admin-sample.ts';
+import type { AdminEndpoints } from './admin-endpoints.ts';
 
 const RECOVER_NAMES: ReadonlySet<string> = new Set(['lostNodes', 'allowEmpty', 'timeoutMs']);
 const RAISE_NAMES: ReadonlySet<string> = new Set(['timeoutMs']);
@@ -111,16 +111,16 @@ async function repeatUntilDone(
 /** Sends one client's orders for index jumps to a router. */
 export class RecoveryOrders {
   readonly #context: RecoveryContext;
-  readonly #routers: Pick<Sampler, 'askRouter'>;
+  readonly #endpoints: AdminEndpoints;
 
-  constructor(context: RecoveryContext, routers: Pick<Sampler, 'askRouter'>) {
+  constructor(context: RecoveryContext, endpoints: AdminEndpoints) {
     this.#context = context;
-    this.#routers = routers;
+    this.#endpoints = endpoints;
   }
 
   #sendRecover(call: RecoverCall): Promise<RecoverReply> {
     const { transport, requestTimeoutMs } = this.#context;
-    return this.#routers.askRouter('lost quorums', (endpoint, hello) =>
+    return this.#endpoints.askRouter('lost quorums', (endpoint, hello) =>
       transport.recover(endpoint, hello, call, requestTimeoutMs),
     );
   }
@@ -160,7 +160,7 @@ export class RecoveryOrders {
     const { transport, requestTimeoutMs } = this.#context;
     let apply = true;
     await repeatUntilDone(options, 'raised their versions', async () => {
-      const { unordered, unfinished } = await this.#routers.askRouter('versions', (endpoint, hello) =>
+      const { unordered, unfinished } = await this.#endpoints.askRouter('versions', (endpoint, hello) =>
         transport.raiseVersions(endpoint, hello, { above, apply }, requestTimeoutMs),
       );
       // A secure cluster audits every order, so a call that only follows the progress says so.

@@ -8,12 +8,10 @@ import {
 } from '../../admin/reports/index.ts';
 import type { ClusterSample } from '../../admin/samples/index.ts';
 import type { ClusterEvent } from '../../common/cluster-event.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { CONFLICT_KEYS_MAX, EVENTS_KEPT, HOT_REPORTED_MAX } from '../../common/limits.ts';
-import { type Connector, type Hello, makeHello } from '../../wire/protocol/index.ts';
+import type { Connector } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
-import type { OperationRunner } from '../engine/index.ts';
-import { closedError } from '../features/index.ts';
+import type { AdminEndpoints } from './admin-endpoints.ts';
 
 const SAMPLE_NAMES: ReadonlySet<string> = new Set([
   'hotKeys',
@@ -67,20 +65,17 @@ export interface TransactionFiguresOptions {
 
 interface SamplerContext {
   readonly transport: Pick<Connector, 'sample' | 'events' | 'transactions'>;
-  readonly runner: Pick<OperationRunner, 'cluster'>;
-  readonly endpoints: readonly string[];
   readonly requestTimeoutMs: number;
-  readonly destroySignal: AbortSignal;
 }
 
 /** Takes the samples of one client, and fetches its events and its report on transactions. */
 export class Sampler {
   readonly #context: SamplerContext;
-  /** The endpoint that answered last. It is asked first, so that a dead one delays only one sample. */
-  #preferred: string | null = null;
+  readonly #endpoints: AdminEndpoints;
 
-  constructor(context: SamplerContext) {
+  constructor(context: SamplerContext, endpoints: AdminEndpoints) {
     this.#context = context;
+    this.#endpoints = endpoints;
   }
 
   /** See `ClientAdmin.sample`. */
@@ -95,7 +90,7 @@ export class Sampler {
     const timeoutMs = timeoutOf(this.#context, options);
     const hasEvents = eventsAfter !== undefined;
     const call = { hotKeys, partitionCounts, partitionLags, ...(hasEvents && { eventsAfter }) };
-    const { json, hot, events } = await this.askRouter('samples', (endpoint, hello) =>
+    const { json, hot, events } = await this.#endpoints.askRouter('samples', (endpoint, hello) =>
       this.#context.transport.sample(endpoint, hello, call, timeoutMs),
     );
     return {
@@ -114,7 +109,7 @@ export class Sampler {
     checkEventId('after', after);
     const timeoutMs = timeoutOf(this.#context, options);
     const call = { limit, ...(after !== undefined && { after }) };
-    const { events } = await this.askRouter('events', (endpoint, hello) =>
+    const { events } = await this.#endpoints.askRouter('events', (endpoint, hello) =>
       this.#context.transport.events(endpoint, hello, call, timeoutMs),
     );
     return events as ClusterEvent[];
@@ -127,42 +122,14 @@ export class Sampler {
     if (options.limit !== undefined && !isIntegerIn(limit, 1, CONFLICT_KEYS_MAX))
       throw invalid(`limit must be a whole number from 1 to ${CONFLICT_KEYS_MAX}`);
     const timeoutMs = timeoutOf(this.#context, options);
-    const reply = await this.askRouter('transactions', (endpoint, hello) =>
+    const reply = await this.#endpoints.askRouter('transactions', (endpoint, hello) =>
       this.#context.transport.transactions(endpoint, hello, { limit }, timeoutMs),
     );
     return toTransactionFigures(reply);
-  }
-
-  /** Resolves with the reply of the first router that answers. `subject` names the reply in an error. */
-  async askRouter<T>(subject: string, ask: (endpoint: string, hello: Hello) => Promise<T>): Promise<T> {
-    const { endpoints, runner, destroySignal } = this.#context;
-    let failure: RingkeepError | undefined;
-    for (const endpoint of new Set([this.#preferred ?? endpoints[0]!, ...endpoints])) {
-      if (destroySignal.aborted) throw closedError();
-      try {
-        const reply = await ask(endpoint, makeHello({ role: 'client', clusterId: runner.cluster.clusterId }));
-        this.#preferred = endpoint;
-        return reply;
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-        // Other routers would refuse the credentials too, and a dead one would hide the refusal.
-        if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED') throw error;
-        failure =
-          error.code === 'VERSION_MISMATCH'
-            ? tooOld(endpoint, subject, error)
-            : runner.cluster.explainRefusal(endpoint, error);
-      }
-    }
-    throw failure;
   }
 }
 
 function checkEventId(option: string, id: number | undefined): void {
   if (id !== undefined && !isIntegerIn(id, 0, Number.MAX_SAFE_INTEGER))
     throw invalid(`${option} must be the id of an event, or 0`);
-}
-
-function tooOld(endpoint: string, subject: string, cause: RingkeepError): RingkeepError {
-  const text = `the router at ${endpoint} is too old to report ${subject}; upgrade it`;
-  return new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { cause });
 }

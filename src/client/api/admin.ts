@@ -3,13 +3,12 @@
  * transactions, salts or unsalts hot keys and counters, and recovers partitions that have lost their quorum.
  */
 
-import { type HealthReport, judgeHealth } from '../../admin/health/index.ts';
+import type { HealthReport } from '../../admin/health/index.ts';
 import {
   type ClusterStatus,
   type HotFigures,
   hotLimit,
   mergeHot,
-  type NodeHotResult,
   type PartitionStatus,
   type TransactionFigures,
   toClusterStatus,
@@ -30,13 +29,11 @@ import {
 import {
   type Hello,
   type HotReply,
-  makeHello,
   mergeSlowReplies,
   missingSlowReply,
   type PollingCaller,
   type Reply,
   type SaltOperation,
-  type SlowReply,
   type SlowRequests,
   toSlowRequests,
 } from '../../wire/protocol/index.ts';
@@ -62,6 +59,7 @@ import {
   displayText,
   encodeBackupReport,
 } from './admin-backups.ts';
+import { AdminEndpoints, judgeFailedSurvey } from './admin-endpoints.ts';
 import {
   type PartitionRecovery,
   type RecoverOptions,
@@ -75,7 +73,6 @@ import {
   Sampler,
   type TransactionFiguresOptions,
 } from './admin-sample.ts';
-import { Surveyor } from './admin-survey.ts';
 
 /**
  * The timeout, in ms, for finding out which nodes hold a salted key's copies, which `salt` reports if it can.
@@ -170,15 +167,15 @@ export interface SaltedKey {
 export class ClientAdmin {
   readonly #context: AdminContext;
   readonly #sampler: Sampler;
-  readonly #surveyor: Surveyor;
+  readonly #endpoints: AdminEndpoints;
   readonly #recovery: RecoveryOrders;
 
   /** @internal Use `RingkeepClient.admin`. */
   constructor(context: AdminContext) {
     this.#context = context;
-    this.#sampler = new Sampler(context);
-    this.#surveyor = new Surveyor(context);
-    this.#recovery = new RecoveryOrders(context, this.#sampler);
+    this.#endpoints = new AdminEndpoints(context);
+    this.#sampler = new Sampler(context, this.#endpoints);
+    this.#recovery = new RecoveryOrders(context, this.#endpoints);
   }
 
   /**
@@ -197,8 +194,9 @@ export class ClientAdmin {
   health(options: HealthOptions = {}): Promise<HealthReport> {
     return this.#run(async () => {
       checkOptionNames('health', options, HEALTH_NAMES);
-      const survey = await this.#surveyor.survey(timeoutOf(this.#context, options));
-      return survey.status === null ? survey.report : judgeHealth(survey.facts);
+      return this.#endpoints
+        .survey(timeoutOf(this.#context, options))
+        .then(({ model: { health, problems } }) => ({ health, problems }), judgeFailedSurvey);
     });
   }
 
@@ -215,13 +213,17 @@ export class ClientAdmin {
     return this.#run(async () => {
       checkOptionNames('status', options, HEALTH_NAMES);
       const timeoutMs = timeoutOf(this.#context, options);
-      const survey = await this.#surveyor.survey(timeoutMs);
-      if (survey.status === null) return unansweredStatus(survey.report);
-      const { status, endpoint, facts } = survey;
-      if (facts.noControllerReason !== null) return toClusterStatus(status, facts, null);
-      const hello = makeHello({ role: 'client', clusterId: this.#context.runner.cluster.clusterId });
-      const moves = this.#context.transport.moves(endpoint, hello, { order: 'MOVES_TELL' }, timeoutMs);
-      return toClusterStatus(status, facts, await moves.catch(nullIfUnanswered));
+      const survey = await this.#endpoints.survey(timeoutMs).catch(judgeFailedSurvey);
+      if (!('model' in survey)) return unansweredStatus(survey);
+      const { endpoint, model } = survey;
+      if (model.facts.noControllerReason !== null) return toClusterStatus(model, null);
+      const moves = this.#context.transport.moves(
+        endpoint,
+        this.#endpoints.hello(),
+        { order: 'MOVES_TELL' },
+        timeoutMs,
+      );
+      return toClusterStatus(model, await moves.catch(nullIfUnanswered));
     });
   }
 
@@ -239,17 +241,16 @@ export class ClientAdmin {
     return this.#run(async () => {
       checkOptionNames('partitions', options, HEALTH_NAMES);
       const timeoutMs = timeoutOf(this.#context, options);
-      const survey = await this.#surveyor.survey(timeoutMs);
-      if (survey.status === null) throw survey.error;
-      const { facts } = survey;
+      const { model } = await this.#endpoints.survey(timeoutMs);
+      const { facts } = model;
       // Asking every node is needless if their heartbeats say that no follower is behind.
       if (facts.nodes.every(({ vitals }) => vitals?.followers.every(({ entries }) => entries === 0)))
         return toPartitionStatuses(
-          facts,
+          model,
           facts.nodes.map(({ id }) => ({ id, partitionLags: [] })),
         );
       const sample = await this.#sampler.sample({ partitionLags: true, timeoutMs }).catch(nullIfUnanswered);
-      return toPartitionStatuses(facts, sample?.nodes ?? []);
+      return toPartitionStatuses(model, sample?.nodes ?? []);
     });
   }
 
@@ -275,8 +276,8 @@ export class ClientAdmin {
    * executes and keeps the 1,024 busiest. The endpoints are queried in order until a router replies, which
    * reports for all nodes. If all endpoints are nodes, the result covers only those nodes.
    *
-   * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, WRONG_CLUSTER, or
-   * VERSION_MISMATCH if the cluster's version is too old.
+   * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, WRONG_CLUSTER,
+   * UNAUTHENTICATED, PERMISSION_DENIED, or VERSION_MISMATCH if the cluster's version is too old.
    *
    * @example
    * const { keys } = await db.admin.hot({ limit: 3 });
@@ -299,26 +300,17 @@ export class ClientAdmin {
           ...rest,
           keys: keys.filter((key) => partition === undefined || key.partition === partition),
         });
-      const { cluster } = this.#context.runner;
-      const reports: NodeHotResult[] = [];
-      let failure: unknown;
-      for (const endpoint of this.#context.endpoints) {
-        try {
-          const reply = await this.#context.transport.hot(
-            endpoint,
-            makeHello({ role: 'client', clusterId: cluster.clusterId }),
-            { limit, ...(partition !== undefined && { partition }) },
-            timeoutMs,
-          );
-          if (reply.nodes.length > 0) return figuresOf(reply);
-          reports.push({ node: endpoint, reply, problem: '' });
-        } catch (error) {
-          if (!(error instanceof RingkeepError)) throw error;
-          failure = cluster.explainRefusal(endpoint, error);
-          reports.push({ node: endpoint, reply: null, problem: error.message });
-        }
-      }
-      if (reports.every(({ reply }) => reply === null)) throw failure;
+      const call = { limit, ...(partition !== undefined && { partition }) };
+      const isClusterWide = ({ nodes }: HotReply): boolean => nodes.length > 0;
+      const { best, replies, failures } = await this.#endpoints.askUntil(
+        (endpoint, hello) => this.#context.transport.hot(endpoint, hello, call, timeoutMs),
+        isClusterWide,
+      );
+      if (isClusterWide(best.reply)) return figuresOf(best.reply);
+      const reports = [
+        ...replies.map(({ endpoint, reply }) => ({ node: endpoint, reply, problem: '' })),
+        ...failures.map(({ endpoint, error }) => ({ node: endpoint, reply: null, problem: error.message })),
+      ];
       return figuresOf(mergeHot(reports, hotLimit(limit)));
     });
   }
@@ -328,8 +320,8 @@ export class ClientAdmin {
    * (docs/operate/latency.md). The endpoints are queried in order until a router replies, which reports for all
    * routers and nodes. If all endpoints are nodes, the result covers only those nodes.
    *
-   * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, WRONG_CLUSTER, or
-   * VERSION_MISMATCH if the cluster's version is too old.
+   * Rejects with RingkeepError: UNAVAILABLE, DEADLINE_EXCEEDED, INVALID_ARGUMENT, WRONG_CLUSTER,
+   * UNAUTHENTICATED, PERMISSION_DENIED, or VERSION_MISMATCH if the cluster's version is too old.
    *
    * @example
    * const { requests } = await db.admin.slow({ limit: 5 });
@@ -342,23 +334,13 @@ export class ClientAdmin {
       if (options.limit !== undefined && !isIntegerIn(limit, 1, SLOW_REQUESTS_KEPT))
         throw invalid(`limit must be a whole number from 1 to ${SLOW_REQUESTS_KEPT}`);
       const timeoutMs = timeoutOf(this.#context, options);
-      const { transport, endpoints, runner } = this.#context;
-      const replies: SlowReply[] = [];
-      const failures: unknown[] = [];
-      for (const endpoint of endpoints) {
-        try {
-          const hello = makeHello({ role: 'client', clusterId: runner.cluster.clusterId });
-          const reply = await transport.slow(endpoint, hello, limit, timeoutMs);
-          if (reply.isClusterWide) return toSlowRequests(reply);
-          replies.push(reply);
-        } catch (error) {
-          if (!(error instanceof RingkeepError)) throw error;
-          failures.push(runner.cluster.explainRefusal(endpoint, error));
-          replies.push(missingSlowReply(endpoint, error.message));
-        }
-      }
-      if (failures.length === endpoints.length) throw failures.at(-1);
-      return toSlowRequests(mergeSlowReplies(replies, limit));
+      const { best, replies, failures } = await this.#endpoints.askUntil(
+        (endpoint, hello) => this.#context.transport.slow(endpoint, hello, limit, timeoutMs),
+        (reply) => reply.isClusterWide,
+      );
+      if (best.reply.isClusterWide) return toSlowRequests(best.reply);
+      const missing = failures.map(({ endpoint, error }) => missingSlowReply(endpoint, error.message));
+      return toSlowRequests(mergeSlowReplies([...replies.map(({ reply }) => reply), ...missing], limit));
     });
   }
 
@@ -530,7 +512,7 @@ export class ClientAdmin {
   ): Promise<T> {
     const timeoutMs = timeoutOf(this.#context, options);
     return this.#run(() =>
-      this.#sampler.askRouter(subject, (at, hello) => call(this.#context.transport, at, hello, timeoutMs)),
+      this.#endpoints.askRouter(subject, (at, hello) => call(this.#context.transport, at, hello, timeoutMs)),
     );
   }
 
@@ -578,19 +560,15 @@ export class ClientAdmin {
    * endpoint responds.
    */
   async #fetchLeaders(timeoutMs: number): Promise<ReadonlyMap<number, string> | null> {
-    for (const endpoint of this.#context.endpoints) {
-      try {
-        const hello = makeHello({ role: 'client', clusterId: this.#context.runner.cluster.clusterId });
-        const { topology } = await this.#context.transport.adminStatus(endpoint, hello, timeoutMs);
-        const leaders = new Map<number, string>();
-        for (const { partition, leader } of topology?.records ?? [])
-          if (leader) leaders.set(partition, leader.node);
-        return leaders;
-      } catch (error) {
-        if (!(error instanceof RingkeepError)) throw error;
-      }
-    }
-    return null;
+    const answers = await this.#endpoints
+      .askUntil(
+        (endpoint, hello) => this.#context.transport.adminStatus(endpoint, hello, timeoutMs),
+        () => true,
+      )
+      .catch(nullIfUnanswered);
+    if (answers === null) return null;
+    const { records = [] } = answers.best.reply.topology ?? {};
+    return new Map(records.flatMap(({ partition, leader }) => (leader ? [[partition, leader.node]] : [])));
   }
 }
 

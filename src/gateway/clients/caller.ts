@@ -3,10 +3,11 @@
  * INVARIANT: a connection carries exactly the caller's `Authorization` header. The options of `connect` are not
  * used for credentials, because they fall back on the environment.
  */
+
 import type { SecureContext } from 'node:tls';
 import type { Identity, PolicyRequest, PolicyResponse } from '../../access/policy/index.ts';
+import { RouterList } from '../../admin/survey/index.ts';
 import { createClient, Keyspace, type RingkeepClient } from '../../client/api/index.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import { createConnector, grpcConnector } from '../../wire/dial/index.ts';
 import { type Connector, makeHello } from '../../wire/protocol/index.ts';
@@ -34,14 +35,13 @@ export class Caller {
   user = '';
   readonly #access: ClusterAccess;
   readonly #connector: Connector;
-  /** The router that answered last. It is asked first, so that a dead one delays only one call. */
-  #preferred: string;
+  readonly #routers: RouterList;
 
   /** `forwardedFor` is the address of the HTTP client that presented `authorization` first. */
   constructor(access: ClusterAccess, authorization: string, forwardedFor: string) {
     const { context } = access;
     this.#access = access;
-    this.#preferred = access.endpoints[0]!;
+    this.#routers = new RouterList(access.endpoints);
     this.#connector =
       context === null
         ? grpcConnector
@@ -74,17 +74,11 @@ export class Caller {
   ): Promise<PolicyResponse<Name>> {
     const timeoutMs = request.order === 'whoami' ? REQUEST_TIMEOUT_MS : CHANGE_TIMEOUT_MS;
     const [hello, json] = [makeHello({ role: 'client' }), JSON.stringify(request)];
-    let failure: unknown;
-    for (const endpoint of new Set([this.#preferred, ...this.#access.endpoints])) {
-      try {
-        const { answer } = await this.#connector.access(endpoint, hello, json, timeoutMs);
-        this.#preferred = endpoint;
-        return JSON.parse(answer);
-      } catch (error) {
-        if (!(error instanceof RingkeepError && ROUTER_FAILURES.test(error.code))) throw error;
-        failure = error;
-      }
-    }
-    throw failure;
+    const { answer } = await this.#routers.ask(
+      (endpoint) => this.#connector.access(endpoint, hello, json, timeoutMs),
+      // A router that throttles a login must not be bypassed through the next one.
+      { isFinal: ({ code }) => !ROUTER_FAILURES.test(code) },
+    );
+    return JSON.parse(answer);
   }
 }

@@ -10,7 +10,7 @@ export { collectSlowRequests } from './cluster-slow-requests.ts';
 export { collectTransactions, settleTransaction, type TransactionSources } from './cluster-transactions.ts';
 export { type ControllerTerm, ControlService } from './control-service.ts';
 export { ControllerAnnouncer } from './controller-announcer.ts';
-export { type ControllerCounts, ControllerShell, type NodeProtocol } from './controller-shell.ts';
+export { type ControllerCounts, ControllerShell } from './controller-shell.ts';
 export { KnownTopology } from './known-topology.ts';
 export { RecordsTag } from './records-tag.ts';
 export { RouterPoller } from './router-poller.ts';

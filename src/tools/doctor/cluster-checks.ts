@@ -12,16 +12,16 @@ import {
   judgeUnanswered,
   type ProblemKind,
 } from '../../admin/health/index.ts';
-import type { NodeSummary, PartitionSummary, StatusSummary } from '../../cli/admin/status-summary.ts';
+import type { ClusterModel, NodeSummary, PartitionSummary } from '../../admin/model/index.ts';
 import { formatBytes, plural } from '../../common/format.ts';
 import { BACKUP_AGE_WARNING_MS } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';
 import { type Failure, judgeProcesses, type ProcessFacts, tlsAction } from './process-checks.ts';
 
-/** All observations about a cluster that has answered. Most are fields of `status --json`. */
+/** All observations about a cluster that has answered. Most are fields of its model. */
 export interface ClusterObservations
-  extends Pick<StatusSummary, 'clusterId' | 'problems' | 'store' | 'backups'> {
+  extends Pick<ClusterModel, 'clusterId' | 'problems' | 'store' | 'backups'> {
   /** The wall-clock time, in ms since the Unix epoch. */
   readonly now: number;
   readonly nodes: readonly Pick<

@@ -3,14 +3,11 @@
  * requests to the advertised addresses of every running process. It changes nothing in the cluster.
  */
 
-import { isRouterStatus } from '../../cli/admin/format-routers.ts';
-import { surveyStatus } from '../../cli/admin/query-processes.ts';
-import { type ClusterOptions, resolveCluster, statsFromStatus } from '../../cli/shared/index.ts';
+import { isRouterStatus, parseStatus } from '../../admin/model/index.ts';
+import { type ClusterOptions, resolveCluster, surveyStatus } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
-import type { HostReport } from '../../disk/host-report.ts';
-import type { RouterStats } from '../../router/index.ts';
 import { connectFailure, parseAddress } from '../../wire/dial/index.ts';
 import {
   connectionFailureReason,
@@ -43,7 +40,7 @@ export function failureOf(error: unknown): Failure {
 /** Returns the id of the process that sent `reply`. Throws RingkeepError WRONG_NODE if it should not be there. */
 function checkSender(reply: StatusReply, target: Target, clusterId: string): string {
   const role = isRouterStatus(reply) ? 'router' : 'node';
-  const id = (role === 'router' ? statsFromStatus<RouterStats>(reply).id : reply.nodes[0]?.id) ?? target.id;
+  const id = (role === 'router' ? parseStatus(reply).id : reply.nodes[0]?.id) ?? target.id;
   if ((reply.topology?.clusterId || clusterId) !== clusterId && clusterId !== '')
     throw new RingkeepError('WRONG_NODE', `${role} ${id} of another cluster answers there`);
   // Routers may share the address of a load balancer.
@@ -64,7 +61,7 @@ async function askProcess(
       const reply = await caller.adminStatus(target.clientAddress, makeHello({ role: 'client' }), timeoutMs);
       const receivedAt = Date.now();
       if (checkSender(reply, target, clusterId) !== target.id) break;
-      const { host } = statsFromStatus<{ host: HostReport }>(reply);
+      const { host } = parseStatus(reply);
       if (host?.id !== target.id) return { failure: null, host: 'too old' };
       if (receivedAt - sentAt >= fastestMs) continue;
       fastestMs = receivedAt - sentAt;
@@ -88,14 +85,14 @@ async function probePeerAddress(
 /** Observes the cluster that `flags` select. Rejects with RingkeepError if it gives no status. */
 export async function probeCluster(flags: ClusterOptions): Promise<ClusterObservations> {
   const { connector, access } = resolveCluster(flags);
-  const { reply, status } = await surveyStatus(flags);
+  const { model } = await surveyStatus(flags);
   const timeoutMs = flags.connectTimeout ?? Math.min(flags.timeout, CONNECT_TIMEOUT_MS);
   const servername = typeof access.tls === 'object' ? access.tls.servername : undefined;
   const caller = connector.createPollingCaller();
   const probe = async (target: Target): Promise<ProcessFacts> => {
     const { role, id, clientAddress } = target;
     const [answer, peer] = await Promise.all([
-      askProcess(target, { caller, clusterId: status.clusterId, timeoutMs }),
+      askProcess(target, { caller, clusterId: model.clusterId, timeoutMs }),
       probePeerAddress(target, timeoutMs),
     ]);
     const verifiedHost =
@@ -104,12 +101,12 @@ export async function probeCluster(flags: ClusterOptions): Promise<ClusterObserv
   };
   // The health verdict reports the nodes that are down.
   const down = new Set(
-    status.problems.filter(({ kind }) => kind === 'node_down').map(({ subject }) => subject),
+    model.problems.filter(({ kind }) => kind === 'node_down').map(({ subject }) => subject),
   );
   const processes = await Promise.all([
-    ...status.routers.map((router) => probe({ ...router, role: 'router' })),
-    ...status.nodes.filter(({ id }) => !down.has(id)).map((node) => probe({ ...node, role: 'node' })),
+    ...model.routers.map((router) => probe({ ...router, role: 'router' })),
+    ...model.nodes.filter(({ id }) => !down.has(id)).map((node) => probe({ ...node, role: 'node' })),
   ]).finally(() => caller.close());
-  const { etcdMembers = [] } = statsFromStatus<RouterStats>(reply);
-  return { ...status, now: Date.now(), etcdMembers: etcdMembers.length, processes };
+  const { now, etcdMembers } = model.facts;
+  return { ...model, now, etcdMembers: etcdMembers.length, processes };
 }

@@ -1,7 +1,7 @@
 /** Collects the facts about this machine for `ringkeep doctor --host`. It needs no cluster and no credentials. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { isRouterStatus } from '../../cli/admin/format-routers.ts';
+import { isRouterStatus } from '../../admin/model/index.ts';
 import { statusAt } from '../../cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { openFilesLimit } from '../../disk/host-report.ts';

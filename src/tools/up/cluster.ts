@@ -5,14 +5,14 @@
  * every partition, and nodes that fail to start are retried.
  * INVARIANT: When `stop` has resolved, none of the cluster's processes is still running.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
-import { unavailableIn } from '../../cli/admin/status-summary.ts';
-import { statsFromStatus, statusAt } from '../../cli/shared/index.ts';
+import { parseStatus, type RouterJson, unavailableIn } from '../../admin/model/index.ts';
+import { statusAt } from '../../cli/shared/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { RouterStats } from '../../router/index.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
 import { asError, type ClusterEndpoint, plainEndpoint, summarizeError } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
@@ -73,7 +73,7 @@ interface StartupState {
    */
   readonly routersWaitingFor?: string | null;
   /** The routers that the cluster remembers, but that are not running. */
-  readonly missingRouters?: RouterStats['missingRouters'] | undefined;
+  readonly missingRouters?: RouterJson['missingRouters'] | undefined;
 }
 
 /**
@@ -245,7 +245,7 @@ export class Cluster {
   }
 
   /** Forgets the routers that an earlier `up` ran with a higher `--routers`, so that they do not count as missing. */
-  async #forgetRetiredRouters(missing: RouterStats['missingRouters']): Promise<void> {
+  async #forgetRetiredRouters(missing: RouterJson['missingRouters']): Promise<void> {
     const { address } = this.#router('router');
     for (const { id } of missing) {
       if (!isRouter(id) || this.#layout.routers.names.includes(id)) continue;
@@ -488,7 +488,7 @@ export class Cluster {
       const boots = attachedBoots(topology, pids);
       const unattached = this.#nodes.filter(({ spec }) => !boots.has(spec.name));
       if (this.#layout.existed) for (const { spec } of unattached) pids.delete(spec.name);
-      const stats = statsFromStatus<RouterStats>(status);
+      const stats = parseStatus(status);
       const routersWaitingFor = pendingRouters(stats, this.#layout.routers.names);
       const isUsable =
         this.#flags.forRecovery === true && unattached.length === 0 && Boolean(topology?.clusterId);

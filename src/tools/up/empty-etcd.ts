@@ -5,10 +5,11 @@
  * INVARIANT: etcd is queried only through a router, because the router has the certificates and the user name
  * for etcd.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
-import { statsFromStatus, statusAt } from '../../cli/shared/index.ts';
+import { parseStatus } from '../../admin/model/index.ts';
+import { statusAt } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { RouterStats } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import { asError, type ClusterEndpoint, invalidArgument } from '../shared/index.ts';
 
@@ -41,7 +42,7 @@ export async function requireEmptyEtcd(
         const text = `${etcd} has the topology of cluster ${clusterId}, of which this directory has no data`;
         throw invalidArgument(`${text}: name another prefix, as in --topology etcd://HOST:PORT/PREFIX`);
       }
-      const { routers = [], pid, storeTrouble } = statsFromStatus<RouterStats>(status);
+      const { routers = [], pid, storeTrouble } = parseStatus(status);
       if (routers.some((router) => router.controller && router.pid === pid)) return;
       reason = storeTrouble || 'another router is the controller there';
     }

@@ -4,8 +4,8 @@
  * epoch. A node's boot number counts its process starts. Boot numbers are compared because a partition's
  * topology record from before a restart refers to processes that no longer exist.
  */
+import type { StatusJson } from '../../admin/model/index.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { RouterStats } from '../../router/index.ts';
 
 /**
  * Returns a map from node id to boot number (the count of the node's process starts). It includes only the
@@ -25,7 +25,7 @@ export function attachedBoots(
  * routers in `names` that the controller does not list yet. Returns null if the routers are ready.
  */
 export function pendingRouters(
-  { routers = [], waitingFor = '' }: Partial<RouterStats>,
+  { routers = [], waitingFor = '' }: StatusJson,
   names: readonly string[],
 ): string | null {
   if (!routers.some(({ controller }) => controller)) return waitingFor;
