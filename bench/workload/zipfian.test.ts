@@ -33,7 +33,8 @@ describe('Zipfian', () => {
       const expected = 1 / (item + 1) ** ZIPFIAN_CONSTANT / sum;
       expect(Math.abs(seen[item]! / expected - 1)).toBeLessThan(0.03);
     }
-    // The approximation of Gray et al. is exact for the first two items, less so right behind them, and close from there on.
+    // The approximation of Gray et al. is exact for the first two items, less so right after them, and close
+    // from there on.
     for (const [from, to, tolerance] of [
       [2, 10, 0.12],
       [10, 100, 0.06],

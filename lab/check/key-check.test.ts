@@ -301,7 +301,7 @@ describe('checkKey', () => {
     const salted = [
       add([0, 1]),
       get('b', 1, [2, 3], 4),
-      // Written anew as it is, twice.
+      // Rewritten with the same value, twice.
       get('b', 1, [4, 5], 7),
       add([6, 7]),
       get('b', 2, [8, 9], 7),

@@ -3,7 +3,7 @@ import { WriteGate } from './write-gate.ts';
 
 const key = (text: string): Buffer => Buffer.from(text);
 
-/** A read that ends when it is told to. */
+/** A read that ends on request. */
 function openRead(): { readonly read: Promise<void>; readonly end: () => void } {
   let end = (): void => {};
   const read = new Promise<void>((resolve) => {

@@ -23,7 +23,7 @@ const SEED = '1';
 /** Operations of an illegal history that was made small. */
 const SMALL = 20;
 
-/** As the build has it. One file by itself does not say that it is an ES module. */
+/** Compiles as the build does. A single file does not show that it is an ES module. */
 function compile(source: string, fileName: string): string {
   const path = join(ROOT, 'tsconfig.build.json');
   const { config } = ts.readConfigFile(path, ts.sys.readFile);

@@ -75,13 +75,13 @@ async function tapped(mode: 'routed' | 'direct', url = cluster.url) {
   return { tap, client };
 }
 
-/** Expects that a watch is told one put of each key, at the version of its receipt. */
+/** Expects that a watch receives one put of each key, at the version of its receipt. */
 async function expectOnce(name: string, write: () => Promise<readonly { version: number }[]>): Promise<void> {
   const db = cluster.connect({ requestTimeoutMs: 60_000 }).keyspace(name);
   const watch = db.watch('');
   await watch.ready();
   const receipts = await write();
-  // Whatever has taken effect twice is told before the delete of its key.
+  // A write that has taken effect twice would be delivered before the delete of its key.
   await db.deleteMany(KEYS);
   const versions = new Map(KEYS.map((key): [string, number[]] => [key, []]));
   let deleted = 0;

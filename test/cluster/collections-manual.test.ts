@@ -1,4 +1,7 @@
-/** Runs the examples of the two pages on collections as one program, and compares what they print with their comments. */
+/**
+ * Runs the examples of the two pages on collections as one program, and compares their output with their
+ * comments.
+ */
 import { readFileSync } from 'node:fs';
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';

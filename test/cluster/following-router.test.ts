@@ -52,7 +52,7 @@ it('serves requests, forwards commands, directs a new node to the controller, an
 it.each(['open', 'secure'])(
   'is asked for its topology, so that a lost reservation is superseded: %s',
   async (kind) => {
-    /** As a store that was put back since has told it. */
+    /** The topology as a store reported it before it was rolled back. */
     const withLostReservation = ({ records: [first, ...others], ...rest }: Topology): Topology => {
       const lost = { ...first!, epoch: first!.epoch + 5, leader: null, established: false };
       return { ...rest, records: [lost, ...others] };

@@ -1,4 +1,4 @@
-/** Runs the examples of the SDK's guides in order, and compares what they print with their comments. */
+/** Runs the examples of the SDK's guides in order, and compares their output with their comments. */
 import { readFileSync } from 'node:fs';
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { type ConnectOptions, RingkeepError } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 
-/** `comments` is the number of outputs that the page shows, and `more` is what it prints after them. */
+/** `comments` is the number of outputs that the page shows, and `more` is the output after them. */
 const GUIDES = [
   { page: 'docs/develop/keys.md', comments: 3, more: [] },
   { page: 'docs/develop/failures.md', comments: 1, more: [] },
@@ -14,7 +14,7 @@ const GUIDES = [
   { page: 'docs/develop/transactions.md', comments: 5, more: ['payment:1 { paid: 10 }'] },
 ];
 
-it.each(GUIDES)('the examples of $page print what it says', async ({ page, comments, more }) => {
+it.each(GUIDES)('the examples of $page print the output that it shows', async ({ page, comments, more }) => {
   const cluster = await openCluster();
   const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
   const examples = [...text.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);

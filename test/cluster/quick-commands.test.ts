@@ -53,7 +53,9 @@ async function loadedBy(...args: string[]): Promise<{ files: string[]; builtIn: 
   return { files: files.map((file: string) => basename(file)), builtIn };
 }
 
-/** Runs a `get`; tells whether it wrote the cache, which it does unless V8 took that. */
+/**
+ * Runs a `get`, and returns whether it wrote the cache, which it does unless V8 accepted the existing one.
+ */
 async function writesCache(preload = '', flags: string[] = []): Promise<boolean> {
   if (existsSync(cache)) utimesSync(cache, 0, 0);
   expect(await run(['get', 'a'], preload, flags)).toBe('value\n');

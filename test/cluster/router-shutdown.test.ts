@@ -11,6 +11,6 @@ it('stops the controller before it can notice that the router has closed the str
   const events = site.lines.filter(({ by }) => by === 'r1').map(({ event }) => event);
   const duringShutdown = events.slice(events.indexOf('router_stopping'));
   expect(duringShutdown).toContain('router_stopped');
-  // A controller that sees a node detach takes it for dead 200 ms later, which closing the port can outlast.
+  // A controller that sees a node detach declares it dead 200 ms later, which closing the port can outlast.
   expect(duringShutdown).not.toContain('node_detached');
 });

@@ -36,7 +36,7 @@ function keepBusy(clients: readonly RingkeepClient[]) {
     for (let count = 1; !isOver; count += 1) expect((await db.increment(`n${at}`)).value).toBe(count);
   });
   const done = Promise.all(work);
-  // Told by `end`.
+  // `end` reports the error.
   done.catch(() => {});
   const end = async (): Promise<void> => {
     isOver = true;

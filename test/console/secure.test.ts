@@ -1,4 +1,4 @@
-/** The console of a secure cluster: the link of `up`, logins, and what each user sees. */
+/** Tests the console of a secure cluster: the link of `up`, logins, and each user's view. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';

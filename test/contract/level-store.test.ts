@@ -305,7 +305,7 @@ describe('LevelStore on disk', () => {
     const good = readFileSync(path);
     const refused: number[] = [];
     let hidden = 0;
-    // Everything behind the rows, and some of those before.
+    // Every byte after the rows, and some before.
     for (let at = good.length - 1_200; at < good.length - 48; at += 19) {
       const bad = Buffer.from(good);
       bad[at]! ^= 0x10;
@@ -319,7 +319,7 @@ describe('LevelStore on disk', () => {
         expect(error).toMatchObject({ code: 'EIO' });
         refused.push(at);
       }
-      // LevelDB by itself does not notice.
+      // LevelDB alone does not notice.
       const unchecked = new Level(join(directory.path, 'store'));
       try {
         await unchecked.open();

@@ -32,8 +32,8 @@ const OK = '0';
 const CALLS_AT_ONCE = 8;
 
 /**
- * Many seeds, because only a few make noise that begins like a string field of an administration request and then ends
- * too early. A decoder that shortens such a string takes the noise for a request.
+ * Many seeds, because only a few make noise that begins like a string field of an administration request and
+ * then ends too early. A decoder that shortens such a string mistakes the noise for a request.
  */
 const SEEDS = Array.from({ length: 80 }, (_, seed) => seed);
 
@@ -89,8 +89,8 @@ const BODIES: Readonly<Record<string, Uint8Array>> = {
 };
 
 /**
- * The code that a stream's last message carries: refused streams end with a Failure and then in good order. Empty for a
- * call that was not refused.
+ * The code that a stream's last message carries: refused streams end with a Failure and then cleanly. Empty
+ * for a call that was not refused.
  */
 function failureIn({ body }: StreamResult, path: string): string {
   const method = Object.values(methods).find((known) => known.path === path);

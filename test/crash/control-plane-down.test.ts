@@ -66,7 +66,7 @@ async function expectAll(client: RingkeepClient, value: string): Promise<void> {
   expect(found).toEqual(KEYS.map((key) => `${value} of ${key}`));
 }
 
-/** The node that leads most partitions, as the router tells it. */
+/** The node that leads most partitions, according to the router. */
 async function busiest(cluster: ProcessCluster): Promise<ClusterProcess> {
   const topology = await cluster.topology();
   return [...cluster.nodes].sort(

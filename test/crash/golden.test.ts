@@ -104,7 +104,7 @@ async function peerProtocols(cluster: ProcessCluster): Promise<unknown[]> {
   return [...last.values()];
 }
 
-/** Starts a process again in good order. */
+/** Restarts a process gracefully. */
 async function restart(process: ClusterProcess, cluster: ProcessCluster): Promise<void> {
   expect(await process.kill('SIGTERM')).toBe(0);
   await process.start();
@@ -289,7 +289,7 @@ it.each(GOLDEN)(
     await expectTransactionsFinished(client, golden);
     await expectScrubAgrees(cluster, golden);
     await expectNobodyCondemned(cluster);
-    // It goes on from there.
+    // The counter continues from the stored value.
     expect(await client.increment('large counter', 1)).toMatchObject({ exact: 2n ** 53n + 6n });
     await client.put('user:1', 'new');
     expect(await client.get('user:1')).toBe('new');

@@ -40,7 +40,7 @@ it('treats an old copy of a directory as lost, and loses no write', { timeout: 2
   await rm(node.data, { recursive: true });
   await cp(copy, node.data, { recursive: true });
   await node.start();
-  // Its process ends by itself, as after a failed disk: whoever watches over it starts it again.
+  // The process exits, as after a disk failure, and its supervisor restarts it.
   await eventually('the process on the old copy ends', (missing) =>
     node.running ? missing('it runs') : true,
   );

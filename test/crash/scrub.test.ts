@@ -110,7 +110,7 @@ it('says which replica it could not compare, and starts again with another route
   expect((await running).shown.partitions).toHaveLength(PARTITIONS);
   await cluster.whenHealthy();
   expect(await scrub(cluster)).toMatchObject({ status: 0, shown: { counts: { agreed: PARTITIONS } } });
-  // A node that is asked directly refuses it as well, and goes on.
+  // A node that is asked directly refuses it as well, and keeps running.
   const node = cluster.node('n1');
   const { pid } = node;
   const order = { run: 0, partitions: [1, 99] };

@@ -60,7 +60,8 @@ async function expectNoEmptyVoters(cluster: ProcessCluster, node: ClusterProcess
   await eventually(
     'the wiped node votes',
     async () => {
-      // The record first: whoever votes in it must hold data at the later look at the node.
+      // The record is read first, because every voter in it must have data when the node is inspected
+      // afterwards.
       const topology = await cluster.topology().catch(() => null);
       const status = await cluster.status(node).catch(() => null);
       const voters = new Set(topology?.records.flatMap((record) => record.voters.map(({ id }) => id)) ?? []);

@@ -30,7 +30,10 @@ export interface CorruptionContext {
   /** A copy of it from an earlier time, which old pages come from. */
   readonly earlier: string;
   readonly victim: string;
-  /** The end of an only replica's log is left alone: nothing tells its loss from a crash before it (docs/concepts/guarantees.md, G1). */
+  /**
+   * The end of an only replica's log is left alone: its loss is indistinguishable from a crash before it
+   * (docs/concepts/guarantees.md, G1).
+   */
   readonly sparesLogEnd: boolean;
 }
 

@@ -24,7 +24,7 @@ export interface Trial {
 
 export interface Outcome extends Trial {
   readonly kind: string;
-  /** Somebody has told of it; a node has ended by it. */
+  /** Whether the damage was reported, and whether it made a node exit. */
   readonly found: boolean;
   readonly ended: boolean;
   readonly wholeMs: number;
@@ -71,7 +71,10 @@ async function prepare(directory: string, nodes: number): Promise<Model> {
   return model;
 }
 
-/** Runs trials one after the other. Each lane prepares clusters of its own: copies of one would take each other's nodes for theirs. */
+/**
+ * Runs trials one after the other. Each lane prepares clusters of its own: copies of one would mistake each
+ * other's nodes for their own.
+ */
 export class TrialRunner {
   readonly #root: string;
   readonly #models = new Map<number, Model>();

@@ -182,7 +182,7 @@ describe('containers of deploy/compose.yaml', () => {
       await router.docker.start();
       await writeTo(all, partitions, 'the router killed');
       await cluster.whenHealthy();
-      // The restart was an end in order, and the kill was none.
+      // The restart shut the process down gracefully, and the kill did not.
       expect(await ended()).toBe(before + 1);
     });
 

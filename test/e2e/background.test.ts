@@ -74,7 +74,7 @@ it('leaves nothing of an ephemeral cluster', { timeout: TEST_MS }, async () => {
 
 it('stops by itself when its directory is deleted', { timeout: TEST_MS }, async () => {
   await up();
-  // A node may add a file meanwhile; unlike rmSync, this lists a folder anew when it tries again.
+  // A node may add a file meanwhile; unlike rmSync, this lists a folder again when it retries.
   await rm(data, { recursive: true, maxRetries: 10 });
   await allGone(pids);
 });

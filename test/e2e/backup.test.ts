@@ -83,7 +83,7 @@ it('runs every command of the manual', async () => {
   expect(await operator.type(lines.pop()!)).toContain('All are intact');
   expect(await operator.ok('status')).toContain(join(operator.home, 'offsite'));
 
-  // Somebody has deleted keys.
+  // Keys are deleted by mistake.
   await users.clear('user1');
   await waitForArchive();
   const [, moment] = /11 deletes in .* users +"user1" +--until (\S+)/.exec(await operator.type(next()))!;

@@ -85,7 +85,7 @@ describe('ringkeep scale', () => {
     await expectFilled(up);
     expect(up.events.map(({ event, id }) => `${event} ${id}`).sort()).toEqual(['joined n4', 'joined n5']);
 
-    // Whoever asks twice is told the same.
+    // Repeating the command gives the same answer.
     await ok(runCommand(['scale', '--nodes', '5', '--data', data]));
     const { nodes, moves } = JSON.parse(
       await ok(runCommand(['scale', '--nodes', '3', '--data', data, '--json'])),
@@ -101,7 +101,7 @@ describe('ringkeep scale', () => {
       // Three nodes, the router and the gateway.
       return left === 5 ? true : missing(`${left} processes`);
     });
-    // Whoever comes back under a name that was forgotten is a member.
+    // A node that returns under a forgotten name is a member.
     expect(await ok(runCommand(['scale', '--nodes', '4', '--data', data]))).toBe(
       '4 nodes run, and every replica is where it belongs.\n',
     );
@@ -205,7 +205,7 @@ describe('ringkeep rebalance', () => {
       return /^partition \d: n\d to n4, \d.*MiB$/m.test(text) ? text : missing(text);
     });
     expect(plan).toMatch(/moves, [\d.]+ MiB, about \d+ s at 1(\.0)? MiB\/s per node, 1 at a time/);
-    // Nothing moves by itself.
+    // Nothing moves automatically.
     expect(await ok(run('rebalance', '--show'))).toContain('Moves begin on request');
     await ok(run('rebalance', '--no-wait'));
     await eventually('a move under way', async (missing) => {

@@ -25,7 +25,7 @@ interface Example {
   readonly code: string;
 }
 
-/** Code behind `@example` in the docstrings of a file, up to the next tag or the end of the comment. */
+/** The code after `@example` in the docstrings of a file, up to the next tag or the end of the comment. */
 function examplesOf(file: string): Example[] {
   const text = readFileSync(join(ROOT, file), 'utf8');
   return [...text.matchAll(/@example\n((?:[ \t]*\*(?! @|\/).*\n)+)/g)].map((match) => {

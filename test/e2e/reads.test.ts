@@ -55,7 +55,7 @@ describe('the measurement of reads', () => {
       const what = `${level}, ${condition}`;
       expect(p999Ms?.median ?? 0, what).toBeGreaterThanOrEqual(p50Ms?.median ?? 0);
       if (condition === 'slow') expect(stoppedShare?.median, what).toBeGreaterThan(0);
-      // Without a leader, only these reads may fail; all others go on.
+      // Without a leader, only these reads may fail; all others must succeed.
       if (condition === 'paused' && level === 'linearizable') continue;
       expect(throughput?.median, what).toBeGreaterThan(0);
       expect(p50Ms?.median, what).toBeGreaterThan(0);

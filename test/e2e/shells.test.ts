@@ -30,7 +30,7 @@ const CASES = {
   'import x --resume us': 'users 1.jsonl',
   'up --data st': 'status',
   'waldump st': 'status',
-  // Nothing is offered: no file for a key or a name, no hidden option, no option behind `--`.
+  // Nothing is offered: no file for a key or a name, no hidden option, no option after `--`.
   'get us': 'us',
   'import --keyspace us': 'us',
   'node --parent': '--parent',

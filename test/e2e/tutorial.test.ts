@@ -9,7 +9,7 @@ const PAGE_URL = 'ringkeep://127.0.0.1:7400';
 /** Only detects a hang. */
 const WAIT = { timeout: 120_000, interval: 200 };
 
-/** The parts of the output that differ between runs, and what stands for each in the comparison. */
+/** The parts of the output that differ between runs, and their placeholders in the comparison. */
 const VARYING: readonly (readonly [RegExp, string])[] = [
   [/127\.0\.0\.1:\d+/g, 'ADDRESS'],
   [/\d{8}T\d{6}Z-[\da-f]{8}/g, 'BACKUP'],
@@ -62,7 +62,7 @@ class TutorialReader extends ManualReader {
   }
 }
 
-it('the tutorial works as written, and prints what it shows', { timeout: 600_000 }, async () => {
+it('the tutorial works as written, and prints the output that it shows', { timeout: 600_000 }, async () => {
   const reader = new TutorialReader();
   // This is what `npm start` runs after the build, but on free ports.
   const up = reader.start('ringkeep up --port 0');

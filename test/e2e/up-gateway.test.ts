@@ -47,7 +47,10 @@ function playgroundOf({ ready, link }: UpCluster) {
   return { http, token, send, until };
 }
 
-/** Listens on a loopback port until the test ends. A port that somebody else has is taken just as well. */
+/**
+ * Listens on a loopback port until the test ends. A port that another program already uses serves the same
+ * purpose.
+ */
 async function takePort(port: number): Promise<number> {
   const server = createServer().listen(port, '127.0.0.1');
   onTestFinished(() => void server.close());

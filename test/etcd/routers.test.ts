@@ -51,7 +51,8 @@ describe('routers with etcd', () => {
         ],
       });
     }
-    // A router that stalls on a busy machine hears no node for a moment, and says so: one quiet stretch of two leases is enough.
+    // A router that stalls on a busy machine briefly reaches no node, and writes that to etcd. One quiet
+    // period of two leases is enough.
     await soon(async () => {
       const revision = await etcd.revision();
       await delay(4_000);
@@ -94,7 +95,7 @@ describe('routers with etcd', () => {
   });
 
   it('elect a new controller at once when the old one stops, without a change of any leader', async () => {
-    // No lease runs out, and no router looks by itself, while this test waits.
+    // No lease expires and no router polls while this test waits.
     const { site } = await startSite(120);
     const [before, end] = [await epochs(site, 'r1'), site.load('r2')];
     await site.routers.get('r1')!.stop();

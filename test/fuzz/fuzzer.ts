@@ -94,7 +94,10 @@ class Thread {
   }
 }
 
-/** The kind and the innermost two frames that are not a library's: an assertion's own frame tells nothing. */
+/**
+ * The kind and the innermost two frames that are not a library's: an assertion's own frame is not
+ * informative.
+ */
 function placeOf({ kind, text }: Finding): string {
   const frames = text.split('\n').filter((line) => /^ +at .*\.ts:/.test(line));
   return [kind, ...frames.slice(0, 2)].join();

@@ -34,7 +34,7 @@ function used(): Memory {
 
 async function held(): Promise<Memory> {
   collect();
-  // Buffers and native objects are let go behind the collection that found them dead.
+  // Buffers and native objects are freed only after the collection that found them dead.
   await nextTurn();
   collect();
   return used();

@@ -50,7 +50,7 @@ export async function endProcess(child: ChildProcess | undefined, signal: NodeJS
   if (child?.kill(signal)) await once(child, 'exit');
 }
 
-/** Whoever starts it stops it. */
+/** The caller that starts it must stop it. */
 export class ControlPlane {
   readonly #etcd: TestEtcd;
   readonly #children: ChildProcess[] = [];

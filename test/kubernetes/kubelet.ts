@@ -38,7 +38,7 @@ interface RunningPod {
   log: string;
 }
 
-/** Whoever creates it stops it. */
+/** The caller that creates it must stop it. */
 export class Kubelet {
   /**
    * The events so far, such as `node-a-0 ready`, `node-a-0 deleted` or `node-a-0 failed its liveness probe`.

@@ -75,7 +75,7 @@ function verdictOf(call: string, code: string | undefined): Verdict {
   return code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' ? code : 'allowed';
 }
 
-/** Gives each call a client id of its own, so that no write is taken for a retry of another. */
+/** Gives each call a client id of its own, so that no write is mistaken for a retry of another. */
 let calls = 0;
 
 /** Every kind of call is a stream both ways on the wire. */

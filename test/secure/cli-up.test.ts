@@ -29,7 +29,7 @@ async function up(user: ShellUser, options: string, port = '0') {
 
 function openToOthers(directory: string): string[] {
   const all = ['', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })];
-  // LevelDB makes this one anew for any command that tries the lock; its folder is closed.
+  // LevelDB recreates this one for any command that tries the lock; its folder is private.
   const paths = all.filter((path) => !path.startsWith('lock/LOG'));
   return paths.filter(
     (path) => (statSync(join(directory, path), { throwIfNoEntry: false })?.mode ?? 0) & 0o077,

@@ -187,7 +187,7 @@ export class Cluster {
   readonly workload: Workload;
   /** As the topology store has them. */
   readonly nodeRecords = new Map<string, NodeRecord>();
-  /** Told of every record that the topology store has taken, before anybody else. */
+  /** Called first with every record that the topology store has committed. */
   readonly recordListeners = new Set<(record: PartitionRecord) => void>();
   /** Every state that the topology store has had, oldest first. */
   readonly backups: StoreState[] = [];
@@ -357,7 +357,7 @@ export class Cluster {
     this.restoreEntries(backup);
   }
 
-  /** Puts the entries of the topology store back, and tells the checks. */
+  /** Rolls the entries of the topology store back, and notifies the checks. */
   restoreEntries(backup: StoreState): void {
     this.store.restore(backup);
     this.nodeRecords.clear();

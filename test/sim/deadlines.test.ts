@@ -15,7 +15,10 @@ import type { SimNode } from './servers/sim-node.ts';
 import { World } from './world.ts';
 
 const SEEDS = [1, 2, 4];
-/** A router hears of a new leader at once. A direct client may first wait for its attempt at the old one to time out. */
+/**
+ * A router learns of a new leader at once. A direct client may first wait for its attempt at the old one to
+ * time out.
+ */
 const WRITE_MS_MAX = { routed: 2_000, direct: 3_000 };
 const PRODUCTION = {
   hasProductionTimeouts: true,

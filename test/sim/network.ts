@@ -21,7 +21,7 @@ export interface NetworkProfile {
   readonly duplicateChance: number;
 }
 
-/** One end of a connection: told of messages and, once, of its end. */
+/** One end of a connection. It receives messages and, once, the end of the connection. */
 export interface ConnectionEnd<In> {
   message(message: In): void;
   closed(): void;
@@ -93,7 +93,7 @@ export class Connection<ToRight, ToLeft> {
     );
   }
 
-  /** Breaks the connection: in-flight messages are lost, each end hears of it after a delay of its own. */
+  /** Breaks the connection. Messages in flight are lost, and each end notices after its own delay. */
   break(): void {
     if (!this.open) return;
     this.open = false;

@@ -101,7 +101,7 @@ function disturb(cluster: Cluster, { voters, leader, established }: PartitionRec
   });
 }
 
-/** Repeats the operator's order until every partition serves. Returns the log that each survivor had. */
+/** Repeats the operator's command until every partition serves. Returns the log that each survivor had. */
 function recover(cluster: Cluster, lostNodes: string[]): Map<number, ShadowLog> {
   const { invariants, recordListeners } = cluster;
   const survivorLogs = new Map<number, ShadowLog>();

@@ -63,7 +63,7 @@ export interface SimulationResult {
 const LEASED_STRETCH = 1.6;
 /** A run with transactions injects faults for this share of the usual time, so that thousands of seeds are affordable. */
 const TRANSACTION_SHARE = 0.5;
-/** After healing, the router that has the seat is the only controller within so many leases, and a second. */
+/** After healing, the elected router must be the only controller within this many leases plus a second. */
 const ELECTION_LEASES = 3;
 /** A new cluster serves within this. */
 const FORMATION_MS = 10_000;
@@ -71,7 +71,7 @@ const FORMATION_MS = 10_000;
 const RECOVERY_MS = 20_000;
 /** ... and then every replica has everything within this. */
 const SETTLE_MS = 20_000;
-/** A watcher that is behind may be told one entry with each question, and each may take several reads of a slow store. */
+/** A lagging watcher may receive one entry per request, and each may take several reads of a slow store. */
 const WATCHED_ENTRY_MS = 100;
 /** How late a value may end in a cluster that is well. */
 const EXPIRY_LATE_MS = 1_000;
@@ -188,7 +188,7 @@ function requireController(cluster: Cluster): void {
   );
 }
 
-/** Every partition takes a quorum write of fresh clients, direct and routed, while the workload goes on. */
+/** Every partition takes a quorum write of fresh clients, direct and routed, while the workload continues. */
 export function requireProgress(cluster: Cluster): void {
   const { world, workload, shape } = cluster;
   const probes = [cluster.addClient('probe', 0), cluster.addClient('routed-probe', 0, true)];
@@ -225,7 +225,7 @@ export function requireProgress(cluster: Cluster): void {
   );
 }
 
-/** A transaction and a snapshot succeed while the workload goes on, unless old versions forbid them. */
+/** A transaction and a snapshot succeed while the workload continues, unless old versions forbid them. */
 function requireTransactionProgress(cluster: Cluster): void {
   const { transactionClients, hasOldSessions } = cluster;
   if (transactionClients === null) return;
@@ -278,7 +278,7 @@ export function settle(cluster: Cluster): void {
   let isConfigured = false;
   runUntil(cluster, SETTLE_MS, 'every move has ended', () => {
     const { controller, etcd } = cluster;
-    // The order is lost with a controller run.
+    // The command is lost when its controller stops.
     if (etcd !== null)
       isConfigured = controller?.topology()?.moves?.bytesPerSecond === MOVE_BYTES_PER_SECOND_MIN;
     if (!isConfigured)

@@ -378,7 +378,10 @@ class ServerEnd implements ReplyStream {
 
 const COALESCING_REFUSED = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'no run now'));
 
-/** A node may refuse any run. Some do so to a repeated one, which chance alone rarely brings about, and which only an inquiry settles. */
+/**
+ * A node may refuse any coalesced request. Some refuse a repeated one, which chance alone rarely causes, and
+ * which only a probe batch resolves.
+ */
 function isRefused(world: World, { batch, attempt }: Request): boolean {
   return batch?.run === true && attempt > 1 && world.chance(0.3);
 }

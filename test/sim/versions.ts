@@ -18,7 +18,10 @@ import type { World } from './world.ts';
 /** The chance that a node starts old, or that a controller run is held, in a seed with mixed versions. */
 const OLD_CHANCE = 0.3;
 
-/** Tells whether a seed has mixed versions: three of eleven, which meets every other choice by the seed. */
+/**
+ * Returns whether a seed has mixed versions. Three of eleven do, so that this combines with every other
+ * choice that depends on the seed.
+ */
 export function hasMixedVersions(seed: number): boolean {
   return seed % 11 >= 8;
 }

@@ -11,7 +11,7 @@ import { describeCommit } from './commit.ts';
 /** Trace lines kept for a failure message. */
 const TRACE_LINES_KEPT = 70;
 
-/** A broken invariant, or production code that threw; the message tells how to repeat it. */
+/** A broken invariant, or production code that threw; the message says how to repeat it. */
 export class SimulationFailure extends Error {
   readonly seed: number;
   /** The failure alone, without seed and trace. */

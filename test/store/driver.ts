@@ -13,7 +13,7 @@ import { call } from '../contract/callbacks.ts';
 import { type DriverConfig, usesValueLog } from './run.ts';
 import { bytesOf, KEY_COUNT, KEYS_PER_GROUP, keyOf, Model, type Step, stepOf } from './workload.ts';
 
-/** Every batch writes its step's number under this key, which sorts behind all others. */
+/** Every batch writes its step's number under this key, which sorts after all others. */
 const STEP_KEY = Buffer.from('step');
 const VIEWS_MAX = 4;
 const PURPOSES = ['readView', 'scrub', 'snapshot'] as const;

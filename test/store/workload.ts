@@ -9,7 +9,7 @@ import { createRandom, type Random } from '../../src/common/random.ts';
 export const KEYS_PER_GROUP = 40;
 const GROUPS = 400;
 export const KEY_COUNT = GROUPS * KEYS_PER_GROUP;
-/** With LevelDB's smallest tables, values this large put a table boundary behind every tenth row. */
+/** With LevelDB's smallest tables, values this large put a table boundary after every tenth row. */
 const LARGE_BYTES_MIN = 20_000;
 const LARGE_BYTES_MAX = 220_000;
 const SMALL_BYTES_MAX = 300;

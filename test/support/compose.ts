@@ -159,7 +159,7 @@ export class ComposeContainer {
     });
   }
 
-  /** The log events of all its lives, oldest first. */
+  /** The log events of all its starts, oldest first. */
   async logEvents(): Promise<{ readonly event: string }[]> {
     return (await this.#lines()).filter((line) => line.startsWith('{')).map((line) => JSON.parse(line));
   }
@@ -287,7 +287,7 @@ export class ComposeCluster {
   /** Removes everything, whatever state it is in. */
   async stop(): Promise<void> {
     const { dockerode } = this.#client.container;
-    // Not there, or somebody else removes it just now: a container that did not become healthy is removed by its library.
+    // The container may be gone, or be being removed: its library removes one that did not become healthy.
     const ignoreMissing = async (removal: Promise<unknown>): Promise<void> => {
       await removal.catch((error: { statusCode?: number }) => {
         if (error.statusCode !== 404 && error.statusCode !== 409) throw error;

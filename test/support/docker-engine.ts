@@ -29,7 +29,10 @@ const SCRIPT = fileURLToPath(new URL('../../scripts/docker-engine.mjs', import.m
 const PING_MS = 3_000;
 const STOP_MS = 30_000;
 
-/** Tells whether an engine answers at an address like those of DOCKER_HOST; of remote ones it is believed. */
+/**
+ * Returns whether an engine answers at an address like those of DOCKER_HOST. Remote ones are assumed to
+ * answer.
+ */
 function isReachable(host: string): Promise<boolean> {
   if (!host.startsWith('unix://')) return Promise.resolve(true);
   return new Promise((resolve) => {

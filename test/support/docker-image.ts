@@ -157,7 +157,7 @@ export async function ensureEtcd(engine: Engine, image: string): Promise<() => P
   return () => engine.getImage(image).remove();
 }
 
-/** Sees to the Dockerfile's base image. Returns where it comes from. */
+/** Ensures that the Dockerfile's base image exists. Returns its origin. */
 async function ensureBase(engine: Engine, image: string): Promise<string> {
   if (await isPresent(engine, image)) return 'present';
   try {

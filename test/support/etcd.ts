@@ -26,7 +26,7 @@ export interface TlsFiles {
   readonly key: string;
 }
 
-/** Makes an authority, and a certificate of it, in a directory. */
+/** Creates a CA and a certificate from it in a directory. */
 export async function makeCertificates(directory: string, name: string, ip = '127.0.0.1'): Promise<TlsFiles> {
   requirePackages('openssl');
   const [ca, caKey, cert, key] = ['ca.pem', 'ca.key', 'cert.pem', 'cert.key'].map((file) =>
@@ -55,7 +55,7 @@ export async function makeCertificates(directory: string, name: string, ip = '12
   return { ca, cert, key };
 }
 
-/** One etcd. Whoever starts it stops it. */
+/** One etcd cluster. The caller that starts it must stop it. */
 export class TestEtcd {
   readonly directory = mkdtempSync(join(tmpdir(), 'ringkeep-etcd-'));
   readonly members: Member[] = [];

@@ -53,7 +53,7 @@ export async function injectAndRecover(
   } finally {
     await fault.undo();
   }
-  // Idempotent: whoever is interrupted does it once more.
+  // Undoing is idempotent, because an interrupted run does it again.
   await fault.undo();
   const begun = performance.now();
   await cluster.start();

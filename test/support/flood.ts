@@ -134,7 +134,7 @@ function keysOf(partitions: number): string[] {
   return keys;
 }
 
-/** Log times of the partitions that take writes here, told to a session that opens there. */
+/** The log times of the partitions that accept writes here, which a new session needs. */
 async function openSessions(
   address: string,
   clientId: Uint8Array,

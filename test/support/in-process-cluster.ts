@@ -139,8 +139,9 @@ export class InProcessCluster {
   }
 
   /**
-   * Waits until a router and a controller know of each other, and every partition has a leader other than `without`; resolves with the
-   * controller. The status is the controller's: the router itself may hear of it a moment later.
+   * Waits until a router and a controller know of each other, and every partition has a leader other than
+   * `without`; resolves with the controller. The status is the controller's: the router itself may learn of
+   * it a moment later.
    */
   waitUntilSettled(router: string, without = ''): Promise<string> {
     return soon(async () => {

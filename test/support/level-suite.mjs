@@ -38,7 +38,7 @@ tape
     console.log(JSON.stringify(report));
   });
 
-/** Writes each key of a batch by itself: together they are refused where they have different hash tags. */
+/** Writes each key of a batch separately, because a batch with different hash tags is refused. */
 class Apart extends RingkeepLevel {
   async _batch(operations) {
     const last = new Map(operations.map((operation) => [operation.key.toString('latin1'), operation]));

@@ -34,7 +34,7 @@ export class RawSession {
     this.#call.on('data', (message: ServerMessage) => {
       for (const reply of message.replies) this.#settle(reply.id, reply);
     });
-    // Told again as 'status'.
+    // The error is also reported as 'status'.
     this.#call.on('error', () => {});
     this.#call.on('status', () => {
       this.#ended = true;
@@ -92,8 +92,8 @@ export class RawSession {
 }
 
 /**
- * Sends a write, and once more with the log time that the leader tells before it opens a session. Resolves with the
- * reply and the session time that a retry must repeat.
+ * Sends a write, and once more with the log time that the leader reports before it opens a session. Resolves
+ * with the reply and the session time that a retry must repeat.
  */
 export async function openingWrite(
   session: RawSession,

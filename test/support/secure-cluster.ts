@@ -40,7 +40,7 @@ export function pemsOf(directory: string, role: CertificateRole, name: string) {
 export class SecureCluster extends InProcessCluster {
   readonly certs = join(this.directory, 'certs');
 
-  /** Makes the authority, and certificates for the first user, the routers r1 and r2 and the nodes n1 to n3. */
+  /** Creates the CA, and certificates for the first user, the routers r1 and r2 and the nodes n1 to n3. */
   static async prepare(): Promise<SecureCluster> {
     const cluster = new SecureCluster();
     await initCa(cluster.certs);

@@ -48,7 +48,7 @@ export interface UpEvent {
   readonly reason: string;
 }
 
-/** Tells whether a process of this id exists and is no zombie. */
+/** Returns whether a process of this id exists and is no zombie. */
 export function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -109,7 +109,7 @@ export class UpCluster {
     return this.#child.pid ?? 0;
   }
 
-  /** Every process that it has ever told of. */
+  /** Every process that it has ever reported. */
   get pids(): readonly number[] {
     return [...this.#pids];
   }
@@ -186,7 +186,8 @@ export class UpCluster {
   /** Ends everything, whatever state it is in, and removes a temporary directory that is left. */
   async clean(): Promise<void> {
     if (!this.ended) {
-      // A node that it is starting again has not been told of yet, and would write into the directory while that is removed.
+      // A node that it is restarting has not been reported yet, and would write into the directory while that
+      // is removed.
       this.#child.kill('SIGSTOP');
       for (const pid of childrenOf(this.pid)) this.#pids.add(pid);
     }

@@ -92,7 +92,7 @@ it.runIf(LINUX)('identifies a process as the reported one only if all its proper
   expect(await missing({ kind: 'router' })).toContain('not a local `ringkeep router`');
   expect(await missing({ pid: process.pid })).toContain('not a local `ringkeep node`');
   expect(await missing({ pid: 0 })).toContain('not a local `ringkeep node`');
-  // The port of somebody else.
+  // A port of another program.
   const other = createServer().listen(0, '127.0.0.1');
   onTestFinished(() => void other.close());
   await once(other, 'listening');

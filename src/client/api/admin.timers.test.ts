@@ -29,7 +29,7 @@ const NOTHING: HotReply = {
 };
 const NODE = { node: 'n1', reads: 1, writes: 0, problem: '' };
 
-/** An administration whose endpoints answer so; remembers whom it asked. */
+/** An admin client whose endpoints give these answers. It records the endpoints that it asked. */
 function admin(answers: Readonly<Record<string, HotReply | 'away'>>): {
   asked: string[];
   admin: ClientAdmin;
@@ -185,7 +185,7 @@ describe('salting a hot key', () => {
         ['salt', { copies: 8, counter: false, delta: 0 }, 0, 'k'],
         ['salt', { copies: 0, counter: false, delta: 0 }, 0, ''],
       ]);
-      // Sequences of writes go on as if nothing had been.
+      // The sequences of writes are unaffected.
       await db.close();
     },
   );

@@ -40,7 +40,10 @@ function shapeOf(request: Request): string {
   return batch?.items[0]?.check ? `check ${Buffer.from(batch.items[0].key)}` : operation;
 }
 
-/** A client that is busy enough to gather. The n-th request meets the n-th step; those behind the last one are applied. */
+/**
+ * A client that is busy enough to coalesce. The n-th request gets the n-th step, and requests after the last
+ * step are applied.
+ */
 async function setUp(
   steps: Step[] = [],
   options: Partial<ConnectOptions> = {},

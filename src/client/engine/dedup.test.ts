@@ -38,7 +38,7 @@ describe('PartitionSequences', () => {
     const sequences = new PartitionSequences();
     for (let i = 1; i <= SESSION_SEQUENCES_MAX / 2; i += 1) expect(sequences.acquire()).toBe(i);
     expect(sequences.acquire()).toBe(0);
-    // The first one stays unfinished: the others may go on only to the end of the window.
+    // The first sequence stays unfinished, so the others may advance only to the end of the window.
     let given = SESSION_SEQUENCES_MAX / 2;
     for (let i = 2; i <= given; i += 1) {
       sequences.end(i);

@@ -53,7 +53,7 @@ class Fixture {
     return this.nodes.get(id)!;
   }
 
-  /** Moves all leaderships; watchers hear of it if `told`. */
+  /** Moves all leaderships. Watchers are notified if `told` is true. */
   move(leader: string | null, told = true): void {
     this.leader = leader;
     this.epoch += 1;

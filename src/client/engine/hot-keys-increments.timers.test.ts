@@ -60,7 +60,7 @@ class Fixture {
     for (const server of this.servers) server.push(topology);
   }
 
-  /** Has all sessions opened anew, at this version. */
+  /** Reopens all sessions at this protocol version. */
   speak(protocol: number): void {
     for (const server of this.servers) {
       server.protocolMax = protocol;
@@ -153,7 +153,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
   it('sends a retry to the part where the first attempt may have counted, under its id', async () => {
     const fixture = new Fixture();
     const db = fixture.client(mode);
-    // An increment that waits for a session to open is aimed anew, and would go home.
+    // An increment that waits for a session to open is routed again, and would go to the home partition.
     await fixture.reconnected(db);
     await db.add('hits');
     fixture.reset();
@@ -163,7 +163,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
         const name = `${request.saltIn ?? 0} ${request.sequence}`;
         const isRetry = failed.has(name);
         failed.add(name);
-        // Home does not name the sub-counters any more meanwhile.
+        // Meanwhile the home leader stops naming the sub-counters.
         fixture.isSalted = false;
         session.reply(
           isRetry ? fixture.answer(request) : refusal(request, 'UNAVAILABLE', { outcome: 'unknown' }),
@@ -340,7 +340,7 @@ it('goes home while a sub-counter has no leader, unless it may have counted ther
   const attempts = () => fixture.requests.filter(({ attempt }) => attempt === 1);
   await until('12 increments', () => attempts().length === 12);
   expect(lost.length).toBeGreaterThan(0);
-  // The client has heard of that once it has had a few more answers.
+  // The client learns that from a few more answers.
   for (let n = 0; n < 5; n++) await db.add(OTHERS[0]!);
   fixture.reset();
   for (let n = 0; n < 20; n++) expect((await db.add('hits')).partition).toBe(HOME);

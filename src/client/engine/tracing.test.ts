@@ -43,7 +43,7 @@ function collect(): [string, OperationTrace][] {
   return seen;
 }
 
-/** A client of a router that refuses the first `refusals` requests beyond the question for the log time. */
+/** A client of a router that refuses the first `refusals` requests other than the one for the log time. */
 function setUp(refusals = 0) {
   const model = new StoreModel();
   const router = new ScriptedServer('r:1');

@@ -82,7 +82,7 @@ describe('a lease', () => {
     expect(await lease.release()).toBe(false);
     const other = await db.lease('service:2', 'mine', { ttlMs: TTL_MS });
     await db.put('service:2', 'theirs');
-    // Before the next renewal, which would have told.
+    // This happens before the next renewal, which would have detected the loss.
     expect(await other.release()).toBe(false);
     expect([await db.get('service:1'), await db.get('service:2')]).toEqual(['theirs', 'theirs']);
   });
@@ -115,7 +115,7 @@ describe('a lease', () => {
   it('outlives renewals that are refused for a while', async () => {
     const { db, router, answer } = setUp();
     const lease = await db.lease('service:1', 'mine', { ttlMs: TTL_MS });
-    // Not one that the client sends again by itself.
+    // An error that the client does not retry.
     router.script = (request, session) => session.reply(refusal(request, 'DISK_FULL'));
     await advanceTime(TTL_MS - 500);
     router.script = answer;

@@ -230,7 +230,7 @@ describe('a fence', () => {
     const { db, client } = setUp();
     const paused = client();
     const { fence } = await paused.lock('report', { ttlMs: TTL_MS });
-    // It goes on elsewhere: a fence can be handed to other processes.
+    // A fence can be passed to other processes.
     const ifFence: Fence = JSON.parse(JSON.stringify(fence));
     paused.destroy();
     await advanceTime(TTL_MS - 10);

@@ -30,7 +30,7 @@ interface Scenario {
   readonly writes: number;
   readonly trouble: number;
   readonly prefix: string;
-  /** Changes after which a loop ends, and another watch goes on. */
+  /** Changes after which a loop ends, and another watch resumes. */
   readonly breaks: readonly number[];
 }
 
@@ -67,7 +67,10 @@ async function writeAll(model: RangeModel, random: Random): Promise<void> {
   for (const key of LAST_KEYS) model.write([{ key, value: 'last' }]);
 }
 
-/** Takes all changes up to the last ones, in as many watches as the course says. `begun` is told when the first one has begun. */
+/**
+ * Takes all changes up to the last ones, in as many watches as the course says. `begun` is called when the
+ * first one has begun.
+ */
 async function takeAll(
   db: RingkeepClient,
   { prefix, breaks }: Scenario,

@@ -43,7 +43,7 @@ describe('open requests', () => {
     expect(requests.open(first)).toBe(true);
     expect(requests.open(handle(1, 7))).toBe(false);
     expect(requests.find(1, 7)).toBe(first);
-    // Cancelled, and the client takes the id for something else before the first one is decided.
+    // The request is cancelled, and the client reuses its id before it is decided.
     expect(requests.close(first)).toBe(true);
     const second = handle(1, 7);
     expect(requests.open(second)).toBe(true);

@@ -6,7 +6,7 @@ import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
 import { IDLE_HEARTBEAT_MS, SLOW_TICK_MS } from '../../common/ticks.ts';
 import { LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
 
-/** A partition that `a` leads, with one write that everybody has applied. */
+/** A partition that `a` leads, with one write that all replicas have applied. */
 function quiescentBench(protocols: Record<string, number> = {}, ttlMs = 0): CoreBench {
   const bench = new CoreBench(['a', 'b', 'c'], { protocols });
   bench.lead('a', 1);
@@ -19,7 +19,7 @@ function quiescentNodes(bench: CoreBench): string {
   return bench.nodes.flatMap(({ id, core }) => (core.isQuiescent ? id : [])).join('');
 }
 
-/** Lets time pass as the shell does at rest. */
+/** Advances time as the shell does while the node is quiescent. */
 function advanceSlowTicks(bench: CoreBench, ms: number): void {
   for (let left = ms; left > 0; left -= SLOW_TICK_MS) {
     bench.tick(SLOW_TICK_MS);

@@ -389,7 +389,7 @@ describe('damage of rewritten entries', { timeout: 240_000 }, () => {
         machine.settle(lsn);
       }
     }
-    // With the newest metas behind, nothing else is to be written before the head goes.
+    // Once the newest metas are at the end, nothing else has to be written before the head is dropped.
     for (const partition of PARTITIONS) {
       const promiseEpoch = PROMISES[partition] ?? 0;
       machine.wal.append({ type: 'meta', partition, meta: meta(`r${partition}`, { promiseEpoch }) });
@@ -431,7 +431,7 @@ describe('damage of rewritten entries', { timeout: 240_000 }, () => {
           );
           const partition = owner[bit >> 3] ?? 0;
           const lost = [...damaged, ...absent];
-          // Without a mark at the end, a lost record may have been of any partition that has none behind it.
+          // Without a mark at the end, a lost record may belong to any partition that has no later one.
           const right = state === 'closed' ? lost.length === 1 : lost.length > 0;
           if (partition === 0 ? lost.length > 0 : !right || !lost.includes(partition))
             throw new Error(

@@ -14,8 +14,8 @@ const FLOOR = 3;
 const LAST = 8;
 
 /**
- * A log whose first segment holds entries 1 to LAST of a stuck partition, with `busy` entries of another
- * behind.
+ * A log whose first segment holds entries 1 to LAST of a stuck partition, followed by `busy` entries of
+ * another.
  */
 function stuckLog(seed: number, busy: number, options: Partial<WriterOptions> = {}): WalMachine {
   const machine = new WalMachine(seed, { segmentBytes: 1500, ...options });
@@ -116,7 +116,8 @@ describe('a stuck partition', () => {
       machine.entries(STUCK, 1, 1, 1, 10_000);
       machine.settle(3);
       keepBusy(machine, 1, 600);
-      // With the newest metas behind, the head goes in the event in which the copy is durable.
+      // Once the newest metas are at the end, the head is dropped in the event in which the copy becomes
+      // durable.
       for (const partition of [BUSY, STUCK])
         machine.wal.append({ type: 'meta', partition, meta: meta(`r${partition}`) });
       machine.wal.flush();
@@ -265,7 +266,7 @@ describe('a log that changes while it is copied', () => {
     change(
       (machine) => {
         machine.wal.append({ type: 'meta', partition: STUCK, meta: meta('other') });
-        // Also of the same epoch: nothing but the moment tells them from the old ones.
+        // They even have the same epoch, so only their time distinguishes them from the old ones.
         for (let index = 1; index <= 5; index++)
           machine.wal.append({
             type: 'entry',

@@ -337,7 +337,7 @@ describe('planned changes', () => {
       .eventsNamed('planned_change_started')
       .filter(({ reason }) => reason === 'balance').length;
     cluster.run(120_000);
-    // It has come to rest.
+    // It has become quiescent.
     expect(
       cluster.eventsNamed('planned_change_started').filter(({ reason }) => reason === 'balance').length,
     ).toBe(moves);

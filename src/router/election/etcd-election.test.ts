@@ -12,7 +12,7 @@ import { EtcdKeys, type EtcdTopologyStore, loadStore } from '../store/index.ts';
 import { EtcdElection } from './etcd-election.ts';
 
 const KEYS = new EtcdKeys('/test');
-/** No look comes by itself during a test. */
+/** So long that no periodic poll happens during a test. */
 const LEASE_SECONDS = 3_600;
 
 class MemoryEtcd {
@@ -59,7 +59,7 @@ class MemoryEtcd {
   }
 }
 
-/** Starts a router's seat; resolves with it and with the stores of the runs that begin. */
+/** Starts a router's election. Resolves with it and with the stores of the controllers that it starts. */
 async function start(etcd: MemoryEtcd) {
   const stores: EtcdTopologyStore[] = [];
   const open = ({ store }: { store: EtcdTopologyStore }) => stores.push(store);

@@ -81,7 +81,7 @@ it('sends linearizable gets, and nothing else, also to the copies that the home 
   const { saltedReads, saltedReadsHome } = router.proxy.counters;
   expect(saltedReads).toBe(salted.seen.n2!.length + salted.seen.n3!.length);
   expect(saltedReadsHome).toBe(0);
-  // Clients are told, whoever has answered.
+  // Clients get the hints, whichever node has answered.
   expect(salted.client.replies.get(60)!.value!.salts).toMatchObject({ partitions: [1, 2] });
   salted.reset();
   // Another key, another keyspace, a second attempt, a write.

@@ -75,7 +75,7 @@ function start(
   return { importer, badLines, result };
 }
 
-/** Lets everything that can go on without the store go on. */
+/** Lets all work proceed that does not need the store. */
 function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -59,7 +59,7 @@ describe('a fair share', () => {
     for (const share of ordinary) expect(bench.open(share, 4)).toHaveLength(4);
     const flood = bench.join();
     const first = bench.open(flood, 2_000);
-    // At once, before anything is known of anybody.
+    // These start at once, before any connection has been measured.
     expect(first).toHaveLength(8);
     bench.pass(2);
     bench.end(flood, first);

@@ -54,7 +54,10 @@ const EVERYTHING: Services = {
   },
 };
 
-/** Posts bytes on a raw stream, half-closes, and tells the gRPC status that comes back, or the Failure before it. */
+/**
+ * Posts bytes on a raw stream, half-closes, and returns the gRPC status that comes back, or the Failure
+ * before it.
+ */
 function post(session: ClientHttp2Session, path: string, body: Buffer): Promise<string> {
   return new Promise((resolve) => {
     const stream = session.request({
@@ -108,7 +111,7 @@ describe('broken bytes', () => {
     session.on('error', () => {});
     for (const path of paths) {
       const status = await post(session, path, bytes);
-      // A stream that ends before its first message ends in good order; everything else is an error.
+      // A stream that ends before its first message ends cleanly; everything else is an error.
       const empty =
         bytes.length < 5 || (bytes.readUInt32BE(1) > bytes.length && bytes.readUInt32BE(1) < 2 ** 24);
       if (!(empty && (path === methods.session.path || path === methods.attach.path))) {

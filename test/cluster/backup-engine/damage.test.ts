@@ -54,7 +54,9 @@ class Run {
     return items[this.#random.integer(items.length)]!;
   }
 
-  /** Flips a bit of a file, cuts or removes it, or puts one folder or all of them back to an earlier hour. */
+  /**
+   * Flips a bit of a file, cuts or removes it, or rolls one folder or all of them back to an earlier hour.
+   */
   harm(): void {
     const { files } = this.#target;
     const harm = this.#pick(['flip', 'flip', 'flip', 'cut', 'remove', 'remove', 'roll back']);

@@ -58,7 +58,7 @@ async function run(
   input?: string,
 ): Promise<string | null> {
   const { status, stdout, stderr } = await build.run(url, [...args, '--connect-timeout', '60000'], input);
-  // An export that took the snapshot by itself goes on without it, and warns.
+  // An export that took the snapshot automatically continues without it, and warns.
   if (stderr.includes('VIEW_GONE') || (args[0] === 'export' && /warning/i.test(stderr))) return null;
   if (status !== 0) throw new Error(`ringkeep ${args.join(' ')}: status ${status}: ${stderr}`);
   return stdout;

@@ -10,7 +10,7 @@ import { ClientChecks } from './client-checks.ts';
 import type { GhostPartition } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
 
-/** Checks a put that was told `result`, and that so many entries have applied. */
+/** Checks a put that ended with `result`, and that this many entries have applied. */
 function check(result: 'ok' | 'not_applied', length: number): () => void {
   const command = { kind: 'batch', items: [put('other', 'u1.2'), put('k', 'u1.1')] };
   const ghost = { length, at: () => ({ effect: 'applied', entry: { command } }) };

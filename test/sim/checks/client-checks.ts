@@ -29,7 +29,7 @@ import { isSaltedCounter, type Pin, SaltedCounterChecks } from './salted-counter
 import { SeenIndexChecks } from './seen-index.ts';
 import { TransactionChecks, userName } from './transaction-checks.ts';
 
-/** By how much an acknowledgement tells. */
+/** The strength of each acknowledgement level. */
 const ACK_RANK = { leader: 0, quorum: 1, all: 2 } as const;
 
 /** One operation of a batch. */
@@ -82,7 +82,7 @@ export interface Operation extends OperationSpec {
   end: number | null;
   /** The result that the client got. Null while the operation is open. */
   result: HistoryOutput | null;
-  /** Of batches: their operations, each as one by itself. */
+  /** For a batch, its operations, each as a separate one. */
   readonly parts: readonly Operation[];
   /** Of increments of spread counters: where they were sent, known at the end at the latest. */
   readonly pins: Pin[];
@@ -277,7 +277,8 @@ export class ClientChecks {
 
   /** Checks that an early-acknowledged write of an epoch is really lost when a session is told so. */
   onWriteLost(operation: Operation, epoch: number, get: GetOperation | null): void {
-    // Without a question it is of too many writes at `leader` that some may be lost.
+    // Without a request, the error means that the session has too many writes at `leader` to track, some of
+    // which may be lost.
     this.world.check(
       epoch > 0 || get === null,
       () => `${describe(operation)} is told that what is committed is not there`,
@@ -338,7 +339,7 @@ export class ClientChecks {
     }
   }
 
-  /** The version that was last shown of a key to anybody; 0: none. */
+  /** The last version of a key that any client has seen, or 0 if there is none. */
   versionOf(key: string): number {
     return this.floors.keyFloor(key);
   }
@@ -373,8 +374,9 @@ export class ClientChecks {
   }
 
   /**
-   * No put has taken effect twice, and none that was told `not_applied`. It goes by their values, which are all different, not by request
-   * ids: a call has another one once its run has fallen apart. Call once everything is committed.
+   * Checks that no put has taken effect twice, and none that was reported as `not_applied`. It identifies
+   * puts by their unique values, because a call gets a new request id when its coalesced request is split.
+   * Call it once everything is committed.
    */
   checkPutsOnce(): void {
     const applyCounts = new Map<string, number>();
@@ -464,7 +466,10 @@ export class ClientChecks {
     this.checkAckAll(receipt, this.ghost(commit.home).epochAt(commit.index)!, label);
   }
 
-  /** A stale read shows all that was acknowledged longer before its call than the bound that it tells. */
+  /**
+   * Checks that a stale read includes every write that was acknowledged earlier than its call minus its
+   * reported bound.
+   */
   private checkStaleness(
     operation: Operation,
     stalenessMs: number,

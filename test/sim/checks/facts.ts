@@ -44,7 +44,7 @@ export interface PartitionFacts {
   readonly ghost: GhostPartition;
   /** As the topology store holds it. */
   record: PartitionRecord | null;
-  /** The topology store was put back, ever: records may be rebuilt. */
+  /** Whether the topology store was ever rolled back, so that records may be rebuilt. */
   restored: boolean;
   /** The store has forgotten something, and no record of this epoch or a later one is established again; 0: it has not. */
   forgottenEpoch: number;

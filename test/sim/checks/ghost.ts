@@ -150,7 +150,7 @@ export class GhostPartition {
   >();
   private readonly makeSessions: () => DedupTable;
   private sessions: DedupTable;
-  /** Told of every entry before it is committed. */
+  /** Called with every entry before it is committed. */
   onEntry: (where: string, entry: Entry) => void = () => {};
   /** Called after each entry is committed. */
   afterEntry: (entry: GhostEntry) => void = () => {};
@@ -162,7 +162,7 @@ export class GhostPartition {
   private readonly subSets = new Map<string, SubCounterSet>();
   /** The indexes at which the jumps of recoveries began. */
   private readonly recoveryJumps = new Set<number>();
-  /** Requests that were told `not_applied`, by name. */
+  /** The requests that were reported as `not_applied`, by name. */
   private readonly notApplied = new Set<string>();
 
   constructor(world: World, partition: number, makeSessions: () => DedupTable) {
@@ -258,7 +258,7 @@ export class GhostPartition {
     return this.repeats.get(name);
   }
 
-  /** Takes note that a client was told `not_applied`: it must not be in effect, now or later. */
+  /** Records that a request was reported as `not_applied`. It must not take effect, now or later. */
   markNotApplied(name: string): void {
     this.notApplied.add(name);
     this.world.check(

@@ -88,7 +88,7 @@ export class Invariants {
     const { record, forgottenEpoch } = this.facts.partition(partition);
     if (forgottenEpoch > 0 || record === null) return false;
     return [record.voters, record.previousVoters].every((set) => {
-      // One that was named and is not made yet is lost if its node starts anew before it is.
+      // A replica that was named but not created yet is lost if its node restarts first.
       const isCreated = (voter: Replica): boolean =>
         this.facts.node(voter.node).wal.durable.get(partition)?.meta?.replica === voter.id;
       const intact = set.filter(
@@ -100,7 +100,10 @@ export class Invariants {
     });
   }
 
-  /** Whether the store may forget records of this partition: nothing that they, or the promises, tell of is lost as well. */
+  /**
+   * Whether the store may lose records of this partition, which requires that no data that they or the
+   * promises refer to is lost as well.
+   */
   toleratesRecordLoss(partition: number): boolean {
     const { forgottenEpoch } = this.facts.partition(partition);
     // Since the store forgot, nothing else was lost.
@@ -130,7 +133,7 @@ export class Invariants {
     return this.facts.partition(partition).record;
   }
 
-  /** Whether the topology store was put back to before the last leader that it had recorded. */
+  /** Whether the topology store was rolled back to before the last leader that it had recorded. */
   isBehind(partition: number): boolean {
     return this.facts.isBehind(this.facts.partition(partition));
   }
@@ -446,7 +449,7 @@ export class Invariants {
     const world: World = this.world;
     const { commitIndex, partition, replica } = report;
     const { ghost } = part;
-    // It may have stepped down in the same turn: the entry tells in which epoch it has led.
+    // It may have stepped down in the same turn: the entry shows in which epoch it has led.
     const entry = log.at(commitIndex);
     const ledEpoch = entry?.epoch ?? 0;
     const name = `${node} p${partition} commit ${commitIndex} in epoch ${ledEpoch}`;

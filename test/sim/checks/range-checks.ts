@@ -29,7 +29,7 @@ export interface ScanState {
   readonly scan: ScanOperation;
   /** The entry that its read view shows; null: each page is as of now. */
   readonly view: number | null;
-  /** User keys that were told or counted, in order. */
+  /** The user keys that were returned or counted, in order. */
   readonly seenKeys: string[];
   /** The cursor of the last page, as latin1. Absent before the first page. */
   cursor?: string;
@@ -38,10 +38,10 @@ export interface ScanState {
   last: number;
 }
 
-/** A question, as of when it was asked. */
+/** The state at the start of a request. */
 export interface RequestStart {
   readonly at: number;
-  /** How far anybody had been shown the partition by then. */
+  /** The highest position in the partition that any client had seen by then. */
   readonly floor: number;
 }
 
@@ -57,7 +57,7 @@ export class RangeChecks {
     this.clients = clients;
   }
 
-  /** A question about a partition is asked now. */
+  /** Records the start of a request to a partition. */
   beginRequest(partition: number): RequestStart {
     return { at: this.world.now, floor: this.clients.floors.partitionFloor(partition) };
   }

@@ -221,7 +221,10 @@ export class RouterChecks {
     return send;
   }
 
-  /** Goes for several, of whom some may have left; each of them must have come before it was sent. */
+  /**
+   * Checks a request that is sent for several gets. Some may have ended, but each must have arrived before it
+   * was sent.
+   */
   private sendShared(send: Send, request: Request): Send {
     const { now } = this.world;
     const shared = Object.assign(send, { shareKey: shareKeyOf(request), sentAt: now });

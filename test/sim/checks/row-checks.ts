@@ -70,7 +70,9 @@ export class RowChecks {
     }
   }
 
-  /** Reads a whole copy of a partition from the store and compares it; `done` is told its applied index. */
+  /**
+   * Reads a whole generation of a partition from the store and compares it. `done` gets its applied index.
+   */
   readAndCheckCopy(
     node: string,
     store: SimStore,

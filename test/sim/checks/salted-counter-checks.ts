@@ -76,7 +76,7 @@ export class SaltedCounterChecks {
     this.checkEffects(increment);
   }
 
-  /** A read has ended; `stalenessMs` as it was told. */
+  /** Checks a finished read. `stalenessMs` is its reported bound. */
   onRead(
     operation: Pick<Operation, 'client' | 'key' | 'level' | 'call'>,
     sum: number,

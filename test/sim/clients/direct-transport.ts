@@ -12,7 +12,7 @@ import type { SessionConnector, SimSessions } from '../sim-streams.ts';
 
 /** A node looks so often whether there is news, ms. */
 const POLL_MS = 15;
-/** A watch that hears nothing ends after this, as by keepalive, ms. */
+/** A silent watch ends after this time, as a keepalive would end it, ms. */
 const SILENCE_MS = 600;
 
 /** The dependencies of a topology watch. */
@@ -61,7 +61,7 @@ class TopologyWatch implements Subscription {
     this.ended = true;
   }
 
-  /** Looks for news; `error`: tells the end instead. */
+  /** Polls for changes, or reports `error` as the end of the watch. */
   private schedulePoll(error: RingkeepError | null = null): void {
     const { world } = this.deps.sessions.network;
     world.schedule(world.between(0, 2 * POLL_MS), () => {

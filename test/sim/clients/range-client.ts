@@ -32,7 +32,7 @@ export type CallSpec = Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Op
 
 const CONNECT_MS = 500;
 
-/** Asks one question at a time, or many. */
+/** Sends one request at a time, or many. */
 export class RangeClient {
   readonly id: string;
   /** Questions without an answer. */

@@ -15,12 +15,12 @@ export function hasSalting({ seed }: World): boolean {
   return seed % 3 === 0;
 }
 
-/** Time between two orders, ms. */
+/** The time between two commands, ms. */
 const INTERVAL_MS = 60;
 /** Most copies that are asked for. */
 const COPIES_MAX = 3;
 
-/** Orders salts of one simulation. */
+/** Sends the salt commands of one simulation. */
 export class Salter {
   private readonly world: World;
   private readonly nodes: readonly SimNode[];

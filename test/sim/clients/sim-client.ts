@@ -63,7 +63,7 @@ interface Link {
   readonly waiting: Map<number, (reply: Reply | null) => void>;
 }
 
-/** A sub-counter, as the home of its counter has told. */
+/** A sub-counter, as the home leader of its counter has announced it. */
 interface SubCounter {
   readonly partition: number;
   readonly set: number;
@@ -101,7 +101,7 @@ function toGetOperation({ level, seen, maxStalenessMs }: Operation): GetOperatio
 /** Acknowledgement levels as they are on the wire. */
 export const ACKS = { leader: 'ACK_LEADER', quorum: 'ACK_QUORUM', all: 'ACK_ALL' } as const;
 
-/** Returns the level that a write names: none, if the cluster's default comes to the one it wants. */
+/** Returns the level that a write names: none, if the cluster's default gives the wanted one. */
 export function ackOf(spec: OperationSpec, { defaultAck }: Workload): AckName {
   const isEarly = defaultAck === 'leader' && isBlindWrite(spec);
   const byDefault = defaultAck === 'leader' && !isEarly ? 'quorum' : defaultAck;
@@ -146,7 +146,7 @@ export class SimClient implements WorkloadClient {
     this.stopped = true;
   }
 
-  /** Runs one operation to its end, beside the workload; `done` is told whether it was applied (or read). */
+  /** Runs one operation to its end, beside the workload; `done` gets whether it was applied (or read). */
   run(spec: OperationSpec, done: (applied: boolean) => void): void {
     const { world, checks, workload } = this.deps;
     const { kind, key } = spec;
@@ -394,7 +394,7 @@ export class SimClient implements WorkloadClient {
     return sub.delta === 0 || sub.delta === delta ? sub : null;
   }
 
-  /** The sub-counter has not taken it, and never will: it begins anew at home. */
+  /** Restarts at the home partition an increment that the sub-counter has not applied and never will. */
   private startOver(pending: PendingOperation): void {
     const { operation } = pending;
     pending.sequences!.end(pending.sequence);

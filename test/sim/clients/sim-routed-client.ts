@@ -88,7 +88,7 @@ export class SimRoutedClient implements WorkloadClient {
     this.stopped = true;
   }
 
-  /** Its sessions hear of that by themselves. */
+  /** Its sessions detect that themselves. */
   nodeStopped(): void {}
 
   run(spec: OperationSpec, done: (applied: boolean) => void): void {

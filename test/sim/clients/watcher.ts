@@ -15,7 +15,7 @@ const REPLY_TIMEOUT_MS = 2_000;
 
 export class Watcher {
   readonly partition: number;
-  /** Everything up to here has been told; null: it has yet to begin. */
+  /** All changes up to this index have been delivered. Null until the watch starts. */
   private position: number | null = null;
   private readonly client: RangeClient;
   private readonly deps: ReaderDeps;
@@ -23,7 +23,7 @@ export class Watcher {
   private readonly saved: number[] = [];
   /** The leader at the time of the last answer. */
   private leader: Leader | null = null;
-  /** It ends when it is told this entry. */
+  /** The watch ends when it receives this entry. */
   private endIndex = Number.POSITIVE_INFINITY;
 
   constructor(partition: number, client: RangeClient, deps: ReaderDeps, random: Random) {
@@ -36,7 +36,7 @@ export class Watcher {
     this.poll();
   }
 
-  /** Goes on to that entry without a pause, and no further. */
+  /** Continues up to that entry without a pause, and no further. */
   finish(endIndex: number): void {
     this.endIndex = endIndex;
   }

@@ -41,7 +41,7 @@ export interface WorkloadClient {
   readonly open: number;
   /** Lets open operations end, and starts no more. */
   stop(): void;
-  /** Runs one operation to its end, beside the workload; `done` is told whether it was applied (or read). */
+  /** Runs one operation to its end, beside the workload; `done` gets whether it was applied (or read). */
   run(spec: OperationSpec, done: (applied: boolean) => void): void;
   /** A node has crashed: connections to it break. */
   nodeStopped(node: string): void;
@@ -109,7 +109,7 @@ const BURST_MAX = 6;
 export function nextBurst(world: World, workload: Workload): OperationSpec[] {
   const read = world.chance(workload.reads * 0.8);
   const ack = read ? 'quorum' : world.pick(['quorum', 'quorum', 'quorum', 'leader', 'all'] as const);
-  // A salted counter cuts the answer to a run of gets short.
+  // A salted counter cuts the answer to a coalesced get short.
   const saltedCounters = workload.saltedCounters.filter((key) => !key.startsWith(MIXED_PREFIX));
   const all = read ? [...workload.keys, ...workload.counters, ...saltedCounters] : workload.keys;
   const homeOf = (key: string): number => partitionOf(Buffer.from(key), workload.partitions);

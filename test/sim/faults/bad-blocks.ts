@@ -56,7 +56,7 @@ export class BadBlocks {
     return this.errorFor([reverse ? { from: last.from, to } : { from, to: last.to }]);
   }
 
-  /** Takes the blocks that a start finds off the list, and tells them as lost from now on. */
+  /** Takes the blocks that a start finds off the list, and reports them as lost from now on. */
   takeFound(): BadBlock[] {
     const found = this.bad.filter(({ late }) => !late);
     this.bad = this.bad.filter(({ late }) => late);

@@ -72,8 +72,8 @@ function pickBackup(injection: Injection): StoreState {
 }
 
 /**
- * Asks the controllers to move a voter to a node that has none of that partition. Now and then the leader is cut off from
- * them as soon as the new voters are reserved, so that the change goes on without its answer.
+ * Asks the controllers to move a voter to a node that has none of that partition. Now and then the leader is
+ * cut off from them as soon as the new voters are reserved, so that the change proceeds without its answer.
  */
 export function move(injection: Injection): boolean {
   const { invariants, ghosts } = injection.cluster;
@@ -86,7 +86,7 @@ export function move(injection: Injection): boolean {
   return false;
 }
 
-/** A move bites when the record names the node it goes to. */
+/** A move takes effect when the record names its target node. */
 function markEffectiveOnMove(injection: Injection, partition: number, node: SimNode): void {
   const { recordListeners } = injection.cluster;
   const listener = (record: PartitionRecord): void => {
@@ -120,8 +120,9 @@ function cutLeaderOnReserve(
 }
 
 /**
- * Moves a voter and waits until any partition has a leader of changed voters. Then isolates a quorum of the new voters, so
- * that it commits entries while the controllers, which cannot hear it, revert to the previous voters.
+ * Moves a voter and waits until any partition has a leader of changed voters. Then isolates a quorum of the
+ * new voters, so that it commits entries while the controllers, which cannot reach it, revert to the previous
+ * voters.
  */
 export function strand(injection: Injection): boolean {
   const { cluster } = injection;
@@ -136,7 +137,7 @@ export function strand(injection: Injection): boolean {
     const outside = cluster.nodes.map(({ id }) => id).filter((id) => !inside.includes(id));
     const links = inside.flatMap((node) => [
       ...outside.flatMap((other) => bothWays(node, other)),
-      // The other way stays open, or its leader would not hear that it is one.
+      // The other direction stays open, or the leader would not learn that it leads.
       ...cluster.controllers.map(({ id }) => [node, id] as const),
     ]);
     cutFor(injection, `strands ${inside.join(' ')}`, links, injection.between(500, 2_500));
@@ -148,8 +149,9 @@ export function strand(injection: Injection): boolean {
 }
 
 /**
- * Moves a voter to a node with a slow store, and deposes the leader while its snapshot is installed there; the next leader
- * is heard of there, but its own snapshot does not come: the install ends under a later promise than it began.
+ * Moves a voter to a node with a slow store, and deposes the leader while its snapshot is being installed
+ * there. The node learns of the next leader, but gets no snapshot from it. So the install ends under a later
+ * promise than it began with.
  */
 export function overtake(injection: Injection): boolean {
   const { cluster } = injection;

@@ -13,7 +13,7 @@ function etcdFault(inject: (injection: Injection, etcd: SimEtcd) => boolean): Fa
   return (injection) => injection.cluster.etcd !== null && inject(injection, injection.cluster.etcd);
 }
 
-/** A fault of the router that has the seat and runs a controller; it waits a second for one. */
+/** A fault of the elected router that runs a controller. It waits up to a second for one. */
 function controllerFault(
   inject: (injection: Injection, chosen: SimController, etcd: SimEtcd) => boolean,
 ): Fault {
@@ -43,7 +43,10 @@ export const killController = controllerFault((injection, chosen, { leaseMs }) =
   return false;
 });
 
-/** Pauses the controller, mostly beyond its lease, and often while etcd's word that it has the seat is on its way. */
+/**
+ * Pauses the controller, usually beyond its lease, and often while etcd's confirmation of its election is in
+ * flight.
+ */
 export const pauseController = controllerFault((injection, chosen, etcd) => {
   const { world, controllers } = injection.cluster;
   const { process, election } = chosen;

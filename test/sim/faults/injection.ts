@@ -12,7 +12,7 @@ export interface InjectionHost {
   readonly cluster: Cluster;
   /** Without crashes, processes end gracefully only: then nothing at all may be lost (G7). */
   readonly isGraceful: boolean;
-  /** Every fault has ended; none may begin or go on. */
+  /** Every fault has ended; none may start or continue. */
   readonly healed: boolean;
 }
 

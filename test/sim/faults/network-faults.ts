@@ -8,7 +8,10 @@ import type { Injection } from './injection.ts';
 /** A direction between two places. */
 export type Link = readonly [from: string, to: string];
 
-/** Cuts directions; they are mended after a while or when the nemesis heals. Returns false if there are none. */
+/**
+ * Cuts directions, which are restored after a while or when the nemesis heals. Returns false if there are
+ * none.
+ */
 export function cutFor(
   injection: Injection,
   label: string,
@@ -38,7 +41,7 @@ function serverIds(injection: Injection): string[] {
   return [...[...nodes, ...controllers, ...routers].map(({ id }) => id), ...(etcd === null ? [] : [ETCD])];
 }
 
-/** Cuts a node off: one way or both, from some places or all; often its clients go on reaching it. */
+/** Cuts a node off: one way or both, from some places or all; often its clients can still reach it. */
 export function split(injection: Injection): boolean {
   const node = injection.pickVictim();
   const inward = injection.chance(0.7);
@@ -54,7 +57,10 @@ export function split(injection: Injection): boolean {
   return cutFor(injection, `split of ${node.id}`, links, injection.between(50, 2_000));
 }
 
-/** Cuts a node off from everybody but the clients: a leader that does not know that it is none any more. */
+/**
+ * Cuts a node off from everything but the clients, which gives a leader that does not know that it is
+ * deposed.
+ */
 export function isolate(injection: Injection): boolean {
   const node = injection.pickVictim();
   const links = serverIds(injection)
@@ -94,7 +100,7 @@ export function minority(injection: Injection): boolean {
   return true;
 }
 
-/** Divides nodes, controllers and routers into two groups that do not hear each other. */
+/** Divides nodes, controllers and routers into two groups that cannot reach each other. */
 export function halves(injection: Injection): boolean {
   const hosts = injection.shuffle(serverIds(injection));
   const size = 1 + Math.floor(injection.between(0, hosts.length - 1));
@@ -104,7 +110,7 @@ export function halves(injection: Injection): boolean {
   return cutFor(injection, 'two halves', links, injection.between(100, 2_000));
 }
 
-/** Lets every node hear its two neighbours only: each has a quorum, and no two the same. */
+/** Lets every node reach only its two neighbours. Each then has a quorum, and no two have the same one. */
 export function ring(injection: Injection): boolean {
   const nodes = injection.shuffle(injection.cluster.nodes.map(({ id }) => id));
   const links: Link[] = [];

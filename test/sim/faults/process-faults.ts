@@ -28,7 +28,7 @@ export function pause(injection: Injection): boolean {
   return true;
 }
 
-/** A graceful restart: the process ends when it leads nothing, or when somebody loses patience. */
+/** A graceful restart. The process exits when it leads nothing, or after a timeout. */
 export function drain(injection: Injection): boolean {
   const { world } = injection.cluster;
   const node = injection.pickVictim();

@@ -2,7 +2,7 @@
 import type { Injection } from './injection.ts';
 import { bothWays, cutFor } from './network-faults.ts';
 
-/** Hurts a router in one of these ways; its controller goes on. */
+/** Injects one of these faults into a router. Its controller keeps running. */
 export function router(injection: Injection): boolean {
   const { routers, nodes, clients } = injection.cluster;
   const chosen = injection.pick(routers);

@@ -23,7 +23,8 @@ export function rot(injection: Injection): boolean {
   injection.unlessHealed(injection.between(0, 200), () => {
     if (node.store !== store || !injection.mayDamage(node, true) || node.directory.needsLiveController)
       return;
-    // One of two voters must be found out before voters change: lost amid that, it is not mended.
+    // Damage to one of two voters must be detected before the voters change. A voter that is lost during a
+    // change is not repaired.
     const isOneOfTwo = !injection.mayDamage(node);
     const whileStopped = injection.chance(0.3) || isOneOfTwo;
     if (whileStopped) injection.restart(node, injection.pick(['power', 'process']), 300);
@@ -100,7 +101,7 @@ export function oldCopy(injection: Injection): boolean {
  */
 function oldCopyOfSameBoot(injection: Injection, node: SimNode): boolean {
   const { cluster } = injection;
-  // With a lease, no controller is sure to go on.
+  // With a lease, no controller is sure to keep running.
   if (node.core === null || cluster.etcd !== null) return false;
   const copy = node.directory.copy(node.core.appendedLsn);
   const isReported = (): boolean => cluster.controllers.every((each) => each.hasSeenLsn(node, copy.lsn));
@@ -151,7 +152,10 @@ export function slowDisk(injection: Injection): boolean {
   return node.running;
 }
 
-/** Makes a node's store slow for a while: decisions and installs wait for it, while the log and the promise go on. */
+/**
+ * Makes a node's store slow for a while: decisions and installs wait for it, while the log and the promise
+ * proceed.
+ */
 export function slowStore(injection: Injection): boolean {
   const node = injection.pickVictim();
   const ms = injection.between(5, 300);
@@ -200,8 +204,9 @@ export function failedSync(injection: Injection): boolean {
 }
 
 /**
- * Stops a node in good order, and starts it from the summaries that this has left: as they are, torn, or with those of an earlier time in
- * their place. Now and then power fails before they have reached the disk, or the node is killed while it stops.
+ * Stops a node gracefully, and starts it from the summaries that this has left: as they are, torn, or with
+ * those of an earlier time in their place. Now and then power fails before they have reached the disk, or the
+ * node is killed while it stops.
  */
 export function cleanStop(injection: Injection): boolean {
   const { world } = injection.cluster;

@@ -65,7 +65,7 @@ interface Link {
   readonly controller: ControllerEnd;
   connection: Stream | null;
   dialing: boolean;
-  /** The connection is known to the controller: it sends nothing on one that it has heard nothing on. */
+  /** Whether the controller knows the connection. It sends nothing before it has received a message on it. */
   accepted: boolean;
 }
 

@@ -42,7 +42,10 @@ export class NodeStore {
     this.process = process;
   }
 
-  /** Opens the store at a start and tells the checks; returns the WAL's replicas as the core is to get them. */
+  /**
+   * Opens the store at a start and notifies the checks; returns the WAL's replicas as the core is to get
+   * them.
+   */
   open(boot: number, found: readonly RecoveredReplica[]): RecoveredReplica[] {
     const { world, invariants } = this.deps;
     const { store } = this.directory;

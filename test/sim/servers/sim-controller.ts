@@ -57,13 +57,13 @@ export class SimController {
   election: SimElection | null = null;
   private core: Controller | null = null;
   private controllerTerm: ControllerTerm | null = null;
-  /** Whether this run has told its housemate the whole topology. */
+  /** Whether this controller has sent the whole topology to the router in its process. */
   private announced = false;
   private readonly deps: ControllerDeps;
   private unwatch: () => void = () => {};
-  /** Commits told before the store was loaded. */
+  /** The commits that were reported before the store was loaded. */
   private earlyCommits: StoreCommit[] = [];
-  /** By node: the last heartbeat that this process has heard, and of which run. */
+  /** The last heartbeat that this process has received from each node, and its start id. */
   private readonly lastHeartbeats = new Map<
     string,
     { incarnation: string; boot: number; sequence: number }
@@ -175,7 +175,10 @@ export class SimController {
     return this.core?.formed === true ? this.core.moves.preview(this.deps.world.now).moves.length : 0;
   }
 
-  /** Whether it is up and has heard a heartbeat of this run of a directory that told of a record after `lsn`. */
+  /**
+   * Whether it is up and has received a heartbeat from this start of a directory that reported a record after
+   * `lsn`.
+   */
   hasSeenLsn(node: SimNode, lsn: number): boolean {
     const last = this.core === null ? undefined : this.lastHeartbeats.get(node.id);
     if (last === undefined || last.incarnation !== node.incarnation || last.boot !== node.boot) return false;
@@ -239,7 +242,7 @@ export class SimController {
     );
   }
 
-  /** Nodes begin anew, with all their reports. */
+  /** Takes over as the controller. Nodes register again, with all their reports. */
   private takeOver(controllerTerm: ControllerTerm): void {
     this.deps.control.closeAll(this.id);
     const core = this.makeCore(controllerTerm);

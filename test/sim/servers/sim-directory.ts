@@ -42,12 +42,12 @@ export interface DirectoryDeps {
 export class SimDirectory {
   disk!: SimDisk;
   store!: SimStore;
-  /** Null while no process has started on it since it was wiped or put back. */
+  /** Null while no process has started on it since it was wiped or restored. */
   format: Format | null = null;
   topology: Topology | null = null;
   /** An old copy was put in its place, and has not been found out. */
   isOldCopy = false;
-  /** Only the controllers that have heard the end of its log can find it out: they have to go on. */
+  /** Only the controllers that know the end of its log can detect the old copy, so they must keep running. */
   needsLiveController = false;
   private readonly node: string;
   private readonly deps: DirectoryDeps;
@@ -158,7 +158,7 @@ export class SimDirectory {
     return { segment, bytes, provenBytes: open?.offset ?? bytes };
   }
 
-  /** It was found to be an old copy, and goes on as another directory. */
+  /** Continues as a new directory after it was found to be an old copy. */
   renew(): void {
     this.format?.renewIncarnation(this.deps.world.random.id());
     this.isOldCopy = false;

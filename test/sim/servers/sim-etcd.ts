@@ -30,7 +30,7 @@ export interface ElectionKey {
 export interface EtcdKeys {
   readonly revision: number;
   readonly electionKey: ElectionKey | null;
-  /** By lease: how many nodes each router hears. */
+  /** The number of nodes that each router reaches, by lease. */
   readonly routerKeys: ReadonlyMap<number, number>;
   /** `text` is another one after every write of entries, and never comes again. */
   readonly head: Pick<StoreState, 'storeId' | 'revision'> & { readonly text: number };
@@ -49,7 +49,10 @@ export class SimEtcd {
   keys: EtcdKeys;
   /** Its state after every write, oldest first. */
   readonly backups: EtcdBackup[] = [];
-  /** By place: told that the seat or a listing has changed, if it can be reached. */
+  /**
+   * The callbacks, by place, for changes of the controller key or of a listing. Only reachable places are
+   * notified.
+   */
   readonly watchers = new Map<string, () => void>();
   /** How many faults keep it from a quorum. */
   outages = 0;
@@ -90,8 +93,8 @@ export class SimEtcd {
   }
 
   /**
-   * Carries a call here and its answer back; either may be lost. `isLocal`: a member that still takes itself for the leader answers it
-   * without a quorum, as it does a renewal.
+   * Carries a call here and its answer back; either may be lost. `isLocal`: a member that still believes that
+   * it is the leader answers it without a quorum, as it does a renewal.
    */
   deliverCall<T>(from: string, effect: () => T, respond: (result: T) => void, isLocal = false): void {
     const { world, network, restoredAt } = this;
@@ -164,7 +167,7 @@ export class SimEtcd {
     return { keys, leases: [], topology: { storeId, revision: 0, entries: new Map() } };
   }
 
-  /** Takes keys and leases from a backup; no call that is on its way arrives. The entries are the caller's to put back. */
+  /** Restores keys and leases from a backup. No call in flight arrives. The caller restores the entries. */
   restore({ keys, leases }: EtcdBackup): void {
     this.restoredAt = this.world.now;
     this.keys = keys;

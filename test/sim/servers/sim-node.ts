@@ -48,7 +48,7 @@ export interface NodeDeps extends DirectoryDeps {
   readonly core: Omit<NodeCoreOptions, 'nodeId' | 'incarnation' | 'boot' | 'run' | 'random'>;
   readonly versions: Versions;
   readonly segmentBytes: number;
-  /** Between the ticks, and so the heartbeats, of a node at rest. */
+  /** The time between the ticks, and so the heartbeats, of a quiescent node. */
   readonly slowTickMs: number;
   /** Undefined: the node draws one. */
   readonly clockRate: number | undefined;
@@ -62,7 +62,7 @@ export class SimNode {
   running = false;
   paused = false;
   draining = false;
-  /** Why the process has ended by itself; nothing runs in it any more. */
+  /** The reason why the process has exited. Nothing runs in it any more. */
   failure: DiskError | null = null;
   core: NodeCore | null = null;
   /** How often its disk was found full. */
@@ -70,7 +70,7 @@ export class SimNode {
   readonly directory: SimDirectory;
   private wal: Wal | null = null;
   private readonly deps: NodeDeps;
-  /** The highest protocol version of this process, as the controller is told. */
+  /** The highest protocol version of this process, as reported to the controller. */
   protocol = 0;
   private startId = 0;
   private startedAt = 0;
@@ -79,7 +79,7 @@ export class SimNode {
   private scheduled = false;
   private heartbeats = 0;
   private heartbeatAt = 0;
-  /** While the core is at rest, its next tick is not before this; 0: it is awake. */
+  /** The earliest time of a quiescent core's next tick. 0 if the core is active. */
   private quiescentUntil = 0;
   /** By heartbeat of this run: the core's own last durable record, as the checks know it. */
   private reportedLsns: number[] = [];
@@ -284,7 +284,7 @@ export class SimNode {
     }
   }
 
-  /** Nothing in the directory counts any more: it gets a new incarnation, and the process starts again. */
+  /** Discards the contents of the directory, which gets a new incarnation, and restarts the process. */
   private onRejected(reason: string): void {
     const world: World = this.deps.world;
     world.check(this.directory.isOldCopy, () => `${this.id} is rejected: ${reason}`);
@@ -293,7 +293,7 @@ export class SimNode {
     this.restart();
   }
 
-  /** The process ends by itself, and is started again. */
+  /** Lets the process exit, and restarts it. */
   restart(): void {
     if (this.core !== null) this.deps.stopNode(this);
     const { startId } = this;

@@ -70,7 +70,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
     },
   };
 
-  /** Starts the process, if its controller is there to tell it where everything is. */
+  /** Starts the process, if its controller is running and can give it the topology. */
   start(): void {
     if (this.running || !this.controller.listening) return;
     const { world, sessions, limits } = this.deps;
@@ -136,7 +136,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
     clock.after(20, poll);
   }
 
-  /** The controller's change; the first one that a life hears of is the whole topology. */
+  /** Applies a change from the controller. The first one that a process gets is the whole topology. */
   topologyPushed(change: Topology): void {
     if (this.proxy === null) return;
     const update = this.topology === null ? this.controller.topology() : change;

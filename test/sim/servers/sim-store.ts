@@ -29,7 +29,7 @@ export interface SimStoreOptions {
 
 type RevocableView = StoreView & { isRevoked: boolean };
 
-/** A batch that was given to `write`; `finished` once its callback has been told. */
+/** A batch that was given to `write`; `finished` once its callback has been called. */
 interface LoggedBatch {
   batch: readonly StoreWrite[];
   finished: boolean;
@@ -195,7 +195,7 @@ export class SimStore implements Store {
   }
 
   /**
-   * Flips one random bit of the stored value of `key`, for good. Returns false when it is absent or empty.
+   * Flips one random bit of the stored value of `key`, permanently. Returns false when it is absent or empty.
    */
   flipBit(key: Uint8Array): boolean {
     const value = this.#rows.get(key);

@@ -34,7 +34,7 @@ export interface SimTopologyStoreOptions {
   readonly delayMs?: number;
   /** Decides at the call; without it every one is `normal`. */
   chooseOutcome?(changes: readonly StoreChange[]): CasOutcome;
-  /** Told at the moment of every commit, before anybody else: for invariants. */
+  /** Called first at the moment of every commit, for the invariants. */
   committed?(commit: StoreCommit): void;
 }
 

@@ -17,7 +17,7 @@ export class TermFilter {
   private readonly world: World;
   private readonly node: string;
   private readonly followed = new FollowedStore();
-  /** Of the streams that are up, and of those among them that have told a topology. */
+  /** The streams that are up, and those among them that have sent a topology. */
   private readonly connected = new Set<ControllerWelcome>();
   private readonly following = new Set<ControllerWelcome>();
 

@@ -127,7 +127,7 @@ export class TermStore {
     process.after(0, () => launch(etcd, process, this.work()));
   }
 
-  /** Goes on after the end of its run, as in production. */
+  /** Keeps running after its controller has stopped, as in production. */
   private *work(): Task {
     while (this.waiting.length > 0) {
       const group = this.waiting.splice(0);

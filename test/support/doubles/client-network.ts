@@ -94,7 +94,7 @@ export class ScriptedServer {
     for (const watcher of [...this.watchers]) watcher.cut();
   }
 
-  /** Tells all sessions the routers, present and future. */
+  /** Sends the list of routers to all current and future sessions. */
   sendRouters(routers: readonly RouterRecord[]): void {
     this.routers = routers;
     for (const session of this.sessions) session.sendRouters(routers);

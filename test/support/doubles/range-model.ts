@@ -28,7 +28,7 @@ interface ModelRow {
 
 const STRING_CODEC = 2;
 const NO_BYTES = new Uint8Array(0);
-/** Everything that an answer may come to that is no answer. */
+/** The errors with which a request may be refused. */
 const REFUSALS = ['NOT_LEADER', 'UNAVAILABLE', 'OVERLOADED', 'NO_QUORUM'] as const;
 
 /** Order of keys by their bytes, as text in latin1 has it. */

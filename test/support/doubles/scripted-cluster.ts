@@ -280,7 +280,7 @@ export class ScriptedCluster {
     leader.established = true;
   }
 
-  /** Brings one replica level with the leader; false if it does not take it. */
+  /** Brings one replica up to date with the leader. Returns false if the replica refuses. */
   private copy(
     node: ScriptedNode,
     leader: FakeReplica,

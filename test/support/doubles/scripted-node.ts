@@ -59,7 +59,7 @@ export class ScriptedNode {
   replicas = new Map<number, FakeReplica>();
   /** Dropped by this run. */
   removed: FakeReplica[] = [];
-  /** Seals are heard but not answered. */
+  /** Seals are processed but not answered. */
   dropsSealReplies = false;
   /** Neither heartbeats nor anything else leaves, but the stream stays up. */
   stalled = false;

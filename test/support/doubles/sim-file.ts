@@ -47,7 +47,7 @@ export class SimFile {
     this.size = length;
   }
 
-  /** Flips one bit behind everybody's back, durably. */
+  /** Flips one bit silently and durably. */
   flipBit(offset: number, bit: number): void {
     this.#data[offset] = (this.#data[offset] ?? 0) ^ (1 << bit);
   }

@@ -18,7 +18,10 @@ export function useVirtualTime(): void {
   });
 }
 
-/** The same, but it passes by itself: a millisecond whenever all has come to rest. So a stall of the process takes no time. */
+/**
+ * Like virtual time, but it advances automatically, by a millisecond whenever nothing is pending. So a stall
+ * of the process takes no time.
+ */
 export function useAutoAdvancingTime(): void {
   useVirtualTime();
   beforeEach(() => {

@@ -88,7 +88,7 @@ export interface Recipe {
   readonly conditions: number;
   readonly unknown: number;
   readonly notApplied: number;
-  /** Part of the answers that tell their version. */
+  /** The share of answers that include their version. */
   readonly versions: number;
   /** Longest operation, in time units. */
   readonly durationMax: number;
@@ -144,7 +144,7 @@ function holds(condition: HistoryCondition | undefined, key: Atomic): boolean {
   return key.present && (condition.ifExists === true || condition.ifVersion === key.version);
 }
 
-/** Lets the write take effect on the key. Returns the answer of a client that hears of it. */
+/** Lets the write take effect on the key. Returns the answer that a client would get. */
 function writeTo(
   key: Atomic,
   op: HistoryEvent['op'],

@@ -46,7 +46,7 @@ export interface LoadOptions {
   readonly requestTimeoutMs?: number;
 }
 
-/** One acknowledged write, told to `onAck`. */
+/** One acknowledged write, as passed to `onAck`. */
 export interface Acknowledged {
   readonly receipt: Receipt;
   /** performance.now() at the acknowledgement. */

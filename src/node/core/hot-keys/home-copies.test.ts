@@ -421,7 +421,7 @@ describe('a write of a salted key', () => {
     bench.push(third, [b]);
     bench.advance(3_000);
     expect(bench.read('b', 2)).toBe('one');
-    // It hears of the second epoch now, whose leader knows of no third one.
+    // It now learns of the second epoch, whose leader knows of no third one.
     bench.cutLinks.delete('a c');
     const second = { replica: c.nameOf(1).id, node: 'c', boot: 1 };
     bench.push({ ...third, epoch: 2, reservationId: 'e2', leader: second }, [a]);

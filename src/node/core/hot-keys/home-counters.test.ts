@@ -286,7 +286,7 @@ describe('unsalting a counter', () => {
     expect(bench.salt(0)).toBe('');
     expect(bench.set()).toBe(0);
     expect(bench.read()).toBe('7');
-    // A retry is told that it has counted; a new one that it does not.
+    // A retry is reported as counted, and a new increment as not counted.
     const [retry, late] = [bench.addWithSequence('b', 1, set, 1), bench.add('b', 1, set)];
     bench.advance(100);
     expect(bench.replySummary('b', before)).toBe('quorum');

@@ -50,7 +50,7 @@ describe('a sub-counter', () => {
     const set = bench.set();
     const close = { kind: 'COUNTER_CLOSE' as const, home: 0, number: 9_000, set, delta: 1 };
     const [open] = bench.counterOrders.filter(({ partition }) => partition === 1);
-    // An order of an earlier leader, which comes late.
+    // A late command of an earlier leader.
     const key = Buffer.from(`\0${HITS}`);
     bench.advance(6_000);
     bench.node('b').core.onPeerMessages('a', [{ ...open!, counterOrder: { ...close, key } }]);
@@ -84,7 +84,7 @@ describe('the cleanup of sub-counters', () => {
     bench.lead('b', 2, [b, c], 0, [b]);
     bench.advance(300);
     const partition = Number(bench.salt(1, 1, 'b'));
-    // The leader of the sub-counter goes over its rows, and takes `a` for the leader of the home.
+    // The leader of the sub-counter checks its rows, and believes that `a` leads the home partition.
     bench.cut.delete('a');
     bench.lead('c', 3, [b, c], partition);
     bench.advance(400);

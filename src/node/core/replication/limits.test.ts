@@ -72,7 +72,7 @@ describe('sequences of a session', () => {
     expect(bench.outcome('a', opened)).toBe('quorum');
     const beyond = send(2, span + 1, 1);
     bench.advance(100);
-    // It cannot be told any more from one whose place has passed.
+    // It can no longer be distinguished from a write whose sequence has left the window.
     expect(failureOf(bench, beyond)).toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'not_applied' });
     const moved = send(2, span + 1, 2);
     bench.advance(100);

@@ -104,7 +104,7 @@ describe('a scrub on demand', () => {
   it('waits for a replica that is behind', () => {
     const cluster = bench(['a', 'b', 'c']);
     const c = cluster.node('c');
-    // It takes no writes of clients, so the entry of the scrub, behind one, has to wait.
+    // It accepts no client writes, so the scrub's entry, which follows one, has to wait.
     c.core.setDiskFull(true);
     cluster.put('a', { sequence: ROWS + 1 });
     cluster.advance(100);

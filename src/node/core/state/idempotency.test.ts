@@ -33,7 +33,7 @@ describe('the fingerprint of a request', () => {
       { ...put, condition: { kind: 'CONDITION_VERSION', version: 1 } },
       { ...put, operation: 'delete', put: null, delete: {} },
       { ...put, operation: 'touch', put: null, touch: { ttlMs: 0 } },
-      // A batch of one operation is told another kind of result.
+      // A batch of one operation gets another kind of result.
       { ...put, operation: 'batch', put: null, batch: { items: [{ ...put, operation: 'put' }] } },
     ];
     const all = [put, ...others].map((request) => fingerprintOf(request).toString('hex'));

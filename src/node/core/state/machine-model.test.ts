@@ -43,7 +43,7 @@ const item = fc.oneof(
   fc.record({ kind: fc.constant('put' as const), key: keys, ttl, condition }),
   fc.record({ kind: fc.constant('delete' as const), key: keys, condition }),
   fc.record({ kind: fc.constant('increment' as const), key: keys, ttl }),
-  // A check without a condition is refused before it comes to the machine.
+  // A check without a condition is refused before it reaches the machine.
   fc.record({
     kind: fc.constant('check' as const),
     key: keys,

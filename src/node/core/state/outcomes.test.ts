@@ -33,7 +33,7 @@ const STEPS = fc.record({
   items: fc.uniqueArray(ITEMS, { minLength: 1, maxLength: 3, selector: ({ name }) => name }),
   /** Idempotency key. */
   once: fc.constantFrom('', '', 'i'),
-  /** The same request as that many steps ago; 0: one of its own. */
+  /** Repeats the request of that many steps ago. 0 means a new request. */
   repeats: fc.constantFrom(0, 0, 0, 1, 2),
   /** Whether due values are expired before the write. */
   ends: fc.boolean(),

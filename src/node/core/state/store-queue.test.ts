@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type StoreRead, StoreReadQueue } from './store-queue.ts';
 
-/** A store that answers when it is told to. */
+/** A store that answers on request. */
 function bench(most: number) {
   const inStore: StoreRead[] = [];
   const finished: number[] = [];

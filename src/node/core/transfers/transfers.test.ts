@@ -9,7 +9,7 @@ const MIB = 1024 * KIB;
 /** As in the bench. */
 const RESERVE = MIB;
 
-/** Three voters and a learner on `d`, which is level. */
+/** Three voters and a learner on `d`, which has caught up. */
 function withLearner(): CoreBench {
   const bench = new CoreBench(['a', 'b', 'c', 'd']);
   bench.learning.add('d');
@@ -86,7 +86,7 @@ describe('the WAL', () => {
     expect([holds.bytes, holds.get('r')]).toEqual([1_000, { heldBytes: 1_000, bytesMax: 1_000 }]);
     holds.setWrittenBytes(1_501);
     expect([holds.bytes, holds.get('r')]).toEqual([0, null]);
-    // Another snapshot begins anew.
+    // Another snapshot starts a new hold.
     holds.begin('r');
     holds.setWrittenBytes(1_600);
     expect(holds.bytes).toBe(99);

@@ -172,7 +172,7 @@ describe('a store that was rolled back', () => {
     for (const { node } of voters) left.delete(node);
     const [newcomer] = [...left];
     const [stays, leaves] = followers;
-    // The one that leaves never hears that it was left, and has sealed the epoch in which it was.
+    // The leaving voter never learns that it was removed, and has sealed the epoch of its removal.
     cluster.passes = (kind, node) => kind !== 'push' || node !== leaves!.node;
     controller.moveVoter(0, leaves!.id, newcomer!);
     cluster.until('level', () => cluster.store.record(0).epoch === 2);

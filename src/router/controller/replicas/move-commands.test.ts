@@ -162,7 +162,7 @@ describe('a command', () => {
 describe('the progress of a plan', () => {
   it('never decreases, and its total never changes, while leaders change', async () => {
     const lab = new Lab(['n1', 'n2', 'n3']);
-    // n1 has not told its sizes yet.
+    // n1 has not reported its sizes yet.
     lab.sizes.bytesOf = (_?: number, node?: string) => (node === 'n1' ? 0 : 1_000);
     lab.cluster.join('n4');
     const replies = [await lab.until('a plan', ({ state }) => state === 'running')];
@@ -173,7 +173,7 @@ describe('the progress of a plan', () => {
     };
     lab.cluster.until('a move', () => poll().moves.some(({ state }) => state === 'done'));
     const { partition } = poll().moves.find(({ state }) => state === 'done')!;
-    // Its partition stays without an established leader, and the plan goes on.
+    // Its partition stays without an established leader, and the plan continues.
     lab.cluster.linked = () => false;
     const record = () => lab.cluster.store.records().find((one) => one.partition === partition)!;
     lab.cluster.node(record().leader!.node).restart();

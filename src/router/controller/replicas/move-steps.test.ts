@@ -59,7 +59,7 @@ describe('a plan', () => {
     'is continued although the nodes have changed; its target has not registered yet: %s',
     (stalled) => {
       const one = createMovesFixture();
-      // Transfers to n4 do not come to their end before the controller does.
+      // Transfers to n4 do not finish before the controller stops.
       one.cluster.linked = (_from, to) => to !== 'n4';
       const n4 = one.cluster.join('n4');
       const learning = (): number[] =>
@@ -170,7 +170,10 @@ describe('removing a voter', () => {
 });
 
 describe('a partition without a quorum', () => {
-  /** Of five nodes two are down for good, so that some partitions have lost their quorum, and a sixth joins. */
+  /**
+   * Two of five nodes are down permanently, so that some partitions have lost their quorum, and a sixth
+   * joins.
+   */
   function halfDown(): MovesFixture {
     const one = createMovesFixture(FIVE);
     configure(one, { lostAfterSeconds: 0 });
@@ -216,7 +219,7 @@ describe('a target whose disk fills up during a transfer', () => {
   it('gets its space back, is reported, and is retried with growing delays', () => {
     const one = createMovesFixture();
     const n4 = one.cluster.join('n4');
-    // Nothing arrives there, so that copies go on until the disk is full.
+    // Nothing arrives there, so that transfers continue until the disk is full.
     one.cluster.linked = (_from, to) => to !== 'n4';
     const learning = (): number =>
       one.cluster.store.records().filter(({ learners }) => learners.length > 0).length;

@@ -39,7 +39,7 @@ describe('a node that attaches', () => {
       expect(effects.rejections).toMatchObject([{ node: 'n2', code: 'ROLLED_BACK' }]);
       expect(writtenRuns(effects)).toEqual([]);
     }
-    // A run that goes on from the one that is named, but whose WAL is shorter than it was.
+    // A start that continues from the named one, but whose WAL is shorter than before.
     attach(incarnation, [run], 9);
     const disk = { diskBytes: 0, diskFull: false, durableLsn: 20, figures: [] };
     const heartbeat = { sequence: 1, draining: false, ...disk };

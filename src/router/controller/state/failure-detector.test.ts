@@ -2,7 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { createRandom } from '../../../common/random.ts';
 import { FailureDetector } from './failure-detector.ts';
 
-/** Beats of node `n` every `everyMs` (plus jitter) until `until`, ticks every 20 ms; returns the time of the last beat. */
+/**
+ * Sends heartbeats of node `n` every `everyMs` (plus jitter) until `until`, and ticks every 20 ms. Returns
+ * the time of the last heartbeat.
+ */
 function sendHeartbeats(
   detector: FailureDetector,
   from: number,

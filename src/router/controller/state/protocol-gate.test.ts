@@ -15,7 +15,7 @@ function formed(...old: string[]): ScriptedCluster {
   return cluster;
 }
 
-/** The gate as it is stored, and as n1 was last told. */
+/** The stored gate, and the one that was last sent to n1. */
 function gates(cluster: ScriptedCluster): (number | undefined)[] {
   const record = cluster.store.all().find(({ key }) => key === 'cluster')!.value as ClusterRecord;
   return [record.protocolGate, cluster.node('n1').known?.protocolGate];

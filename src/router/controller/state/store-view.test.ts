@@ -59,7 +59,7 @@ describe('StoreView', () => {
   it('reads back once a record that was pushed during its own write', () => {
     view.write([cluster(4)]);
     const [write] = view.takeEffects().cas;
-    // Its own write, and one of another controller on top of it: both are told before the answer comes.
+    // Its own write, and a later one of another controller. Both are pushed before the answer arrives.
     expect(view.applyWatchEvent(cluster(4))).toBeNull();
     expect(view.applyWatchEvent(cluster(5, 16))).toBeNull();
     expect(view.casResult(write!.tag, 'ok')).toEqual({ keys: ['cluster'], ours: true });
