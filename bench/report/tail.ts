@@ -3,6 +3,7 @@
  * text and the HTML report share, and as the section of the HTML report.
  */
 import { escapeHtml } from '#lab/report/index.ts';
+import { formatLatency } from '#src/common/format.ts';
 import { type Breakdown, PARTS, type Part, type Tail } from '../load/tail.ts';
 import type { BenchmarkDocument, StepJson } from './document.ts';
 import { paragraph } from './html.ts';
@@ -35,7 +36,7 @@ export interface TailRow {
 
 /** Formats a time in ms with two decimals, or none from 100 ms on. */
 export function formatMs(value: number): string {
-  return value >= 100 ? value.toFixed(0) : value.toFixed(2);
+  return formatLatency(value, 2);
 }
 
 function formatShare(share: number): string {

@@ -3,6 +3,8 @@
  * latency charts with the faults shaded, the impact of each fault kind, every injected fault, the
  * anomalies of transactions, and the operations on each key whose history is not linearizable.
  */
+
+import { formatElapsed } from '#src/common/format.ts';
 import { type CheckReport, renderIllegal, renderOperations, renderTransactions } from '../check/index.ts';
 import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
@@ -30,17 +32,12 @@ const MARKS_MAX = 60;
 const MARK_BUCKET_US = 1_000_000;
 const VIOLATIONS_MAX = 20;
 
-function formatMs(value: number): string {
-  if (!Number.isFinite(value)) return '–';
-  return value >= 10_000 ? `${(value / 1_000).toFixed(1)} s` : `${Math.round(value).toLocaleString('en')} ms`;
-}
-
 function formatPercent(value: number): string {
   return Number.isFinite(value) ? `${(value * 100).toFixed(2)} %` : '–';
 }
 
 function formatQuantiles({ p50, p99, max, count }: Quantiles): string {
-  return count === 0 ? '–' : `${formatMs(p50)} · ${formatMs(p99)} · ${formatMs(max)}`;
+  return count === 0 ? '–' : `${formatElapsed(p50)} · ${formatElapsed(p99)} · ${formatElapsed(max)}`;
 }
 
 function renderTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -153,7 +150,12 @@ function renderCharts(summary: ChaosSummary): string {
 }
 
 function formatPhaseCells({ availability, p50Ms, p99Ms, operations }: PhaseStats): string[] {
-  return [operations.toLocaleString('en'), formatPercent(availability), formatMs(p50Ms), formatMs(p99Ms)];
+  return [
+    operations.toLocaleString('en'),
+    formatPercent(availability),
+    formatElapsed(p50Ms),
+    formatElapsed(p99Ms),
+  ];
 }
 
 function renderKinds({ kinds: all, calm }: ChaosSummary): string {
@@ -185,10 +187,10 @@ function renderFaults(summary: ChaosSummary): string {
       `${round}`,
       escapeHtml(kind),
       escapeHtml(target),
-      `${((window.from - summary.from) / 1e6).toFixed(1)} s, ${formatMs((window.to - window.from) / 1e3)}`,
-      formatMs(writeGapMs),
-      formatMs(readGapMs),
-      formatMs(wholeMs),
+      `${((window.from - summary.from) / 1e6).toFixed(1)} s, ${formatElapsed((window.to - window.from) / 1e3)}`,
+      formatElapsed(writeGapMs),
+      formatElapsed(readGapMs),
+      formatElapsed(wholeMs),
       proof !== '' ? escapeHtml(proof) : `<span class="unknown">not confirmed: ${escapeHtml(problem)}</span>`,
     ],
   );

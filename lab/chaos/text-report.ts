@@ -1,4 +1,6 @@
 /** Formats a chaos run for a terminal: one line for each progress event, and the verdict at the end. */
+
+import { formatElapsed } from '#src/common/format.ts';
 import { escapeText } from '#src/common/text.ts';
 import { alignColumns } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
@@ -8,17 +10,12 @@ import { describeTransactions } from './verdict.ts';
 
 const MARKS = { held: '✓', broken: '✗', 'not exercised': '–' } as const;
 
-function formatMs(value: number): string {
-  if (!Number.isFinite(value)) return '–';
-  return value >= 1_000 ? `${(value / 1_000).toFixed(2)} s` : `${Math.round(value)} ms`;
-}
-
 function formatPercent(fraction: number): string {
   return Number.isFinite(fraction) ? `${(fraction * 100).toFixed(fraction > 0.9995 ? 0 : 2)} %` : '–';
 }
 
 function formatMedianAndMax({ p50, max }: Quantiles): string {
-  return `${formatMs(p50)} / ${formatMs(max)}`;
+  return `${formatElapsed(p50)} / ${formatElapsed(max)}`;
 }
 
 /**
@@ -66,12 +63,21 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
     `${times}`,
     `${confirmed}`,
     formatPercent(phase.availability),
-    formatMs(phase.p99Ms),
+    formatElapsed(phase.p99Ms),
     formatMedianAndMax(writeGapMs),
     formatMedianAndMax(readGapMs),
     formatMedianAndMax(wholeMs),
   ]);
-  const faultFreeRow = ['none', '', '', formatPercent(calm.availability), formatMs(calm.p99Ms), '', '', ''];
+  const faultFreeRow = [
+    'none',
+    '',
+    '',
+    formatPercent(calm.availability),
+    formatElapsed(calm.p99Ms),
+    '',
+    '',
+    '',
+  ];
   const broken = rulings.filter(({ result }) => result === 'broken');
   return [
     ...alignColumns([head, ...rows, faultFreeRow]),
@@ -109,5 +115,5 @@ export function formatEvent(event: ChaosEvent): string {
   if (event.event === 'skipped') return `${event.round}: skipped ${event.kind}: ${event.reason}`;
   const { fault } = event;
   const evidence = fault.proof !== '' ? fault.proof : `NOT CONFIRMED: ${fault.problem}`;
-  return `${event.round}: ended, recovered in ${formatMs(fault.wholeMs)}; ${evidence}`;
+  return `${event.round}: ended, recovered in ${formatElapsed(fault.wholeMs)}; ${evidence}`;
 }

@@ -2,11 +2,10 @@
  * Finds the backup services that are late, failing or missing. A cluster without backups has no problem unless a router
  * expects them, and neither has a target without a service, because nothing says when its next backup is due.
  */
-import { plural } from '../../common/format.ts';
+import { durationText, plural } from '../../common/format.ts';
 import { ARCHIVE_LAG_WARNING_MS, BACKUP_SERVICE_WAIT_MS } from '../../common/limits.ts';
 import type { BackupService, BackupStatus, ClusterFacts } from './facts.ts';
 import type { HealthProblem, ProblemKind } from './problems.ts';
-import { durationText } from './wording.ts';
 
 /** The tasks of a backup service whose failures the cluster knows. `inspect` lists the target, and `verify` reads it. */
 export const BACKUP_TASKS = ['archive', 'backup', 'prune', 'inspect', 'verify'] as const;

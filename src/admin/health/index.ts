@@ -26,4 +26,4 @@ export {
   partitionsWith,
 } from './problems.ts';
 export { expiringTokens } from './security-checks.ts';
-export { durationText, partitionsText } from './wording.ts';
+export { partitionsText } from './wording.ts';

@@ -1,5 +1,5 @@
 /** Finds the problems of individual nodes: liveness, reachability, replication lag, disks, clocks and damage. */
-import { formatBytes } from '../../common/format.ts';
+import { durationText, formatBytes } from '../../common/format.ts';
 import {
   DAMAGE_NOTICE_MS,
   DISK_FULL_WARNING_MS,
@@ -9,7 +9,7 @@ import {
 } from '../../common/limits.ts';
 import type { ClusterFacts, NodeFacts } from './facts.ts';
 import type { HealthProblem } from './problems.ts';
-import { durationText, listText, partitionsText } from './wording.ts';
+import { listText, partitionsText } from './wording.ts';
 
 const FREE_SPACE_ACTION = 'Free space on the disk or enlarge it, delete keys, or add a node.';
 

@@ -3,6 +3,8 @@
  * those in which transactions wait.
  * The controller only notices the loss of a leader, so the quorum of each partition is counted here.
  */
+
+import { durationText } from '../../common/format.ts';
 import {
   FOLLOWER_SILENCE_WARNING_MS,
   TRANSACTION_WAIT_WARNING_MS,
@@ -12,7 +14,7 @@ import { type PartitionRecord, quorumSize, type Replica } from '../../common/top
 import type { ClusterFacts, NodeFacts } from './facts.ts';
 import { isDiskStalled } from './node-checks.ts';
 import type { HealthProblem } from './problems.ts';
-import { durationText, listText, partitionsText } from './wording.ts';
+import { listText, partitionsText } from './wording.ts';
 
 type Nodes = ReadonlyMap<string, NodeFacts>;
 

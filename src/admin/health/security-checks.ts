@@ -1,9 +1,9 @@
 /** Finds the certificates and access tokens that expire soon. */
 import { type Token, UP_LOGIN_NOTE } from '../../access/policy/index.ts';
+import { durationText } from '../../common/format.ts';
 import { CERTIFICATE_URGENT_MS, CERTIFICATE_WARNING_MS, TOKEN_WARNING_MS } from '../../common/limits.ts';
 import type { ClusterFacts, TokenFacts } from './facts.ts';
 import type { HealthProblem } from './problems.ts';
-import { durationText } from './wording.ts';
 
 /** A token is reported only in the last part of its life, so that a short-lived one is not reported at once. */
 const TOKEN_LIFE_FRACTION = 1 / 4;

@@ -4,8 +4,8 @@
  * INVARIANT: it removes nothing after the cluster's clock has leapt forward, which makes all backups look old.
  */
 
-import { durationText } from '../../admin/health/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { durationText } from '../../common/format.ts';
 import { prune } from '../prune.ts';
 import type { ServiceContext } from './context.ts';
 import type { Inspector } from './inspector.ts';

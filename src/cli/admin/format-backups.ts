@@ -1,5 +1,6 @@
 /** Formats the backup targets of a cluster for `status`. */
-import { type BackupService, type BackupStatus, durationText } from '../../admin/health/index.ts';
+import type { BackupService, BackupStatus } from '../../admin/health/index.ts';
+import { durationText } from '../../common/format.ts';
 import { escapeText, formatTable } from '../shared/index.ts';
 
 function verifiedText(service: BackupService | null): string {

@@ -3,7 +3,7 @@
  */
 
 import type { MovesSummary } from '../../admin/reports/index.ts';
-import { formatBytes } from '../../common/format.ts';
+import { formatBytes, formatSeconds } from '../../common/format.ts';
 import type { Move } from '../../wire/protocol/index.ts';
 import { formatBar, plural } from '../shared/index.ts';
 
@@ -46,11 +46,6 @@ function placementProblemLines({ stuck, overfull, state }: MovesSummary): string
   ];
 }
 
-function formatDuration(seconds: number): string {
-  if (seconds < 90) return `${seconds} s`;
-  return seconds < 5_400 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
-}
-
 /**
  * The text shown if the total size of the replica moves is reported as 0. Data that is only in memory (at
  * most 16 MiB per node) is not counted, and sizes are unknown until the nodes report them.
@@ -80,7 +75,7 @@ export function progressText(summary: MovesSummary): string {
   const heading = state === 'running' ? `Moving replicas (${reason})` : 'Stopping moves';
   const size = bytes === 0 ? '' : `; ${formatBytes(copied)} of ${formatBytes(bytes)}`;
   const rate = bytesPerSecond === 0 ? '' : `, ${formatBytes(bytesPerSecond)}/s`;
-  const left = secondsLeft === null ? '' : `, about ${formatDuration(secondsLeft)} left`;
+  const left = secondsLeft === null ? '' : `, about ${formatSeconds(secondsLeft)} left`;
   return `${heading}: ${done} of ${total} done, ${active} under way${size}${rate}${left}`;
 }
 
@@ -89,7 +84,7 @@ export function progressBar(summary: MovesSummary): string {
   const { state, total, done, bytes, copied, bytesPerSecond, secondsLeft } = summary;
   if (state !== 'running' || total === 0) return progressText(summary);
   const rate = bytesPerSecond === 0 ? '' : `, ${formatBytes(bytesPerSecond)}/s`;
-  const left = secondsLeft === null ? '' : `, ${formatDuration(secondsLeft)} left`;
+  const left = secondsLeft === null ? '' : `, ${formatSeconds(secondsLeft)} left`;
   return `${formatBar(bytes === 0 ? done / total : copied / bytes)}  ${done} of ${plural(total, 'move')}${rate}${left}`;
 }
 
@@ -105,7 +100,7 @@ export function movesLines(summary: MovesSummary): string[] {
 /** Formats the output of `rebalance --plan`. */
 export function planText(summary: MovesSummary): string {
   if (summary.total === 0) return ['No replicas need to move.', ...placementProblemLines(summary)].join('\n');
-  const left = summary.secondsLeft === null ? '' : `, about ${formatDuration(summary.secondsLeft)}`;
+  const left = summary.secondsLeft === null ? '' : `, about ${formatSeconds(summary.secondsLeft)}`;
   const rate = `${formatBytes(summary.settings.bytesPerSecond)}/s per node, ${summary.settings.perNode} at a time`;
   return [
     ...summary.moves.map(moveText),
@@ -130,7 +125,7 @@ export function planOutcomeText(summary: MovesSummary, emptyText: string): strin
 /** Formats the move settings for `rebalance --show`. */
 export function settingsText({ settings, replicationFactor }: MovesSummary): string {
   const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone } = settings;
-  const lost = lostAfterSeconds === 0 ? 'never' : `after ${formatDuration(lostAfterSeconds)}`;
+  const lost = lostAfterSeconds === 0 ? 'never' : `after ${formatSeconds(lostAfterSeconds)}`;
   return [
     `Each partition is on ${replicationFactor} nodes.`,
     `Moves begin ${automatic ? 'automatically' : 'on request'}, ` +

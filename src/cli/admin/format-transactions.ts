@@ -2,7 +2,7 @@
  * Formats conflicts and waiting transactions for `ringkeep transactions` and `ringkeep status`. Scripts depend on
  * the JSON output, so fields may be added but never renamed or removed.
  */
-import { durationText, partitionsText } from '../../admin/health/index.ts';
+import { partitionsText } from '../../admin/health/index.ts';
 import type {
   TransactionFigures,
   TransactionKey,
@@ -11,6 +11,7 @@ import type {
   WaitingTransaction,
   WaitReason,
 } from '../../admin/reports/index.ts';
+import { durationText } from '../../common/format.ts';
 import { keyJson, textOf } from '../../common/text.ts';
 import { escapeJsonControls, escapeText, formatTable, plural } from '../shared/index.ts';
 

@@ -4,6 +4,7 @@
  */
 import type { Command } from 'commander';
 import type { SlowRequest, SlowRequests } from '../../client/index.ts';
+import { formatLatency } from '../../common/format.ts';
 import { describeCauses } from '../../common/latency/index.ts';
 import { SLOW_REQUEST_MS, SLOW_REQUESTS_KEPT, SLOW_REQUESTS_REPORTED_DEFAULT } from '../../common/limits.ts';
 import {
@@ -23,7 +24,7 @@ interface SlowFlags extends ClusterOptions {
   readonly limit: number;
 }
 
-const formatMs = (ms: number): string => `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
+const formatMs = (ms: number): string => `${formatLatency(ms, ms < 10 ? 1 : 0)} ms`;
 
 function toRow(request: SlowRequest): string[] {
   const { time, process, operation, partition, calls, durationMs, stage, stages, code } = request;

@@ -1,6 +1,5 @@
 /** Describes what `ringkeep backup restore` will do, and what a salvage has lost. */
 
-import { durationText } from '../../admin/health/index.ts';
 import {
   type Destination,
   type ExistingKeys,
@@ -10,7 +9,7 @@ import {
   type Selection,
   splitName,
 } from '../../backup/index.ts';
-import { formatBytes } from '../../common/format.ts';
+import { durationText, formatBytes } from '../../common/format.ts';
 import { keyText } from '../../common/text.ts';
 import { escapeText, plural } from '../shared/index.ts';
 import { formatKeys, formatMoment, summarizePeriods } from './format.ts';

@@ -1,6 +1,5 @@
 /** Says when a restore gives an older state than was asked for, or than the target should have, and how much older. */
 
-import { durationText } from '../../admin/health/index.ts';
 import {
   type DamagedFileError,
   DESCRIPTOR_FILE,
@@ -13,6 +12,7 @@ import {
 } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { durationText } from '../../common/format.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { formatMoment } from './format.ts';
 

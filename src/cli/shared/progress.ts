@@ -2,7 +2,7 @@
  * Draws a progress bar on stderr. Nothing is drawn unless stderr is a terminal, so that logs of scripts stay
  * readable.
  */
-import { formatBytes } from '../../common/format.ts';
+import { formatBytes, formatSeconds } from '../../common/format.ts';
 import { showStatusLine } from './output.ts';
 
 const BAR_CELLS = 24;
@@ -20,17 +20,12 @@ export interface Progress {
   readonly total: number | null;
 }
 
-function formatDuration(seconds: number): string {
-  if (seconds < 100) return `${Math.ceil(seconds)} s`;
-  return seconds < 6_000 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;
-}
-
 /**
  * Formats the remaining time as a suffix such as `, 5 s left`. Returns an empty string if the time is
  * unknown.
  */
 export function formatTimeLeft(seconds: number): string {
-  return seconds > 0 && Number.isFinite(seconds) ? `, ${formatDuration(seconds)} left` : '';
+  return seconds > 0 && Number.isFinite(seconds) ? `, ${formatSeconds(seconds)} left` : '';
 }
 
 /** Formats a progress bar with its percentage. A `fraction` above 1 is shown as 100 %. */

@@ -7,6 +7,7 @@
 
 import type { Figures, Frame as MonitorFrame } from '../../client/api/index.ts';
 import type { CallRates, ClusterRates, NodeSample, ProcessRates, ProcessSample } from '../../client/index.ts';
+import { formatLatency } from '../../common/format.ts';
 import { keyJson } from '../../common/text.ts';
 import { escapeText, plural } from '../shared/index.ts';
 import { fitSections, formatColumns, type Line, type Section, type Size } from './layout.ts';
@@ -27,7 +28,7 @@ function formatRate(perSecond: number | undefined): string {
 
 function formatMs(ms: number | null | undefined): string {
   if (ms === null || ms === undefined) return UNKNOWN;
-  return ms.toFixed(ms >= 100 ? 0 : ms >= 1 ? 1 : 2);
+  return formatLatency(ms, ms >= 1 ? 1 : 2);
 }
 
 /** Formats a size in at most five characters, with binary units: `512K`, `1.5G`. */

@@ -2,7 +2,8 @@
  * Compares the clocks of a cluster's processes with each other, and with the clock of this machine.
  * INVARIANT: a slow round trip never causes a warning. Only the difference that it cannot explain counts.
  */
-import { durationText } from '../../admin/health/index.ts';
+
+import { durationText } from '../../common/format.ts';
 import { CLOCK_DIFFERENCE_ERROR_MS, CLOCK_DIFFERENCE_WARNING_MS } from '../../common/limits.ts';
 import { type Finding, findingsFor } from './findings.ts';
 import { CLOCK_ACTION } from './host-checks.ts';

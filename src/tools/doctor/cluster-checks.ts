@@ -7,13 +7,12 @@
 import {
   type BackupService,
   type BackupStatus,
-  durationText,
   type HealthProblem,
   judgeUnanswered,
   type ProblemKind,
 } from '../../admin/health/index.ts';
 import type { ClusterModel, NodeSummary, PartitionSummary } from '../../admin/model/index.ts';
-import { formatBytes, plural } from '../../common/format.ts';
+import { durationText, formatBytes, plural } from '../../common/format.ts';
 import { BACKUP_AGE_WARNING_MS } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';

@@ -3,8 +3,7 @@
  * The cluster's checks apply the same rules to what nodes and routers report about their machines.
  */
 
-import { durationText } from '../../admin/health/index.ts';
-import { formatBytes, plural } from '../../common/format.ts';
+import { durationText, formatBytes, plural } from '../../common/format.ts';
 import {
   DISK_FREE_WARNING_BYTES,
   DISK_RESERVE_BYTES,
