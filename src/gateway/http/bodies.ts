@@ -3,15 +3,14 @@ import { RingkeepError } from '../../common/errors.ts';
 import { GATEWAY_BODIES_BYTES_MAX, OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
 import { textOf } from '../../common/text.ts';
 import { invalid } from './problems.ts';
+import { SharedLimit } from './shared-limit.ts';
 
 /** Counts the bytes of the bodies that are being received or sent. */
 export class BodyBudget {
-  readonly #bytesMax: number;
-  readonly #byUser = new Map<string, number>();
-  #bytes = 0;
+  readonly #bytes: SharedLimit;
 
   constructor(bytesMax = GATEWAY_BODIES_BYTES_MAX) {
-    this.#bytesMax = bytesMax;
+    this.#bytes = new SharedLimit(bytesMax);
   }
 
   /**
@@ -20,20 +19,12 @@ export class BodyBudget {
    * @throws RingkeepError OVERLOADED
    */
   reserve(user: string, bytes: number): () => void {
-    const ofUser = user === '' ? 0 : (this.#byUser.get(user) ?? 0) + bytes;
-    if (this.#bytes + bytes > this.#bytesMax || ofUser > this.#bytesMax / 2) {
+    if (!this.#bytes.fitsTotal(bytes) || !this.#bytes.fitsShare(user, bytes)) {
       const text = 'the gateway is transferring too many large bodies at once';
       throw new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
     }
-    this.#add(user, bytes);
-    return () => this.#add(user, -bytes);
-  }
-
-  #add(user: string, bytes: number): void {
-    this.#bytes += bytes;
-    const ofUser = (this.#byUser.get(user) ?? 0) + bytes;
-    if (ofUser === 0) this.#byUser.delete(user);
-    else this.#byUser.set(user, ofUser);
+    this.#bytes.add(user, bytes);
+    return () => this.#bytes.add(user, -bytes);
   }
 }
 

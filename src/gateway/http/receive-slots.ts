@@ -9,6 +9,7 @@ import {
   GATEWAY_RECEIVES_MAX,
 } from '../../common/limits.ts';
 import type { Caller } from '../clients/index.ts';
+import { SharedLimit } from './shared-limit.ts';
 
 const RETRY_AFTER_MS = 1_000;
 
@@ -40,21 +41,17 @@ function overloaded(text: string): RingkeepError {
   return new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: RETRY_AFTER_MS });
 }
 
-function countRequests(receivers: readonly Receiver[]): number {
-  return receivers.reduce((sum, { requests }) => sum + requests.size, 0);
-}
-
 /** The receiving requests of one gateway. In a secure cluster, a user may have half of each limit. */
 export class ReceiveSlots {
-  readonly #requestsMax: number;
-  readonly #receiversMax: number;
+  readonly #requests: SharedLimit;
+  readonly #queues: SharedLimit;
   /** The least recently used receiver comes first. */
   readonly #receivers = new Set<Receiver>();
   #isClosed = false;
 
   constructor(requestsMax = GATEWAY_RECEIVES_MAX, receiversMax = GATEWAY_RECEIVERS_MAX) {
-    this.#requestsMax = requestsMax;
-    this.#receiversMax = receiversMax;
+    this.#requests = new SharedLimit(requestsMax);
+    this.#queues = new SharedLimit(receiversMax);
   }
 
   /**
@@ -63,18 +60,20 @@ export class ReceiveSlots {
    */
   take(owner: Owner, queue: string): ReceiveSlot {
     if (this.#isClosed) throw new RingkeepError('SHUTTING_DOWN', 'the gateway is stopping');
+    const { user } = owner;
+    if (!this.#requests.fitsTotal(1))
+      throw overloaded(`${this.#requests.max} requests are already waiting for messages at this gateway`);
+    if (!this.#requests.fitsShare(user, 1))
+      throw overloaded(`${this.#requests.userMax} requests of yours are already waiting for messages`);
     const all = [...this.#receivers];
-    const own = owner.user === '' ? [] : all.filter((other) => other.owner.user === owner.user);
-    if (countRequests(all) >= this.#requestsMax)
-      throw overloaded(`${this.#requestsMax} requests are already waiting for messages at this gateway`);
-    if (countRequests(own) >= this.#requestsMax / 2)
-      throw overloaded(`${countRequests(own)} requests of yours are already waiting for messages`);
     let receiver = all.find((other) => other.owner === owner && other.queue === queue);
     if (receiver === undefined) {
-      if (own.length >= this.#receiversMax / 2) this.#stopIdlest(own, 'you are');
-      else if (all.length >= this.#receiversMax) this.#stopIdlest(all, 'this gateway is');
+      const own = all.filter((other) => other.owner.user === user);
+      if (!this.#queues.fitsShare(user, 1)) this.#stopIdlest(own, 'you are');
+      else if (!this.#queues.fitsTotal(1)) this.#stopIdlest(all, 'this gateway is');
       receiver = { owner, queue, controller: new AbortController(), requests: new Set() };
       this.#receivers.add(receiver);
+      this.#queues.add(user, 1);
     }
     return this.#addRequest(receiver);
   }
@@ -92,9 +91,10 @@ export class ReceiveSlots {
     const request = new AbortController();
     clearTimeout(receiver.idleTimer);
     receiver.requests.add(request);
+    this.#requests.add(receiver.owner.user, 1);
     const release = (): void => {
       request.abort();
-      receiver.requests.delete(request);
+      if (receiver.requests.delete(request)) this.#requests.add(receiver.owner.user, -1);
       if (receiver.requests.size > 0 || !this.#receivers.delete(receiver)) return;
       this.#receivers.add(receiver);
       receiver.idleTimer = setTimeout(() => this.#stop(receiver), GATEWAY_RECEIVER_IDLE_MS).unref();
@@ -111,7 +111,7 @@ export class ReceiveSlots {
 
   #stop(receiver: Receiver): void {
     clearTimeout(receiver.idleTimer);
-    this.#receivers.delete(receiver);
+    if (this.#receivers.delete(receiver)) this.#queues.add(receiver.owner.user, -1);
     receiver.controller.abort();
   }
 }

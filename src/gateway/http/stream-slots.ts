@@ -1,16 +1,17 @@
 /** Limits the number of open event streams, and ends them when the gateway stops. */
 import { RingkeepError } from '../../common/errors.ts';
+import { SharedLimit } from './shared-limit.ts';
 
 const RETRY_AFTER_MS = 1_000;
 
 /** The open streams of one gateway. */
 export class StreamSlots {
-  readonly #streamsMax: number;
-  /** The user of each open stream, by the controller that ends it. */
-  readonly #users = new Map<AbortController, string>();
+  readonly #slots: SharedLimit;
+  /** The controllers that end the open streams. */
+  readonly #controllers = new Set<AbortController>();
 
   constructor(streamsMax: number) {
-    this.#streamsMax = streamsMax;
+    this.#slots = new SharedLimit(streamsMax);
   }
 
   /**
@@ -19,23 +20,26 @@ export class StreamSlots {
    * @throws RingkeepError OVERLOADED
    */
   take(user: string): AbortController {
-    const userMax = user === '' ? this.#streamsMax : Math.ceil(this.#streamsMax / 2);
+    const slots = this.#slots;
     const refuse = (text: string) =>
       new RingkeepError('OVERLOADED', `${text}; --streams-max sets this limit`, 'not_applied', {
         retryAfterMs: RETRY_AFTER_MS,
       });
-    if (this.#users.size >= this.#streamsMax)
-      throw refuse(`the gateway already has ${this.#streamsMax} open streams`);
-    if ([...this.#users.values()].filter((other) => other === user).length >= userMax)
-      throw refuse(`you already have ${userMax} open streams, half of the gateway's`);
+    if (!slots.fitsTotal(1)) throw refuse(`the gateway already has ${slots.max} open streams`);
+    if (!slots.fitsShare(user, 1))
+      throw refuse(`you already have ${slots.userMax} open streams, half of the gateway's`);
     const controller = new AbortController();
-    this.#users.set(controller, user);
-    controller.signal.addEventListener('abort', () => this.#users.delete(controller));
+    this.#controllers.add(controller);
+    slots.add(user, 1);
+    controller.signal.addEventListener('abort', () => {
+      this.#controllers.delete(controller);
+      slots.add(user, -1);
+    });
     return controller;
   }
 
   /** Ends all streams. */
   abortAll(): void {
-    for (const controller of this.#users.keys()) controller.abort();
+    for (const controller of this.#controllers) controller.abort();
   }
 }
