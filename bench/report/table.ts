@@ -1,4 +1,6 @@
 /** Formats the result of a benchmark as text tables for a terminal. */
+
+import { formatColumns } from '#src/common/text-table.ts';
 import type { Latency } from '../load/histogram.ts';
 import type { BenchmarkDocument, RunJson, StepJson } from './document.ts';
 import { describeTransfers, formatChanges } from './summary.ts';
@@ -7,12 +9,7 @@ import { explainedStep, formatMs, tailRows, tailSentences } from './tail.ts';
 /** Formats rows as a text table. The first column is left-aligned and the others are right-aligned. */
 export function textTable(rows: readonly (readonly string[])[]): string {
   const columns = Math.max(0, ...rows.map((row) => row.length));
-  const widths = Array.from({ length: columns }, (_, column) =>
-    Math.max(...rows.map((row) => row[column]?.length ?? 0)),
-  );
-  const pad = (cell: string, column: number) =>
-    column === 0 ? cell.padEnd(widths[column]!) : cell.padStart(widths[column]!);
-  return rows.map((row) => row.map(pad).join('  ').trimEnd()).join('\n');
+  return formatColumns(rows, '<'.padEnd(columns, '>')).join('\n');
 }
 
 function formatInteger(value: number): string {

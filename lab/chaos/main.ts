@@ -16,7 +16,7 @@ import {
 import { RingkeepError } from '#src/common/errors.ts';
 import { maskUrl } from '#src/common/secrets.ts';
 import { toJson } from '#src/common/text.ts';
-import { alignColumns } from '../report/index.ts';
+import { formatColumns } from '#src/common/text-table.ts';
 import {
   type ChaosCluster,
   ExternalCluster,
@@ -165,11 +165,11 @@ function selectFaults<C extends ChaosCluster>(
 async function printFaults(entries: readonly FaultEntry<never>[]): Promise<void> {
   await print(
     [
-      ...alignColumns(
+      ...formatColumns(
         entries.map((entry) => [entry.family, entry.kind, entry.text + formatUnsupported(entry)]),
       ),
       '',
-      ...alignColumns(SCENARIOS.map(({ name, text }) => ['scenario', name, text])),
+      ...formatColumns(SCENARIOS.map(({ name, text }) => ['scenario', name, text])),
     ].join('\n'),
   );
 }

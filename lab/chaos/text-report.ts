@@ -2,7 +2,7 @@
 
 import { formatElapsed } from '#src/common/format.ts';
 import { escapeText } from '#src/common/text.ts';
-import { alignColumns } from '../report/index.ts';
+import { formatColumns } from '#src/common/text-table.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import type { ChaosEvent } from './run-result.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
@@ -35,7 +35,7 @@ function formatBounds({ bounds: all = [] }: ChaosSummary): string[] {
     `${MARKS[VERDICT_OF_RESULT[bound.result]]} ${bound.kind}`,
     ...formatBoundCells(bound),
   ]);
-  return [...alignColumns([['fault', 'bound', 'measured', 'required', '', ''], ...rows]), ''];
+  return [...formatColumns([['fault', 'bound', 'measured', 'required', '', ''], ...rows]), ''];
 }
 
 /** Returns the first anomaly of each kind with its explanation. The HTML and JSON reports have more. */
@@ -80,10 +80,10 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
   ];
   const broken = rulings.filter(({ result }) => result === 'broken');
   return [
-    ...alignColumns([head, ...rows, faultFreeRow]),
+    ...formatColumns([head, ...rows, faultFreeRow]),
     '',
     ...formatBounds(summary),
-    ...alignColumns(
+    ...formatColumns(
       rulings.map(({ guarantee, title, result, reason }) => [
         `${MARKS[result]} ${guarantee}`,
         title,

@@ -21,7 +21,7 @@ import {
 } from '#src/cli/shared/index.ts';
 import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
-import { alignColumns } from '../report/index.ts';
+import { formatColumns } from '#src/common/text-table.ts';
 import { CHECK_TIMEOUT_MS, type CheckReport, checkHistory } from './check.ts';
 import {
   describeAnswer,
@@ -71,7 +71,7 @@ function formatIllegal({ events, order, stuck, reason }: Counterexample): string
   });
   return [
     `  ${reason}; the smallest illegal sub-history found:`,
-    ...alignColumns(rows).map((row) => `    ${row}`),
+    ...formatColumns(rows).map((row) => `    ${row}`),
   ];
 }
 

@@ -11,5 +11,4 @@ export {
   type Line,
   type Mark,
 } from './chart.ts';
-export { alignColumns } from './columns.ts';
 export { escapeHtml, renderPage } from './page.ts';

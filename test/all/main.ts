@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
-import { formatTable } from '../../src/cli/shared/output.ts';
+import { formatTable } from '../../src/common/text-table.ts';
 import { stateOf, TestRecord } from './record.ts';
 import { obstacleOf, SUITES, type Suite } from './suites.ts';
 

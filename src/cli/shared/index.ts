@@ -3,6 +3,7 @@
  * module defines no commands.
  */
 
+export { formatTable } from '../../common/text-table.ts';
 export * from '../../tools/shared/index.ts';
 export { announceChanges } from './changing-commands.ts';
 export { announceCluster } from './cluster-name.ts';
@@ -15,7 +16,6 @@ export {
   confirm,
   EXIT,
   exitOnClosedOutput,
-  formatTable,
   ignoreClosedOutput,
   isColorEnabled,
   isInteractive,

@@ -66,13 +66,6 @@ export function printResult(flags: { readonly json: boolean }, value: object, te
   return flags.json ? printJson(value) : print(text);
 }
 
-/** Formats rows as a table with aligned columns. The first row is the header. */
-export function formatTable(rows: readonly (readonly string[])[]): string {
-  const widths = rows[0]?.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0))) ?? [];
-  const line = (row: readonly string[]) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0));
-  return rows.map((row) => line(row).join('  ').trimEnd()).join('\n');
-}
-
 /** Returns true if stdout is a terminal or FORCE_COLOR is set, unless NO_COLOR is set. */
 export function isColorEnabled(): boolean {
   const { NO_COLOR, FORCE_COLOR, TERM } = process.env;

@@ -9,8 +9,9 @@ import type { Figures, Frame as MonitorFrame } from '../../client/api/index.ts';
 import type { CallRates, ClusterRates, NodeSample, ProcessRates, ProcessSample } from '../../client/index.ts';
 import { formatLatency } from '../../common/format.ts';
 import { keyJson } from '../../common/text.ts';
+import { formatColumns } from '../../common/text-table.ts';
 import { escapeText, plural } from '../shared/index.ts';
-import { fitSections, formatColumns, type Line, type Section, type Size } from './layout.ts';
+import { fitSections, type Line, type Section, type Size } from './layout.ts';
 
 const HEALTH_COLORS = { healthy: 'green', degraded: 'yellow', unavailable: 'red' } as const;
 const BARS = '\u2581\u2582\u2583\u2584\u2585\u2586\u2587\u2588';

@@ -1,4 +1,6 @@
-/** Fits sections of text into a terminal: aligns columns, shares the rows, clips and colors the lines. */
+/** Fits sections of text into a terminal: shares the rows, and clips and colors the lines. */
+
+import { widthOf } from '../../common/text-table.ts';
 import { plural } from '../shared/index.ts';
 
 /** The size of a terminal, in characters. */
@@ -8,9 +10,6 @@ export interface Size {
 }
 
 const COLORS = { bold: 1, red: 31, green: 32, yellow: 33 } as const;
-/** East Asian characters and emoji, which take two columns. */
-const WIDE =
-  /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff00-\uff60\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/u;
 
 /** A line of text without control characters. */
 export interface Line {
@@ -24,32 +23,6 @@ export interface Section {
   readonly rows: readonly Line[];
   /** What a row is, for the line that counts the rows that were cut. Empty if no such line is wanted. */
   readonly noun: string;
-}
-
-function widthOf(text: string): number {
-  if (/^[ -~]*$/.test(text)) return text.length;
-  return [...text].reduce((width, character) => width + (WIDE.test(character) ? 2 : 1), 0);
-}
-
-/**
- * Aligns rows of cells. `alignment` has a character for each column: `<` for left and `>` for right. The
- * columns move closer together if the rows are wider than `widthMax`.
- */
-export function formatColumns(
-  rows: readonly (readonly string[])[],
-  alignment: string,
-  widthMax = Number.POSITIVE_INFINITY,
-): string[] {
-  const widths = [...alignment].map((_, column) =>
-    Math.max(...rows.map((row) => widthOf(row[column] ?? ''))),
-  );
-  const pad = (cell: string, column: number) => {
-    const padding = ' '.repeat(widths[column]! - widthOf(cell));
-    return alignment[column] === '<' ? cell + padding : padding + cell;
-  };
-  const join = (gap: string) => rows.map((row) => row.map(pad).join(gap).trimEnd());
-  const spaced = join('  ');
-  return spaced.every((line) => widthOf(line) <= widthMax) ? spaced : join(' ');
 }
 
 function cutRows({ rows, noun }: Section, count: number): readonly Line[] {
