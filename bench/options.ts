@@ -8,13 +8,16 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
   type ClusterOptions,
   collect,
+  durationIn,
   integerParser,
   resolveCluster,
+  sizeParser,
   withCluster,
 } from '#src/cli/shared/index.ts';
 import type { Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '#src/common/limits.ts';
+import { parseDurationMs } from '#src/common/units.ts';
 import { ARRIVALS, type ArrivalKind } from './load/arrivals.ts';
 import { READ_LEVELS } from './load/target.ts';
 import type { SweepPlan } from './report/knee.ts';
@@ -93,9 +96,10 @@ function parseRates(text: string): number[] {
 }
 
 function parseKillPlan(text: string): KillPlan {
-  const found = /^([^@\s]+)@(\d+(?:\.\d+)?)s?$/.exec(text);
-  if (found === null) throw new InvalidArgumentError('It must be NODE@SECONDS such as leader@10s or n2@10s.');
-  return { who: found[1]!, second: Number(found[2]) };
+  const [, who, time = ''] = /^([^@\s]+)@(.+)$/.exec(text) ?? [];
+  const second = /^\d+(\.\d+)?$/.test(time) ? Number(time) : parseDurationMs(time) / 1_000;
+  if (who !== undefined && second >= 0) return { who, second };
+  throw new InvalidArgumentError('It must be NODE@SECONDS such as leader@10s or n2@10s.');
 }
 
 /** Returns a parser that accepts a number greater than 0 and at most `max`. */
@@ -125,11 +129,15 @@ export function addOptions(command: Command): Command {
     .option('--workload <name>', 'YCSB workload, a to f, or transfer (default: a)')
     .option('--recordcount <n>', 'records that are loaded (default: 10000)')
     .option('--operationcount <n>', 'end after this many operations')
-    .option('--maxexecutiontime <s>', 'seconds to measure, after the warm-up (default: 10)')
+    .option(
+      '--maxexecutiontime <s>',
+      'seconds to measure, after the warm-up (default: 10)',
+      durationIn('s', (text) => text && `${number(0, 1e6)(text)}`),
+    )
     .option('--threadcount <n>', 'operations in flight (default: 64; 4096 per process in an open loop)')
     .option('--target <n>', 'operations per second: an open loop; without it, a closed loop')
     .option('--requestdistribution <name>', `how records are chosen: ${DISTRIBUTIONS.join(', ')}`)
-    .option('--value-size <bytes>', 'size of each value (default: 1000)', integerParser(0, VALUE_BYTES_MAX))
+    .option('--value-size <bytes>', 'size of each value (default: 1000)', sizeParser(0, VALUE_BYTES_MAX))
     .option('-p, --property <name=value>', 'any YCSB parameter; repeatable', collect, [])
     .option('-P, --properties <file>', 'parameters from a file, in YCSB format; repeatable', collect, [])
     .addOption(
@@ -149,11 +157,11 @@ export function addOptions(command: Command): Command {
     )
     .option('--processes <n>', 'client processes', integerParser(1, 256), 1)
     .option('--runs <n>', 'repeated runs', integerParser(1, 1_000), 1)
-    .option('--warmup <s>', 'seconds of warm-up before measuring', number(0, 86_400), 3)
+    .option('--warmup <s>', 'seconds of warm-up before measuring', durationIn('s', number(0, 86_400)), 3)
     .option(
       '--drain <s>',
       'seconds to wait for pending operations at the end (default: the timeout of a request)',
-      number(0, 3_600),
+      durationIn('s', number(0, 3_600)),
     )
     .option('--no-load', 'do not write the records first')
     .option('--spin', 'start operations to the microsecond; costs a core per process', false)
@@ -180,7 +188,11 @@ export function addOptions(command: Command): Command {
       integerParser(0, 20),
       2,
     )
-    .option('--p99-limit <ms>', 'highest p99 that a sweep accepts for a rate', number(0, 3_600_000))
+    .option(
+      '--p99-limit <ms>',
+      'highest p99 that a sweep accepts for a rate',
+      durationIn('ms', number(0, 3_600_000)),
+    )
     .option('--prometheus <name=url>', 'sample this server over HTTP; repeatable', collect, [])
     .option('--html <file>', 'write an HTML report with charts')
     .option('--compare-with <file>', 'compare with the --json output of an earlier run')

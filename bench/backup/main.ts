@@ -3,7 +3,7 @@
  * continuous archiving adds. bench/README.md describes the method.
  */
 import { Command } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser, sizeParser } from '#src/cli/shared/index.ts';
 import { decimal, subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { Commands } from './commands.ts';
@@ -23,12 +23,17 @@ const command = new Command()
   .option('--only <parts>', 'parts to measure, separated by commas', subsetParser(PART_NAMES), [
     ...PART_NAMES,
   ])
-  .option('--megabytes <n>', 'size: the full size of all values, in MB', integerParser(1, 1e6), 2_000)
-  .option('--value-size <bytes>', 'size: the size of one value', integerParser(100, 500_000), 2_048)
+  .option('--megabytes <n>', 'size: the full size of all values, in MB', sizeParser(1, 1e6, 'mb'), 2_000)
+  .option('--value-size <bytes>', 'size: the size of one value', sizeParser(100, 500_000), 2_048)
   .option('--nodes <n>', 'size: nodes of each cluster, with up to three replicas', integerParser(1, 9), 1)
   .option('--rounds <n>', 'latency: pairs of windows', integerParser(1, 100), 5)
-  .option('--seconds <n>', 'latency: duration of each window', decimal(600), 10)
-  .option('--warmup <s>', 'latency: seconds of warm-up before each window', decimal(60), 1.5);
+  .option('--seconds <n>', 'latency: duration of each window', durationIn('s', decimal(600)), 10)
+  .option(
+    '--warmup <s>',
+    'latency: seconds of warm-up before each window',
+    durationIn('s', decimal(60)),
+    1.5,
+  );
 
 await runStudy<Flags>({
   name: 'backup',

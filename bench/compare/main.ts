@@ -3,7 +3,7 @@
  * bench/README.md describes the method.
  */
 import { Command, Option } from 'commander';
-import { integerParser, printNote } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser, printNote, sizeParser } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
@@ -40,8 +40,13 @@ const MINUTES_MAX = 30;
 const command = new Command()
   .description('compare with etcd and Redis on this machine')
   .option('--rounds <n>', 'number of rounds; each measures every system', integerParser(1, 100), 3)
-  .option('--seconds <s>', 'duration of each measurement', integerParser(1, 3_600), 8)
-  .option('--warmup <s>', 'seconds of warm-up before each measurement', integerParser(0, 600), 5)
+  .option('--seconds <s>', 'duration of each measurement', durationIn('s', integerParser(1, 3_600)), 8)
+  .option(
+    '--warmup <s>',
+    'seconds of warm-up before each measurement',
+    durationIn('s', integerParser(0, 600)),
+    5,
+  )
   .option('--records <n>', 'records to load into Ringkeep and Redis', integerParser(1_000, 1e7), 100_000)
   .option('--only <names>', `measure only these systems: ${SYSTEMS.join(',')}`, subsetParser(SYSTEMS), [
     ...SYSTEMS,
@@ -56,7 +61,7 @@ const command = new Command()
   .option(
     '--fill <megabytes>',
     'before the large-value measurements, fill Ringkeep with this much data and overwrite it until its disk space is steady',
-    integerParser(1, 1e6),
+    sizeParser(1, 1e6, 'mb'),
   )
   .addOption(new Option('--smoke', 'the same as --quick').implies({ quick: true }));
 

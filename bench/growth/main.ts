@@ -5,7 +5,7 @@
  * list the cases.
  */
 import { Command } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser } from '#src/cli/shared/index.ts';
 import { decimal, subsetParser } from '../options.ts';
 import { runStudy } from '../study/index.ts';
 import { CHECKS, type Check } from './checks.ts';
@@ -35,8 +35,13 @@ const command = new Command()
     `run only these growth checks, plus any parts named by --only: ${CHECKS.join(',')}`,
     subsetParser(CHECKS),
   )
-  .option('--seconds <s>', 'duration of each run of puts or gets', integerParser(1, 3_600), 5)
-  .option('--warmup <s>', 'seconds of warm-up before each run', integerParser(0, 600), 2)
+  .option(
+    '--seconds <s>',
+    'duration of each run of puts or gets',
+    durationIn('s', integerParser(1, 3_600)),
+    5,
+  )
+  .option('--warmup <s>', 'seconds of warm-up before each run', durationIn('s', integerParser(0, 600)), 2)
   .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
   .option(
     '--keys <n>',
@@ -44,7 +49,7 @@ const command = new Command()
     integerParser(1_000, 1e8),
     5_000_000,
   )
-  .option('--minutes <m>', 'duration of the memory run', decimal(1_440), 10);
+  .option('--minutes <m>', 'duration of the memory run', durationIn('m', decimal(1_440)), 10);
 
 function partsOf({ only, checks }: Flags): Part[] {
   if (only === undefined && checks === undefined) return PARTS.filter((part) => part !== 'memory');

@@ -3,7 +3,7 @@
  * again. bench/README.md describes the method.
  */
 import { Command } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser, sizeParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
 import { LATENCY_CURVES, runCases, runStudy, type StudyContext, type Table } from '../study/index.ts';
 import { type MovesOptions, NODES_LARGE, NODES_SMALL, type Phase, PhaseRunner, sizeOf } from './measure.ts';
@@ -59,7 +59,7 @@ const TABLES: readonly Table[] = [
 const command = new Command()
   .description('measure what clients see while replicas move')
   .option('--records <n>', 'number of records', integerParser(1, 1e8), 1_000_000)
-  .option('--value-size <bytes>', 'size of each value', integerParser(1, 1e6), 100)
+  .option('--value-size <bytes>', 'size of each value', sizeParser(1, 1e6), 100)
   .option('--partitions <n>', 'number of partitions', integerParser(1, 4_096), 12)
   .option('--puts <share>', 'fraction of the operations that are puts', decimal(1), 0.5)
   .option(
@@ -67,8 +67,13 @@ const command = new Command()
     'operations per second (default: half the highest rate that both cluster sizes sustain)',
     integerParser(1, 1e6),
   )
-  .option('--window <s>', 'duration of each measurement window', decimal(600), 5)
-  .option('--warmup <s>', 'seconds of warm-up before the first window of a phase', decimal(60), 2)
+  .option('--window <s>', 'duration of each measurement window', durationIn('s', decimal(600)), 5)
+  .option(
+    '--warmup <s>',
+    'seconds of warm-up before the first window of a phase',
+    durationIn('s', decimal(60)),
+    2,
+  )
   .option(
     '--quiet-windows <n>',
     'windows at each cluster size while no replicas move',

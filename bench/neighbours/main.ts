@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { constants, setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser } from '#src/cli/shared/index.ts';
 import { credentialsOf } from '#src/client/api/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -147,7 +147,7 @@ async function measure(setup: Setup, neighbour: Neighbour): Promise<Measurement>
 const command = new Command()
   .description('measure the latency of one user while another overloads the cluster or guesses passwords')
   .option('--rounds <n>', 'number of runs with each kind of neighbour', integerParser(1, 100), 5)
-  .option('--seconds <n>', 'duration of each run', decimal(600), 4);
+  .option('--seconds <n>', 'duration of each run', durationIn('s', decimal(600)), 4);
 
 await runStudy<Flags>({
   name: 'neighbours',

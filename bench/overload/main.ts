@@ -5,7 +5,7 @@
  */
 import { Command } from 'commander';
 import { LARGE_VALUE_KEY, startAbusiveClient } from '#lab/chaos/faults/index.ts';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser } from '#src/cli/shared/index.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { VALUE_BYTES_MAX } from '#src/common/limits.ts';
@@ -60,7 +60,7 @@ async function measure(testbed: Testbed, neighbour: Neighbour): Promise<number> 
 const command = new Command()
   .description('measure ordinary clients while another floods the router or never reads its replies')
   .option('--rounds <n>', 'number of runs with each kind of abusive client', integerParser(1, 100), 5)
-  .option('--seconds <n>', 'duration of each run', decimal(600), 8);
+  .option('--seconds <n>', 'duration of each run', durationIn('s', decimal(600)), 8);
 
 await runStudy<Flags>({
   name: 'overload',

@@ -6,7 +6,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { CONSUMER_CONCURRENCY_MAX } from '#src/common/limits.ts';
 import { Processes } from '../compare/processes.ts';
@@ -72,8 +72,8 @@ const command = new Command()
     'bullmq',
   ])
   .option('--rounds <n>', 'measurements of each case', integerParser(1, 100), 5)
-  .option('--seconds <n>', 'duration of each window', decimal(600), 2.5)
-  .option('--warmup <s>', 'seconds of warm-up before each window', decimal(60), 0.5)
+  .option('--seconds <n>', 'duration of each window', durationIn('s', decimal(600)), 2.5)
+  .option('--warmup <s>', 'seconds of warm-up before each window', durationIn('s', decimal(60)), 0.5)
   .option('--high <n>', 'senders, and handlers, in the parts high, complete and groups', concurrency, 256)
   .option(
     '--moderate <n>',

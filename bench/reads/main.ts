@@ -4,7 +4,7 @@
  * bench/README.md describes the method.
  */
 import { Command, Option } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser } from '#src/cli/shared/index.ts';
 import type { ReadLevel } from '#src/client/index.ts';
 import { READ_LEVELS } from '../load/target.ts';
 import { decimal, subsetParser } from '../options.ts';
@@ -32,8 +32,13 @@ const command = new Command()
     READ_LEVELS,
   )
   .option('--rounds <n>', 'number of rounds; each measures every case', integerParser(1, 100), 3)
-  .option('--seconds <s>', 'duration of each measurement, and of the pause of the leader', decimal(60), 3)
-  .option('--warmup <s>', 'seconds of warm-up before each measurement', decimal(60), 0.7)
+  .option(
+    '--seconds <s>',
+    'duration of each measurement, and of the pause of the leader',
+    durationIn('s', decimal(60)),
+    3,
+  )
+  .option('--warmup <s>', 'seconds of warm-up before each measurement', durationIn('s', decimal(60)), 0.7)
   .option('--rate <n>', 'reads per second in the fixed-rate measurements', integerParser(1, 1e6), 1_000)
   .option('--records <n>', 'number of records', integerParser(1, 1e7), 10_000)
   .option('--processes <n>', 'client processes', integerParser(1, 64), 1)

@@ -3,7 +3,7 @@
  * costs. bench/README.md describes the method.
  */
 import { Command, Option } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser, sizeParser } from '#src/cli/shared/index.ts';
 import { decimal } from '../options.ts';
 import { LATENCY_CURVES, type Metric, runCases, runStudy, type SectionContext } from '../study/index.ts';
 import { type CopiesCase, HotKeyLoads, LOADS, type SaltsOptions } from './measure.ts';
@@ -77,7 +77,7 @@ async function runSections(
 const command = new Command()
   .description('measure hot keys with and without key copies')
   .option('--records <n>', 'number of records', integerParser(1, 1e7), 100_000)
-  .option('--value-size <bytes>', 'size of each value', integerParser(1, 1e6), 256)
+  .option('--value-size <bytes>', 'size of each value', sizeParser(1, 1e6), 256)
   .option('--partitions <n>', 'number of partitions', integerParser(5, 4_096), 20)
   .option('--in-flight <n>', 'gets in flight', integerParser(1, 1e5), 256)
   .option(
@@ -86,8 +86,8 @@ const command = new Command()
     integerParser(1, 1_000),
     4,
   )
-  .option('--window <s>', 'duration of each measurement window', decimal(600), 6)
-  .option('--warmup <s>', 'seconds of warm-up before each window', decimal(60), 2)
+  .option('--window <s>', 'duration of each measurement window', durationIn('s', decimal(600)), 6)
+  .option('--warmup <s>', 'seconds of warm-up before each window', durationIn('s', decimal(60)), 2)
   .option('--writes <n>', 'writes to measure', integerParser(1, 1e6), 300)
   .option('--processes <n>', 'client processes', integerParser(1, 64), 1)
   .addOption(

@@ -9,7 +9,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command } from 'commander';
-import { integerParser } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
@@ -117,7 +117,7 @@ async function measure(testbed: Testbed, load: SecureCase, durationMs: number): 
 const command = new Command()
   .description('measure the cost of TLS, token authentication and access rights, in paired runs')
   .option('--rounds <n>', 'pairs of runs (open and secure) for each load', integerParser(1, 100), 15)
-  .option('--seconds <n>', 'duration of each run', decimal(600), 1);
+  .option('--seconds <n>', 'duration of each run', durationIn('s', decimal(600)), 1);
 
 await runStudy<Flags>({
   name: 'secure',

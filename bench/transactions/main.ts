@@ -7,7 +7,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { integerParser, print } from '#src/cli/shared/index.ts';
+import { durationIn, integerParser, print } from '#src/cli/shared/index.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createRandom } from '#src/common/random.ts';
@@ -161,8 +161,8 @@ const command = new Command()
     64,
   )
   .option('--rounds <n>', 'windows of each load', integerParser(1, 100), 5)
-  .option('--seconds <n>', 'duration of each window', decimal(600), 1.5)
-  .option('--warmup <s>', 'seconds of warm-up before each window', decimal(60), 0.25);
+  .option('--seconds <n>', 'duration of each window', durationIn('s', decimal(600)), 1.5)
+  .option('--warmup <s>', 'seconds of warm-up before each window', durationIn('s', decimal(60)), 0.25);
 
 await runStudy<Flags>({
   name: 'transactions',

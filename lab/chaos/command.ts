@@ -7,6 +7,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
   declareCommand,
+  durationIn,
   type Effects,
   EXIT,
   integerParser,
@@ -71,7 +72,7 @@ function addOptions(command: Command): Command {
     .option(
       '--seconds <n>',
       'how long faults are injected; the last fault runs to completion',
-      integerParser(1, SECONDS_MAX),
+      durationIn('s', integerParser(1, SECONDS_MAX)),
       60,
     )
     .option(
@@ -102,7 +103,7 @@ function addOptions(command: Command): Command {
     .option(
       '--outage-seconds <n>',
       'how long etcd has no quorum, and the controller is paused',
-      integerParser(1, 3_600),
+      durationIn('s', integerParser(1, 3_600)),
     )
     .option('--slack <n>', 'multiply every time bound by n, for a busy machine', integerParser(1, 10))
     .option('--html <file>', 'write an HTML report')

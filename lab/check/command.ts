@@ -9,6 +9,7 @@ import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import {
   declareCommand,
+  durationIn,
   EXIT,
   escapeJsonControls,
   escapeText,
@@ -120,7 +121,12 @@ export function addCheckHistoryCommand(program: Command, done: (status: number) 
   withJson(command)
     .argument('<file>', 'the history as JSON Lines; - is stdin')
     .option('--html <file>', 'write the violations as an HTML page, with timelines')
-    .option('--timeout <seconds>', 'timeout of the check of keys', parseSeconds, CHECK_TIMEOUT_MS / 1_000)
+    .option(
+      '--timeout <seconds>',
+      'timeout of the check of keys',
+      durationIn('s', parseSeconds),
+      CHECK_TIMEOUT_MS / 1_000,
+    )
     .addHelpText(
       'after',
       '\nOperations on single keys must be linearizable, and transactions strictly serializable.\n' +

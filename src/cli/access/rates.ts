@@ -1,8 +1,9 @@
 /** Implements `ringkeep rate`, which limits the requests and bytes per second of users and keyspaces. */
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import { EVERY_USER, type Rate } from '../../access/policy/index.ts';
 import { formatBytes } from '../../common/format.ts';
 import {
+  byteRateParser,
   declareCommand,
   formatHelp,
   integerParser,
@@ -24,23 +25,8 @@ import {
 type SubjectFlags = RequestFlags & { readonly user?: string; readonly keyspace?: string };
 type SetFlags = SubjectFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
 
-const UNITS: Readonly<Record<string, number>> = {
-  kb: 1e3,
-  mb: 1e6,
-  gb: 1e9,
-  kib: 2 ** 10,
-  mib: 2 ** 20,
-  gib: 2 ** 30,
-};
 const SET_HELP = `Each router and node applies the limit separately. Requests over the limit get RATE_LIMITED,
 and the SDK waits. An existing rate limit is replaced completely: an omitted option means no limit.`;
-
-function parseBytes(text: string): number {
-  const [, digits, unit] = /^(\d{1,13}) ?([a-z]+)?$/.exec(text.toLowerCase()) ?? [];
-  const bytes = Number(digits) * (unit === undefined ? 1 : (UNITS[unit] ?? Number.NaN));
-  if (bytes >= 1) return bytes;
-  throw new InvalidArgumentError('Use a positive integer, as in 500000, 500kB or 10MiB.');
-}
 
 function formatSubject({ of, name }: Pick<Rate, 'of' | 'name'>): string {
   if (of === 'keyspace') return keyspaceText(name);
@@ -111,7 +97,7 @@ export function addRateCommand(program: Command): void {
     ),
   )
     .option('--requests <n>', 'requests per second', integerParser(1, 1e9))
-    .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', parseBytes)
+    .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', byteRateParser(1))
     .action(set);
   withSubject(
     defineAccessCommand(declareCommand(rate, 'remove', REMOVES), 'remove a limit', [

@@ -9,14 +9,15 @@ import { RingkeepError } from '../../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
 import { type MoveChange, type MovesCall, type MovesReply, makeHello } from '../../wire/protocol/index.ts';
 import {
+  byteRateParser,
   type ClusterOptions,
   callCluster,
   declareCommand,
+  durationIn,
   type Effects,
   EXIT,
   integerParser,
   omitUndefined,
-  parseBytes,
   printNote,
   printResult,
   type SetStatus,
@@ -233,13 +234,13 @@ export function addRebalanceCommand(program: Command, setStatus: SetStatus): voi
     .option(
       '--rate <bytes>',
       'maximum bytes per second that a node sends, and receives, for moves, such as 16MiB',
-      parseBytes,
+      byteRateParser(0),
     )
     .option('--per-node <n>', 'maximum concurrent moves per node', integerParser(1, MOVES_PER_NODE_MAX))
     .option(
       '--lost-after <s>',
       'replace a node that is unreachable for this many seconds; 0: never',
-      integerParser(0, LOST_AFTER_S_MAX),
+      durationIn('s', integerParser(0, LOST_AFTER_S_MAX)),
     )
     .option('--automatic <on|off>', 'whether moves begin automatically', parseOnOff)
     .option(

@@ -26,6 +26,7 @@ import {
   callCluster,
   clusterStatus,
   declareCommand,
+  durationIn,
   EXIT,
   FIRST_REPLY_TIMEOUT_MS,
   formatTimeLeft,
@@ -309,7 +310,7 @@ export function addScrubCommand(program: Command, setStatus: SetStatus): void {
     .option(
       '--timeout <ms>',
       'wait no longer than this (default: as long as it takes)',
-      integerParser(1, TIMEOUT_MS_MAX),
+      durationIn('ms', integerParser(1, TIMEOUT_MS_MAX)),
     )
     .option('--no-wait-repaired', 'do not wait until bad replicas have been replaced')
     .addHelpText('after', HELP)

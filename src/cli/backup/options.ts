@@ -14,7 +14,8 @@ import {
 import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_KEY_CHARACTERS_MIN } from '../../common/limits.ts';
-import { invalidArgument, parseBytes, parseDurationMs, printNote } from '../shared/index.ts';
+import { parseDurationMs } from '../../common/units.ts';
+import { byteRateParser, invalidArgument, printNote } from '../shared/index.ts';
 import { checkDirectoryIsNotGone, findServedTarget } from './known-target.ts';
 import { type S3Flags, s3OptionsOf, withS3 } from './target-options.ts';
 
@@ -50,7 +51,7 @@ export function displayLocation(location: string): string {
 /** Creates the option `--rate`. `what` names the bytes that it limits. */
 export function rateOption(what: string): Option {
   return new Option('--rate <bytes>', `maximum bytes per second ${what}, such as 20MiB`).argParser((text) => {
-    const bytes = parseBytes(text.replace(/\/s$/, ''));
+    const bytes = byteRateParser(0)(text);
     if (bytes < RATE_BYTES_MIN) throw new InvalidArgumentError('It must be at least 16KiB.');
     return bytes;
   });
@@ -67,8 +68,8 @@ export function parseKeep(text: string): KeepRule[] {
 export function parseTime(input: string, now = Date.now()): number {
   const text = input.trim();
   const [, count, unit = ''] =
-    /^(\d+) ?([smhd]|(?:sec|second|min|minute|hour|day)s?)[ -]ago$/.exec(text) ?? [];
-  const agoMs = parseDurationMs(`${count}${unit.slice(0, 1)}`);
+    /^([\d.]+) ?(ms|[smhd]|(?:sec|second|min|minute|hour|day)s?)[ -]ago$/.exec(text) ?? [];
+  const agoMs = Math.round(parseDurationMs(`${count}${unit === 'ms' ? unit : unit.slice(0, 1)}`));
   if (agoMs <= now) return now - agoMs;
   const [, date, time, zone = ''] =
     /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/i.exec(

@@ -11,6 +11,7 @@ import {
 } from '../../common/limits.ts';
 import { createLog, LOG_LEVELS, type LogLevel } from '../../common/log.ts';
 import { maskUrl } from '../../common/secrets.ts';
+import { parseDurationMs } from '../../common/units.ts';
 import {
   declareCommand,
   durationParser,
@@ -20,7 +21,6 @@ import {
   formatHelp,
   ignoreClosedOutput,
   omitUndefined,
-  parseDurationMs,
   printResult,
 } from '../shared/index.ts';
 import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withCapture } from './capturing.ts';

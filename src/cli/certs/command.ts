@@ -23,6 +23,7 @@ import { parseAddress } from '../../wire/dial/index.ts';
 import {
   collect,
   declareCommand,
+  durationIn,
   escapeText,
   formatHelp,
   formatTable,
@@ -53,7 +54,7 @@ interface IssueFlags extends CertsFlags {
 }
 
 const DAY_MS = 24 * 3_600_000;
-const days = integerParser(1, 36_500);
+const days = durationIn('d', integerParser(1, 36_500));
 
 const CA_KEY_WARNING =
   'Anyone with ca.key can issue any certificate: do not copy it to cluster machines or to clients.';

@@ -11,13 +11,13 @@ import { getStored } from '../../client/features/index.ts';
 import type { ReadLevel } from '../../client/index.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import { isInt64, toJson } from '../../common/text.ts';
+import { parseDurationMs } from '../../common/units.ts';
 import {
   declareCommand,
   EXIT,
   inKeyspace,
   type KeyspaceFlags,
   omitUndefined,
-  parseDurationMs,
   print,
   printJson,
   printNote,
@@ -52,7 +52,7 @@ type CounterFlags = WriteFlags & { readonly by: bigint };
 
 function parseTtl(text: string): number {
   const ms = parseDurationMs(text);
-  if (ms >= 1 && ms <= TTL_MS_MAX) return ms;
+  if (Number.isInteger(ms) && ms >= 1 && ms <= TTL_MS_MAX) return ms;
   throw new InvalidArgumentError(
     'A time to live must be a number with its unit, as in 500ms, 30s, 15m, 2h or 7d.',
   );

@@ -21,11 +21,14 @@ import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import {
+  byteRateParser,
   declareCommand,
+  durationIn,
   integerParser,
   newClusterAckOption,
   omitUndefined,
   type SetStatus,
+  sizeParser,
   slowRequestOption,
   WRITES_LOCALLY,
   withJson,
@@ -35,9 +38,9 @@ import { type SecurityFlags, securityFromFlags, startWithPrivateFiles, withSecur
 
 const NODES_MAX = 1_000;
 /** Parses byte counts, such as log sizes, from 4 KiB (a few records) to 1 TiB. */
-const bytes = integerParser(4_096, 2 ** 40);
+const bytes = sizeParser(4_096, 2 ** 40);
 /** Parses intervals in milliseconds, from one second to one month. */
-const interval = integerParser(1_000, 31 * 24 * 3_600_000);
+const interval = durationIn('ms', integerParser(1_000, 31 * 24 * 3_600_000));
 const protocol = integerParser(PROTOCOL_MIN, PROTOCOL_MAX);
 
 /**
@@ -137,17 +140,21 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
     .option('--router <host:port>', 'a router to attach to; repeatable', collectRouters, [])
     .option('--join <url>', 'URL of an existing cluster: ringkeep://HOST:PORT[,HOST:PORT]', parseRouterUrl)
     .option('--zone <zone>', 'failure zone; the replicas of a partition are spread over zones')
-    .option('--value-bytes-max <n>', 'maximum value size in bytes', integerParser(1, VALUE_BYTES_CEILING))
-    .option('--checkpoint-bytes <n>', 'log growth between two checkpoints', bytes)
-    .option('--wal-retention-bytes <n>', 'log retained for followers to catch up', bytes)
+    .option('--value-bytes-max <bytes>', 'maximum value size in bytes', sizeParser(1, VALUE_BYTES_CEILING))
+    .option('--checkpoint-bytes <bytes>', 'log growth between two checkpoints', bytes)
+    .option('--wal-retention-bytes <bytes>', 'log retained for followers to catch up', bytes)
     .option(
-      '--wal-archive-bytes <n>',
+      '--wal-archive-bytes <bytes>',
       'further log retained for a backup service that is behind',
-      integerParser(0, 2 ** 50),
+      sizeParser(0, 2 ** 50),
     )
-    .option('--wal-segment-bytes <n>', 'size of a log file', bytes)
+    .option('--wal-segment-bytes <bytes>', 'size of a log file', bytes)
     .option('--scrub-interval-ms <ms>', 'time between scrubs, which compare replicas', interval)
-    .option('--scrub-bytes-per-second <n>', 'maximum total read rate of scrubs', bytes)
+    .option(
+      '--scrub-bytes-per-second <bytes>',
+      'maximum total read rate of scrubs',
+      byteRateParser(4_096, 2 ** 40),
+    )
     .option('--table-check-interval-ms <ms>', 'pause between two checks of all tables for damage', interval)
     .option(
       '--salt-reads-per-second <n>',
@@ -208,7 +215,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
     .option(
       '--lease-seconds <n>',
       `a lost controller is replaced after this time; default: ${CONTROLLER_LEASE_SECONDS}`,
-      integerParser(CONTROLLER_LEASE_SECONDS, 60),
+      durationIn('s', integerParser(CONTROLLER_LEASE_SECONDS, 60)),
     )
     .option(
       '--initial-nodes <n>',

@@ -11,6 +11,7 @@ import {
   REQUEST_TIMEOUT_MS_MAX,
   SLOW_REQUEST_MS,
 } from '../../common/limits.ts';
+import { parseDurationMs, parseSizeBytes, UNITS_BYTES, UNITS_MS } from '../../common/units.ts';
 
 /** Sets a command's exit status. The status is 0 if this function is never called. */
 export type SetStatus = (status: number) => void;
@@ -67,41 +68,59 @@ export function integerParser(min: number, max: number): (text: string) => numbe
   };
 }
 
-const UNITS_BYTES: Readonly<Record<string, number>> = { '': 1, KIB: 1024, MIB: 1024 ** 2, GIB: 1024 ** 3 };
+type Parser<T> = (text: string) => T;
 
-/** Parses a number of bytes, such as `8MiB`. */
-export function parseBytes(text: string): number {
-  const [, number, unit = ''] = /^(\d+)\s*([kmg]ib)?$/i.exec(text) ?? [];
-  if (number === undefined) throw new InvalidArgumentError('It must be bytes, such as 8388608 or 8MiB.');
-  return Number(number) * UNITS_BYTES[unit.toUpperCase()]!;
-}
-
-const UNITS_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-
-/** Converts a duration with a unit, such as `15m`, to milliseconds. Returns NaN for any other text. */
-export function parseDurationMs(text: string): number {
-  const [, digits, unit = ''] = /^(\d{1,15})(ms|s|m|h|d)$/.exec(text) ?? [];
-  return Number(digits) * (UNITS_MS[unit] ?? Number.NaN);
-}
+const TIME_UNIT_NAMES = { ms: 'milliseconds', s: 'seconds', m: 'minutes', d: 'days' };
 
 /**
- * Returns a parser that converts a duration such as `15m` to milliseconds and requires it to be in [min,
- * max].
+ * Returns a parser for a flag that counts in `unit`. It passes a plain number to `parse` as it is, and a duration
+ * such as `15m` converted to that unit.
  */
-export function durationParser(min: string, max: string): (text: string) => number {
+export function durationIn<T>(unit: keyof typeof TIME_UNIT_NAMES, parse: Parser<T>): Parser<T> {
+  const advice = `That is in ${TIME_UNIT_NAMES[unit]}. You can also give a unit: ms, s, m, h or d.`;
   return (text) => {
     const ms = parseDurationMs(text);
-    if (ms >= parseDurationMs(min) && ms <= parseDurationMs(max)) return ms;
+    try {
+      return parse(Number.isNaN(ms) ? text : `${ms / UNITS_MS[unit]}`);
+    } catch (error) {
+      if (!(error instanceof InvalidArgumentError)) throw error;
+      throw new InvalidArgumentError(`${error.message} ${advice}`);
+    }
+  };
+}
+
+/** Returns a parser for a duration that must have a unit and be in [min, max]. The parser returns whole ms. */
+export function durationParser(min: string, max: string): Parser<number> {
+  return (text) => {
+    const ms = parseDurationMs(text);
+    if (Number.isInteger(ms) && ms >= parseDurationMs(min) && ms <= parseDurationMs(max)) return ms;
     throw new InvalidArgumentError(
-      `It must be a number with its unit (s, m, h or d), from ${min} to ${max}.`,
+      `It must be a number with its unit (ms, s, m, h or d), from ${min} to ${max}.`,
     );
   };
+}
+
+const SIZE_UNIT_NAMES = { b: 'bytes', mb: 'megabytes' };
+
+/** Returns a parser of sizes in [min, max]. The bounds, the result and a plain number count in `unit`. */
+export function sizeParser(
+  min: number,
+  max: number,
+  unit: keyof typeof SIZE_UNIT_NAMES = 'b',
+): Parser<number> {
+  const range = Number.isFinite(max) ? `from ${min} to ${max}` : `of at least ${min}`;
+  return (text) => {
+    const size = /^\d+\s*$/.test(text) ? Number(text) : Math.round(parseSizeBytes(text) / UNITS_BYTES[unit]);
+    if (size >= min && size <= max) return size;
+    throw new InvalidArgumentError(
+      `It must be a whole number ${range}. That is in ${SIZE_UNIT_NAMES[unit]}. You can also give a unit, as in 500kB or 10MiB.`,
+    );
+  };
+}
+
+/** Returns a parser of bytes per second in [min, max]. It takes a size, which may be followed by `/s`. */
+export function byteRateParser(min: number, max = Number.POSITIVE_INFINITY): Parser<number> {
+  return (text) => sizeParser(min, max)(text.replace(/\/s$/, ''));
 }
 
 /** Collects the values of an option that may be given several times. */
@@ -144,8 +163,12 @@ export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOU
   const connectText = `timeout for reaching the cluster (default: ${CONNECT_TIMEOUT_MS})`;
   return withJson(
     withUrl(command)
-      .option('--timeout <ms>', text, integerParser(1, REQUEST_TIMEOUT_MS_MAX), timeoutMs)
-      .option('--connect-timeout <ms>', connectText, integerParser(1, CONNECT_TIMEOUT_MS_MAX)),
+      .option('--timeout <ms>', text, durationIn('ms', integerParser(1, REQUEST_TIMEOUT_MS_MAX)), timeoutMs)
+      .option(
+        '--connect-timeout <ms>',
+        connectText,
+        durationIn('ms', integerParser(1, CONNECT_TIMEOUT_MS_MAX)),
+      ),
   );
 }
 
@@ -176,7 +199,7 @@ export function newClusterAckOption(): Option {
 export function slowRequestOption(): Option {
   const text = `log requests that take at least this long (default: ${SLOW_REQUEST_MS})`;
   return new Option('--slow-request-ms <ms>', text)
-    .argParser(integerParser(1, 3_600_000))
+    .argParser(durationIn('ms', integerParser(1, 3_600_000)))
     .env('RINGKEEP_SLOW_REQUEST_MS');
 }
 

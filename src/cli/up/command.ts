@@ -22,6 +22,7 @@ import { Watchdog } from '../../tools/up/watchdog.ts';
 import {
   asError,
   declareCommand,
+  durationIn,
   EXIT,
   ignoreClosedOutput,
   integerParser,
@@ -277,7 +278,7 @@ export function addUpCommand(program: Command, setStatus: SetStatus): void {
     .option(
       '--start-timeout <ms>',
       'fail if the cluster does not accept writes within this time',
-      integerParser(1, 3_600_000),
+      durationIn('ms', integerParser(1, 3_600_000)),
       START_MS,
     )
     .addOption(slowRequestOption())

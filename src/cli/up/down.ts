@@ -8,6 +8,7 @@ import { stopUp } from '../../tools/up/stop.ts';
 import {
   announceCluster,
   declareCommand,
+  durationIn,
   type Effects,
   integerParser,
   printResult,
@@ -43,7 +44,7 @@ export function addDownCommand(program: Command): void {
     .option(
       '--timeout <ms>',
       'how long to wait for the cluster to stop',
-      integerParser(1, 3_600_000),
+      durationIn('ms', integerParser(1, 3_600_000)),
       TIMEOUT_MS,
     )
     .addHelpText(

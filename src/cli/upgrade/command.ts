@@ -11,6 +11,7 @@ import { VERSION } from '../../common/version.ts';
 import {
   type ClusterOptions,
   declareCommand,
+  durationIn,
   EXIT,
   formatTable,
   integerParser,
@@ -159,7 +160,11 @@ async function pollDecision<T extends StopDecision>(
 function withWaiting(command: Command): Command {
   return withCluster(command)
     .option('--wait', 'wait until nothing blocks a restart, and print the blockers meanwhile', false)
-    .option('--wait-timeout <ms>', 'like --wait, but with this timeout', integerParser(1, DAY_MS))
+    .option(
+      '--wait-timeout <ms>',
+      'like --wait, but with this timeout',
+      durationIn('ms', integerParser(1, DAY_MS)),
+    )
     .option('--single-router', 'do not wait for a second router: accept the pause without one', false);
 }
 

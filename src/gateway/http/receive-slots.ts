@@ -19,6 +19,8 @@ type Owner = Pick<Caller, 'user'>;
 /** The long polls of one caller's client for one queue. */
 interface Receiver {
   readonly owner: Owner;
+  /** The user whose share the receiver and its requests count against. */
+  readonly user: string;
   readonly queue: string;
   /** Stops the long polls. */
   readonly controller: AbortController;
@@ -68,10 +70,10 @@ export class ReceiveSlots {
     const all = [...this.#receivers];
     let receiver = all.find((other) => other.owner === owner && other.queue === queue);
     if (receiver === undefined) {
-      const own = all.filter((other) => other.owner.user === user);
+      const own = all.filter((other) => other.user === user);
       if (!this.#queues.fitsShare(user, 1)) this.#stopIdlest(own, 'you are');
       else if (!this.#queues.fitsTotal(1)) this.#stopIdlest(all, 'this gateway is');
-      receiver = { owner, queue, controller: new AbortController(), requests: new Set() };
+      receiver = { owner, user, queue, controller: new AbortController(), requests: new Set() };
       this.#receivers.add(receiver);
       this.#queues.add(user, 1);
     }
@@ -91,10 +93,10 @@ export class ReceiveSlots {
     const request = new AbortController();
     clearTimeout(receiver.idleTimer);
     receiver.requests.add(request);
-    this.#requests.add(receiver.owner.user, 1);
+    this.#requests.add(receiver.user, 1);
     const release = (): void => {
       request.abort();
-      if (receiver.requests.delete(request)) this.#requests.add(receiver.owner.user, -1);
+      if (receiver.requests.delete(request)) this.#requests.add(receiver.user, -1);
       if (receiver.requests.size > 0 || !this.#receivers.delete(receiver)) return;
       this.#receivers.add(receiver);
       receiver.idleTimer = setTimeout(() => this.#stop(receiver), GATEWAY_RECEIVER_IDLE_MS).unref();
@@ -111,7 +113,7 @@ export class ReceiveSlots {
 
   #stop(receiver: Receiver): void {
     clearTimeout(receiver.idleTimer);
-    if (this.#receivers.delete(receiver)) this.#queues.add(receiver.owner.user, -1);
+    if (this.#receivers.delete(receiver)) this.#queues.add(receiver.user, -1);
     receiver.controller.abort();
   }
 }
