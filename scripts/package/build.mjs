@@ -2,12 +2,13 @@
  * Makes what the package exports, in dist/package, of what the compiler has left in dist. It is one CommonJS build that contains
  * grpc-js; ES modules and their types only name its exports, so each class is there once however it is loaded.
  */
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'rolldown';
 import { bundleable } from './bundleable.mjs';
 import { buildCommands } from './commands.mjs';
 import { buildConsole } from './console.mjs';
+import { withoutInternalMembers } from './public-types.mjs';
 import { finishBuild } from './sources.mjs';
 
 const DIST = join(import.meta.dirname, '../../dist');
@@ -51,14 +52,14 @@ const standIns = {
   load: (id) => (id.startsWith('\0stand-in:') ? STAND_INS[id.slice('\0stand-in:'.length)] : null),
 };
 
-/** Copies a declaration and those that it names. */
+/** Copies a declaration and those that it names, without their internal members. */
 function copyTypes(file, copied) {
   if (copied.has(file)) return;
   copied.add(file);
-  cpSync(join(DIST, file), join(CJS, 'types', file));
-  for (const [, path] of readFileSync(join(DIST, file), 'utf8').matchAll(
-    /(?:from |import\()['"](\.[^'"]+)\.ts['"]/g,
-  ))
+  const text = withoutInternalMembers(readFileSync(join(DIST, file), 'utf8'));
+  mkdirSync(join(CJS, 'types', dirname(file)), { recursive: true });
+  writeFileSync(join(CJS, 'types', file), text);
+  for (const [, path] of text.matchAll(/(?:from |import\()['"](\.[^'"]+)\.ts['"]/g))
     copyTypes(join(dirname(file), `${path}.d.ts`), copied);
 }
 

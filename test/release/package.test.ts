@@ -81,6 +81,13 @@ describe('the packed package', () => {
     expect(await run(program, ['--version'])).toBe(`${version}\n`);
   });
 
+  it('declares no member that is marked @internal', () => {
+    const declarations = inject('packed').paths.filter((path) => path.endsWith('.d.ts'));
+    const read = (path: string) => readFileSync(join(directory, 'node_modules/ringkeep', path), 'utf8');
+    expect(declarations).toContain('dist/package/cjs/types/client/api/keyspace.d.ts');
+    expect(declarations.filter((path) => read(path).includes('@internal'))).toEqual([]);
+  });
+
   it('has types that a strict project can use without flags', async () => {
     const source = [
       "import { connect, type Receipt, RingkeepError } from 'ringkeep';",
@@ -103,6 +110,12 @@ describe('the packed package', () => {
       "export const outcome = (error: RingkeepError): 'applied' | 'not_applied' | 'unknown' => error.outcome;",
       '// @ts-expect-error there is no such level',
       "void db.put('a', 1, { ack: 'some' });",
+      '// @ts-expect-error this member is internal',
+      'void db.putEncoded;',
+      "import { RingkeepClient } from 'ringkeep';",
+      '// @ts-expect-error only `connect` creates a client',
+      'void new RingkeepClient();',
+      'export const instance: InstanceType<typeof RingkeepClient> = db;',
     ];
     for (const file of ['typed.ts', 'typed.cts'])
       writeFileSync(join(directory, file), `${source.join('\n')}\n`);

@@ -68,6 +68,7 @@ export function exportedTypes(root: string): string[] {
       (one) =>
         // The present build may inherit a member that a release has declared itself.
         (root === ROOT || one.getSourceFile().fileName.startsWith(join(root, 'dist'))) &&
+        // Releases have declared their internal members. A member that was public in a release must stay declared.
         !ts.getJSDocTags(one).some(({ tagName }) => tagName.text === 'internal') &&
         !(ts.getCombinedModifierFlags(one) & ts.ModifierFlags.NonPublicAccessibilityModifier),
     );

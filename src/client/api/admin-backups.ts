@@ -5,7 +5,7 @@ import { maskSecrets } from '../../common/secrets.ts';
 import type { BackupServiceState, BackupsCall, BackupTargetReport } from '../../wire/protocol/index.ts';
 import { invalid } from '../calls/index.ts';
 
-/** @internal The state of a backup target. Times are in ms since the Unix epoch. */
+/** The state of a backup target. Times are in ms since the Unix epoch. */
 export interface BackupReport {
   /** The target's random id: 8 to 64 lowercase hexadecimal digits. */
   readonly target: string;
@@ -24,7 +24,7 @@ export interface BackupReport {
     | undefined;
 }
 
-/** @internal Why a backup service cannot start. `target` stands for the id of the target, which may be unknown. */
+/** Why a backup service cannot start. `target` stands for the id of the target, which may be unknown. */
 export interface BackupStartReport extends Pick<BackupReport, 'target' | 'location'> {
   readonly startProblem: string;
 }
