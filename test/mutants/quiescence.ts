@@ -31,7 +31,7 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
     name: 'the controller becomes quiescent while a node is silent',
     breaks: [13],
     edits: [{ in: 'NodeRegistry.isStable', returns: 'true' }],
-    test: 'detects a silent node as quickly as an active controller (',
+    test: 'detects a silent node as quickly as an active controller',
   },
   {
     name: 'frames are read behind a closed gate',

@@ -146,7 +146,7 @@ export class SimClient implements WorkloadClient {
     this.stopped = true;
   }
 
-  /** Runs one operation to its end, beside the workload; `done` gets whether it was applied (or read). */
+  /** Runs one operation to its end, beside the workload; `done` learns whether it was applied (or read). */
   run(spec: OperationSpec, done: (applied: boolean) => void): void {
     const { world, checks, workload } = this.deps;
     const { kind, key } = spec;

@@ -41,7 +41,7 @@ export interface WorkloadClient {
   readonly open: number;
   /** Lets open operations end, and starts no more. */
   stop(): void;
-  /** Runs one operation to its end, beside the workload; `done` gets whether it was applied (or read). */
+  /** Runs one operation to its end, beside the workload; `done` learns whether it was applied (or read). */
   run(spec: OperationSpec, done: (applied: boolean) => void): void;
   /** A node has crashed: connections to it break. */
   nodeStopped(node: string): void;
