@@ -17,8 +17,9 @@ it('has a row for every command that a file defines', () => {
     .filter((file) => /(?<!\.test)\.ts$/.test(file))
     .flatMap(
       (file) =>
-        readFileSync(join(import.meta.dirname, file), 'utf8').match(/(?<=\bprogram\s*\.command\(')[\w-]+/g) ??
-        [],
+        readFileSync(join(import.meta.dirname, file), 'utf8').match(
+          /(?<=\bprogram(?:\s*\.command\(|,\s*)')[\w-]+/g,
+        ) ?? [],
     );
   expect(defined).toContain('get');
   expect(defined.filter((name) => !COMMANDS.some(({ names }) => names.includes(name)))).toEqual([]);

@@ -8,11 +8,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { findHealthProblem } from '../../lab/chaos/cluster/health.ts';
 import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
 import { parseStatus } from '../../src/admin/model/index.ts';
-import { statusAt } from '../../src/cli/shared/connection.ts';
 import type { DamageReport } from '../../src/common/damage.ts';
 import { createLog } from '../../src/common/log.ts';
 import { type RunningNode, startNode } from '../../src/node/node.ts';
 import { type RunningRouter, startRouter } from '../../src/router/router.ts';
+import { statusAt } from '../../src/tools/shared/index.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 

@@ -3,6 +3,7 @@
  * This file owns the flags and the output. The probes collect facts, and the pure `*-checks.ts` files judge them.
  */
 import { type Command, InvalidArgumentError } from 'commander';
+import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { judgeCluster, judgeFailure } from '../../tools/doctor/cluster-checks.ts';
 import { failureOf, probeCluster } from '../../tools/doctor/cluster-probes.ts';
 import {
@@ -26,6 +27,7 @@ import {
   red,
   resolveCluster,
   type SetStatus,
+  surveyStatus,
   withCluster,
 } from '../shared/index.ts';
 
@@ -78,8 +80,11 @@ function reportText(title: string, { findings }: DoctorReport): string {
 /** Runs the checks, and resolves with the name of what was checked and the findings. */
 async function examine(flags: DoctorFlags): Promise<[string, Finding[]]> {
   if (flags.host) return ['This machine', judgeHost(await probeHost(flags.data ?? [], flags.listen ?? []))];
-  const { url } = resolveCluster(flags);
-  return [url, await probeCluster(flags).then(judgeCluster, (error) => judgeFailure(url, failureOf(error)))];
+  const endpoint = resolveCluster(flags);
+  const { url } = endpoint;
+  const timeoutMs = flags.connectTimeout ?? Math.min(flags.timeout, CONNECT_TIMEOUT_MS);
+  const observing = surveyStatus(flags).then((survey) => probeCluster(survey, endpoint, timeoutMs));
+  return [url, await observing.then(judgeCluster, (error) => judgeFailure(url, failureOf(error)))];
 }
 
 /** Adds the command `doctor`. */

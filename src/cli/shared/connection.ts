@@ -14,13 +14,8 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import type { ClusterEndpoint } from '../../tools/shared/index.ts';
-import { formatAddress, grpcConnector, parseClusterUrl } from '../../wire/dial/index.ts';
-import {
-  type Connector,
-  connectionFailureReason,
-  makeHello,
-  type StatusReply,
-} from '../../wire/protocol/index.ts';
+import { addressesOf, statusAt } from '../../tools/shared/index.ts';
+import { type Connector, connectionFailureReason, type StatusReply } from '../../wire/protocol/index.ts';
 import { resolveCluster } from './endpoint.ts';
 import type { ClusterOptions, KeyspaceFlags } from './options.ts';
 
@@ -132,20 +127,6 @@ export function inKeyspace<T>(
   );
 }
 
-/** Asks one address for the cluster's status. Rejects with RingkeepError. */
-export function statusAt(
-  address: string,
-  timeoutMs: number,
-  connector = grpcConnector,
-): Promise<StatusReply> {
-  return connector.adminStatus(address, makeHello({ role: 'client' }), timeoutMs);
-}
-
-/** Returns the addresses in a cluster's URL. */
-export function addressesOf({ url }: ClusterEndpoint): string[] {
-  return parseClusterUrl(url).map(formatAddress);
-}
-
 /** Returns the function with which a survey asks the processes of a cluster. */
 export function statusRequester({ connector }: Pick<ClusterEndpoint, 'connector'>): StatusRequester {
   return (address, timeoutMs) => statusAt(address, timeoutMs, connector);
@@ -159,7 +140,7 @@ export async function callCluster<T>(
   const endpoint = resolveCluster(options);
   const timeoutMs = firstReplyTimeoutMs(options, endpoint);
   const { best } = await askEndpoints(
-    addressesOf(endpoint),
+    addressesOf(endpoint.url),
     (address) => call(address, timeoutMs, endpoint.connector),
     {
       explain: ({ error }) => connectionError(endpoint, error),
@@ -176,7 +157,7 @@ export function clusterStatus(options: ClusterOptions): Promise<StatusReply> {
 /** Resolves with the model of the cluster, after asking every running process. Rejects like `askEndpoints`. */
 export function surveyStatus(options: ClusterOptions): Promise<Survey> {
   const endpoint = resolveCluster(options);
-  return surveyCluster(addressesOf(endpoint), {
+  return surveyCluster(addressesOf(endpoint.url), {
     request: statusRequester(endpoint),
     timeoutMs: options.timeout,
     endpointTimeoutMs: firstReplyTimeoutMs(options, endpoint),

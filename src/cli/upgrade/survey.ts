@@ -48,7 +48,7 @@ function routerRank(reply: StatusReply): number {
 async function queryUrl(endpoint: ClusterEndpoint, timeoutMs: number): Promise<Answers<StatusReply>> {
   const explain = ({ error }: EndpointFailure) => connectionError(endpoint, error);
   const answers = await askEndpointsAtOnce(
-    addressesOf(endpoint),
+    addressesOf(endpoint.url),
     (address) => statusAt(address, timeoutMs, endpoint.connector),
     { rank: routerRank, explain },
   );

@@ -6,8 +6,8 @@
 import { isIP } from 'node:net';
 import { isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
 import { parseKeepRules } from '../../backup/index.ts';
-import { durationParser } from '../../cli/shared/index.ts';
 import { GATEWAY_PORT, PARTITIONS_MAX } from '../../common/limits.ts';
+import { parseDurationMs } from '../../common/units.ts';
 import { parseAddress } from '../../wire/dial/index.ts';
 import { escapeText } from '../shared/index.ts';
 
@@ -118,7 +118,10 @@ const TARGET: Rule = {
     'services cannot use home directories or temporary directories',
 };
 const EVERY: Rule = {
-  accepts: (text) => /^\w+$/.test(text) && succeeds(() => durationParser('1s', '30d')(text)),
+  accepts: (text) => {
+    const ms = /^\w+$/.test(text) ? parseDurationMs(text) : Number.NaN;
+    return ms >= parseDurationMs('1s') && ms <= parseDurationMs('30d');
+  },
   advice: 'a duration of at most 30d, such as 6h',
 };
 const KEEP: Rule = {

@@ -4,9 +4,8 @@
  */
 
 import { isRouterStatus, parseStatus } from '../../admin/model/index.ts';
-import { type ClusterOptions, resolveCluster, surveyStatus } from '../../cli/shared/index.ts';
+import type { Survey } from '../../admin/survey/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
 import { connectFailure, parseAddress } from '../../wire/dial/index.ts';
 import {
@@ -15,6 +14,7 @@ import {
   type PollingCaller,
   type StatusReply,
 } from '../../wire/protocol/index.ts';
+import type { ClusterEndpoint } from '../shared/index.ts';
 import type { ClusterObservations } from './cluster-checks.ts';
 import type { Failure, ProcessFacts } from './process-checks.ts';
 
@@ -82,11 +82,12 @@ async function probePeerAddress(
   return { address, failure: await connectFailure(parseAddress(address), timeoutMs) };
 }
 
-/** Observes the cluster that `flags` select. Rejects with RingkeepError if it gives no status. */
-export async function probeCluster(flags: ClusterOptions): Promise<ClusterObservations> {
-  const { connector, access } = resolveCluster(flags);
-  const { model } = await surveyStatus(flags);
-  const timeoutMs = flags.connectTimeout ?? Math.min(flags.timeout, CONNECT_TIMEOUT_MS);
+/** Adds to the survey of a cluster the answers of its processes, each of which gets `timeoutMs` for a request. */
+export async function probeCluster(
+  { model }: Survey,
+  { connector, access }: ClusterEndpoint,
+  timeoutMs: number,
+): Promise<ClusterObservations> {
   const servername = typeof access.tls === 'object' ? access.tls.servername : undefined;
   const caller = connector.createPollingCaller();
   const probe = async (target: Target): Promise<ProcessFacts> => {

@@ -2,7 +2,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { isRouterStatus } from '../../admin/model/index.ts';
-import { statusAt } from '../../cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { openFilesLimit } from '../../disk/host-report.ts';
 import {
@@ -13,6 +12,7 @@ import {
   presentedIdentity,
 } from '../../wire/dial/index.ts';
 import { tryListen } from '../../wire/server/index.ts';
+import { statusAt } from '../shared/index.ts';
 import { probeDirectory } from './disk-probe.ts';
 import type { DirectoryFacts, HostFacts, PortFacts } from './host-checks.ts';
 

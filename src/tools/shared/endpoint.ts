@@ -4,8 +4,9 @@
  */
 import { checkValidity, loadTls, pemSource } from '../../access/credentials/index.ts';
 import { type AccessOptions, credentialsOf, followingSources } from '../../client/api/index.ts';
-import { createConnector, formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
+import { createConnector, formatAddress, grpcConnector, parseClusterUrl } from '../../wire/dial/index.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
+import { makeHello, type StatusReply } from '../../wire/protocol/index.ts';
 import { readSecret, type StoredCredentials } from './config.ts';
 import { omitUndefined } from './omit-undefined.ts';
 
@@ -69,4 +70,13 @@ export function secureEndpoint(
 /** Builds the endpoint of an open cluster, which uses neither TLS nor credentials. */
 export function plainEndpoint(url: string): ClusterEndpoint {
   return { url, access: {}, connector: createConnector(null) };
+}
+
+/** Asks one address for the cluster's status. Rejects with RingkeepError. */
+export function statusAt(
+  address: string,
+  timeoutMs: number,
+  connector = grpcConnector,
+): Promise<StatusReply> {
+  return connector.adminStatus(address, makeHello({ role: 'client' }), timeoutMs);
 }

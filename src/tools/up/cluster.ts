@@ -8,13 +8,12 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseStatus, type RouterJson, unavailableIn } from '../../admin/model/index.ts';
-import { statusAt } from '../../cli/shared/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
-import { asError, type ClusterEndpoint, plainEndpoint, summarizeError } from '../shared/index.ts';
+import { asError, type ClusterEndpoint, plainEndpoint, statusAt, summarizeError } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
 import { commandFor } from './data-directory.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';

@@ -8,10 +8,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseStatus } from '../../admin/model/index.ts';
-import { statusAt } from '../../cli/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
-import { asError, type ClusterEndpoint, invalidArgument } from '../shared/index.ts';
+import { asError, type ClusterEndpoint, invalidArgument, statusAt } from '../shared/index.ts';
 
 /**
  * The time allowed for the router to become the controller. It is long enough for etcd to elect a leader, and
