@@ -1,6 +1,6 @@
 /**
  * Lists all commands and the files that implement them, in the order of the help output. An invocation loads
- * only the file of its command.
+ * only the file of its command. A row has only what must be known before that; the rest is declared on the command.
  * INVARIANT: In each row of `COMMANDS`, `names` lists exactly the command names and aliases that the function
  * returned by `load` registers. commands.test.ts checks this.
  */

@@ -1,7 +1,7 @@
 /**
  * Implements `ringkeep login`, `logout` and `whoami`. A login's token is saved in a context (a named cluster
  * URL with its credentials). For a cluster run by `ringkeep up`, the token is saved instead in the file in
- * which that `up` publishes its credentials (see shared/local-clusters.ts), which is removed when the cluster
+ * which that `up` publishes its credentials (see `localClusters`), which is removed when the cluster
  * stops.
  * INVARIANT: Passwords are never stored, and a token is stored only after the cluster has accepted it.
  */

@@ -1,6 +1,6 @@
 /**
  * The command `doctor`, which checks whether a cluster or this machine is fit for production (docs/operate/doctor.md).
- * This file owns the flags and the output. The probes collect facts, and the pure `*-checks.ts` files judge them.
+ * This file owns the flags and the output. In src/tools/doctor, probes collect facts, and pure checks judge them.
  */
 import { type Command, InvalidArgumentError } from 'commander';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';

@@ -1,7 +1,7 @@
 /**
  * Determines which cluster a command connects to, and with which credentials. Flags take precedence, then
  * environment variables, then stored settings. Stored settings come from a context (a named cluster URL with
- * its credentials), or from the file that a running `ringkeep up --secure` writes (see local-clusters.ts). A
+ * its credentials), or from the file that a running `ringkeep up --secure` writes (see `localClusters`). A
  * context selected with `--context` ranks as a flag.
  * INVARIANT: Stored credentials are used only over TLS, and only if every address in the URL is among the
  * addresses stored with them.

@@ -1,6 +1,6 @@
 /**
- * Exports the code that commands share: common options, cluster connections, output and exit statuses. This
- * module defines no commands.
+ * Exports the code that commands share: common options, cluster connections, output and exit statuses, and
+ * all that they share with the tools. This module defines no commands.
  */
 
 export { formatTable } from '../../common/text-table.ts';

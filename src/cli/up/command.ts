@@ -1,6 +1,7 @@
 /**
- * Implements `ringkeep up`, which runs a cluster on this machine until it is asked to stop. cluster.ts runs
- * the nodes and routers, gateway.ts runs the gateway, layout.ts owns the data directory, and reporter.ts produces the output.
+ * Implements `ringkeep up`, which runs a cluster on this machine until it is asked to stop. In src/tools/up,
+ * cluster.ts runs the nodes and routers, gateway.ts runs the gateway, and layout.ts owns the data directory. The output
+ * comes from reporter.ts.
  * INVARIANT: `up` exits within STOP_MS_MAX of the first stop signal, with status 0 if the cluster shut down
  * cleanly.
  */

@@ -1,6 +1,6 @@
 /**
  * Runs a cluster's routers and nodes as child processes on this machine. It starts the routers and then the
- * nodes, waits until the cluster accepts writes, and stops them all within the STOP_MS_MAX of command.ts. A
+ * nodes, waits until the cluster accepts writes, and stops them all within the STOP_MS_MAX of the command. A
  * new cluster is ready only when all its nodes have started. An existing cluster needs only a leader for
  * every partition, and nodes that fail to start are retried.
  * INVARIANT: When `stop` has resolved, none of the cluster's processes is still running.
