@@ -4,19 +4,28 @@ import { join } from 'node:path';
 
 /** The name of the document made from docs/README.md, which is also the front page. */
 const CONTENTS = 'contents';
-/** Most readers are not looking for the pages that are written for contributors. */
-const FOR_CONTRIBUTORS = /^(?:internals\/|bench\/|CONTRIBUTING|CHANGELOG)/;
+/** The search prefers the guides, and puts the pages for contributors last. The key is a folder or a page. */
+const BOOSTS = {
+  tutorial: 4,
+  concepts: 4,
+  develop: 4,
+  operate: 4,
+  internals: 0.2,
+  bench: 0.2,
+  CHANGELOG: 0.2,
+};
 /** The expression in TypeDoc's script that turns the text of the search field into a query for lunr. */
 const QUERY_EXPRESSION = /(\w+)\.split\(" "\)\.map\(\w+=>\w+\.length\?`\*\$\{\w+\}\*`:""\)\.join\(" "\)/;
 
 /**
- * Returns a query that requires every word of `text`, except short ones such as "a". It runs in the browser.
+ * Returns a query that requires every word of `text`, except short ones such as "a", and prefers whole words.
  * TypeDoc's own query accepts any word as a part of any other, so "add a node" would find every page.
+ * This function runs in the browser.
  */
 function queryOf(text) {
   const words = text.match(/[\p{L}\p{N}_]+/gu) ?? [];
   const long = words.filter((word) => word.length > 2);
-  return (long.length > 0 ? long : words).map((word) => `+*${word}*`).join(' ');
+  return (long.length > 0 ? long : words).map((word) => `+*${word}* ${word}^10`).join(' ');
 }
 
 function replaceQuery({ outputDirectory }) {
@@ -45,7 +54,7 @@ export function adaptToManual({ converter, renderer }) {
   converter.on('createDocument', (_context, document) => {
     // Without the common prefix, the manual's folders are at the top of the navigation.
     document.name = document.name.replace(/^docs\/(?:README$)?/, '') || CONTENTS;
-    document.relevanceBoost = FOR_CONTRIBUTORS.test(document.name) ? 0.2 : 2;
+    document.relevanceBoost = BOOSTS[document.name.split('/')[0]] ?? 1.5;
   });
   // TypeDoc links to the front page by its directory, which a browser does not open without a web server.
   converter.on('resolveEnd', ({ project }) => {

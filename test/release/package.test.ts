@@ -51,7 +51,11 @@ describe('the packed package', () => {
       ],
       ...['dist/package/cjs/types/client/index.d.ts', 'dist/package/cjs/types/keyv/index.d.ts'],
       ...['deploy/compose-secure/compose.yaml', 'deploy/compose-secure/issue-certificates.mjs'],
-      ...['docs/reference/sdk/index.html', 'dist/console/index.html'],
+      ...[
+        'docs/reference/sdk/index.html',
+        'docs/reference/sdk/documents/tutorial.html',
+        'dist/console/index.html',
+      ],
     ];
     expect(paths).toEqual(expect.arrayContaining(needed));
     const folders = ['bin', 'deploy', 'dist', 'docs', 'proto'];
