@@ -52,8 +52,8 @@ export const sentence = (phrase) =>
   phrase.replace(/^[a-z]/, (letter) => letter.toUpperCase()).replace(/(?<!\.)$/, '.');
 
 /**
- * Converts a docstring or a help text to Markdown. Flags and constants become code, and paths of the manual become links. Other
- * characters that Markdown would interpret are escaped, except between backticks.
+ * Converts a docstring or a help text to Markdown. Flags and constants become code, and paths of the manual become
+ * links. Other characters that Markdown would interpret are escaped, except between backticks.
  */
 export function prose(text) {
   const convert = (plain) =>
