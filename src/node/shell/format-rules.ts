@@ -11,6 +11,7 @@ import type { Welcome } from '../../wire/protocol/index.ts';
 import { holdsLargeValue } from '../core/index.ts';
 import { decideRollback } from '../damage/index.ts';
 import { type Format, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
+import type { StoreRow } from '../store/index.ts';
 import type { WalAppend } from '../wal/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 import type { DamageService } from './damage-service.ts';
@@ -38,7 +39,7 @@ export class FormatRules {
   // ---------------------------------------------------------------- data formats
 
   /** Returns whether the store may keep this row's value in the value log. */
-  maySeparate(row: Uint8Array): boolean {
+  maySeparate(row: StoreRow): boolean {
     return holdsLargeValue(row) && this.#mayStoreUse(VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT);
   }
 
