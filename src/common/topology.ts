@@ -105,7 +105,7 @@ export interface NodeRecord {
    * The last process start on each data directory that this node used before its current one, newest first.
    * At most FORMER_STARTS_MAX are kept.
    */
-  readonly formerRuns: readonly FormerStart[];
+  readonly formerRuns: readonly FormerRun[];
   /** The node's membership state. Absent means `NODE_MEMBER`. */
   readonly membership?: Membership;
   /**
@@ -188,7 +188,7 @@ export const MOVE_SETTINGS: MoveSettings = {
 };
 
 /** The last process start on a data directory that the node no longer uses. */
-export interface FormerStart {
+export interface FormerRun {
   readonly incarnation: string;
   readonly boot: number;
   readonly run: string;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { FormerStart, NodeRecord } from '../../../common/topology.ts';
+import type { FormerRun, NodeRecord } from '../../../common/topology.ts';
 import {
   FORMER_STARTS_MAX,
   isAdmitted,
@@ -8,7 +8,7 @@ import {
   rollbackProblem,
 } from './node-starts.ts';
 
-function stored(incarnation: string, run: string, former: readonly FormerStart[] = [], boot = 9): NodeRecord {
+function stored(incarnation: string, run: string, former: readonly FormerRun[] = [], boot = 9): NodeRecord {
   const address = { address: 'a:1', clientAddress: 'a:1', zone: '', alive: true, reason: '', pid: 1 };
   return { id: 'n1', incarnation, boot, ...address, run, formerRuns: former };
 }

@@ -10,7 +10,7 @@
  * lists. A node whose start is not recorded does not answer.
  * The remaining limitations are described in docs/internals/controller.md, "Admission".
  */
-import type { FormerStart, NodeRecord } from '../../../common/topology.ts';
+import type { FormerRun, NodeRecord } from '../../../common/topology.ts';
 import type { NodeState } from './nodes.ts';
 
 /**
@@ -60,7 +60,7 @@ export function isAdmitted(
  * Returns the `formerRuns` to store when a start on the directory `incarnation` is admitted: the last start
  * of each of the node's earlier directories.
  */
-export function nextFormerStarts(stored: NodeRecord | null, incarnation: string): readonly FormerStart[] {
+export function nextFormerStarts(stored: NodeRecord | null, incarnation: string): readonly FormerRun[] {
   if (stored === null || stored.incarnation === incarnation) return stored?.formerRuns ?? [];
   const others = stored.formerRuns.filter((former) => former.incarnation !== incarnation);
   const { boot, run } = stored;
