@@ -136,7 +136,7 @@ const LEGAL: Readonly<Record<string, HistoryEvent[]>> = {
     put('a', 1, [0, 1], { result: 'applied', code: 'ACK_NOT_REACHED' }),
     get('b', 1, [2, 3]),
   ],
-  'a version told by a read leaves room for an unknown write before it': [
+  'a version that a read returns leaves room for an unknown write before it': [
     put('a', 1, [0, 1], { version: 5 }),
     open('b', 'put', 2, 2),
     put('a', 3, [3, 4], { version: 7 }),
@@ -156,7 +156,7 @@ const ILLEGAL: Readonly<Record<string, readonly [enough: number, events: History
       putIf('b', 2, { ifVersion: 1 }, [2, 5], { version: 3 }),
     ],
   ],
-  'a dirty read: a value whose put was told not_applied': [
+  'a dirty read: a value whose put was reported as not_applied': [
     2,
     [put('a', 1, [0, 1]), put('b', 2, [2, 3], NOT_APPLIED), get('c', 2, [4, 5])],
   ],
@@ -183,7 +183,7 @@ const ILLEGAL: Readonly<Record<string, readonly [enough: number, events: History
   ],
   'two increments with the same answer': [2, [increment('a', 1, 1, [0, 5]), increment('b', 1, 1, [0, 5])]],
   'a read from the future': [1, [get('b', 1, [0, 1]), put('a', 1, [2, 3])]],
-  'a value that nobody wrote': [1, [put('a', 1, [0, 1]), get('b', 9, [2, 3])]],
+  'a value that was never written': [1, [put('a', 1, [0, 1]), get('b', 9, [2, 3])]],
   'an unknown write that shows up and vanishes': [
     4,
     [put('a', 1, [0, 1]), put('b', 2, [2, 3], UNKNOWN), get('c', 2, [4, 5]), get('c', 1, [6, 7])],
@@ -226,7 +226,7 @@ const ILLEGAL: Readonly<Record<string, readonly [enough: number, events: History
       get('a', 3, [6, 7]),
     ],
   ],
-  'a write that was told to be applied, and is not there': [
+  'a write that was reported as applied, but is missing': [
     3,
     [
       put('a', 1, [0, 1]),
@@ -278,7 +278,7 @@ describe('checkKey', () => {
   });
 
   it('names a write that was reported as not applied, but is read', () => {
-    const { illegal } = check(ILLEGAL['a dirty read: a value whose put was told not_applied']![1]);
+    const { illegal } = check(ILLEGAL['a dirty read: a value whose put was reported as not_applied']![1]);
     expect(illegal!.events.map(({ client, op }) => `${client} ${op}`)).toEqual(['b put', 'c get']);
     expect(illegal!.reason).toBe('get by c returned a value whose put was reported not_applied');
   });

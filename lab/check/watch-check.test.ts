@@ -48,7 +48,11 @@ describe('watch events', () => {
       [watched('w/1', 'a', 8, 60)],
       'w/1 received version 8 with different content than w',
     ],
-    ['with a value of nobody', [watched('w/1', 'c', 9, 60)], 'w/1 received a value that was never written'],
+    [
+      'with a value that was never written',
+      [watched('w/1', 'c', 9, 60)],
+      'w/1 received a value that was never written',
+    ],
     ['before it was written', [watched('w/1', 'b', 9, 39)], 'w/1 received a value that was never written'],
     [
       'though it was refused',

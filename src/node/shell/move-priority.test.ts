@@ -8,7 +8,7 @@ const NODES = [
 ];
 
 it.each([
-  ['nobody takes a copy', [], false],
+  ['no node receives a transfer', [], false],
   ['another node takes one', ['n2'], true],
   ['it takes one too, which may need the room', ['n2', 'n1'], false],
   ['only a node that is away is to take one', ['away'], false],
