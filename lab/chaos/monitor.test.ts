@@ -4,7 +4,7 @@
 import { expect, it } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
-import { eventually } from './cluster/process.ts';
+import { eventually } from './cluster/eventually.ts';
 import type { ChaosCluster, ProcessLog } from './cluster/target.ts';
 import { Monitor } from './monitor.ts';
 import { nowUs } from './workload/harness.ts';

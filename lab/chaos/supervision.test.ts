@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
+import { eventually } from '../../test/support/wait.ts';
 import { compareReplicas } from './compare-replicas.ts';
 import { Supervisor } from './supervision.ts';
 
@@ -25,7 +26,7 @@ it('restarts a process that exits while a check waits for it', async () => {
   const { exits, violations, waitUntilHealthy, supervisor } = setUp();
   const run = async (): Promise<void> => {
     exits.push('n2 exited');
-    await vi.waitUntil(() => waitUntilHealthy.mock.calls.length > 0, 10_000);
+    await eventually('the wait for a healthy cluster', () => waitUntilHealthy.mock.calls.length > 0);
   };
   await supervisor.runFinalChecks([{ name: 'read', run }]);
   expect(violations).toEqual(['n2 exited']);

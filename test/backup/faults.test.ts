@@ -25,8 +25,9 @@ import { createRandom, type Random } from '../../src/common/random.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { type Minio, startMinio } from '../support/minio.ts';
-import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { inspect, type Keys, readRestoredKeys } from '../support/restored-keys.ts';
+import { eventually } from '../support/wait.ts';
 import { History } from './history.ts';
 import { KEYSPACES, Workload } from './workload.ts';
 

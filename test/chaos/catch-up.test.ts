@@ -5,7 +5,8 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { eventually, startCluster } from '../support/processes.ts';
+import { startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const VALUE_BYTES = 64 * 1024;

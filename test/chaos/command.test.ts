@@ -10,7 +10,7 @@ import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 180_000;
 

@@ -9,9 +9,10 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect, type IndexValue, type RingkeepClient } from '../../src/client/index.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
-import { collect, numbers, soon } from '../support/consumers.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { collect, numbers } from '../support/consumers.ts';
+import { type ProcessCluster, startCluster } from '../support/processes.ts';
 import { SEED } from '../support/seed.ts';
+import { eventually, soon } from '../support/wait.ts';
 import { WorkerProcess } from '../support/worker-process.ts';
 import { AIMED_FAULTS, RANDOM_FAULTS } from './consumers/faults.ts';
 import {
@@ -135,7 +136,7 @@ async function checkEffects(db: RingkeepClient): Promise<void> {
   });
   expect.soft(wrong, 'lanes with an effect that is missing, repeated or out of order').toEqual([]);
   expect.soft([messages.size, changes.size]).toEqual([LANES, LANES]);
-  await soon(() => db.count('seen:receipt:')).toBe(LANES);
+  await soon(async () => expect(await db.count('seen:receipt:')).toBe(LANES));
 }
 
 /** Returns the number of dead letters. */

@@ -12,9 +12,10 @@ import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';
 import { forceFloodRefusal, startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
-import { eventually, startCluster } from '../support/processes.ts';
+import { startCluster } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
 import { cleanUpAfterEach, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 180_000;
 const USERS = Array.from({ length: 40 }, (_, at) => [`user:${at}`, { name: `user ${at}` }] as const);

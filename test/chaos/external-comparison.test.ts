@@ -7,9 +7,9 @@ import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { ExternalCluster, type Target } from '../../lab/chaos/cluster/index.ts';
 import { createExternalTarget } from '../../lab/chaos/external-target.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
-import { eventually } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 beforeEach(requireLinux);
 cleanUpAfterEach();

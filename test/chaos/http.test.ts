@@ -4,13 +4,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { checkHistory } from '../../lab/check/index.ts';
 import type { HistoryEvent, HistoryOutput } from '../../src/common/history.ts';
 import { HttpClient, type HttpResponse, type RequestOptions } from '../support/gateway.ts';
-import {
-  ClusterProcess,
-  eventually,
-  freePort,
-  type ProcessCluster,
-  startCluster,
-} from '../support/processes.ts';
+import { ClusterProcess, freePort, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const WORKERS = 10;
 const REGISTERS = 12;

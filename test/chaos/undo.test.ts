@@ -4,7 +4,8 @@ import { expect, it } from 'vitest';
 import { measureClockOffsetMs } from '../../lab/chaos/faults/clocks.ts';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import { injectAndRecover } from '../support/faults.ts';
-import { type ClusterProcess, HEALTHY_TIMEOUT_MS, startCluster } from '../support/processes.ts';
+import { type ClusterProcess, startCluster } from '../support/processes.ts';
+import { soon } from '../support/wait.ts';
 
 /** Injects a fault into a cluster of one node, undoes it, and returns the node. */
 async function nodeAfter(kind: string): Promise<ClusterProcess> {
@@ -20,7 +21,7 @@ async function descriptorLimitOf(pid: number): Promise<number> {
 it.each(['clock-forward', 'clock-rate'])('the clock is right again after %s', async (kind) => {
   const node = await nodeAfter(kind);
   const offsetMs = async (): Promise<number> => Math.abs(await measureClockOffsetMs(node));
-  await expect.poll(offsetMs, { timeout: HEALTHY_TIMEOUT_MS }).toBeLessThan(1_500);
+  await soon(async () => expect(await offsetMs()).toBeLessThan(1_500));
 });
 
 it('the limit is restored after no-descriptors', async () => {

@@ -10,8 +10,8 @@ import { ZONE_DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
+import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 600_000;
 /** Makes every bound on time 10 s or more, so that it only detects a hang. */

@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { eventually, type OperatedCluster, openCluster, partitionsLedBy } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster, partitionsLedBy } from '../support/cluster.ts';
 import { keysOf } from '../support/generators/load.ts';
 import {
   describeReply,
@@ -17,6 +17,7 @@ import {
   type RawRequest,
   RawSession,
 } from '../support/raw-session.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 12;
 const KILLS = 3;

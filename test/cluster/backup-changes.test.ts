@@ -5,7 +5,7 @@ import { createLog } from '../../src/common/log.ts';
 import { openForTest } from '../contract/backup-target.ts';
 import { backup, backupJson, contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
-import { soon } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const HOUR_MS = 3_600_000;
 

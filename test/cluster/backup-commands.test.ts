@@ -13,7 +13,8 @@ import { BACKUP_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { openForTest } from '../contract/backup-target.ts';
 import { backup, backupJson, contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const PARTITIONS = 4;
 const CONTENT = { '': { 'a:1': 1, 'a:2': 2, 'b:1': 3 }, users: { 'a:1': 'Ada', bob: 'Bob' } };

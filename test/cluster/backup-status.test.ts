@@ -3,7 +3,8 @@ import { Command } from 'commander';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { backupsText } from '../../src/cli/admin/format-backups.ts';
 import { addForgetCommand } from '../../src/cli/backup/forget.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const HOUR = 3_600_000;
 

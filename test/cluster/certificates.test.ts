@@ -4,9 +4,9 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type TlsOptions } from '../../src/client/index.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 import { TestCertificate } from '../support/test-ca.ts';
+import { soon } from '../support/wait.ts';
 
 const root = await TestCertificate.root();
 const [ours, sibling] = [await root.intermediate('ours'), await root.intermediate('sibling')];

@@ -7,6 +7,7 @@ import { CLIENT_IN_FLIGHT_MAX } from '../../src/common/limits.ts';
 import { openCluster } from '../support/cluster.ts';
 import { errorOf, failureCodeOf } from '../support/fixtures/client-fixtures.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const QUICK = { probeAfterMs: 50, probeTimeoutMs: 250, probeFailures: 2, probeIntervalMs: 50 };
 const REFUSED = 'CIRCUIT_OPEN not_applied';
@@ -142,11 +143,11 @@ describe.each(['routed', 'direct'] as const)('a %s client with a circuit breaker
     await db.admin.salt(`${bad}hot`, { copies: 1 });
     const add = async () => (await db.add(good, 1, { timeoutMs: 1_000 })).partition;
     // The client learns of copies and sub-counters from replies, once they are installed.
-    await vi.waitFor(async () => {
+    await soon(async () => {
       const { copies } = (await db.admin.hot()).salts.find(({ partition }) => partition === DOWN)!;
       expect(copies.map(({ held }) => held)).toEqual([true]);
-    }, 10_000);
-    await vi.waitFor(async () => expect(await add()).toBe(DOWN), { interval: 1, timeout: 10_000 });
+    });
+    await soon(async () => expect(await add()).toBe(DOWN), { interval: 1, timeout: 10_000 });
     await db.get(`${bad}hot`);
     await node.kill();
     await Promise.all([nextState(db, 'open'), errorOf(db.get(bad, { timeoutMs: 200 }))]);

@@ -8,7 +8,8 @@ import type { Completable } from '../../src/client/queues/index.ts';
 import { KeyvRingkeep } from '../../src/keyv/index.ts';
 import { RingkeepLevel } from '../../src/level/index.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
-import { collect, gate, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, gate, numbers, statsReach } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 /** A client that stays open. */
@@ -332,7 +333,7 @@ describe('close', () => {
     const name = newName();
     const consumer = db.consume(name, { group: name, leaseMs: 300_000 }, () => {});
     const owners = async () => (await other.group(name).stats())?.partitions.map(({ owner }) => owner);
-    await soon(owners).toEqual([expect.any(String), expect.any(String)]);
+    await soon(async () => expect(await owners()).toEqual([expect.any(String), expect.any(String)]));
     await Promise.all([consumer.close(), db.close()]);
     expect(await other.group(name).stats()).toMatchObject({ members: [] });
   });

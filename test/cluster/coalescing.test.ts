@@ -16,7 +16,8 @@ import { startRouter } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { type Reply, type Request, toFailure } from '../../src/wire/protocol/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
-import { clientFor, until } from '../support/fixtures/client-fixtures.ts';
+import { clientFor } from '../support/fixtures/client-fixtures.ts';
+import { eventually } from '../support/wait.ts';
 
 const KEYS = Array.from({ length: 200 }, (_, at) => `k${at}`);
 
@@ -112,7 +113,7 @@ describe.each(['routed', 'direct'] as const)('coalesced requests in mode %s', (m
     await expectOnce(`older-${mode}`, async () => {
       tap.isHolding = true;
       const calls = KEYS.map((key) => client.keyspace(`older-${mode}`).put(key, key));
-      await until('a run has taken effect', () => tap.held.length > 0);
+      await eventually('a run has taken effect', () => tap.held.length > 0);
       tap.protocolMax = 4;
       tap.isHolding = false;
       for (const stream of tap.streams.splice(0)) stream.close();
@@ -128,7 +129,7 @@ it('coalesced requests take effect once although their replies are lost and thei
   await expectOnce('failover', async () => {
     tap.isHolding = true;
     const calls = KEYS.map((key) => client.keyspace('failover').put(key, key));
-    await until('runs have taken effect', () => tap.held.length >= 3);
+    await eventually('runs have taken effect', () => tap.held.length >= 3);
     await cluster.leaderOf(KEYS.at(-1)!).kill();
     tap.isHolding = false;
     for (const lose of tap.held.splice(0)) lose();

@@ -3,8 +3,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { INDEX_BATCH_KEYS } from '../../src/client/collections/batches.ts';
 import type { Collection, CollectionOptions, RingkeepClient, RingkeepError } from '../../src/client/index.ts';
 import { INDEX_PROBLEMS_LISTED_MAX } from '../../src/common/limits.ts';
-import { eventually, type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
+import { eventually } from '../support/wait.ts';
 
 type Fields = Record<string, unknown>;
 

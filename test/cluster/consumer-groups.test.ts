@@ -2,7 +2,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Gap, GroupChange, RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
-import { collect, gate, numbers, soon } from '../support/consumers.ts';
+import { collect, gate, numbers } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 const clients: RingkeepClient[] = [];
@@ -45,7 +46,7 @@ describe('a consumer group', () => {
     await first.ready();
     await db.put('b:other', 0);
     await db.put('a:1', 1);
-    await soon(() => seen).toEqual(['put a:1 1']);
+    await soon(() => expect(seen).toEqual(['put a:1 1']));
     await first.close();
     await db.expire('a:1', 60_000);
     await db.delete('a:1');
@@ -56,8 +57,8 @@ describe('a consumer group', () => {
       isLagExact: true,
     });
     connect().consume('a:', { group }, handler);
-    await soon(() => seen).toEqual(['put a:1 1', 'touch a:1 undefined', 'delete a:1 undefined']);
-    await soon(() => db.group(group).stats()).toMatchObject({ lag: 0 });
+    await soon(() => expect(seen).toEqual(['put a:1 1', 'touch a:1 undefined', 'delete a:1 undefined']));
+    await soon(async () => expect(await db.group(group).stats()).toMatchObject({ lag: 0 }));
     expect(await db.groups()).toEqual([group]);
   });
 
@@ -106,9 +107,9 @@ describe('a consumer group', () => {
         }),
       );
     const members = numbers(3).map(start);
-    await soon(() => owners(db)).toBe(3);
+    await soon(async () => expect(await owners(db)).toBe(3));
     await write(8);
-    await soon(() => handledBy.size).toBe(3);
+    await soon(() => expect(handledBy.size).toBe(3));
     const writing = write(12);
     members[0]!.client.destroy();
     await (await own.busiest()).kill();
@@ -116,7 +117,7 @@ describe('a consumer group', () => {
     start(3);
     await writing;
     const expected = keys.map(() => numbers(20).map((number) => number + 1));
-    await soon(() => db.getMany(keys.map((key) => `log:${key}`))).toEqual(expected);
+    await soon(async () => expect(await db.getMany(keys.map((key) => `log:${key}`))).toEqual(expected));
   });
 
   it('hands a partition over although its release has failed', async () => {
@@ -132,15 +133,15 @@ describe('a consumer group', () => {
       ({ partition }) => partitions.add(partition) && opened,
     );
     await db.putMany(numbers(30).map((number) => [`a:${number}`, number]));
-    await soon(() => partitions.size).toBe(3);
+    await soon(() => expect(partitions.size).toBe(3));
     connect().consume('a:', { group }, () => {});
-    await soon(async () => (await db.group(group).stats())!.members.length).toBe(2);
+    await soon(async () => expect((await db.group(group).stats())!.members.length).toBe(2));
     for (const node of cluster.nodes) await node.fillDisk();
     open();
-    await soon(() => errors).toBeGreaterThan(2);
+    await soon(() => expect(errors).toBeGreaterThan(2));
     for (const node of cluster.nodes) await node.freeDisk();
-    await soon(() => owners(db)).toBe(2);
-    await soon(() => db.group(group).stats()).toMatchObject({ lag: 0, dead: 0 });
+    await soon(async () => expect(await owners(db)).toBe(2));
+    await soon(async () => expect(await db.group(group).stats()).toMatchObject({ lag: 0, dead: 0 }));
   });
 
   it('runs no more handlers than its concurrency', async () => {
@@ -153,13 +154,13 @@ describe('a consumer group', () => {
       state.running--;
       state.handled++;
     });
-    await soon(() => state).toEqual({ running: 0, most: 2, handled: 300 });
+    await soon(() => expect(state).toEqual({ running: 0, most: 2, handled: 300 }));
   });
 
   it('refuses other keys under its name, and its deletion while it runs', async () => {
     const db = connect();
     const consumer = db.consume('a:', { group }, () => {});
-    await soon(async () => (await db.group(group).stats())?.members.length).toBe(1);
+    await soon(async () => expect((await db.group(group).stats())?.members.length).toBe(1));
     await expect(db.consume('b:', { group }, () => {}).ready()).rejects.toThrow(/consumes the prefix .?a:/);
     expect(() => db.consume('a:', {} as never, () => {})).toThrow('name of a group');
     await expect(db.group(group).delete()).rejects.toThrow('close its 1 consumers');
@@ -188,16 +189,16 @@ describe('a change that fails', () => {
     await first.ready();
     const { version } = await db.put('{a}1', 'poison');
     await db.put('{a}1', 'fine');
-    await soon(() => db.group(group).stats()).toMatchObject(retrying('Error: failure 1'));
+    await soon(async () => expect(await db.group(group).stats()).toMatchObject(retrying('Error: failure 1')));
     await first.close();
     start();
     await cluster.advance(40_000);
-    await soon(async () => (await db.group(group).stats())!.partitions[0]!.owner).not.toBeNull();
+    await soon(async () => expect((await db.group(group).stats())!.partitions[0]!.owner).not.toBeNull());
     expect(seen).toHaveLength(1);
     await cluster.advance(60_000);
-    await soon(() => db.group(group).stats()).toMatchObject(retrying('Error: failure 2'));
+    await soon(async () => expect(await db.group(group).stats()).toMatchObject(retrying('Error: failure 2')));
     await cluster.advance(200_000);
-    await soon(() => db.group(group).stats()).toMatchObject({ lag: 0, dead: 1 });
+    await soon(async () => expect(await db.group(group).stats()).toMatchObject({ lag: 0, dead: 1 }));
     const { deadLetters } = db.group(group);
     expect(await collect(deadLetters.list())).toMatchObject([
       {
@@ -209,7 +210,7 @@ describe('a change that fails', () => {
     ]);
     isBroken = false;
     expect(await deadLetters.retryAll()).toBe(1);
-    await soon(() => db.get('done')).toBe(2);
+    await soon(async () => expect(await db.get('done')).toBe(2));
     expect(seen.map((line) => line.slice(5))).toEqual([
       'poison 1',
       'poison 2',
@@ -228,11 +229,13 @@ describe('a change that fails', () => {
     db.consume('{a}', { group, backoffMs: 3_600_000, leaseMs: 60_000 }, ({ value }) => {
       if (seen.push(value) === 1) throw new Error('no');
     });
-    await soon(() => db.group(group).stats()).toMatchObject({ partitions: [{ state: 'retrying' }] });
+    await soon(async () =>
+      expect(await db.group(group).stats()).toMatchObject({ partitions: [{ state: 'retrying' }] }),
+    );
     await db.group(group).reset();
     await db.put('{a}', 'next');
     await cluster.advance(5_000);
-    await soon(() => seen).toEqual(['poison', 'next']);
+    await soon(() => expect(seen).toEqual(['poison', 'next']));
   });
 
   it('ends as a dead letter if it kills every process, and the changes around it do not', async () => {
@@ -272,12 +275,12 @@ describe('a change that fails', () => {
       await opened;
       await change.complete((tx) => tx.increment('done', 100));
     });
-    await soon(() => signal).toBeDefined();
+    await soon(() => expect(signal).toBeDefined());
     const closing = slow.close();
     await cluster.advance(10_000);
     expect(signal!.aborted).toBe(true);
     connect().consume('{a}', { group }, (change) => change.complete((tx) => tx.increment('done')));
-    await soon(() => db.get('done')).toBe(1);
+    await soon(async () => expect(await db.get('done')).toBe(1));
     open();
     await closing;
     expect([errors, await db.get('done')]).toMatchObject([[{ code: 'FENCED' }], 1]);
@@ -292,7 +295,7 @@ describe('a change that fails', () => {
       const add = (): Promise<void> => complete((tx) => tx.increment('sum', value));
       await add().catch(add);
     });
-    await soon(() => db.group(group).stats()).toMatchObject({ lag: 0 });
+    await soon(async () => expect(await db.group(group).stats()).toMatchObject({ lag: 0 }));
     expect(await db.get('sum')).toBe(11);
   });
 });
@@ -306,8 +309,11 @@ describe('a gap', () => {
     const filler = Buffer.alloc(500_000);
     await soon(async () => {
       for (const _ of numbers(20)) await db.put('filler{a}', filler);
-      return db.group(group).stats();
-    }).toMatchObject({ isLagExact: false, partitions: [{ state: 'gap', lag: null }] });
+      expect(await db.group(group).stats()).toMatchObject({
+        isLagExact: false,
+        partitions: [{ state: 'gap', lag: null }],
+      });
+    });
     const seen: unknown[] = [];
     const handler = ({ value, initial }: GroupChange): number => seen.push([value, initial]);
     await expect(db.consume('{a}', { group }, handler).done).rejects.toMatchObject({
@@ -319,11 +325,15 @@ describe('a gap', () => {
       db.consume('{a}', { group, onGap: () => Promise.reject(refusal) }, handler).done,
     ).rejects.toBe(refusal);
     db.consume('{a}', { group, onGap: (gap) => seen.push(gap) }, handler);
-    await soon(() => seen).toEqual([{ partition: expect.any(Number), reason: 'too_old' }, ['missed', true]]);
-    await soon(() => db.group(group).stats()).toMatchObject({
-      lag: 0,
-      partitions: [{ state: 'following', gaps: 1 }],
-    });
+    await soon(() =>
+      expect(seen).toEqual([{ partition: expect.any(Number), reason: 'too_old' }, ['missed', true]]),
+    );
+    await soon(async () =>
+      expect(await db.group(group).stats()).toMatchObject({
+        lag: 0,
+        partitions: [{ state: 'following', gaps: 1 }],
+      }),
+    );
   });
 
   it('is reported for offsets that were written back, until the group is reset', async () => {
@@ -338,10 +348,10 @@ describe('a gap', () => {
     const gaps: Gap[] = [];
     db.consume('a:', { group, onGap: (gap) => gaps.push(gap) }, ({ value }) => seen.push(value));
     await db.put('a:2', 'new');
-    await soon(() => seen).toEqual(['new']);
+    await soon(() => expect(seen).toEqual(['new']));
     await db.group(group).reset({ snapshot: true });
     await db.putMany(numbers(12).map((number) => [`a:x${number}`, 'more']));
-    await soon(() => seen).toContain('existing');
+    await soon(() => expect(seen).toContain('existing'));
     expect(gaps).toEqual([]);
   });
 });

@@ -14,10 +14,10 @@ import {
   InProcessCluster,
   SHORT_LOG,
   shortenLogs,
-  soon,
   valueFilesOf,
 } from '../support/in-process-cluster.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
+import { soon } from '../support/wait.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 const HELD = { protocolMax: UNGATED_PROTOCOL };
@@ -70,10 +70,13 @@ it('falls on a node that is held at protocol 5 only once these entries have left
 
   await restartHeld(SHORT_LOG);
   // All of this goes to one partition. The entries of the idle ones must leave the log too.
-  await soon(async () => {
-    await client.put('filler', 'x'.repeat(32_768), { ack: 'all' });
-    expect(site.logged('format_lowered')).toMatchObject([{ by: 'n3' }]);
-  }, 50_000);
+  await soon(
+    async () => {
+      await client.put('filler', 'x'.repeat(32_768), { ack: 'all' });
+      expect(site.logged('format_lowered')).toMatchObject([{ by: 'n3' }]);
+    },
+    { timeout: 50_000 },
+  );
   expect(NODES.map((node) => formatOf(site, node))).toEqual([2, 2, 1]);
 });
 

@@ -3,8 +3,9 @@ import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } fr
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 async function messageOf(start: Promise<unknown>): Promise<string> {
   return start.then(

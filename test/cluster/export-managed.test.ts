@@ -12,9 +12,10 @@ import { PROGRAM } from '../../src/tools/up/child.ts';
 import { temporaryFolder } from '../support/backup-command.ts';
 import { type OperatedCluster, openCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
-import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, numbers, statsReach } from '../support/consumers.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 /** So many values of this size take more pages than an export reads ahead. */
 const [IDS, PADDING] = [numbers(60), 'x'.repeat(100_000)];
@@ -135,7 +136,9 @@ describe('an export without a snapshot completes, and warns', () => {
       if (!args[1].scan?.view || ++pages <= 4) serve(...args);
     });
     const child = startExport(cluster, file, '--all-keyspaces');
-    await soon(() => statSync(`${file}.part`, { throwIfNoEntry: false })?.size ?? 0).toBeGreaterThan(0);
+    await soon(() =>
+      expect(statSync(`${file}.part`, { throwIfNoEntry: false })?.size ?? 0).toBeGreaterThan(0),
+    );
     child.kill('SIGINT');
     const [stderr, [status]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
     expect([status, stderr]).toEqual([130, expect.stringContaining('with --resume continues')]);

@@ -4,8 +4,9 @@ import type { Topology } from '../../src/common/topology.ts';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { keyOf } from '../support/fixtures/router.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { CLIENT, InProcessCluster } from '../support/in-process-cluster.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 it('serves requests, forwards commands, directs a new node to the controller, and keeps working without it', async () => {
   const site = new InProcessCluster();

@@ -6,8 +6,9 @@ import { issue } from '../../src/tools/certs/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { CLIENT, InProcessCluster } from '../support/in-process-cluster.ts';
 import { outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const HEALTHY = { health: 'healthy', problems: [] };
 const kindsOf = ({ health, problems }: HealthReport) => [health, ...problems.map(({ kind }) => kind)];

@@ -15,7 +15,8 @@ import {
   type RingkeepClient,
   RingkeepError,
 } from '../../src/client/index.ts';
-import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const HOLDER = fileURLToPath(new URL('../support/lock-holder.mjs', import.meta.url));
 const PARTITIONS = 4;

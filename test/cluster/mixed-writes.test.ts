@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
 import { MixedLoad } from '../support/generators/mixed-load.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 4;
 const ROUNDS = 3;

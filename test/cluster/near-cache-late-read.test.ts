@@ -2,7 +2,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { LevelStore } from '../../src/node/store/index.ts';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const KEY = 'contested-page';
 /** Longer than the test, so that only the watch can invalidate an entry. */

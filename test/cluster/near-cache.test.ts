@@ -5,7 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const MAX_STALENESS_MS = 400;
 /** Writers are paced by the readers, so that reads can hit the cache on a slow machine too. */

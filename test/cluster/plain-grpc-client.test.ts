@@ -18,8 +18,9 @@ import {
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { expect, it, onTestFinished } from 'vitest';
-import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster } from '../support/cluster.ts';
 import { keyPerPartition } from '../support/transaction-requests.ts';
+import { eventually } from '../support/wait.ts';
 
 const SCHEMA = fileURLToPath(new URL('../../proto/ringkeep.proto', import.meta.url));
 const require = createRequire(import.meta.url);

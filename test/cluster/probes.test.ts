@@ -5,7 +5,8 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { eventually, openCluster, type TestCluster } from '../support/cluster.ts';
+import { openCluster, type TestCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const PROBE = fileURLToPath(new URL('../../deploy/kubernetes/probe.mjs', import.meta.url));
 

@@ -8,7 +8,8 @@ import type { Gap, Message, RingkeepClient } from '../../src/client/index.ts';
 import { openForTest } from '../contract/backup-target.ts';
 import { backup, backupJson, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
-import { collect, gate, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, gate, numbers, statsReach } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
 
 interface Job {
   readonly sender: number;
@@ -76,7 +77,10 @@ it('restores queues and indexes whole, from a backup and from a moment, while th
   const senders = Promise.all(numbers(SENDERS).map((sender) => produce(db, sender, () => isRunning)));
   const worker = db.queue<Job>('jobs').consume(handle, { concurrency: 4 });
   const handledCount = async () => ((await db.get('handled:1')) as number[] | undefined)?.length ?? 0;
-  const progress = async () => soon(handledCount).toBeGreaterThan((await handledCount()) + 3);
+  const progress = async () => {
+    const before = await handledCount();
+    await soon(async () => expect(await handledCount()).toBeGreaterThan(before + 3));
+  };
   await progress();
   const { id } = await backupJson('create', '--to', location, '--url', source.url);
   await progress();
@@ -144,7 +148,7 @@ it.each(['a new cluster', 'the same cluster'])(
     );
     await first.ready();
     await db.put('order:1', 1);
-    await soon(() => db.group('totals').stats()).toMatchObject({ dead: 1, lag: 0 });
+    await soon(async () => expect(await db.group('totals').stats()).toMatchObject({ dead: 1, lag: 0 }));
     await first.close();
     await db.put('order:2', 2);
     await backup('create', '--to', location, '--url', source.url);
@@ -169,9 +173,11 @@ it.each(['a new cluster', 'the same cluster'])(
       ({ key, initial }) => keys.push(`${key} ${initial}`),
     );
     onTestFinished(() => consumer.close());
-    await soon(() => keys.toSorted()).toEqual(['order:1 true', 'order:2 true']);
-    await soon(() => gaps.toSorted((a, b) => a.partition - b.partition)).toEqual(
-      numbers(partitions).map((partition) => ({ partition, reason: 'restored' })),
+    await soon(() => expect(keys.toSorted()).toEqual(['order:1 true', 'order:2 true']));
+    await soon(() =>
+      expect(gaps.toSorted((a, b) => a.partition - b.partition)).toEqual(
+        numbers(partitions).map((partition) => ({ partition, reason: 'restored' })),
+      ),
     );
   },
 );

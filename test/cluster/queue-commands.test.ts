@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
-import { collect, gate, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, gate, numbers, statsReach } from '../support/consumers.ts';
 import { runInProcess } from '../support/in-process-command.ts';
+import { soon } from '../support/wait.ts';
 
 const HOSTILE = 'x\u001b[2J\u009b\u0007';
 
@@ -77,7 +78,7 @@ describe('queue', () => {
     const received: unknown[] = [];
     const worker = db.queue('mail').consume(({ id, value, group }) => received.push({ id, value, group }));
     onTestFinished(() => worker.close());
-    await soon(() => received).toEqual([{ id: first.id, value: { to: 1 }, group: 'ada' }]);
+    await soon(() => expect(received).toEqual([{ id: first.id, value: { to: 1 }, group: 'ada' }]));
   });
 
   it('prints the value of a dead letter without rounding it', async () => {
@@ -150,7 +151,7 @@ describe('group', () => {
     await db.put('{a}:1', 1);
     await db.put('{a}:2', 2);
     const group = db.group('totals');
-    await soon(async () => (await group.stats())!.partitions[0]!.state).toBe('retrying');
+    await soon(async () => expect((await group.stats())!.partitions[0]!.state).toBe('retrying'));
     const stats = (await group.stats())!;
     const summary = [
       ['GROUP', 'KEYSPACE', 'PREFIX', 'STATE', 'MEMBERS', 'LAG', 'DEAD'],
@@ -177,7 +178,7 @@ describe('group', () => {
     await consumer.ready();
     await db.put('a:1', 7);
     await db.delete('a:1');
-    await soon(async () => (await db.group('totals').stats())!.dead).toBe(2);
+    await soon(async () => expect((await db.group('totals').stats())!.dead).toBe(2));
     const [put, deletion] = await json('group', 'dead', 'totals');
     expect(put).toMatchObject({ change: { type: 'put', key: 'a:1' }, value: 7 });
     expect(deletion.change.type).toBe('delete');
@@ -236,7 +237,7 @@ it('prints no control character of a name, a key, a value or an error', async ()
   onTestFinished(() => consumer.close());
   await consumer.ready();
   await source.put(HOSTILE, HOSTILE);
-  await soon(async () => (await db.group(HOSTILE).stats())!.dead).toBe(1);
+  await soon(async () => expect((await db.group(HOSTILE).stats())!.dead).toBe(1));
   const calls = [
     ['list'],
     ['show', HOSTILE],

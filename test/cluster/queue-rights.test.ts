@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { certificateFiles } from '../../src/disk/certificate-files.ts';
-import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, numbers, statsReach } from '../support/consumers.ts';
 import { runInProcess } from '../support/in-process-command.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 /** Starts a cluster, and returns the ways to use it as its administrator and as other users. */
 async function start() {
@@ -162,9 +163,11 @@ it('separates the consumers and inspectors of a group, and the readers and write
   await expectDenied({ consume: () => consume(consumer).done }, '');
   await run('role allow consumer read,watch --prefix order:');
   const member = consume(consumer);
-  await soon(() => admin.get('count')).toBe(1);
+  await soon(async () => expect(await admin.get('count')).toBe(1));
   await admin.put('order:2', 'poison');
-  await soon(() => consumer.db.group('totals').stats()).toMatchObject({ lag: 0, dead: 1 });
+  await soon(async () =>
+    expect(await consumer.db.group('totals').stats()).toMatchObject({ lag: 0, dead: 1 }),
+  );
   await member.close();
 
   const group = inspector.db.group('totals');

@@ -2,11 +2,12 @@
  * Common mistakes with queues and consumer groups give the intended result, or an error that names the
  * mistake.
  */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CODEC_TAGS, EncodedValue } from '../../src/client/calls/index.ts';
 import type { GroupChange, Message, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
-import { collect, gate, soon, statsReach } from '../support/consumers.ts';
+import { collect, gate, statsReach } from '../support/consumers.ts';
+import { eventually, soon } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -87,7 +88,7 @@ describe('a wrong argument', () => {
     ];
     await Promise.all([queue().send(1), db.put('kept', 1)]);
     for (const owner of [queue(), group()])
-      await vi.waitUntil(async () => (await owner.stats())?.dead === 1, 60_000);
+      await eventually('a dead letter', async () => (await owner.stats())?.dead === 1);
     await Promise.all(consumers.map((consumer) => consumer.close()));
     before = await stored();
   });
@@ -235,8 +236,10 @@ describe.each(['queue', 'group'])('a handler of a %s', (kind) => {
       kind === 'queue'
         ? db.queue(name).consume(run, options)
         : db.consume(`{${name}}`, { ...options, group: name, snapshot: true }, run);
-    await soon(async () => JSON.stringify(await owner.stats())).toMatch(
-      /"ready":0,"delayed":0,"active":0|"state":"following","lag":0/,
+    await soon(async () =>
+      expect(JSON.stringify(await owner.stats())).toMatch(
+        /"ready":0,"delayed":0,"active":0|"state":"following","lag":0/,
+      ),
     );
     await consumer.close();
     return {
@@ -337,7 +340,7 @@ describe('a send', () => {
     await sending;
     const seen: string[] = [];
     const worker = db.queue(name).consume(({ value, group }) => seen.push(JSON.stringify([value, group])));
-    await soon(() => seen.toSorted()).toEqual(['[{"list":[1]},"a"]', '[{"list":[2]},"ab"]']);
+    await soon(() => expect(seen.toSorted()).toEqual(['[{"list":[1]},"a"]', '[{"list":[2]},"ab"]']));
     await worker.close();
   });
 
@@ -379,10 +382,10 @@ describe('complete in a group', () => {
     });
     await consumer.ready();
     await write('a');
-    await soon(() => db.group(name).deadLetters.retryAll()).toBe(1);
+    await soon(async () => expect(await db.group(name).deadLetters.retryAll()).toBe(1));
     await retried.opened;
     await write('b');
-    await soon(() => (target === '' ? db : keys).count(`${name}:`)).toBe(2);
+    await soon(async () => expect(await (target === '' ? db : keys).count(`${name}:`)).toBe(2));
     await consumer.close();
     expect(await (target === '' ? keys : db).count(`${name}:`)).toBe(0);
   });

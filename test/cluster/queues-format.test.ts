@@ -2,7 +2,8 @@
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
-import { collect, soon, statsReach } from '../support/consumers.ts';
+import { collect, statsReach } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
 
 const SAMPLE = fileURLToPath(new URL('../golden/queue-format-1.jsonl', import.meta.url));
 
@@ -38,8 +39,10 @@ it('delivers the messages and dead letters of format 1', async () => {
   db.consume('order:', { group: 'sample', onGap: () => gaps++ }, ({ key, value, late, initial }) =>
     changes.push(JSON.stringify([key, value, late, initial])),
   );
-  await soon(() => [gaps, changes.toSorted()]).toEqual([
-    5,
-    ['["order:1",{"amount":2},false,true]', '["order:1",{"amount":2},true,false]'],
-  ]);
+  await soon(() =>
+    expect([gaps, changes.toSorted()]).toEqual([
+      5,
+      ['["order:1",{"amount":2},false,true]', '["order:1",{"amount":2},true,false]'],
+    ]),
+  );
 });

@@ -4,7 +4,7 @@ import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
-import { soon } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
 
 /** Runs a page's examples as one program. After the first, it waits until `key` has `value`. */
 async function runPage(page: string, key: string, value: number): Promise<string[]> {
@@ -14,7 +14,7 @@ async function runPage(page: string, key: string, value: number): Promise<string
   const printed: string[] = [];
   const log = (...values: unknown[]): void => void printed.push(format(...values));
   const program = `return (async () => {${first}\nawait handled();\n${others.join('\n')}})()`;
-  const handled = (): Promise<void> => soon(() => db.get(key)).toBe(value);
+  const handled = (): Promise<void> => soon(async () => expect(await db.get(key)).toBe(value));
   await compileFunction(program, ['db', 'console', 'mail', 'handled'])(db, { log }, log, handled);
   return printed;
 }

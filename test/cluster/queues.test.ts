@@ -8,7 +8,8 @@ import { RETRY_PAUSE_MS } from '../../src/client/queues/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { QUEUE_SHARDS } from '../../src/common/limits.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
-import { collect, gate, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, gate, numbers, statsReach } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 const clients: RingkeepClient[] = [];
@@ -38,7 +39,7 @@ describe('a message', () => {
     const seen: Message[] = [];
     const worker = queue.consume((message) => seen.push(message));
     const { id, repeated } = await queue.send({ to: 'ada', at: new Date(5) });
-    await soon(() => seen.length).toBe(1);
+    await soon(() => expect(seen.length).toBe(1));
     await worker.close();
     expect(repeated).toBe(false);
     expect(seen[0]).toMatchObject({ id, value: { to: 'ada', at: new Date(5) }, group: null, attempt: 1 });
@@ -105,8 +106,8 @@ describe('a message', () => {
     ]);
     const seen: number[] = [];
     queue.consume(({ value }) => seen.push(value.length));
-    await soon(() => seen).toEqual(sizes.slice(0, 2));
-    await soon(() => db.keyspace('@queue:files').count('body:')).toBe(0);
+    await soon(() => expect(seen).toEqual(sizes.slice(0, 2)));
+    await soon(async () => expect(await db.keyspace('@queue:files').count('body:')).toBe(0));
   });
 
   it('is dropped if its idempotency key was used within a day, in any group', async () => {
@@ -145,7 +146,7 @@ describe('a message', () => {
     await statsReach(queue, { delayed: 1 });
     expect(seen).toEqual(['now']);
     await cluster.advance(100_000);
-    await soon(() => seen).toEqual(['now', 'late']);
+    await soon(() => expect(seen).toEqual(['now', 'late']));
   });
 
   it('is not delivered before a short delay has passed', async () => {
@@ -153,7 +154,7 @@ describe('a message', () => {
     const waitedMs: number[] = [];
     queue.consume(({ value }) => waitedMs.push(performance.now() - value), { concurrency: 20 });
     for (const _ of numbers(20)) await queue.send(performance.now(), { delayMs: 100 });
-    await soon(() => waitedMs.length).toBe(20);
+    await soon(() => expect(waitedMs.length).toBe(20));
     expect(Math.min(...waitedMs)).toBeGreaterThanOrEqual(99);
   });
 
@@ -192,7 +193,7 @@ describe('a worker', () => {
     expect(partitions.size).toBe(3);
     seen.length = 0;
     queue.consume(({ value }) => seen.push(value), { concurrency: 200 });
-    await soon(() => seen.length).toBe(6_000);
+    await soon(() => expect(seen.length).toBe(6_000));
     await statsReach(queue);
     expect(seen.toSorted((a, b) => a - b)).toEqual(numbers(6_000));
   });
@@ -204,7 +205,7 @@ describe('a worker', () => {
     await Promise.all(numbers(10).map((value) => queue.send(value)));
     const worker = queue.consume(() => ++started && opened, { concurrency: 3 });
     await statsReach(queue, { ready: 7, active: 3 });
-    await soon(() => started).toBe(3);
+    await soon(() => expect(started).toBe(3));
     const closing = worker.close();
     open();
     await closing;
@@ -223,7 +224,7 @@ describe('a worker', () => {
     queue.consume(handler, { attemptsMax: 3, backoffMs: 100_000, onError: (error) => errors.push(error) });
     const { id } = await queue.send('poison');
     for (const [attempt, pauseMs] of [100_000, 200_000].entries()) {
-      await soon(() => attempts.length).toBe(attempt + 1);
+      await soon(() => expect(attempts.length).toBe(attempt + 1));
       await statsReach(queue, { delayed: 1 });
       await cluster.advance(pauseMs * 0.4);
       expect(await queue.stats()).toMatchObject({ delayed: 1 });
@@ -306,11 +307,11 @@ describe('a worker', () => {
         { attemptsMax: 3, concurrency: 4 },
       );
     start(connect());
-    await soon(() => hasCrashed).toBe(true);
+    await soon(() => expect(hasCrashed).toBe(true));
     await cluster.advance(30_001);
     start(connect());
     await statsReach(queue, { dead: 1 });
-    await soon(() => handled.toSorted()).toEqual(['a', 'b', 'c']);
+    await soon(() => expect(handled.toSorted()).toEqual(['a', 'b', 'c']));
   });
 
   it('keeps its claim for as long as the handler runs', async () => {
@@ -320,7 +321,7 @@ describe('a worker', () => {
     for (const db of [connect(), connect()])
       db.queue('jobs').consume(({ attempt }) => attempts.push(attempt) && opened, { claimMs: 60_000 });
     await queue.send(1);
-    await soon(() => attempts).toEqual([1]);
+    await soon(() => expect(attempts).toEqual([1]));
     for (const _ of numbers(6)) await cluster.advance(30_000);
     await statsReach(queue, { active: 1 });
     open();
@@ -342,7 +343,7 @@ describe('a worker', () => {
       .queue('jobs')
       .consume(handler, { claimMs: 60_000, onError: (error) => errors.push(error) });
     await db.queue('jobs').send(1);
-    await soon(() => signal).toBeDefined();
+    await soon(() => expect(signal).toBeDefined());
     // The claim expires without an extension, as it does while a worker is paused.
     const rows = db.keyspace<unknown[]>('@queue:jobs');
     const [claim] = await collect(rows.scan('schedule:'));
@@ -350,7 +351,7 @@ describe('a worker', () => {
     connect()
       .queue('jobs')
       .consume((message) => message.complete((tx) => tx.increment('done')));
-    await soon(() => db.get('done')).toBe(1);
+    await soon(async () => expect(await db.get('done')).toBe(1));
     await cluster.advance(20_000);
     expect(signal!.reason).toMatchObject({ code: 'FENCED' });
     open();
@@ -370,7 +371,7 @@ describe('a worker', () => {
       .queue('jobs')
       .consume(handler, { backoffMs: 0, onError: (error) => errors.push(error) });
     await db.queue('jobs').send(1);
-    await soon(() => errors).toMatchObject([{ outcome: 'unknown' }]);
+    await soon(() => expect(errors).toMatchObject([{ outcome: 'unknown' }]));
     await worker.close();
     await statsReach(db.queue('jobs'));
     expect(await db.get('done')).toBe(1);
@@ -389,7 +390,7 @@ describe('a worker', () => {
     };
     db.queue('jobs').consume(handler, { backoffMs: 0 });
     await db.queue('jobs').send(1);
-    await soon(() => db.get('seen')).toEqual([undefined, 3]);
+    await soon(async () => expect(await db.get('seen')).toEqual([undefined, 3]));
     await expect(seen[0]!.complete()).rejects.toThrow('the handler has ended');
   });
 
@@ -411,9 +412,9 @@ describe('a worker', () => {
       if (phase === 'complete') await complete();
     };
     queue.consume(handler, { attemptsMax: 1, backoffMs: 0, onError: (error) => errors.push(error) });
-    await soon(() => errors.length).toBeGreaterThan(0);
+    await soon(() => expect(errors.length).toBeGreaterThan(0));
     for (const node of cluster.nodes) await node.freeDisk();
-    await soon(() => db.keyspace('@queue:jobs').count('schedule:')).toBe(0);
+    await soon(async () => expect(await db.keyspace('@queue:jobs').count('schedule:')).toBe(0));
     await statsReach(queue);
     expect(attempts).toEqual(phase === 'complete' ? [1, 1] : [1]);
   });
@@ -428,14 +429,14 @@ describe('a worker', () => {
     onTestFinished(() => void unsubscribe('tracing:ringkeep:operation:start', count));
     await queue.send(1, { delayMs: 3_600_000 });
     await queue.send(2);
-    await soon(() => handled).toBe(1);
+    await soon(() => expect(handled).toBe(1));
     expect(requests).toBeGreaterThan(0);
     // A long poll is renewed a second after the last write to its partition, and then lasts for 15 s.
     await soon(async () => {
       requests = 0;
       await delay(1_500);
-      return requests;
-    }).toBe(0);
+      expect(requests).toBe(0);
+    });
   });
 
   it('finds messages before the head, where a restore or a slow send has put them', async () => {
@@ -485,7 +486,7 @@ describe('a worker', () => {
       return new Promise((resolve) => signal!.addEventListener('abort', resolve));
     });
     await db.queue('jobs').send(1);
-    await soon(() => signal).toBeDefined();
+    await soon(() => expect(signal).toBeDefined());
     await db.close();
     await expect(worker.done).resolves.toBeUndefined();
     await statsReach(connect().queue('jobs'), { active: 1 });
@@ -509,7 +510,7 @@ describe('the messages of a group', () => {
     queue.consume(handler, { concurrency: 4, attemptsMax: 2, backoffMs: 100_000 });
     await statsReach(queue, { ready: 1, delayed: 1 });
     await cluster.advance(100_000);
-    await soon(() => seen).toEqual(['other', 'poison']);
+    await soon(() => expect(seen).toEqual(['other', 'poison']));
     await statsReach(queue, { ready: 1, delayed: 1 });
     await cluster.advance(100_000);
     await statsReach(queue, { dead: 1 });
@@ -550,7 +551,7 @@ describe('the messages of a group', () => {
           await others[0]!.transaction((tx) => tx.queue('jobs').send({ sender: 1, number }, { group }));
       })(),
     ]);
-    await soon(() => db!.count('log:')).toBeGreaterThan(2);
+    await soon(async () => expect(await db!.count('log:')).toBeGreaterThan(2));
     await (await own.busiest()).kill();
     await Promise.all(sendAll);
     await statsReach(db!.queue('jobs'));
@@ -574,16 +575,16 @@ it('a worker serves the other partitions while one is unavailable, and that one 
     claimMs: 1_000,
     onError: (error) => errors.push(error),
   });
-  await soon(() => seen.size).toBe(1);
+  await soon(() => expect(seen.size).toBe(1));
   const reachable = numbers(QUEUE_SHARDS).filter((shard) => own.leaderOf(keysOf(shard).head) !== node);
   await node.kill();
   open();
   for (const shard of reachable)
-    await soon(() => db.keyspace('@queue:jobs').count(keysOf(shard).schedule)).toBe(0);
+    await soon(async () => expect(await db.keyspace('@queue:jobs').count(keysOf(shard).schedule)).toBe(0));
   expect(seen.size).toBeLessThan(60);
-  await soon(() => errors.length).toBeGreaterThan(0);
+  await soon(() => expect(errors.length).toBeGreaterThan(0));
   await node.restart();
-  await soon(() => seen.size).toBe(60);
+  await soon(() => expect(seen.size).toBe(60));
 });
 
 it('a sender turns to another shard after a failure', async () => {
@@ -611,12 +612,12 @@ it('a claim that waits for a partition does not block the only slot of a worker'
   const seen: string[] = [];
   queue.consume(({ value }) => seen.push(value) && opened);
   await queue.send('first', { group: groupIn(false) });
-  await soon(() => seen).toEqual(['first']);
+  await soon(() => expect(seen).toEqual(['first']));
   await queue.send('stuck', { group: groupIn(true) });
   await queue.send('free', { group: groupIn(false) });
   await own.leaderOf('0').pause();
   open();
-  await soon(() => seen).toEqual(['first', 'free']);
+  await soon(() => expect(seen).toEqual(['first', 'free']));
   await own.leaderOf('0').resume();
-  await soon(() => seen).toEqual(['first', 'free', 'stuck']);
+  await soon(() => expect(seen).toEqual(['first', 'free', 'stuck']));
 });

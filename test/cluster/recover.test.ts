@@ -5,8 +5,9 @@ import { expect, it } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { INDEX_JUMP_GAP } from '../../src/common/limits.ts';
-import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { eventually, soon } from '../support/wait.ts';
 import { FOUR_NODES, stallTransaction } from '../support/waiting-transaction.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, at) => `key${at}`);

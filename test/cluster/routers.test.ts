@@ -4,11 +4,8 @@ import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { type RunningRouter, startRouter } from '../../src/router/index.ts';
-import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
-
-function until(what: string, holds: () => boolean | Promise<boolean>): Promise<true> {
-  return eventually(what, async () => (await holds()) || null);
-}
+import { type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 /** Starts a router in the zone of its name, and waits until the cluster lists it. */
 async function follower(
@@ -18,7 +15,7 @@ async function follower(
 ): Promise<RunningRouter> {
   const router = await startRouter({ id, zone: id, listen, topology: cluster.url, log: silentLog });
   onTestFinished(() => router.kill());
-  await until(`${id} is listed`, async () => {
+  await eventually(`${id} is listed`, async () => {
     const { routers = [] } = await cluster.topology();
     return router.clusterId !== '' && routers.some((listed) => listed.id === id);
   });
@@ -51,7 +48,9 @@ describe('clients that are given one router', () => {
     await follower(cluster, 'b');
     await follower(cluster, 'c');
     const { places, end } = keepBusy(Array.from({ length: 48 }, () => cluster.connect()));
-    await until('all routers have clients', () => ['router', 'b', 'c'].every((id) => places.includes(id)));
+    await eventually('all routers have clients', () =>
+      ['router', 'b', 'c'].every((id) => places.includes(id)),
+    );
     await end();
   });
 
@@ -67,7 +66,8 @@ describe('clients that are given one router', () => {
         for (const db of clients) db.destroy();
       });
       const { places, end } = keepBusy(clients);
-      const allAt = (id: string) => until(`all are at ${id}`, () => places.every((place) => place === id));
+      const allAt = (id: string) =>
+        eventually(`all are at ${id}`, () => places.every((place) => place === id));
       await allAt('b');
       await Promise.all(clients.map((db) => db.get('k')));
       await given[how]();

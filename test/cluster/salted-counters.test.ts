@@ -4,7 +4,8 @@
  */
 import { expect, it } from 'vitest';
 import { connect, type RingkeepClient, RingkeepError } from '../../src/client/index.ts';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const KEY = 'visits';
 const ADDERS = 8;

@@ -7,8 +7,9 @@ import type { SaltSummary } from '../../src/cli/admin/format-salts.ts';
 import type { SaltedKey } from '../../src/client/index.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { SALTS_MAX } from '../../src/common/limits.ts';
-import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster } from '../support/cluster.ts';
 import type { CommandResult } from '../support/command.ts';
+import { eventually } from '../support/wait.ts';
 
 const KEY = 'front-page';
 const READERS = 4;

@@ -3,7 +3,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { type ClusterSample, connect, ratesBetween } from '../../src/client/index.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { startRouter } from '../../src/router/index.ts';
-import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 

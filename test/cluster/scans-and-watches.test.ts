@@ -4,7 +4,8 @@
  */
 import { expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
-import { eventually, type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 60_000;
 

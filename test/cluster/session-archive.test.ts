@@ -1,8 +1,9 @@
 /** The session archive on real stores: it survives a restart of all nodes, and no read or watch shows it. */
 import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { openingWrite, type RawRequest, RawSession } from '../support/raw-session.ts';
+import { soon } from '../support/wait.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 const INCREMENT: RawRequest = {

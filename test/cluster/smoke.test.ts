@@ -1,10 +1,11 @@
 /** One quick test of each feature whose other cluster tests are too slow for `npm test`. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { backupJson, contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runInProcess } from '../support/in-process-command.ts';
+import { soon } from '../support/wait.ts';
 
 const HANG = { timeout: 60_000 };
 
@@ -47,10 +48,7 @@ it('a queue and a consumer group each handle a transaction once', async () => {
     tx.put('order:7', { tea: 2 });
     tx.queue('invoices').send({ order: 7 });
   });
-  await vi.waitFor(
-    async () => expect([await db.get('sold'), await db.get('invoiced')]).toEqual([2, 1]),
-    HANG,
-  );
+  await soon(async () => expect([await db.get('sold'), await db.get('invoiced')]).toEqual([2, 1]), HANG);
   await Promise.all([consumer.close(), worker.close()]);
 });
 

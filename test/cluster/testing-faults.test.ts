@@ -3,7 +3,8 @@
  * call that undoes it has.
  */
 import { describe, expect, it } from 'vitest';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const BRIEF = { timeoutMs: 300 };
 const PATIENT = { requestTimeoutMs: 60_000 };

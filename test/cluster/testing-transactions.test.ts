@@ -4,8 +4,9 @@ import type { RingkeepClient, TransactionOptions } from '../../src/client/index.
 import { partitionOf } from '../../src/common/hash.ts';
 import type { TestCluster } from '../../src/testing/index.ts';
 import type { LocalNode } from '../../src/testing/node.ts';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
 import { keyPerPartition, reserveKey } from '../support/transaction-requests.ts';
+import { eventually } from '../support/wait.ts';
 
 const KEYS = keyPerPartition(3);
 const [X, Y, Z] = KEYS as [string, string, string];

@@ -7,8 +7,9 @@ import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
+import { eventually } from '../support/wait.ts';
 
 const HOUR = 3_600_000;
 

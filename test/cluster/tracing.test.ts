@@ -12,7 +12,8 @@ import { connect, type OperationTrace } from '../../src/client/index.ts';
 import { TRACE_LINKS_MAX } from '../../src/common/trace-parent.ts';
 import { type SpanDetails, type SpanIdentity, Tracer } from '../../src/common/tracer.ts';
 import { type InstrumentOptions, instrument } from '../../src/telemetry/sdk/index.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 type ServerSpan = SpanIdentity & SpanDetails & { by: string };
 

@@ -9,8 +9,9 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import type { RingkeepClient } from '../../src/client/index.ts';
 import type { LocalNode } from '../../src/testing/node.ts';
 import { PROGRAM } from '../../src/tools/up/child.ts';
-import { eventually, type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { keepReserved, keyPerPartition } from '../support/transaction-requests.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 12;
 const KEYS = keyPerPartition(PARTITIONS);

@@ -5,7 +5,8 @@ import { AsyncResource } from 'node:async_hooks';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Keyspace, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
-import { eventually, type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 let cluster: OperatedCluster;

@@ -7,8 +7,8 @@ import type { Grant } from '../../src/access/policy/index.ts';
 import type { AccessOptions, RingkeepError } from '../../src/client/index.ts';
 import { READ_VIEWS_MAX } from '../../src/common/limits.ts';
 import { makeHello, type Reply, type Request, type Services } from '../../src/wire/protocol/index.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const reads = (prefix: string): Grant => ({ rights: ['read'], keyspace: null, prefix });
 const writes = (prefix: string): Grant => ({ rights: ['read', 'write'], keyspace: null, prefix });

@@ -3,9 +3,10 @@ import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { type OperatedCluster, openCluster } from '../support/cluster.ts';
-import { CLIENT, soon } from '../support/in-process-cluster.ts';
+import { CLIENT } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 import { stallCommit } from '../support/unfinished-transactions.ts';
+import { soon } from '../support/wait.ts';
 import { conflictOnce, FOUR_NODES, keyIn, stallTransaction } from '../support/waiting-transaction.ts';
 
 async function scrape(addresses: readonly (string | null)[]): Promise<string> {

@@ -2,7 +2,7 @@
  * Tests the effect of wrong wall clocks on applications, operators and restores.
  * test/sim/wrong-clocks.test.ts has the deadlines.
  */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { Archiver } from '../../src/backup/capture/index.ts';
 import { decodeSegment, encodeSegment, nameSegment } from '../../src/backup/files/index.ts';
 import {
@@ -19,9 +19,10 @@ import { DELAY_SAMPLE_MS_MAX } from '../../src/client/messages/index.ts';
 import { createLog } from '../../src/common/log.ts';
 import { packBackupEntry, unpackBackupEntries } from '../../src/wire/protocol/index.ts';
 import { MemoryTarget } from '../support/doubles/memory-target.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { inspect, readRestoredKeys } from '../support/restored-keys.ts';
 import { ShiftedClocks } from '../support/shifted-clocks.ts';
+import { eventually, soon } from '../support/wait.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -51,7 +52,7 @@ async function problemsOf(db: RingkeepClient, kind: string): Promise<string[]> {
 /** Resolves with a time after all earlier writes and before all later ones, if clocks differ by less than `marginMs`. */
 async function markTime(marginMs = 1): Promise<number> {
   const time = Date.now() + marginMs;
-  await vi.waitUntil(() => Date.now() > time + marginMs, { interval: 1, timeout: 60_000 });
+  await eventually('the clock to advance', () => Date.now() > time + marginMs);
   return time;
 }
 
@@ -220,7 +221,7 @@ describe('a single node whose clock was ahead', () => {
       const archiver = service === 'runs' ? archive.archiver : archive.newArchiver();
       await archiver.step();
       const [change] = (await readCatalog(repository)).clockChanges;
-      await vi.waitUntil(() => Date.now() > change!.until, { timeout: 60_000 });
+      await eventually('the clock to advance', () => Date.now() > change!.until);
       const after = await write(3);
       await write(4);
       await archiver.step();

@@ -10,8 +10,8 @@ import { startNode } from '../../src/node/node.ts';
 import { startRouter } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { makeHello } from '../../src/wire/protocol/index.ts';
-import { eventually } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
+import { eventually } from '../support/wait.ts';
 
 const ANY_PORT = '127.0.0.1:0';
 

@@ -7,6 +7,7 @@ import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { launchChromium } from '../support/chromium.ts';
+import { soon } from '../support/wait.ts';
 
 /** This only detects hangs. */
 export const PATIENCE = { timeout: 60_000 };
@@ -59,7 +60,7 @@ export async function openConsole(url: string): Promise<Page> {
 
 /** Waits until an element's text matches. */
 export async function expectText(locator: Locator, text: string | RegExp): Promise<void> {
-  await expect.poll(async () => (await locator.allInnerTexts()).join('\n'), PATIENCE).toMatch(text);
+  await soon(async () => expect((await locator.allInnerTexts()).join('\n')).toMatch(text), PATIENCE);
 }
 
 /** Waits until an element has the focus. */
@@ -75,7 +76,7 @@ export const card = (page: Page, name: string | RegExp) => page.getByRole('regio
 export async function goTo(page: Page, title: string): Promise<void> {
   await page.getByRole('navigation').getByRole('link', { name: title }).click();
   await page.getByRole('heading', { level: 1, name: title }).waitFor();
-  await expect.poll(() => page.getByText('Loading…').count(), PATIENCE).toBe(0);
+  await soon(async () => expect(await page.getByText('Loading…').count()).toBe(0), PATIENCE);
 }
 
 /** Expects that no user's text has become an element. The only image of the console is its logo. */

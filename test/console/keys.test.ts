@@ -5,6 +5,7 @@ import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { AS_JSON, sharedGateway, type TestGateway } from '../support/gateway.ts';
 import { servePages } from '../support/identity-provider.ts';
+import { soon } from '../support/wait.ts';
 import {
   button,
   card,
@@ -57,7 +58,10 @@ it('groups keys into folders, pages through them, and counts only when asked', a
   await expectText(rows(page), /^about\s+user:\s+zone\/a$/);
   await page.getByRole('link', { name: 'Folder user:' }).click();
   for (const first of [0, 50, 100]) {
-    await expect.poll(() => rows(page).allInnerTexts(), PATIENCE).toEqual(users.slice(first, first + 50));
+    await soon(
+      async () => expect(await rows(page).allInnerTexts()).toEqual(users.slice(first, first + 50)),
+      PATIENCE,
+    );
     if (first < 100) await button(page, 'Next keys').click();
   }
   expect(await button(page, 'Next keys').isDisabled()).toBe(true);
@@ -254,9 +258,10 @@ it('shows the beginning of a value of 1 MiB, and all of it on request', async ()
   const page = await open({ key: 'large' });
   await expectText(shownValue(page), /…$/);
   await button(page, /^Show all/).click();
-  await expect
-    .poll(async () => (await shownValue(page).textContent())!.replace(/\n */g, '') === json, PATIENCE)
-    .toBe(true);
+  await soon(
+    async () => expect((await shownValue(page).textContent())!.replace(/\n */g, '') === json).toBe(true),
+    PATIENCE,
+  );
 });
 
 it('watches a prefix, and keeps markup in keyspaces, keys and values as text', async () => {

@@ -7,6 +7,7 @@ import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { HttpClient, openGateway } from '../support/gateway.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { soon } from '../support/wait.ts';
 import { conflictOnce, FOUR_NODES, keyIn, stallTransaction } from '../support/waiting-transaction.ts';
 import {
   button,
@@ -52,13 +53,11 @@ it('leads from the heat map to the hot key by keyboard, and salts and unsalts it
   const map = page.getByRole('application', { name: /Heat map/ });
   const announced = card(page, 'Load by partition').getByRole('status');
   // The focus starts at the hottest partition of the latest second.
-  await expect
-    .poll(async () => {
-      await map.blur();
-      await map.focus();
-      return announced.textContent();
-    }, PATIENCE)
-    .toMatch(new RegExp(`^Partition ${partition} at .*: [1-9]`));
+  await soon(async () => {
+    await map.blur();
+    await map.focus();
+    expect(await announced.textContent()).toMatch(new RegExp(`^Partition ${partition} at .*: [1-9]`));
+  }, PATIENCE);
   const [away, back] = partition === 0 ? ['ArrowDown', 'ArrowUp'] : ['ArrowUp', 'ArrowDown'];
   await page.keyboard.press(away);
   await expectText(announced, ': 0 operations per second');
@@ -154,7 +153,7 @@ it('closes its streams and stops its polls in a hidden tab, and then catches up'
   await page.evaluate("fetch('healthz').then(() => {})");
   expect(sent).toEqual(['/healthz']);
   await setHidden(page, false);
-  await expect.poll(() => sent, PATIENCE).toEqual(expect.arrayContaining(['/v1/live', '/v1/slow']));
+  await soon(() => expect(sent).toEqual(expect.arrayContaining(['/v1/live', '/v1/slow'])), PATIENCE);
 
   await goTo(page, 'Keys');
   await button(page, 'Watch').click();

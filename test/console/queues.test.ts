@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 import { openGateway } from '../support/gateway.ts';
+import { soon } from '../support/wait.ts';
 import {
   button,
   card,
@@ -39,7 +40,7 @@ it('leads from the depth of a queue to its dead letters by keyboard, and retries
   ];
   const [first, second] = (await Promise.all(values.map((value) => queue.send(value)))).map(({ id }) => id);
   const worker = queue.consume(refuse, { attemptsMax: 1, concurrency: 4 });
-  await expect.poll(async () => (await queue.stats()).dead, PATIENCE).toBe(12);
+  await soon(async () => expect((await queue.stats()).dead).toBe(12), PATIENCE);
   await worker.close();
   await db.queue('..').send(1, { delayMs: 3_600_000 });
   await button(page, 'Refresh').click();
@@ -52,7 +53,7 @@ it('leads from the depth of a queue to its dead letters by keyboard, and retries
   await expectText(letters, /1152921504606846976[\s\S]*the mail server refused/);
   await expectAccessible(page);
   await button(page, 'Next dead letters').click();
-  await expect.poll(() => letters.getByRole('row').count(), PATIENCE).toBe(3);
+  await soon(async () => expect(await letters.getByRole('row').count()).toBe(3), PATIENCE);
   await button(page, 'Previous dead letters').click();
   await button(page, `Show ${first}`).press('Enter');
   await expectText(page.getByRole('dialog'), '"order": 1152921504606846976');
@@ -88,7 +89,7 @@ it("shows a consumer group's lag and partitions, and retries its dead letters", 
   const consumer = db.consume('order:', { group: 'totals', attemptsMax: 1 }, refuse);
   await consumer.ready();
   await db.put('order:1', { amount: 2 });
-  await expect.poll(async () => (await db.group('totals').stats())?.dead, PATIENCE).toBe(1);
+  await soon(async () => expect((await db.group('totals').stats())?.dead).toBe(1), PATIENCE);
   await consumer.close();
   await db.put('order:2', { amount: 3 });
   await db.queue('invoices').send(1);

@@ -12,6 +12,7 @@ import { type StoreDamage, StoreFiles } from '../../src/disk/tables/files.ts';
 import type { Page, RowRange, StoreView } from '../../src/node/store/contract.ts';
 import { type LevelStore, openLevelStore } from '../../src/node/store/level-store.ts';
 import type { LevelStoreOptions } from '../../src/node/store/options.ts';
+import { soon } from '../support/wait.ts';
 import { call, temporaryDirectory } from './callbacks.ts';
 
 const KEYS = Array.from({ length: 600 }, (_, at) => `key-${'é'.repeat(at % 5)}${at}`).sort();
@@ -251,8 +252,7 @@ describe('a damaged store', { timeout: 180_000 }, () => {
         expect(await store.page(ALL).then(pairs, orRight(sorted(bench.model))), what).toEqual(
           sorted(bench.model),
         );
-      } else if (/cut|gone|zeroes/.test(what))
-        await expect.poll(() => told, { message: what, timeout: 20_000 }).toHaveLength(1);
+      } else if (/cut|gone|zeroes/.test(what)) await soon(() => expect(told, what).toHaveLength(1));
       await close(store);
       await bench.expectRight(what);
     }

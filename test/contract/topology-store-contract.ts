@@ -2,7 +2,7 @@
  * The contract tests of `TopologyStore`, which every store must pass, with the entries and calls that they
  * use.
  */
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { RingkeepError } from '../../src/common/errors.ts';
 import { createRandom } from '../../src/common/random.ts';
 import type { NodeRecord, PartitionRecord } from '../../src/common/topology.ts';
@@ -13,6 +13,7 @@ import type {
   StoreState,
   TopologyStore,
 } from '../../src/router/store/topology-store.ts';
+import { soon } from '../support/wait.ts';
 import { temporaryDirectory } from './callbacks.ts';
 
 function partitionRecord(partition: number, revision: number, epoch = revision): PartitionRecord {
@@ -174,12 +175,12 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     store.watch((commit) => other.push(commit.revision));
     await Promise.all(Array.from({ length: 30 }, (_, n) => cas(store, partition(n, 0), node(`n${n}`, 0))));
     await cas(store, partition(0, 7));
-    await vi.waitFor(() => expect(seen).toHaveLength(30), 60_000);
+    await soon(() => expect(seen).toHaveLength(30));
     expect(seen.map(({ revision }) => revision)).toEqual(Array.from({ length: 30 }, (_, n) => n + 2));
     expect(seen[4]?.entries).toEqual([partition(4, 0).entry, node('n4', 0).entry]);
     end();
     await cas(store, node('late', 0));
-    await vi.waitFor(() => expect(other.at(-1)).toBe(32), 60_000);
+    await soon(() => expect(other.at(-1)).toBe(32));
     expect(seen).toHaveLength(30);
   });
 
@@ -193,7 +194,7 @@ export function keepsTheContract(open: (path: string) => Promise<TopologyStore>)
     for (let n = 0; n < 20; n += 1) jobs.push(cas(store, partition(random.integer(20), 1), node(`n${n}`, 0)));
     await Promise.all(jobs);
     const end = await load(store);
-    await vi.waitFor(() => expect(commits.at(-1)?.revision).toBe(end.revision), 60_000);
+    await soon(() => expect(commits.at(-1)?.revision).toBe(end.revision));
     const start = await loaded;
     const rebuilt = new Map(start.entries);
     for (const commit of commits.filter(({ revision }) => revision > start.revision)) {

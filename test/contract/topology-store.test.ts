@@ -18,6 +18,7 @@ import {
   SimTopologyStore,
   type SimTopologyStoreOptions,
 } from '../sim/servers/sim-topology-store.ts';
+import { soon } from '../support/wait.ts';
 import { selfRunningWorld, temporaryDirectory } from './callbacks.ts';
 import {
   cas,
@@ -311,7 +312,7 @@ describe('SimTopologyStore faults', () => {
     const store = simStore(9, { committed: ({ revision }) => order.push(`commit ${revision}`) });
     store.watch(({ revision }) => order.push(`watch ${revision}`));
     await cas(store, cluster);
-    await vi.waitFor(() => expect(order).toEqual(['commit 1', 'watch 1']), 60_000);
+    await soon(() => expect(order).toEqual(['commit 1', 'watch 1']));
   });
 
   it('rolls back to a backup and forgets the pending calls', async () => {

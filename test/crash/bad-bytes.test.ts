@@ -21,7 +21,8 @@ import {
   sendTcpAndReset,
 } from '../support/generators/garbage.ts';
 import { delimited } from '../support/generators/truncated-messages.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 const SETTINGS = Buffer.from('000000040000000000', 'hex');

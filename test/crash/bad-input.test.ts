@@ -15,7 +15,8 @@ import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { Hello } from '../../src/wire/protocol/messages.ts';
 import { runCommand } from '../support/command.ts';
-import { ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { ClusterProcess, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 /** One partition: its leader takes everything. */
 const ONE = { partitions: 1 };

@@ -11,7 +11,6 @@ import { partitionOf } from '../../src/common/hash.ts';
 import { runCommand } from '../support/command.ts';
 import {
   ClusterProcess,
-  eventually,
   freePort,
   HEALTHY_TIMEOUT_MS,
   type ProcessCluster,
@@ -19,6 +18,7 @@ import {
   prepareCluster,
   startCluster,
 } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 12;
 

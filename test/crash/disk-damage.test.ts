@@ -11,7 +11,8 @@ import { startNode } from '../../src/node/node.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { type ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { type ClusterProcess, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 

@@ -6,7 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { Load } from '../support/generators/load.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 12;
 /** Of a plan under load, on a machine that is busy. */

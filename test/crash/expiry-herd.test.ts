@@ -5,7 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient, type RingkeepError } from '../../src/client/index.ts';
-import { eventually, HEALTHY_TIMEOUT_MS, startCluster } from '../support/processes.ts';
+import { HEALTHY_TIMEOUT_MS, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 4;
 const VALUES = 20_000;

@@ -30,12 +30,8 @@ import { segmentName } from '../../src/node/wal/segment.ts';
 import { runCommand } from '../support/command.ts';
 import { Load } from '../support/generators/load.ts';
 import { expectGolden, type Golden, goldenDirectories, unpackGolden } from '../support/golden.ts';
-import {
-  type ClusterProcess,
-  eventually,
-  type ProcessCluster,
-  prepareCluster,
-} from '../support/processes.ts';
+import { type ClusterProcess, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const GOLDEN = goldenDirectories();
 const TIMEOUT_MS = 240_000;

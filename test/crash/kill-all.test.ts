@@ -4,7 +4,8 @@
  */
 import { expect, it } from 'vitest';
 import { Load } from '../support/generators/load.ts';
-import { eventually, startCluster } from '../support/processes.ts';
+import { startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 48;
 const ROUNDS = 2;

@@ -10,8 +10,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { PROGRAM, runProgram } from '../support/command.ts';
-import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
+import { eventually } from '../support/wait.ts';
 
 const MIB = 1024 * 1024;
 const RESIDENT_MIB_MAX = 1024;

@@ -7,7 +7,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Topology } from '../../src/common/topology.ts';
 import { Load } from '../support/generators/load.ts';
-import { eventually, type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const KILLS = Number(process.env.RINGKEEP_KILLS ?? 10);
 const PARTITIONS = 48;

@@ -8,7 +8,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { Load } from '../support/generators/load.ts';
-import { type ClusterProcess, eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { type ClusterProcess, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 12;
 

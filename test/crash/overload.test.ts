@@ -12,8 +12,9 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { type FloodReport, LARGE_KEY } from '../support/flood.ts';
-import { eventually, HEALTHY_TIMEOUT_MS, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { HEALTHY_TIMEOUT_MS, type ProcessCluster, startCluster } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
+import { eventually } from '../support/wait.ts';
 
 const LOADER = pathToFileURL(join(import.meta.dirname, '../support/typescript-loader.mjs')).href;
 const FLOOD = join(import.meta.dirname, '../support/flood.ts');

@@ -10,8 +10,9 @@ import type { Topology } from '../../src/common/topology.ts';
 import type { AckName } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
-import { eventually, type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
 import { describeReply, openingWrite, type RawReply, RawSession } from '../support/raw-session.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 12;
 const PAUSE_MS = 10_000;

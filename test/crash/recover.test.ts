@@ -7,8 +7,9 @@ import { connect, type RecoveryPlan, type RingkeepClient } from '../../src/clien
 import { INDEX_JUMP_GAP } from '../../src/common/limits.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { cleanUp, startUp } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`);

@@ -9,9 +9,9 @@ import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { collect, statsReach } from '../support/consumers.ts';
 import { expectGolden, type Golden, goldenDirectory, unpackGolden } from '../support/golden.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { LAST_RELEASE, WITH_SAMPLES } from '../support/releases.ts';
+import { soon } from '../support/wait.ts';
 
 const EXPORTS = join(import.meta.dirname, '../golden/exports');
 const EXPORT_COMMAND = ['export', '--with-keys', '--keyspace', 'exported'];

@@ -11,13 +11,13 @@ import { createRandom } from '../../src/common/random.ts';
 import { runCommand } from '../support/command.ts';
 import { makeValues } from '../support/damage.ts';
 import {
-  eventually,
   type ProcessCluster,
   partitionsLedBy,
   prepareCluster,
   startCluster,
   whenSpread,
 } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const TIMEOUT_MS = 240_000;

@@ -12,7 +12,8 @@ import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { runCommand } from '../support/command.ts';
 import { corruptRows, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 4;
 

@@ -9,7 +9,8 @@ import { segmentName } from '../../src/node/wal/segment.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits, makeValues } from '../support/damage.ts';
 import { commandsOf, followPage, ManualReader } from '../support/manual-examples.ts';
-import { ClusterProcess, eventually, startCluster } from '../support/processes.ts';
+import { ClusterProcess, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const SHORT_LOG = ['checkpoint', 'wal-retention', 'wal-segment'].flatMap((name) => [
   `--${name}-bytes`,

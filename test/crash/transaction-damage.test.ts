@@ -10,8 +10,9 @@ import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { PeerRequests } from '../../src/node/core/transactions/peer-requests.ts';
 import { readTopology } from '../../src/node/meta/index.ts';
 import { runCommand } from '../support/command.ts';
-import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../support/in-process-cluster.ts';
+import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs } from '../support/in-process-cluster.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
+import { soon } from '../support/wait.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
 const DAMAGED = { code: 'DAMAGED', message: expect.stringContaining('ringkeep damage') };

@@ -4,7 +4,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { eventually, startCluster } from '../support/processes.ts';
+import { startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 /** Each node leads one. */
 const PARTITIONS = 2;

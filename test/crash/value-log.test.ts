@@ -12,9 +12,9 @@ import {
   InProcessCluster,
   SHORT_LOG,
   shortenLogs,
-  soon,
   valueFilesOf,
 } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
 const OPTIONS = { ...SHORT_LOG, tableCheckIntervalMs: 200 };

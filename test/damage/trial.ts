@@ -5,11 +5,11 @@
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { eventually } from '../../lab/chaos/cluster/process.ts';
 import { pick } from '../../lab/chaos/faults/fault.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { checkDatabase } from '../../src/disk/tables/table-check.ts';
+import { eventually } from '../support/wait.ts';
 import { type Corruption, corruptFile, dropCaches } from './corruption.ts';
 import { InProcessCluster, RECOVERY_TIMEOUT_MS } from './in-process-cluster.ts';
 import { checkAll, checkRefusals, type Model, restore, writeRound } from './workload.ts';

@@ -12,7 +12,8 @@ import { connect } from '../../src/client/index.ts';
 import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { eventually, type ProcessCluster, partitionsLedBy, prepareCluster } from '../support/processes.ts';
+import { type ProcessCluster, partitionsLedBy, prepareCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const MIB = 1024 * 1024;

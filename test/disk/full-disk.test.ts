@@ -12,8 +12,9 @@ import { DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { temporaryDirectory } from '../contract/callbacks.ts';
 import { faultTest } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { eventually, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const MIB = 1024 * 1024;
 const PARTITIONS = 6;

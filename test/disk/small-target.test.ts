@@ -13,7 +13,8 @@ import { DISK_RESERVE_BYTES, TRANSFER_RESERVE_FACTOR } from '../../src/common/li
 import { faultTest, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { eventually, prepareCluster } from '../support/processes.ts';
+import { prepareCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const MIB = 1024 * 1024;

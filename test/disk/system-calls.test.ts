@@ -11,7 +11,8 @@ import { RingkeepError } from '../../src/common/errors.ts';
 import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { type ClusterProcess, eventually, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { type ClusterProcess, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 

@@ -4,12 +4,12 @@ import { getContainerRuntimeClient } from 'testcontainers';
 import { expect, it, onTestFinished } from 'vitest';
 import { readCompose } from '../support/compose.ts';
 import { ensureEtcd, provideBase } from '../support/docker-image.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { commandsOf, followPage, ManualReader } from '../support/manual-examples.ts';
 import { freePort } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
 import { ROOT } from '../support/user-project.ts';
 import './use-engine.ts';
+import { soon } from '../support/wait.ts';
 
 it('runs the examples of docs/operate/containers.md', { timeout: 1_200_000 }, async () => {
   requirePackages('docker-compose');

@@ -10,9 +10,10 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
 import { buildImage, ensureEtcd } from '../support/docker-image.ts';
-import { eventually, freePort } from '../support/processes.ts';
+import { freePort } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
 import './use-engine.ts';
+import { eventually } from '../support/wait.ts';
 
 const COMPOSE = fileURLToPath(new URL('../../deploy/compose-secure/compose.yaml', import.meta.url));
 const IMAGE = 'ringkeep:test';

@@ -12,8 +12,9 @@ import type { Topology } from '../../src/common/topology.ts';
 import { ComposeCluster, readCompose } from '../support/compose.ts';
 import { buildImage, ensureEtcd } from '../support/docker-image.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
-import { eventually, freePort, partitionsLedBy } from '../support/processes.ts';
+import { freePort, partitionsLedBy } from '../support/processes.ts';
 import './use-engine.ts';
+import { eventually } from '../support/wait.ts';
 
 const COMPOSE = fileURLToPath(new URL('../../deploy/compose/compose.yaml', import.meta.url));
 const IMAGE = 'ringkeep:test';

@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { runCommand } from '../support/command.ts';
-import { ClusterProcess, eventually, freePort } from '../support/processes.ts';
+import { ClusterProcess, freePort } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 let directory: string;
 let processes: ClusterProcess[];

@@ -10,8 +10,8 @@ import { connect } from '../../src/client/index.ts';
 import { PROGRAM } from '../../src/tools/up/child.ts';
 import { readPid } from '../../src/tools/up/layout.ts';
 import { runCommand } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
 import { allGone, isRunning, type UpReady } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const UP = ['up', '--background', '--json', '--nodes', '1', '--partitions', '1', '--port', '0'];
 const TEST_MS = 300_000;

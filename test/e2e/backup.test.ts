@@ -9,10 +9,10 @@ import { expect, it, onTestFinished } from 'vitest';
 import { contentOf } from '../support/backup-command.ts';
 import { type OperatedCluster, openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { requirePackages } from '../support/programs.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { ROOT } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const EXAMPLE_TIME = '2026-12-30T07:18:04.514Z';
 

@@ -8,9 +8,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
 import { processesIn } from '../support/leftovers.ts';
-import { eventually } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
 import { ROOT } from '../support/user-project.ts';
+import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 150_000;
 

@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { BenchmarkDocument, RunJson } from '../../bench/report/document.ts';
 import { runCommand } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const TIMEOUT_MS = 120_000;

@@ -13,8 +13,9 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
-import { collect, numbers, soon } from '../support/consumers.ts';
-import { eventually, type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { collect, numbers } from '../support/consumers.ts';
+import { type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { eventually, soon } from '../support/wait.ts';
 
 const EXAMPLE = fileURLToPath(new URL('../../examples/apt-catalogue.mjs', import.meta.url));
 const RECORDS_MIN = 1_000;
@@ -193,7 +194,7 @@ describe('a package catalogue', () => {
         }
       };
       const updating = Promise.all(numbers(UPDATE_LANES).map(update));
-      await soon(() => revisions.size).toBeGreaterThan(0);
+      await soon(() => expect(revisions.size).toBeGreaterThan(0));
       const before = transactions;
       const consumer = packages.consume('', { group: 'mirror', snapshot: true }, (change) => {
         if (change.type !== 'put') return;
@@ -204,16 +205,15 @@ describe('a package catalogue', () => {
       });
       const states = async () => (await client.group('mirror').stats())!.partitions.map(({ state }) => state);
       await consumer.ready();
-      const following = expect.poll(async () => new Set(await states()), {
-        timeout: IMPORT_MS,
-        interval: 500,
-      });
-      await following.toEqual(new Set(['following'])).finally(() => {
+      const isFollowing = async () => expect(new Set(await states())).toEqual(new Set(['following']));
+      await soon(isFollowing, { timeout: IMPORT_MS, interval: 500 }).finally(() => {
         isDelivered = true;
       });
       await updating;
       expect(transactions - before, 'transactions during the snapshot').toBeGreaterThan(UPDATE_LANES);
-      await soon(() => ids.filter((id) => delivered.get(id) !== (revisions.get(id) ?? 0)).length).toBe(0);
+      await soon(() =>
+        expect(ids.filter((id) => delivered.get(id) !== (revisions.get(id) ?? 0)).length).toBe(0),
+      );
       await consumer.close();
       expect([...expected].filter((hash) => !hashes.has(hash))).toEqual([]);
       console.log(

@@ -9,9 +9,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
-import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand } from '../support/command.ts';
 import { requireLinux } from '../support/programs.ts';
+import { eventually } from '../support/wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const PARTITIONS = 8;

@@ -10,8 +10,8 @@ import { RATIOS } from '../../bench/compare/measurements.ts';
 import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
 import { processesIn } from '../support/leftovers.ts';
-import { eventually } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
+import { eventually } from '../support/wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bench/compare/main.js', import.meta.url));
 const TIMEOUT_MS = 150_000;

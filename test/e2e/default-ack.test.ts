@@ -6,7 +6,8 @@ import { expect, it } from 'vitest';
 import { connect, type Receipt, type RingkeepClient } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
-import { eventually, type ProcessCluster, startCluster } from '../support/processes.ts';
+import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const SHAPE = { partitions: 2, routerFlags: ['--ack', 'all'] };
 

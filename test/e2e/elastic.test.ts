@@ -15,8 +15,9 @@ import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
-import { eventually, startCluster } from '../support/processes.ts';
+import { startCluster } from '../support/processes.ts';
 import { cleanUpAfterEach, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 type Commands = Pick<UpCluster, 'run'>;
 

@@ -2,7 +2,8 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { TamperedCalls } from '../../lab/chaos/os/index.ts';
 import { connect } from '../../src/client/index.ts';
-import { eventually, prepareCluster } from '../support/processes.ts';
+import { prepareCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 /** Longer than the test. Detaching ends the delay. */
 const HANG = { calls: ['fsync', 'fdatasync'], how: 'delay_enter=600s' };

@@ -9,6 +9,7 @@ import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { requireLinux } from '../support/programs.ts';
+import { soon } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 let folder: string;
@@ -118,7 +119,7 @@ it('imports data from a named pipe as it arrives, and can be interrupted while t
   onTestFinished(() => pipe.close());
   await pipe.write('{"id":"a"}\n');
   const db = cluster.connect();
-  await expect.poll(() => db.get('a'), { timeout: 30_000 }).toEqual({ id: 'a' });
+  await soon(async () => expect(await db.get('a')).toEqual({ id: 'a' }));
   child.kill('SIGINT');
   expect(await once(child, 'exit')).toEqual([130, null]);
   expect(await cluster.run(['import', '/dev/stdin', '--key', 'id'], 'id\nb\n')).toMatchObject({

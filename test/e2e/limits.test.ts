@@ -12,7 +12,7 @@ import { compiledCodecs } from '../../src/wire/codecs/compiled-codecs.ts';
 import type { BatchItem, Hello, Reply, Request } from '../../src/wire/protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { runCommand } from '../support/command.ts';
-import { openClient, until } from '../support/fixtures/wire.ts';
+import { openClient } from '../support/fixtures/wire.ts';
 import { startCluster } from '../support/processes.ts';
 import {
   describeReply,
@@ -22,6 +22,7 @@ import {
   RawSession,
 } from '../support/raw-session.ts';
 import { cleanUp, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const TOO_LARGE_KEY = 'KEY_TOO_LARGE not_applied';
 const TOO_LARGE_VALUE = 'VALUE_TOO_LARGE not_applied';
@@ -412,7 +413,7 @@ describe('messages and streams', () => {
     const most = 2 * limits.STREAM_IN_FLIGHT_MAX;
     for (const { address } of servers()) {
       const client = openClient(address);
-      await until(() => client.welcome !== undefined, 'the welcome');
+      await eventually('the welcome', () => client.welcome !== undefined);
       expect(client.welcome!.maxInFlight).toBe(limits.STREAM_IN_FLIGHT_MAX);
       client.session.close();
       expect(await readTogether(address, most)).toEqual({ value: most });
@@ -427,7 +428,7 @@ describe('messages and streams', () => {
   it('ids in a hello have 16 and up to 256 bytes', async () => {
     const end = async (hello: Partial<Hello>): Promise<string> => {
       const client = openClient(cluster.ready.nodes[0]!.address, hello);
-      await until(() => client.welcome !== undefined || client.ends.length > 0, 'an answer');
+      await eventually('an answer', () => client.welcome !== undefined || client.ends.length > 0);
       const code = client.ends[0]?.code ?? 'welcomed';
       client.session.close();
       return code;

@@ -22,10 +22,11 @@ import type { Report } from '../../bench/study/index.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { PROGRAM } from '../../src/tools/up/child.ts';
 import { readRunning, requestScale } from '../../src/tools/up/layout.ts';
-import { eventually, type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { ROOT } from '../support/user-project.ts';
+import { eventually } from '../support/wait.ts';
 
 const KEYS = Array.from({ length: 600 }, (_, at) => `k${at}`);
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));

@@ -11,15 +11,11 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { runCommand } from '../support/command.ts';
 import { valueFilesOf } from '../support/in-process-cluster.ts';
-import {
-  type ClusterProcess,
-  eventually,
-  type ProcessCluster,
-  prepareCluster,
-} from '../support/processes.ts';
+import { type ClusterProcess, type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { BEFORE_GATE, LAST_RELEASE, type Release } from '../support/releases.ts';
 import { keyIn } from '../support/unfinished-transactions.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 3;
 const TIMEOUT_MS = 400_000;

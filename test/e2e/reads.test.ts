@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bench/reads/main.js', import.meta.url));
 const TIMEOUT_MS = 150_000;

@@ -12,11 +12,12 @@ import * as present from '../../src/client/index.ts';
 import { contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
-import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, numbers, statsReach } from '../support/consumers.ts';
 import { freePort, prepareCluster } from '../support/processes.ts';
 import { LAST_RELEASE } from '../support/releases.ts';
 import { httpSchema, missingFrom } from '../support/surface.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const PARTITIONS = 3;
 const IDS = numbers(60);
@@ -63,7 +64,7 @@ describe.each(BUILDS)('clients of both builds in a %s cluster', (servers) => {
         async ({ value: { id }, group, attempt, complete }) => {
           handlers.add(at);
           // Neither worker can finish the queue alone.
-          await soon(() => handlers.size).toBe(2);
+          await soon(() => expect(handlers.size).toBe(2));
           if (id === 0 || (id % 5 === 0 && attempt === 1)) throw new Error('failed');
           await complete(async (tx) => tx.put(group!, [...((await tx.get<number[]>(group!)) ?? []), id]));
         },
@@ -96,7 +97,9 @@ describe.each(BUILDS)('clients of both builds in a %s cluster', (servers) => {
     const writeRound = async (): Promise<void> => {
       rounds++;
       await db.putMany(IDS.map((id) => [`order:${id}`, rounds]));
-      await soon(() => db.getMany(IDS.map((id) => `seen:order:${id}`))).toEqual(IDS.map(() => rounds));
+      await soon(async () =>
+        expect(await db.getMany(IDS.map((id) => `seen:order:${id}`))).toEqual(IDS.map(() => rounds)),
+      );
     };
     const first = join(0);
     await first.ready();
@@ -104,7 +107,7 @@ describe.each(BUILDS)('clients of both builds in a %s cluster', (servers) => {
     const second = join(1);
     const owners = async () =>
       new Set((await db.group('totals').stats())!.partitions.map(({ owner }) => owner));
-    await soon(async () => [...(await owners())].filter(Boolean)).toHaveLength(2);
+    await soon(async () => expect([...(await owners())].filter(Boolean)).toHaveLength(2));
     await writeRound();
     await first.close();
     await writeRound();
@@ -180,7 +183,7 @@ it('keeps every route, parameter and field of the HTTP API', async () => {
       await exited;
     });
     const read = (): Promise<Response> => fetch(`http://${address}/v1/openapi.json`);
-    await soon(async () => (await read()).status).toBe(200);
+    await soon(async () => expect((await read()).status).toBe(200));
     return httpSchema(await (await read()).json());
   };
   const then = await schemaOf('released');

@@ -8,10 +8,10 @@ import { parseSegmentName } from '../../src/backup/index.ts';
 import { connect } from '../../src/client/index.ts';
 import { contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { prepareCluster } from '../support/processes.ts';
 import { LAST_RELEASE } from '../support/releases.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const BUILDS = ['released', 'present'] as const;
 type Build = (typeof BUILDS)[number];

@@ -16,7 +16,6 @@ import { openCluster } from '../support/cluster.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { expectTransactionsRefused } from '../support/older-servers.ts';
 import { type ClusterProcess, prepareCluster, whenSpread } from '../support/processes.ts';
 import { RELEASES } from '../support/releases.ts';
@@ -66,6 +65,7 @@ await client.close();`;
 /** Reads and writes keys that a transaction has locked, in a cluster with two partitions. */
 const AT_LOCKS = `
 import { connect } from 'ringkeep';
+import { soon } from '../support/wait.ts';
 const [url, mode, read, written] = process.argv.slice(1);
 const client = connect(url, { mode, requestTimeoutMs: 60_000 });
 const db = client.keyspace(mode);

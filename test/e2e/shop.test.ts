@@ -3,8 +3,9 @@ import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect, type Keyspace } from '../../src/client/index.ts';
 import { runProgram } from '../support/command.ts';
-import { collect, numbers, soon, statsReach } from '../support/consumers.ts';
+import { collect, numbers, statsReach } from '../support/consumers.ts';
 import { startCluster } from '../support/processes.ts';
+import { soon } from '../support/wait.ts';
 import { WorkerProcess } from '../support/worker-process.ts';
 
 const SHOP = fileURLToPath(new URL('../../examples/shop.mjs', import.meta.url));
@@ -55,7 +56,7 @@ it('ships or compensates every order, and loses neither goods nor money, while w
   const ordering = runProgram(process.execPath, [SHOP, 'order', `${ORDERS}`], { env, timeoutMs: 150_000 });
 
   for (const [round, node] of cluster.nodes.entries()) {
-    await soon(ended).toBeGreaterThan((round * ORDERS) / 5);
+    await soon(async () => expect(await ended()).toBeGreaterThan((round * ORDERS) / 5));
     expect(await ended(), 'orders that ended before the kills').toBeLessThan(ORDERS);
     await Promise.all([workers[round % 2]!.kill(), node.kill()]);
     await cluster.waitForFailover(node);

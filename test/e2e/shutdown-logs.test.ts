@@ -6,8 +6,8 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { ClusterLogs } from '../../src/tools/up/logs.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { allGone, cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const TIMEOUT_MS = 600_000;
 let etcd: TestEtcd;

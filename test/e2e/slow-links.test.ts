@@ -6,10 +6,11 @@ import { randomBytes } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type ConnectOptions, connect, type RingkeepClient } from '../../src/client/index.ts';
 import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
 import { openSlowLink, type SlowLink } from '../support/slow-link.ts';
+import { eventually } from '../support/wait.ts';
 
 /** A value needs 4 s on the link, and an attempt has 3 s. */
 const VALUE_BYTES = 1_000_000;

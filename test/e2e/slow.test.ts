@@ -5,12 +5,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { TamperedCalls } from '../../lab/chaos/os/index.ts';
 import { connect, type SlowRequest, type SlowRequests } from '../../src/client/index.ts';
 import { runCommand } from '../support/command.ts';
-import {
-  type ClusterProcess,
-  eventually,
-  type ProcessCluster,
-  prepareCluster,
-} from '../support/processes.ts';
+import { type ClusterProcess, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import { eventually } from '../support/wait.ts';
 
 const PRELOAD = fileURLToPath(new URL('../support/stall-on-signal.cjs', import.meta.url));
 const KEY = 'a-secret-key';

@@ -4,11 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { shellQuote } from '../../src/tools/shared/format-text.ts';
-import { eventually, openCluster } from '../support/cluster.ts';
+import { openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
 import { requirePackages } from '../support/programs.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { ROOT } from '../support/user-project.ts';
+import { eventually } from '../support/wait.ts';
 
 beforeAll(() => requirePackages('tmux'));
 cleanUpAfterEach();

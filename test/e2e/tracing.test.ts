@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { runProgram } from '../support/command.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { type ReceivedSpan, startOtlpReceiver } from '../support/otlp-receiver.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { ROOT } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 cleanUpAfterEach();
 afterEach(() => vi.unstubAllEnvs());

@@ -1,9 +1,10 @@
 /** Follows docs/tutorial.md from top to bottom, and compares every output that the page shows. */
 import { mkdirSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { type ExampleStep, followPage, ManualReader } from '../support/manual-examples.ts';
 import { ROOT } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const PAGE_URL = 'ringkeep://127.0.0.1:7400';
 /** Only detects a hang. */
@@ -72,7 +73,7 @@ it('the tutorial works as written, and prints the output that it shows', { timeo
     {
       begins: 'npm start',
       async run() {
-        await vi.waitFor(() => expect(up.output()).toContain('Press Ctrl-C'), WAIT);
+        await soon(() => expect(up.output()).toContain('Press Ctrl-C'), WAIT);
         reader.env.RINGKEEP_URL = /ringkeep:\/\/\S+/.exec(up.output())![0];
       },
     },
@@ -105,7 +106,7 @@ it('the tutorial works as written, and prints the output that it shows', { timeo
     {
       begins: 'invoiced',
       async run(shown) {
-        await vi.waitFor(() => expect(worker.output()).toBe(shown), WAIT);
+        await soon(() => expect(worker.output()).toBe(shown), WAIT);
         await worker.end('SIGINT');
         expect(worker.output()).toBe(shown);
       },
@@ -116,6 +117,6 @@ it('the tutorial works as written, and prints the output that it shows', { timeo
     ...reader.runs('npx ringkeep backup create'),
     ...reader.runs('npx ringkeep backup restore'),
   ]);
-  await vi.waitFor(() => expect(up.output()).toContain('n2 has restarted'), WAIT);
+  await soon(() => expect(up.output()).toContain('n2 has restarted'), WAIT);
   await up.end('SIGINT');
 });

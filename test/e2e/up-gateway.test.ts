@@ -11,7 +11,7 @@ import { GATEWAY_PORT, PLAYGROUND_FAULT_MS } from '../../src/common/limits.ts';
 import type { LoadState, PlaygroundState } from '../../src/gateway/index.ts';
 import { runCommand } from '../support/command.ts';
 import { HttpClient } from '../support/gateway.ts';
-import { eventually, freePort } from '../support/processes.ts';
+import { freePort } from '../support/processes.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import {
   allGone,
@@ -22,6 +22,7 @@ import {
   startUp,
   type UpCluster,
 } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const ONE_NODE = ['--nodes', '1', '--partitions', '2'];
 /** A fault that lasts until the test ends it. */

@@ -4,8 +4,8 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
-import { eventually } from '../support/processes.ts';
 import { cleanUpAfterEach, isRunning, startUp } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const data = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 cleanUpAfterEach();

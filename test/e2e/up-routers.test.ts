@@ -10,8 +10,8 @@ import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import type { Plan } from '../../src/cli/upgrade/plan.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { eventually } from '../support/processes.ts';
 import { allGone, cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const SMALL = ['--nodes', '1', '--partitions', '2'];
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));

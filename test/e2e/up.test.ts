@@ -17,7 +17,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { runCommand } from '../support/command.ts';
-import { eventually } from '../support/processes.ts';
 import {
   allGone,
   cleanUpAfterEach,
@@ -26,6 +25,7 @@ import {
   startUp,
   type UpCluster,
 } from '../support/up-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 const SMALL = ['--partitions', '4'];
 

@@ -15,6 +15,7 @@ import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
 import { RELEASES } from '../support/releases.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const ZONES: Readonly<Record<string, string>> = { n1: 'c', n2: 'a', n3: 'b' };
@@ -78,7 +79,7 @@ describe.each(RELEASES)('from $commit', (release) => {
     expect(after).toMatchObject({ state: 'complete', next: null, warnings: [] });
     expect(after.steps.map(({ version }) => version)).toEqual(Array(4).fill(VERSION));
     const gate = async () => JSON.parse((await run('status', '--json')).stdout).protocolGate;
-    await expect.poll(gate, { timeout: 60_000 }).toBe(PROTOCOL_MAX);
+    await soon(async () => expect(await gate()).toBe(PROTOCOL_MAX));
     await expectEqualReplicas(cluster, PARTITIONS);
   }, 120_000);
 

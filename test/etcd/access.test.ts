@@ -8,7 +8,8 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RouterOptions } from '../../src/router/index.ts';
 import { runCommand } from '../support/command.ts';
 import { makeCertificates, TestEtcd } from '../support/etcd.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const USER = { user: 'ringkeep', password: 'sesame' };
 let etcd: TestEtcd;

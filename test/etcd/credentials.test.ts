@@ -6,9 +6,10 @@ import { silentLog } from '../../src/common/log.ts';
 import { type EtcdOptions, etcdAccess } from '../../src/router/election/index.ts';
 import { EtcdClient, range } from '../../src/wire/etcd/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
 import { TestCertificate } from '../support/test-ca.ts';
+import { soon } from '../support/wait.ts';
 
 const USER = { user: 'ringkeep', password: 'sesame' };
 const ROOT = '--user=root:root';
@@ -68,9 +69,9 @@ it.each(['missing', 'stale'])('opens a watch with a %s token, without any other 
   await etcd.ctl('auth', 'enable');
   let changes = 0;
   client.watch('/ours', () => changes++);
-  await soon(() => expect(changes).toBe(1), 20_000);
+  await soon(() => expect(changes).toBe(1), { timeout: 20_000 });
   await etcd.ctl(ROOT, 'put', '/ours/key', 'value');
-  await soon(() => expect(changes).toBe(2), 20_000);
+  await soon(() => expect(changes).toBe(2), { timeout: 20_000 });
 });
 
 it('follows a password file, and keeps its files while they are damaged', async () => {

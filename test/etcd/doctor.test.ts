@@ -2,7 +2,8 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { doctor } from '../support/doctor.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 it('accepts three zones and three members of etcd, and warns of a member that is down', async () => {
   const etcd = await TestEtcd.start();

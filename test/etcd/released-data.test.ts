@@ -7,9 +7,10 @@ import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { expectGolden, type Golden, goldenDirectory, unpackGolden } from '../support/golden.ts';
-import { InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { WITH_SAMPLES } from '../support/releases.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 let etcd: TestEtcd;
 let golden: Golden & { etcd: Record<string, string> };

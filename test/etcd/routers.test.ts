@@ -8,7 +8,8 @@ import { EtcdKeys } from '../../src/router/store/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { EtcdClient, parseEtcdUrl, put, readPrefix } from '../../src/wire/etcd/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { CLIENT, InProcessCluster } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 let etcd: TestEtcd;
 
@@ -99,7 +100,9 @@ describe('routers with etcd', () => {
     const { site } = await startSite(120);
     const [before, end] = [await epochs(site, 'r1'), site.load('r2')];
     await site.routers.get('r1')!.stop();
-    await soon(() => expect(site.logged('controller_started').at(-1)).toMatchObject({ by: 'r2' }), 5_000);
+    await soon(() => expect(site.logged('controller_started').at(-1)).toMatchObject({ by: 'r2' }), {
+      timeout: 5_000,
+    });
     expect(await site.waitUntilSettled('r2')).toBe('r2');
     await end();
     expect(await epochs(site, 'r2')).toEqual(before);

@@ -6,8 +6,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import { issue } from '../../src/tools/certs/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { LOOPBACK, outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 describe('a secure cluster with etcd', () => {
   it('keeps its users through a takeover', async () => {

@@ -22,7 +22,7 @@ import {
   read,
 } from '../contract/topology-store-contract.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { soon } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const TIMEOUT_MS = 60_000;
 let etcd: TestEtcd;

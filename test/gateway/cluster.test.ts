@@ -6,8 +6,9 @@ import type { ClusterEvent, LiveFrame, StatusResponse } from '../../src/gateway/
 import { issue } from '../../src/tools/certs/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { type HttpClient, openGateway, type RequestOptions } from '../support/gateway.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { CLIENT, InProcessCluster } from '../support/in-process-cluster.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 import { conflictOnce, FOUR_NODES, stallTransaction } from '../support/waiting-transaction.ts';
 
 /** Returns helpers that check each response against its schema, in which no undocumented field is allowed. */

@@ -12,7 +12,7 @@ import type { AttemptTrace } from '../../src/client/index.ts';
 import { type SpanIdentity, Tracer } from '../../src/common/tracer.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { type HttpClient, openGateway, sharedGateway, type TestGateway } from '../support/gateway.ts';
-import { soon } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const APP = 'https://app.example.com';
 const TRACE_PARENT = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;

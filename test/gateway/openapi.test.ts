@@ -10,6 +10,7 @@ import { openCluster } from '../support/cluster.ts';
 import { openGateway, type TestGateway } from '../support/gateway.ts';
 import { type GeneratedRequest, type Json, requestsOf, resolve } from '../support/generators/openapi.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 /** `npm run test:all` sets a fresh seed, and has time for more requests. */
 const SCALE = process.env.RINGKEEP_SEED === undefined ? 1 : 8;
@@ -78,7 +79,7 @@ async function fillWithExisting(
     await consumer.ready();
     await db.put(`{${name}}`, 1);
     const list = () => http.send('GET', `/v1/groups/${name}/dead-letters`);
-    await expect.poll(async () => (await list()).json.deadLetters, { timeout: 30_000 }).toHaveLength(1);
+    await soon(async () => expect((await list()).json.deadLetters).toHaveLength(1));
     await consumer.close();
     return path.replace('{id}', (await list()).json.deadLetters[0].id);
   }

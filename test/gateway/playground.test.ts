@@ -1,10 +1,11 @@
 /** How a gateway relays the playground's operations. test/e2e/up-gateway.test.ts runs them against a real `up`. */
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { PLAYGROUND_RATE, PLAYGROUND_REQUESTS_MAX } from '../../src/common/limits.ts';
 import type { PlaygroundRequest } from '../../src/gateway/index.ts';
 import { PLAYGROUND_TOKEN_LENGTH_MAX } from '../../src/gateway/routes/playground.ts';
 import { openGateway } from '../support/gateway.ts';
 import { freePort } from '../support/processes.ts';
+import { soon } from '../support/wait.ts';
 
 /** The gateway connects only on first use, and no test here uses the cluster. */
 const URL = `ringkeep://127.0.0.1:${await freePort()}`;
@@ -75,7 +76,7 @@ it('bounds the requests that wait for `up`, and matches answers in any order', a
   const waiting = tokens.map((token) =>
     http.send('GET', '/v1/playground', { headers: { 'ringkeep-up-token': token } }),
   );
-  await vi.waitFor(() => expect(requests).toHaveLength(tokens.length), 30_000);
+  await soon(() => expect(requests).toHaveLength(tokens.length));
   expect((await http.send('GET', '/v1/playground')).json).toMatchObject({ status: 503, code: 'OVERLOADED' });
   for (const { id, token } of requests.toReversed()) reply({ id, result: { token } });
   expect((await Promise.all(waiting)).map(({ json }) => json.token)).toEqual(tokens);

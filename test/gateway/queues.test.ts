@@ -15,6 +15,7 @@ import {
   type TestGateway,
 } from '../support/gateway.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const PATIENCE = { timeout: 30_000 };
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
@@ -47,7 +48,7 @@ async function makeDeadLetters(name: string, values: readonly unknown[]): Promis
     attemptsMax: 1,
     concurrency: 8,
   });
-  await expect.poll(async () => (await queue.stats()).dead, PATIENCE).toBe(values.length);
+  await soon(async () => expect((await queue.stats()).dead).toBe(values.length), PATIENCE);
   await worker.close();
   return receipts.map(({ id }) => id);
 }
@@ -68,14 +69,14 @@ describe('messages', () => {
     await send('POST', path, { body: Buffer.of(0, 255) });
     const values: unknown[] = [];
     const worker = db.queue('a/b').consume(({ value }) => void values.push(value));
-    await expect.poll(() => values, PATIENCE).toEqual([{ n: 1 }, [2], 'é', Buffer.of(0, 255)]);
+    await soon(() => expect(values).toEqual([{ n: 1 }, [2], 'é', Buffer.of(0, 255)]), PATIENCE);
     await worker.close();
   });
 
   it('ends a long poll with a message of the SDK, whose receipt works once, at any gateway', async () => {
     const spy = spyOnReceive();
     const waiting = post('queues/poll/receive', { waitMs: 20_000 });
-    await expect.poll(() => spy.mock.calls, PATIENCE).toHaveLength(1);
+    await soon(() => expect(spy.mock.calls).toHaveLength(1), PATIENCE);
     const { id } = await db.queue('poll').send({ big: 2n ** 60n }, { group: 'g' });
     const { text, json } = await waiting;
     expect(text).toContain('"codec":"msgpack","value":{"big":1152921504606846976}');
@@ -166,9 +167,9 @@ describe('long polls', () => {
     const waiting = request(`${gateway.url}/v1/queues/gone/receive`, { method: 'POST' }).end(
       '{"waitMs":20000}',
     );
-    await expect.poll(() => spy.mock.calls, PATIENCE).toHaveLength(1);
+    await soon(() => expect(spy.mock.calls).toHaveLength(1), PATIENCE);
     await once(waiting.destroy(), 'error');
-    await expect.poll(() => spy.mock.calls[0]![0].signal.aborted, PATIENCE).toBe(true);
+    await soon(() => expect(spy.mock.calls[0]![0].signal.aborted).toBe(true), PATIENCE);
     await db.queue('gone').send(1);
     expect(await receive('gone')).toMatchObject([{ attempt: 1 }]);
   });
@@ -188,7 +189,7 @@ describe('long polls', () => {
     const spy = spyOnReceive();
     const stopping = await sharedGateway(cluster.url);
     const waiting = stopping.http.send('POST', '/v1/queues/idle/receive', { json: { waitMs: 20_000 } });
-    await expect.poll(() => spy.mock.calls, PATIENCE).toHaveLength(1);
+    await soon(() => expect(spy.mock.calls).toHaveLength(1), PATIENCE);
     await stopping.stop(10_000);
     expect((await waiting).json).toEqual({ messages: [] });
   });
@@ -234,7 +235,7 @@ describe('lists and dead letters', () => {
     );
     await consumer.ready();
     const { version } = await db.put('sale:1', { amount: 2 });
-    await expect.poll(async () => (await get('groups/totals')).dead, PATIENCE).toBe(1);
+    await soon(async () => expect((await get('groups/totals')).dead).toBe(1), PATIENCE);
     await consumer.close();
     await db.put('sale:2', 1);
     expect((await get('groups')).groups).toMatchObject([

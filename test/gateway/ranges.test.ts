@@ -9,7 +9,7 @@ import {
   sharedGateway,
   type TestGateway,
 } from '../support/gateway.ts';
-import { soon } from '../support/in-process-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 let gateway: TestGateway;

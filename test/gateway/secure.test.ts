@@ -7,8 +7,9 @@ import { issue } from '../../src/tools/certs/index.ts';
 import { createConnector } from '../../src/wire/dial/index.ts';
 
 import { HttpClient, openGateway } from '../support/gateway.ts';
-import { CLIENT, soon } from '../support/in-process-cluster.ts';
+import { CLIENT } from '../support/in-process-cluster.ts';
 import { LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const CART = { rights: ['read', 'write', 'watch'], keyspace: '', prefix: 'cart:' } as const;
 const PASSWORD = 'correct horse é';

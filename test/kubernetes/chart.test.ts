@@ -5,6 +5,7 @@ import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { runProgram } from '../support/command.ts';
+import { soon } from '../support/wait.ts';
 import { ControlPlane, ROOT, send } from './control-plane.ts';
 import { Kubelet } from './kubelet.ts';
 
@@ -66,7 +67,7 @@ describe('the chart', () => {
     const values = `${BACKUP},backup.to=s3://bucket,backup.envSecret=aws,tls.enabled=false,node.perZone=2`;
     await plane.run(`helm install db ${CHART} -n open ${REQUIRED} ${values} --set zones={a,b,c,d}`);
     // etcd, routers, nodes, gateways and the backup service.
-    await expect.poll(() => plane.list('open', 'pods'), { timeout: 30_000 }).toHaveLength(3 + 4 + 8 + 2 + 1);
+    await soon(async () => expect(await plane.list('open', 'pods')).toHaveLength(3 + 4 + 8 + 2 + 1));
     const root = 'kubectl run root -n open --image=ringkeep:1';
     await expect(plane.run(root)).rejects.toThrow(/violates PodSecurity "restricted/);
   });
@@ -162,7 +163,7 @@ describe('a secure release with cert-manager', () => {
 
   it('takes a backup', async () => {
     const list = (): Promise<string> => kubelet.exec('backup', 'backup list');
-    await expect.poll(list, { timeout: 60_000, interval: 2_000 }).toMatch(/\bfull\b/);
+    await soon(async () => expect(await list()).toMatch(/\bfull\b/), { timeout: 60_000, interval: 2_000 });
   });
 
   it('replaces one pod at a time in helm upgrade, and keeps the data', { timeout: 360_000 }, async () => {
@@ -193,7 +194,7 @@ describe('a secure release with cert-manager', () => {
     const failure = expect(plane.run(`helm upgrade ${release} ${change} --timeout 4m`)).rejects.toThrow(
       'post-upgrade',
     );
-    await expect.poll(() => kubelet.describe(), { timeout: 120_000 }).toContain('unknown option');
+    await soon(() => expect(kubelet.describe()).toContain('unknown option'), { timeout: 120_000 });
     await plane.run('kubectl patch job upgrade -n secure -p {"spec":{"activeDeadlineSeconds":1}}');
     await failure;
     await plane.run('helm rollback db 2 -n secure --timeout 4m');
@@ -216,9 +217,9 @@ it('repairs an install whose pods never started with helm upgrade', { timeout: 2
   onTestFinished(() => kubelet.stop());
   const release = `db ${CHART} -n mistyped ${REQUIRED} --set gateway.enabled=false`;
   await plane.run(`helm install ${release} --set tls.existingSecret=missing,tls.existingEtcdSecret=missing`);
-  await expect.poll(() => kubelet.describe(), { timeout: 60_000 }).toContain('missing');
+  await soon(() => expect(kubelet.describe()).toContain('missing'));
   const deleteEtcdPods = async (): Promise<void> => {
-    await expect.poll(() => kubelet.describe(), { timeout: 60_000 }).toContain('--- upgrade');
+    await soon(() => expect(kubelet.describe()).toContain('--- upgrade'));
     await plane.run('kubectl -n mistyped delete pod -l app.kubernetes.io/name=etcd');
   };
   await Promise.all([plane.run(`helm upgrade ${release} --timeout 3m`), deleteEtcdPods()]);

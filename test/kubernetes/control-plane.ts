@@ -11,11 +11,12 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { ConnectionOptions } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { runProgram } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { requirePackages } from '../support/programs.ts';
 import { TestCertificate } from '../support/test-ca.ts';
+import { eventually } from '../support/wait.ts';
 
 /** The root of the repository, with a final slash. */
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));

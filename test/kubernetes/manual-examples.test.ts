@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { followPage } from '../support/manual-examples.ts';
 import { startMinio } from '../support/minio.ts';
+import { soon } from '../support/wait.ts';
 import { startKubernetes } from './reader.ts';
 
 const SERVERS = ['node-a-0', 'node-b-0', 'node-c-0', 'router-a-0', 'router-b-0', 'router-c-0'];
@@ -41,7 +42,10 @@ it('runs the examples of docs/operate/kubernetes.md', { timeout: 1_200_000 }, as
         await plane.createSecret('ringkeep', 'backup-key', { 'backup.key': 'the key of the test backups' });
         setValues(values + code);
         await reader.shell(UPGRADE);
-        await expect.poll(() => kubelet.exec('backup', 'backup list'), POLLING).toMatch(/\bfull\b/);
+        await soon(
+          async () => expect(await kubelet.exec('backup', 'backup list')).toMatch(/\bfull\b/),
+          POLLING,
+        );
       },
     },
     {

@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 import { applyDiff, commandsOf, followPage } from '../support/manual-examples.ts';
 import { startMinio } from '../support/minio.ts';
+import { soon } from '../support/wait.ts';
 import { startKubernetes } from './reader.ts';
 
 const KEY = 'the key of the test backups';
@@ -37,7 +38,7 @@ it('restores a release as docs/operate/total-loss.md says', { timeout: 1_200_000
   await plane.run(
     `helm install ${RELEASE} --set ${backup},backup.envSecret=aws,partitions=6,gateway.enabled=false`,
   );
-  await expect.poll(backups, POLLING).toHaveLength(1);
+  await soon(async () => expect(await backups()).toHaveLength(1), POLLING);
   for (const args of ['put colour blue', 'put size large', 'user add shop --role admin --no-password'])
     await kubelet.exec('router-a-0', args);
   const token = await kubelet.exec('router-a-0', 'token create shop');
@@ -70,7 +71,7 @@ it('restores a release as docs/operate/total-loss.md says', { timeout: 1_200_000
       async run(code) {
         await reader.shell(code);
         expect(kubelet.describe()).toContain('Restored 2 keys');
-        await expect.poll(backups, POLLING).toMatchObject([{ keys: 2 }]);
+        await soon(async () => expect(await backups()).toMatchObject([{ keys: 2 }]), POLLING);
       },
     },
     {
@@ -79,7 +80,7 @@ it('restores a release as docs/operate/total-loss.md says', { timeout: 1_200_000
         const mounts = { '/etc/ringkeep/certs': join(plane.directory, 'ringkeep/router-a-0/ringkeep-certs') };
         for (const command of commandsOf(code))
           if (command.endsWith('--check'))
-            await expect.poll(() => reader.shell(command), POLLING).toBeDefined();
+            await soon(async () => expect(await reader.shell(command)).toBeDefined(), POLLING);
           else await reader.shell(command, mounts);
       },
     },
@@ -127,22 +128,22 @@ it('restores a moment from a volume after a wrong key and an eviction, and never
   const count = async () => Number(await kubelet.exec('router-a-0', 'scan --count'));
 
   await plane.run(`helm install ${release}`);
-  await expect.poll(() => kubelet.describe(), POLLING).toContain('encrypted with another key');
+  await soon(() => expect(kubelet.describe()).toContain('encrypted with another key'), POLLING);
   await plane.run(`helm upgrade ${release} --set restore.keySecret=old-key`);
-  await expect.poll(count, POLLING).toBeGreaterThan(0);
+  await soon(async () => expect(await count()).toBeGreaterThan(0), POLLING);
   await plane.run(`kubectl -n ringkeep delete pod ${RESTORE_JOB}`);
-  await expect.poll(() => kubelet.describe(), POLLING).toContain('Continuing the interrupted restore');
+  await soon(() => expect(kubelet.describe()).toContain('Continuing the interrupted restore'), POLLING);
   expect(kubelet.describe()).not.toContain('--- backup');
   await plane.run(AWAIT_RESTORE);
   expect(await count()).toBe(600);
   const backups = async () => JSON.parse(await kubelet.exec('backup', 'backup list --json')).backups;
-  await expect.poll(backups, POLLING).toMatchObject([{ keys: 600 }]);
+  await soon(async () => expect(await backups()).toMatchObject([{ keys: 600 }]), POLLING);
 
   // The record now looks as if the Job had given up, and the operator had continued without it.
   await kubelet.exec('router-a-0', 'del key0');
   await plane.call('PATCH', '/api/v1/namespaces/ringkeep/configmaps/restore', { data: { finishedAt: null } });
   await plane.run(`helm upgrade ${release} --set restore.keySecret=old-key,restore.extraArgs=null`);
-  await expect.poll(() => kubelet.describe(), POLLING).toContain('because the cluster has keys');
+  await soon(() => expect(kubelet.describe()).toContain('because the cluster has keys'), POLLING);
   expect(await plane.list<IJob>('ringkeep', 'jobs', 'apis/batch/v1')).toHaveLength(1);
   expect(await count()).toBe(599);
 });

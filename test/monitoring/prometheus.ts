@@ -4,10 +4,11 @@ import { once } from 'node:events';
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { MONITORING } from '../support/monitoring-files.ts';
 import { freePort, type ProcessCluster } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
+import { soon } from '../support/wait.ts';
 
 /** The value of the label `cluster`. */
 export const CLUSTER = 'test';
@@ -100,7 +101,7 @@ export class Prometheus {
 
   /** Waits until a query returns a series. */
   async waitFor(query: string): Promise<void> {
-    await vi.waitFor(async () => {
+    await soon(async () => {
       expect((await this.get<{ result: unknown[] }>('query', { query })).result, query).not.toEqual([]);
     }, POLLING);
   }
@@ -113,7 +114,7 @@ export class Prometheus {
   waitForAlerts(...expected: string[]): Promise<string[]> {
     const nameOf = ({ labels }: Alert): string =>
       `${labels.alertname!.replace('Ringkeep', '')} ${labels.node ?? ''}`.trim();
-    return vi.waitFor(async () => {
+    return soon(async () => {
       const { alerts } = await this.get<{ alerts: Alert[] }>('alerts');
       const firing = alerts
         .filter(({ state, labels }) => state === 'firing' && labels.slo === undefined)

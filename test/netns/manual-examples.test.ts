@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { commandsOf, followPage, ManualReader, type StartedExample } from '../support/manual-examples.ts';
@@ -14,13 +14,13 @@ import { MONITORING } from '../support/monitoring-files.ts';
 import { requireFault, requirePackages } from '../support/programs.ts';
 import { BEFORE_GATE } from '../support/releases.ts';
 import { ROOT } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const NETWORK = ['10.0.0.1/16', 'dev', 'lo'];
 const ETCD = 'etcd://10.0.1.5:2379,10.0.2.5:2379,10.0.3.5:2379';
 const OUTPUT = 'It is a sample of output.';
 
-const soon = <T>(check: () => T | Promise<T>): Promise<T> =>
-  vi.waitFor(check, { timeout: 90_000, interval: 500 });
+const POLLING = { timeout: 90_000, interval: 500 };
 
 /** A reader who runs all processes of a cluster on one machine. */
 class Operator extends ManualReader {
@@ -78,7 +78,7 @@ class Operator extends ManualReader {
         `etcd --name e${n} ${urls} --initial-advertise-peer-urls ${peer} --initial-cluster ${cluster}`,
       );
     }
-    await soon(() => this.shell('etcdctl --endpoints 10.0.1.5:2379 endpoint health'));
+    await soon(() => this.shell('etcdctl --endpoints 10.0.1.5:2379 endpoint health'), POLLING);
   }
 
   async stop(...ids: string[]): Promise<void> {
@@ -86,7 +86,7 @@ class Operator extends ManualReader {
   }
 
   async whenHealthy(): Promise<void> {
-    await soon(() => this.shell('ringkeep status --check'));
+    await soon(() => this.shell('ringkeep status --check'), POLLING);
   }
 }
 
@@ -107,7 +107,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
           operator.launch('router', router!);
           for (const n of [1, 2, 3])
             operator.launch(`n${n}`, node!, { n1: `n${n}`, '10.0.0.1': `10.0.0.${n}` });
-          await soon(async () => expect(await operator.shell(status!)).toMatch(/^healthy/));
+          await soon(async () => expect(await operator.shell(status!)).toMatch(/^healthy/), POLLING);
           await operator.stop('n1', 'n2', 'n3', 'router');
         },
       },
@@ -125,7 +125,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
           operator.env.RINGKEEP_URL = 'ringkeep://10.0.1.9:7400,10.0.2.9:7400';
           await operator.whenHealthy();
           for (const id of ['e1', 'r1', 'n1']) await operator.processes.get(id)!.end('SIGKILL');
-          await soon(() => operator.ok('put without zone-a'));
+          await soon(() => operator.ok('put without zone-a'), POLLING);
         },
       },
       { begins: 'useradd', runBy: 'production.test.ts' },
@@ -141,10 +141,10 @@ describe('the examples of', { timeout: 400_000 }, () => {
         async run(code) {
           const [add, drain, ...others] = commandsOf(code);
           operator.launch('n4', add!);
-          await soon(async () => expect(await operator.ok('status')).toContain('n4'));
+          await soon(async () => expect(await operator.ok('status')).toContain('n4'), POLLING);
           await operator.shell(drain!);
           await operator.stop('n1');
-          await soon(() => operator.shell(others.join('\n')));
+          await soon(() => operator.shell(others.join('\n')), POLLING);
           expect((await operator.json('status')).partitions[3].voters.sort()).toEqual(['n2', 'n3', 'n4']);
         },
       },
@@ -170,11 +170,13 @@ describe('the examples of', { timeout: 400_000 }, () => {
               .output()
               .match(/^\{.*"node_dead".*/gm)!;
           const varying = { time: expect.any(String), reason: expect.any(String) };
-          await soon(() =>
-            expect(lines().map((line) => JSON.parse(line))).toContainEqual({
-              ...JSON.parse(code),
-              ...varying,
-            }),
+          await soon(
+            () =>
+              expect(lines().map((line) => JSON.parse(line))).toContainEqual({
+                ...JSON.parse(code),
+                ...varying,
+              }),
+            POLLING,
           );
         },
       },
@@ -226,8 +228,10 @@ describe('the examples of', { timeout: 400_000 }, () => {
         async run(code) {
           const [prefer, show, undo] = commandsOf(code);
           await operator.shell(prefer!);
-          await soon(async () =>
-            expect((await operator.json('status')).nodes[0]).toMatchObject({ id: 'n1', leads: 12 }),
+          await soon(
+            async () =>
+              expect((await operator.json('status')).nodes[0]).toMatchObject({ id: 'n1', leads: 12 }),
+            POLLING,
           );
           const shown = await operator.shell(show!);
           await operator.shell(undo!);
@@ -253,7 +257,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
       operator.launch(id, `${program} ${commands.get(id)} --id ${id} --insecure`);
     for (const id of commands.keys()) launch(old, id);
     operator.env.RINGKEEP_URL = 'ringkeep://10.0.0.9:7400';
-    await soon(() => operator.ok('put colour blue'));
+    await soon(() => operator.ok('put colour blue'), POLLING);
     await followPage('docs/operate/upgrades.md', [
       {
         begins: 'set -e',
@@ -262,7 +266,10 @@ describe('the examples of', { timeout: 400_000 }, () => {
           const restart = 'restart() { touch "asked-$1"; until [ -f "done-$1" ]; do sleep 0.1; done; }';
           const restartInOrder = async (): Promise<void> => {
             for (const id of commands.keys()) {
-              await soon(() => expect(existsSync(join(operator.home, `asked-${id}`)), id).toBe(true));
+              await soon(
+                () => expect(existsSync(join(operator.home, `asked-${id}`)), id).toBe(true),
+                POLLING,
+              );
               await operator.stop(id);
               launch('ringkeep', id);
               operator.write(`done-${id}`, '');
@@ -274,11 +281,13 @@ describe('the examples of', { timeout: 400_000 }, () => {
       },
       {
         begins: 'ringkeep upgrade check n2',
-        run: (code) => soon(async () => expect(await operator.shell(code)).toContain('n2 may be stopped')),
+        run: (code) =>
+          soon(async () => expect(await operator.shell(code)).toContain('n2 may be stopped'), POLLING),
       },
       {
         begins: 'ringkeep status --json | jq .protocolGate     # 8',
-        run: (code) => soon(async () => expect(await operator.shell(code)).toBe(`${PROTOCOL_MAX}\n`)),
+        run: (code) =>
+          soon(async () => expect(await operator.shell(code)).toBe(`${PROTOCOL_MAX}\n`), POLLING),
       },
     ]);
   });
@@ -308,7 +317,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
       'router2',
       'ringkeep router --id router2 --listen 127.0.0.1:7410 --topology ringkeep://127.0.0.1:7400',
     );
-    await soon(async () => expect(await operator.ok('status')).toContain('router2'));
+    await soon(async () => expect(await operator.ok('status')).toContain('router2'), POLLING);
     await followPage('docs/operate/health.md', [
       {
         begins: 'degraded',
@@ -316,8 +325,10 @@ describe('the examples of', { timeout: 400_000 }, () => {
           await operator.processes.get('n3')!.end('SIGKILL');
           // The second line has the cause, which varies.
           const lines = code.trim().split('\n').toSpliced(1, 1);
-          await soon(async () =>
-            expect((await operator.ok('status')).split('\n')).toEqual(expect.arrayContaining(lines)),
+          await soon(
+            async () =>
+              expect((await operator.ok('status')).split('\n')).toEqual(expect.arrayContaining(lines)),
+            POLLING,
           );
         },
       },
@@ -332,7 +343,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
         begins: 'ringkeep forget router2',
         async run(code) {
           await operator.stop('router2');
-          await soon(() => operator.shell(code));
+          await soon(() => operator.shell(code), POLLING);
           expect(await operator.ok('status')).not.toContain('router2');
         },
       },
@@ -348,7 +359,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
         begins: 'ringkeep gateway --url',
         async run(code) {
           operator.launch('gateway', code);
-          await soon(() => operator.shell('curl -fsS http://127.0.0.1:7480/v1/status'));
+          await soon(() => operator.shell('curl -fsS http://127.0.0.1:7480/v1/status'), POLLING);
         },
       },
       {
@@ -360,9 +371,9 @@ describe('the examples of', { timeout: 400_000 }, () => {
           secure.launch('gateway', start!);
           const token = (await secure.ok('token create admin')).trim();
           const curl = `curl -fsS --cacert certs/ca.crt --resolve db.example.com:7480:10.0.0.8 --oauth2-bearer ${token}`;
-          expect(await soon(() => secure.shell(`${curl} https://db.example.com:7480/v1/whoami`))).toContain(
-            '"admin"',
-          );
+          expect(
+            await soon(() => secure.shell(`${curl} https://db.example.com:7480/v1/whoami`), POLLING),
+          ).toContain('"admin"');
           await secure.stop(...secure.processes.keys());
         },
       },
@@ -379,7 +390,10 @@ describe('the examples of', { timeout: 400_000 }, () => {
         begins: 'curl $RINGKEEP_HTTP/v1/hot',
         async run(code) {
           await curl(code);
-          await soon(async () => expect(await salted()).toMatchObject([{ keyspace: 'shop', key: 'visits' }]));
+          await soon(
+            async () => expect(await salted()).toMatchObject([{ keyspace: 'shop', key: 'visits' }]),
+            POLLING,
+          );
         },
       },
     ]);
@@ -390,9 +404,9 @@ describe('the examples of', { timeout: 400_000 }, () => {
         async run(code) {
           const [hot, salt, unsalt] = commandsOf(code);
           await operator.shell(salt!);
-          await soon(async () => expect(await operator.shell(hot!)).toContain('front-page'));
+          await soon(async () => expect(await operator.shell(hot!)).toContain('front-page'), POLLING);
           await operator.shell(unsalt!);
-          await soon(async () => expect(await salted()).toHaveLength(1));
+          await soon(async () => expect(await salted()).toHaveLength(1), POLLING);
         },
       },
       {
@@ -439,7 +453,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
     };
     const startPrometheus = async (command: string): Promise<void> => {
       operator.launch('prometheus', command);
-      await soon(async () => expect(await query('sum(up{cluster="prod"})')).toBe(4));
+      await soon(async () => expect(await query('sum(up{cluster="prod"})')).toBe(4), POLLING);
     };
     const followLatency = () =>
       followPage('docs/operate/latency.md', [
@@ -457,7 +471,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
             soon(async () => {
               await operator.ok('put k v');
               expect(await query(code)).toBeGreaterThan(0);
-            }),
+            }, POLLING),
         },
       ]);
     await followPage('docs/operate/monitoring.md', [

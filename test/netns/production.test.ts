@@ -7,11 +7,12 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it, onTestFailed, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { connect } from '../../src/client/index.ts';
 import { applyDiff } from '../support/manual-examples.ts';
 import { requireFault, requirePackages } from '../support/programs.ts';
+import { soon } from '../support/wait.ts';
 import { Hosts } from './hosts.ts';
 
 const PAGE = ['../../docs/operate/production.md', '../../docs/operate/maintenance.md']
@@ -26,8 +27,7 @@ let prometheus: ChildProcess | undefined;
 const acknowledged: string[] = [];
 let attempts = 0;
 
-const soon = <T>(check: () => Promise<T>): Promise<T> =>
-  vi.waitFor(check, { timeout: 90_000, interval: 1_000 });
+const POLLING = { timeout: 90_000, interval: 1_000 };
 const read = (file: string): string => readFileSync(join(hosts.directory, file), 'utf8');
 
 function blocksOf(heading: string): { language: string; lines: string[] }[] {
@@ -85,11 +85,11 @@ async function underLoad(heading: string, prepare?: () => Promise<unknown>): Pro
   };
   const writing = write();
   try {
-    await soon(async () => expect(acknowledged.length).toBeGreaterThan(before));
+    await soon(async () => expect(acknowledged.length).toBeGreaterThan(before), POLLING);
     await prepare?.();
     const atStart = acknowledged.length;
     const output = await follow(heading);
-    await soon(() => hosts.sh('ringkeep status --check'));
+    await soon(() => hosts.sh('ringkeep status --check'), POLLING);
     isWriting = false;
     await writing;
     expect(acknowledged.length).toBeGreaterThan(atStart);
@@ -154,7 +154,7 @@ describe('docs/operate/production.md', { timeout: 400_000 }, () => {
       if (command === 'sh hosts/push.sh') await pushWithSetbacks();
       if (command.startsWith('prometheus'))
         prometheus = spawn('sh', ['-c', `exec ${command}`], { cwd: hosts.directory, stdio: 'ignore' });
-      else if (command.startsWith('ringkeep doctor')) await soon(() => type(command));
+      else if (command.startsWith('ringkeep doctor')) await soon(() => type(command), POLLING);
       else await type(command);
     }
     await follow('Connect an application');
@@ -172,18 +172,18 @@ describe('docs/operate/production.md', { timeout: 400_000 }, () => {
     await expect(type('sh hosts/push.sh --restart')).rejects.toThrow(reason);
     expect(await services()).toBe(before);
     expect(restartsIn(await type('sh hosts/push.sh'))).toEqual([`db3: restarted ringkeep-${role}`]);
-    await soon(() => hosts.sh('ringkeep status --check'));
+    await soon(() => hosts.sh('ringkeep status --check'), POLLING);
   });
 
   it('repairs a cluster whose etcd is down with --skip-checks, and then restarts a host without it', async () => {
     showLogsOnFailure();
     for (const host of [DB1, DB2, DB3]) await hosts.on(host, 'systemctl stop ringkeep-etcd');
     expect(restartsIn(await type('sh hosts/push.sh --skip-checks'))).toHaveLength(3);
-    await soon(() => hosts.sh('ringkeep status --check'));
+    await soon(() => hosts.sh('ringkeep status --check'), POLLING);
     expect(await type('sh hosts/push.sh --restart db2')).toMatch(
       /db2 may be stopped now.*db2: restarted ringkeep-etcd\n/s,
     );
-    await soon(() => hosts.sh('ringkeep status --check'));
+    await soon(() => hosts.sh('ringkeep status --check'), POLLING);
   });
 
   it('replaces a lost machine, with its etcd member', async () => {
@@ -258,7 +258,7 @@ describe('docs/operate/production.md', { timeout: 400_000 }, () => {
     await soon(async () => {
       const reply = await (await fetch('http://127.0.0.1:9090/api/v1/targets?state=active')).text();
       expect(reply.match(/"health":"\w+"/g)).toEqual(Array(6).fill('"health":"up"'));
-    });
+    }, POLLING);
     const target = `--from "$TEST_HOSTS/${DB1}/mnt/backups" --key-file private/backup.key`;
     expect(await hosts.sh(`ringkeep backup list ${target}`)).toContain('full');
     await hosts.sh(`ringkeep backup verify ${target}`);
@@ -271,6 +271,6 @@ it('runs the unit for a node with the commands of docs/operate/manual-setup.md',
   const flags = `--id n1 --listen ${BY_HAND}:7401 --http-listen ${BY_HAND}:9401 --router ${BY_HAND}:7400 --insecure`;
   const editor = `edit() { echo 'RINGKEEP_NODE_ARGS=${flags}' >"$1"; }; EDITOR=edit`;
   await hosts.on(BY_HAND, `set -e; ${editor}\n${/```sh\n(useradd.*?)```/s.exec(page)![1]}`);
-  await soon(() => hosts.sh(`curl -fsS http://${BY_HAND}:9401/livez`));
+  await soon(() => hosts.sh(`curl -fsS http://${BY_HAND}:9401/livez`), POLLING);
   expect(await hosts.on(BY_HAND, 'stat -c %U /var/lib/ringkeep/node/FORMAT')).toBe('ringkeep\n');
 });

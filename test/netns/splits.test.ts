@@ -11,8 +11,9 @@ import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
-import { eventually, type ProcessCluster, partitionsLedBy, prepareCluster } from '../support/processes.ts';
+import { type ProcessCluster, partitionsLedBy, prepareCluster } from '../support/processes.ts';
 import { RawSession } from '../support/raw-session.ts';
+import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const NAMES = ['router', 'n1', 'n2', 'n3'];

@@ -1,10 +1,11 @@
 /** Follows the drill of docs/operate/total-loss.md for `deploy`: loses three hosts and the operator's machine, and restores onto new ones. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFailed, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFailed, onTestFinished } from 'vitest';
 import { Namespaces } from '../../lab/chaos/os/namespaces.ts';
 import { applyDiff, commandsOf, followPage } from '../support/manual-examples.ts';
 import { requireFault, requirePackages } from '../support/programs.ts';
+import { soon } from '../support/wait.ts';
 import { Hosts } from './hosts.ts';
 
 const OLD = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
@@ -12,19 +13,18 @@ const NEW = ['10.0.0.11', '10.0.0.12', '10.0.0.13'] as const;
 const PASSWORD = 'the password of the administrator';
 const HELM_BLOCKS = ['helm get', 'kubectl create', '-  to: s3', 'restore:', 'helm install', 'helm upgrade'];
 
-const soon = <T>(check: () => Promise<T>): Promise<T> =>
-  vi.waitFor(check, { timeout: 180_000, interval: 2_000 });
+const POLLING = { timeout: 180_000, interval: 2_000 };
 
 /** Sets a cluster up as docs/operate/production.md does, and waits until its target has an application's data and token. */
 async function runOldCluster(hosts: Hosts): Promise<void> {
   await hosts.sh(`ringkeep deploy init db1=${OLD[0]}@a db2=${OLD[1]}@b db3=${OLD[2]}@c --backup-to /mnt/backups
     ringkeep deploy render; sh hosts/push.sh; ringkeep context use prod`);
-  await soon(() => hosts.sh('ringkeep put colour blue --keyspace shop'));
+  await soon(() => hosts.sh('ringkeep put colour blue --keyspace shop'), POLLING);
   await hosts.sh(`ringkeep role add shop; ringkeep role allow shop read,write --keyspace shop
     ringkeep user add shop --role shop --no-password; ringkeep token create shop > shop.token
     echo '${PASSWORD}' | ringkeep user password admin --password-file -; cp private/certs/ca.crt shop-ca.crt`);
   const target = `--from "$TEST_HOSTS/${OLD[0]}/mnt/backups" --key-file private/backup.key`;
-  await soon(() => hosts.sh(`ringkeep backup verify ${target} | grep -q 'All are intact'`));
+  await soon(() => hosts.sh(`ringkeep backup verify ${target} | grep -q 'All are intact'`), POLLING);
   await hosts.sh('ringkeep put size large --keyspace shop');
   // A new service reads the users at once.
   await hosts.on(OLD[0], 'systemctl restart ringkeep-backup');
@@ -32,7 +32,7 @@ async function runOldCluster(hosts: Hosts): Promise<void> {
   await soon(async () => {
     const { periods } = JSON.parse(await hosts.sh(`ringkeep backup list ${target} --json`));
     expect(Date.parse(periods.at(-1).until)).toBeGreaterThan(writtenAt);
-  });
+  }, POLLING);
 }
 
 it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeout: 1_200_000 }, async () => {
@@ -70,7 +70,7 @@ it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeou
         const commands = commandsOf(code);
         const restore = commands.pop()!;
         expect(await hosts.sh(commands.join('\n'))).toContain('All are intact');
-        expect(await soon(() => hosts.sh(restore))).toContain('Restored 2 keys');
+        expect(await soon(() => hosts.sh(restore), POLLING)).toContain('Restored 2 keys');
         await expect(hosts.sh(restore)).rejects.toThrow('nothing was restored');
         expect(await hosts.sh(`${restore} --clean`)).toContain('Restored 2 keys');
         expect(await hosts.on(NEW[0], 'ls /mnt')).toBe('backups\n');
@@ -85,7 +85,7 @@ it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeou
         expect((await hosts.sh(commands.join('\n'))).match(/^db\d+: (re)?started \S+/gm)).toEqual([
           'db11: started ringkeep-backup',
         ]);
-        await soon(() => hosts.sh(check));
+        await soon(() => hosts.sh(check), POLLING);
       },
     },
     {
@@ -104,7 +104,7 @@ it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeou
   );
   await hosts.sh(`echo '${PASSWORD}' | ringkeep login admin ${cluster} --password-file -`);
   const list = `ringkeep backup list --from ${oldTarget}-2 --key-file private/backup.key --json`;
-  await soon(async () => expect(JSON.parse(await hosts.sh(list)).backups[0].keys).toBe(2));
+  await soon(async () => expect(JSON.parse(await hosts.sh(list)).backups[0].keys).toBe(2), POLLING);
   expect(await listOldTarget()).toBe(before);
   expect(await hosts.on(NEW[0], 'ls /etc/ringkeep/backup')).not.toContain('old-target.sh');
 });

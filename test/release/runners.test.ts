@@ -50,6 +50,7 @@ test('signals, text and bytes', async () => {
 });`;
 const FORGETFUL = `import { after, before, beforeEach, test } from 'node:test';
 import { startCluster } from 'ringkeep/testing';
+import { soon } from '../support/wait.ts';
 test('forgets', async () => void (await startCluster()));`;
 
 const HOOKS = 'afterAll as after, beforeAll as before, beforeEach, test';
@@ -158,9 +159,7 @@ describe.each(RUNNERS)('under $name', { timeout: 120_000 }, (runner) => {
         output += chunk;
       });
     try {
-      await expect
-        .poll(() => output, { timeout: 30_000 })
-        .toMatch(/still open.*\n.*ringkeep:.*started\n.*forgetful\.test/);
+      await soon(() => expect(output).toMatch(/still open.*\n.*ringkeep:.*started\n.*forgetful\.test/));
     } finally {
       if (child.exitCode === null) process.kill(-child.pid!, 'SIGKILL');
       await closed;

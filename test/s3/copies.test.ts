@@ -7,6 +7,7 @@ import { openCluster } from '../support/cluster.ts';
 import { followPage, ManualReader } from '../support/manual-examples.ts';
 import { startMinio } from '../support/minio.ts';
 import { requirePackages } from '../support/programs.ts';
+import { soon } from '../support/wait.ts';
 
 const POLLING = { timeout: 120_000, interval: 500 };
 
@@ -35,7 +36,7 @@ it('runs the examples of docs/operate/backup-copies.md', { timeout: 600_000 }, a
   reader.env.RINGKEEP_URL = cluster.url;
   await db.putMany(Array.from({ length: 100 }, (_, at) => [`key${at}`, at]));
   const service = reader.start('ringkeep backup run --to target --archive-every 1s');
-  await expect.poll(service.output, POLLING).toContain('backup_complete');
+  await soon(() => expect(service.output()).toContain('backup_complete'), POLLING);
   const backupsIn = async (location: string): Promise<string[]> =>
     (await reader.json(`backup list --from ${location}`)).backups.map(({ id }: { id: string }) => id);
   const inS3 = 's3://acme-copies/ringkeep';

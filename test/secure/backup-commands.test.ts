@@ -6,10 +6,10 @@ import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import { issue } from '../../src/tools/certs/index.ts';
 import { copyGoldenBackup, GOLDEN_BACKUPS, goldenBackup } from '../support/backup-command.ts';
 import { expectRestored } from '../support/golden.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { ManualReader } from '../support/manual-examples.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 import { ShellUser } from '../support/shell-user.ts';
+import { soon } from '../support/wait.ts';
 
 function userOf(cluster: SecureCluster, credentials?: { token: string }): ShellUser {
   const user = new ShellUser();

@@ -1,8 +1,9 @@
 /** The users, roles and settings of a backup, from one cluster into another. */
 import { expect, it } from 'vitest';
 import { planSettings, readSettings } from '../../src/backup/settings.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { CLIENT, InProcessCluster } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 it('restores passwords, tokens and settings, and skips those that the cluster cannot use', async () => {
   const source = await SecureCluster.start();

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/tools/certs/index.ts';
 import { KEY_SET, signToken } from '../support/identity-provider.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { requireLinux, requirePackages } from '../support/programs.ts';
 import { httpGet, LOOPBACK, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { ROOT } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const PASSWORD = 'correct horse ünd';
 
@@ -211,7 +211,9 @@ it('status reports a token that is close to its expiry', async () => {
   const { admin } = site.client('r1');
   const { token } = await site.accessCommand({ order: 'createToken', user: 'admin', ttlMs: 8_000, note: '' });
   const problems = [{ kind: 'token_expiring', subject: token!.id, dueAt: token!.expiresAt }];
-  await soon(async () => expect(await admin.health()).toMatchObject({ health: 'healthy', problems }), 9_000);
+  await soon(async () => expect(await admin.health()).toMatchObject({ health: 'healthy', problems }), {
+    timeout: 9_000,
+  });
 });
 
 it('takes certificates from pipes, flags and the environment, and names a damaged file', async () => {

@@ -7,10 +7,10 @@ import { connect } from '../../src/client/index.ts';
 import { issue } from '../../src/tools/certs/index.ts';
 import { runProgram } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { ShellUser } from '../support/shell-user.ts';
 import { allGone, type UpReady } from '../support/up-cluster.ts';
 import { ROOT } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 type Ready = UpReady & { readonly pid: number; readonly certs: string; readonly envFile: string };
 

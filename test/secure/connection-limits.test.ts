@@ -12,9 +12,10 @@ import { ClusterGuard } from '../../src/wire/auth/index.ts';
 import type { AdminHandler, Connector } from '../../src/wire/protocol/index.ts';
 import type { StreamLimits } from '../../src/wire/server/bounds.ts';
 import { createServer } from '../../src/wire/server/index.ts';
-import { IDENTITY, recorder, until } from '../support/fixtures/wire.ts';
+import { IDENTITY, recorder } from '../support/fixtures/wire.ts';
 import { CLIENT } from '../support/in-process-cluster.ts';
 import { outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
+import { eventually } from '../support/wait.ts';
 
 /** Listens as n1, with the administrators `admin` and `ada`. A status is answered after `beforeStatus`. */
 async function serve(limits: Partial<StreamLimits>, beforeStatus?: Promise<void>) {
@@ -63,7 +64,7 @@ it('closes a connection with the certificate of a removed user, like any unauthe
   const removed = await open('user', 'removed');
   expect(await ask(removed)).toContain('user removed is not known');
 
-  await until(() => removed.destroyed, 'the end of its connection');
+  await eventually('the end of its connection', () => removed.destroyed);
   expect(await ask(admin)).toBe('allowed');
   expect(await ask(node)).toContain('a node may not call');
 });
@@ -93,10 +94,10 @@ it('accepts the call of a member when users have all slots', async () => {
   const { site, server, asRouter } = await serve({ unaryMax: 1 }, answered);
   const ask = (connector: Connector) => outcomeOf(connector.adminStatus(server.address, CLIENT, 30_000));
   const ofUser = ask(site.connector());
-  await until(() => server.stats().unary === 1, 'the call of the user');
+  await eventually('the call of the user', () => server.stats().unary === 1);
   expect(await ask(site.connector())).toMatch(/^OVERLOADED: .*reached its limit of calls/);
   const ofRouter = ask(asRouter);
-  await until(() => server.stats().unary === 2, 'the call of the router');
+  await eventually('the call of the router', () => server.stats().unary === 2);
   answer();
   expect([await ofUser, await ofRouter]).toEqual(['allowed', 'allowed']);
 });
@@ -115,13 +116,13 @@ it('keeps a connection without credentials open while it watches the health serv
   const statuses: number[] = [];
   watch.on('error', () => {}).on('data', (message: Buffer) => statuses.push(message.at(-1)!));
   watch.end(Buffer.alloc(5));
-  await until(() => statuses.length === 1, 'the first status');
+  await eventually('the first status', () => statuses.length === 1);
   // This connection is younger, so the timeout of the health checker would have passed first.
   const idle = await open();
-  await until(() => idle.destroyed, 'the end of the idle connection');
+  await eventually('the end of the idle connection', () => idle.destroyed);
   const wasServing = statuses[0] === 1;
   server.setServing(!wasServing);
-  await until(() => statuses.length === 2, 'the second status');
+  await eventually('the second status', () => statuses.length === 2);
 });
 
 it('closes a stream of the user who has all slots when another user connects', async () => {
@@ -146,7 +147,7 @@ it('closes a stream of the user who has all slots when another user connects', a
     return count;
   };
   expect([await fill(site.connector()), await fill(asAda), await fill(site.connector())]).toEqual([4, 2, 0]);
-  await until(() => ends.length === 5 && server.stats().streams === 4, 'the end of the evicted streams');
+  await eventually('the end of the evicted streams', () => ends.length === 5 && server.stats().streams === 4);
   expect(ends.filter((code) => code === 'UNAVAILABLE')).toHaveLength(2);
 });
 
@@ -157,7 +158,7 @@ it('accepts the stream of a user when streams without a hello have all slots', a
   const headers = { ':method': 'POST', ':path': '/ringkeep.v1.KeyValue/Session' };
   for (let count = 0; count < 2; count++)
     session.request({ ...headers, 'content-type': 'application/grpc' }).on('error', () => {});
-  await until(() => server.stats().streams === 2, 'the silent streams');
+  await eventually('the silent streams', () => server.stats().streams === 2);
   const welcome = await new Promise((onWelcome, onEnd) => {
     const handlers = { onWelcome, onEnd, onReplies: () => {}, onGoaway: () => {} };
     const stream = asAda.openStream(server.address, CLIENT, handlers);
@@ -174,10 +175,10 @@ it('accepts the call of a second user when the first has used up its share', asy
   const { site, server, asAda } = await serve({ unaryMax: 8 }, answered);
   const ask = (connector: Connector) => outcomeOf(connector.adminStatus(server.address, CLIENT, 60_000));
   const calls = Array.from({ length: 7 }, () => ask(site.connector()));
-  await until(() => server.stats().unary === 7, 'the calls of the first user');
+  await eventually('the calls of the first user', () => server.stats().unary === 7);
   expect(await ask(site.connector())).toMatch(/^OVERLOADED: .*this user has 7/);
   calls.push(ask(asAda));
-  await until(() => server.stats().unary === 8, 'the call of the second user');
+  await eventually('the call of the second user', () => server.stats().unary === 8);
   answer();
   expect(await Promise.all(calls)).toEqual(Array(8).fill('allowed'));
 });

@@ -12,8 +12,9 @@ import { methods } from '../../src/wire/codecs/index.ts';
 import { callOnce } from '../../src/wire/dial/channel.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { makeHello } from '../../src/wire/protocol/index.ts';
-import { CLIENT, soon } from '../support/in-process-cluster.ts';
+import { CLIENT } from '../support/in-process-cluster.ts';
 import { HTTP, httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const DAY_MS = 24 * 3_600_000;
 const NODES = ['n1', 'n2', 'n3'];

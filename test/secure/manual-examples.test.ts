@@ -5,9 +5,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { type CertificateRole, certificateFiles } from '../../src/disk/certificate-files.ts';
 import { TestEtcd } from '../support/etcd.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { commandsOf, followPage, ManualReader } from '../support/manual-examples.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 

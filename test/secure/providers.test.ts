@@ -4,8 +4,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { exportJWK, exportSPKI, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
 import { expect, it, onTestFinished } from 'vitest';
-import { soon } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const seconds = (fromNow: number): number => Math.floor(Date.now() / 1_000) + fromNow;
 

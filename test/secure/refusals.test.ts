@@ -14,9 +14,10 @@ import { HANDSHAKES_MAX, HELLO_TIMEOUT_MS } from '../../src/common/limits.ts';
 import { initCa, issue } from '../../src/tools/certs/index.ts';
 import { encodeFrame, PREFACES, parseAddress, protocolOptions } from '../../src/wire/dial/index.ts';
 import { type Connector, type Hello, makeHello } from '../../src/wire/protocol/index.ts';
-import { CLIENT, InProcessCluster, soon } from '../support/in-process-cluster.ts';
+import { CLIENT, InProcessCluster } from '../support/in-process-cluster.ts';
 import { httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
 import { ROOT, runIn } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const ALL = { rights: ['read', 'write'], keyspace: null, prefix: '' } as const;
 
@@ -311,7 +312,7 @@ describe('a cluster keeps serving', () => {
     }
     await site.client('r1').put('k', 1);
     expect(open.size).toBeLessThanOrEqual(HANDSHAKES_MAX);
-    await soon(() => expect(open.size).toBe(0), HELLO_TIMEOUT_MS + 10_000);
+    await soon(() => expect(open.size).toBe(0), { timeout: HELLO_TIMEOUT_MS + 10_000 });
     expect(await site.client('r1').get('k')).toBe(1);
   });
 });

@@ -12,12 +12,12 @@ import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import { runCommand } from '../support/command.ts';
 import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { KEY_SET, servePages, signToken } from '../support/identity-provider.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { freePort } from '../support/processes.ts';
 import { BEFORE_GATE, type Release, WITH_SAMPLES } from '../support/releases.ts';
 import { outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
 import { allGone, cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 interface SecureFacts {
   readonly testOnlyCredentials: {

@@ -11,8 +11,8 @@ import { readTopology } from '../../src/node/meta/index.ts';
 import { issue } from '../../src/tools/certs/index.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { openGateway } from '../support/gateway.ts';
-import { soon } from '../support/in-process-cluster.ts';
 import { HTTP, httpGet, LOOPBACK, outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const [A, B] = ['a'.repeat(32), 'b'.repeat(32)];
 

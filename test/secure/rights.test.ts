@@ -7,8 +7,9 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Grant } from '../../src/access/policy/index.ts';
 import type { Topology } from '../../src/common/topology.ts';
-import { CLIENT, soon } from '../support/in-process-cluster.ts';
+import { CLIENT } from '../support/in-process-cluster.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { soon } from '../support/wait.ts';
 
 const OWN: Grant = { rights: ['read', 'write', 'watch'], keyspace: 'shop', prefix: 'ada/' };
 const DENIED = /^PERMISSION_DENIED: no role of user ada grants the \w+ right/;

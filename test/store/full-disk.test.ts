@@ -3,15 +3,8 @@ import * as fs from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { LevelStoreOptions, Page, StoreView } from '../../src/node/store/index.ts';
 import { call } from '../contract/callbacks.ts';
-import {
-  ALL,
-  eventually,
-  expectRows,
-  FILE_BYTES,
-  keyOf,
-  span,
-  ValueLogFixture,
-} from './value-log-fixture.ts';
+import { soon } from '../support/wait.ts';
+import { ALL, expectRows, FILE_BYTES, keyOf, span, ValueLogFixture } from './value-log-fixture.ts';
 
 /** Returns a store with 32 keys, reopened with these options, and its disk, which is full. */
 async function openOnFullDisk(options: Partial<LevelStoreOptions> = {}) {
@@ -56,7 +49,7 @@ describe('a store on a full disk', () => {
       await fixture.put(span(8 * round, 40));
       expect(fixture.store.heldBytes).toBeGreaterThan(0);
       disk.freeBytes = 1e9;
-      await eventually(() => expect(fixture.store.heldBytes).toBe(0));
+      await soon(() => expect(fixture.store.heldBytes).toBe(0));
       await fixture.put(span(4, 12));
       if (round > 0) await fixture.sync();
       expect(await fixture.expectIntact()).toEqual([]);

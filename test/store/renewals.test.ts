@@ -9,9 +9,9 @@ import { putRecord } from '../../src/node/store/values/format.ts';
 import { renewedPointer } from '../../src/node/store/values/heads.ts';
 import { decodePointer, type ValueFileSet } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
+import { soon } from '../support/wait.ts';
 import {
   ALL,
-  eventually,
   expectRows,
   keyOf,
   NEVER_MS,
@@ -103,7 +103,7 @@ describe('a renewal', () => {
     const [first] = fixture.paths();
     const crashes = fixture.captureSteps();
     await fixture.open();
-    await eventually(() => expect(fs.existsSync(first!)).toBe(false));
+    await soon(() => expect(fs.existsSync(first!)).toBe(false));
     vi.restoreAllMocks();
     expect(crashes.length).toBeGreaterThan(2);
     for (const restore of crashes) {
@@ -130,7 +130,7 @@ describe('a renewal', () => {
     await fixture.renew(KEPT);
     expect(fixture.store.stats().mayHaveHeads).toBe(true);
     await fixture.open({ mayStoreHeads: () => false, mergesHeads: true });
-    await eventually(() => expect(fixture.store.stats().mayHaveHeads).toBe(false));
+    await soon(() => expect(fixture.store.stats().mayHaveHeads).toBe(false));
     expect(fixture.store.stats().valueLogBytesWritten).toBe(KEPT.length * RECORD_BYTES);
     await fixture.capture()();
     expect(await countHeads(fixture)).toBe(0);

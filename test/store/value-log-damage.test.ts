@@ -5,15 +5,8 @@ import { basename } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { StoreDamage } from '../../src/disk/tables/index.ts';
 import { ValueFile } from '../../src/node/store/values/value-file.ts';
-import {
-  ALL,
-  eventually,
-  FILE_BYTES,
-  NEVER_MS,
-  RECORD_BYTES,
-  span,
-  ValueLogFixture,
-} from './value-log-fixture.ts';
+import { soon } from '../support/wait.ts';
+import { ALL, FILE_BYTES, NEVER_MS, RECORD_BYTES, span, ValueLogFixture } from './value-log-fixture.ts';
 
 const QUIET = { collectPauseMs: NEVER_MS, checkIntervalMs: NEVER_MS };
 /** The second file has records of the keys 16 to 31. Those of the keys 20 and 31 are garbage. */
@@ -85,7 +78,7 @@ describe('a damaged value log', () => {
       // The open descriptor still reads a file that has been removed.
       expect(refused).toEqual(name === 'a missing file' ? [] : lost);
       if (refused.length > 0) await expect(fixture.store.page(ALL)).rejects.toMatchObject({ code: 'EIO' });
-      await eventually(() => expect(onDamage.mock.calls).toMatchObject([[{ file: basename(path) }]]));
+      await soon(() => expect(onDamage.mock.calls).toMatchObject([[{ file: basename(path) }]]));
       await expectRepair(fixture, path, lost);
     },
   );
@@ -99,7 +92,7 @@ describe('a damaged value log', () => {
     await fixture.open({ checkIntervalMs: NEVER_MS, collectPauseMs: 50, onDamage });
     const path = fixture.paths()[1]!;
     flip(path, offsetOf(18) + 100);
-    await eventually(() => expect(onDamage).toHaveBeenCalledOnce());
+    await soon(() => expect(onDamage).toHaveBeenCalledOnce());
     await expectRepair(fixture, path, [18]);
   });
 
@@ -155,7 +148,7 @@ describe('a damaged table in a store with a value log', () => {
     await fixture.sync();
     await fixture.put(span(160, 320), small);
     await fixture.open({ diskSpace: () => ({ freeBytes: 1.5e9, reserveBytes: 1e9 }) });
-    await eventually(() => expect(fixture.diskBytes()).toBeLessThan(320 * 1_024 + 2.2 * FILE_BYTES));
+    await soon(() => expect(fixture.diskBytes()).toBeLessThan(320 * 1_024 + 2.2 * FILE_BYTES));
     await fixture.close();
     const restore = fixture.capture();
     const values = new Map(fixture.model);

@@ -29,9 +29,6 @@ export const keyOf = (index: number): Buffer => Buffer.from(`k${`${index}`.padSt
 /** Returns the indexes in `[from, to)`. */
 export const span = (from: number, to: number): number[] =>
   Array.from({ length: to - from }, (_, at) => from + at);
-/** Waits for a condition that background work brings about. */
-export const eventually = (check: () => void): Promise<void> =>
-  vi.waitFor(check, { timeout: 60_000, interval: 2 });
 
 /** The values by the index of their key. */
 export type Values = Map<number, Buffer>;

@@ -11,9 +11,9 @@ import { putRecord } from '../../src/node/store/values/format.ts';
 import { Collector, ValueLog } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
 import { collectGarbage } from '../support/garbage.ts';
+import { soon } from '../support/wait.ts';
 import {
   ALL,
-  eventually,
   expectRows,
   FILE_BYTES,
   keyOf,
@@ -45,7 +45,7 @@ describe('the space of the value log', () => {
     for (; written < 4 * keys * RECORD_BYTES; written += FILE_BYTES) {
       await fixture.put(span(0, 16).map(() => Math.floor(keys * random.next() ** exponent)));
       // Collection runs in the background, so its pace depends on the machine. It must catch up after every batch.
-      await eventually(() => expect(fixture.diskBytes()).toBeLessThan(2 * keys * RECORD_BYTES + FILE_BYTES));
+      await soon(() => expect(fixture.diskBytes()).toBeLessThan(2 * keys * RECORD_BYTES + FILE_BYTES));
       largest = Math.max(largest, fixture.diskBytes());
     }
     expect(largest).toBeGreaterThan(1.5 * keys * RECORD_BYTES);
@@ -58,7 +58,7 @@ describe('the space of the value log', () => {
     await fixture.put(span(0, 256));
     await fixture.open();
     await fixture.delete(span(0, 256).filter((index) => index % 8 > 0));
-    await eventually(() => expect(fixture.diskBytes()).toBeLessThan(2 * 32 * RECORD_BYTES + SLACK_BYTES));
+    await soon(() => expect(fixture.diskBytes()).toBeLessThan(2 * 32 * RECORD_BYTES + SLACK_BYTES));
     expect(await fixture.expectIntact()).toEqual([]);
   });
 
@@ -67,7 +67,7 @@ describe('the space of the value log', () => {
     await fixture.put(span(0, 256));
     await call((done) => fixture.store.clear(keyOf(16), ALL.to, done));
     for (const index of span(16, 256)) fixture.model.delete(index);
-    await eventually(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(FILE_BYTES + SLACK_BYTES));
+    await soon(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(FILE_BYTES + SLACK_BYTES));
     await fixture.open();
     expect(await fixture.expectIntact()).toEqual([]);
   });
@@ -79,7 +79,7 @@ describe('the space of the value log', () => {
       Math.round((await fixture.store.sizeOf(keyOf(from), keyOf(to))) / RECORD_BYTES);
     expect([await records(0, 128), await records(10, 30), await records(200, 300)]).toEqual([128, 20, 0]);
     await fixture.delete(span(0, 20));
-    await expect.poll(() => records(10, 30), { timeout: 60_000 }).toBe(10);
+    await soon(async () => expect(await records(10, 30)).toBe(10));
   });
 
   it('is known to be garbage as soon as a write replaces it, also with a small value', async () => {
@@ -99,16 +99,12 @@ describe('the space of the value log', () => {
     const fixture = await open({ diskSpace });
     await fixture.put(span(0, 256));
     await fixture.delete(span(0, 256).filter((index) => index % 4 === 0));
-    await expect
-      .poll(() => fixture.store.sizeOf(ALL.from, ALL.to), { timeout: 60_000 })
-      .toBe(192 * RECORD_BYTES);
+    await soon(async () => expect(await fixture.store.sizeOf(ALL.from, ALL.to)).toBe(192 * RECORD_BYTES));
     diskSpace.mockClear();
-    await eventually(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(6));
+    await soon(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(6));
     expect(fixture.store.stats().valueLogBytesWritten).toBe(256 * RECORD_BYTES);
     space.freeBytes = 1.5e6;
-    await eventually(() =>
-      expect(fixture.diskBytes()).toBeLessThanOrEqual(192 * RECORD_BYTES + 2 * FILE_BYTES),
-    );
+    await soon(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(192 * RECORD_BYTES + 2 * FILE_BYTES));
     expect(await fixture.expectIntact()).toEqual([]);
   });
 });
@@ -124,7 +120,7 @@ describe('while collection is behind', () => {
     const remove = vi.spyOn(ValueLog.prototype, 'delete');
     remove.mockResolvedValueOnce().mockImplementationOnce(() => new Promise((resolve) => (resume = resolve)));
     await fixture.open();
-    await eventually(() => expect(remove).toHaveBeenCalledTimes(2));
+    await soon(() => expect(remove).toHaveBeenCalledTimes(2));
     onTestFinished(() => resume());
     return { fixture, resume };
   }
@@ -152,7 +148,7 @@ describe('while collection is behind', () => {
     }
     expect(finished).toEqual([]);
     resume();
-    await eventually(() => expect(finished).toEqual([0, 1, 2]));
+    await soon(() => expect(finished).toEqual([0, 1, 2]));
   });
 
   it('closing the store ends the pause', async () => {
@@ -194,19 +190,17 @@ describe('the value log on a nearly full disk', () => {
     );
     await fixture.delete(span(0, 256).filter((index) => index % 4 === 0));
     diskSpace.mockClear();
-    await eventually(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(50));
+    await soon(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(50));
     expect(fixture.store.stats().valueLogBytesWritten).toBe(256 * RECORD_BYTES);
     view.close();
-    await eventually(() =>
-      expect(fixture.diskBytes()).toBeLessThanOrEqual(192 * RECORD_BYTES + 2 * FILE_BYTES),
-    );
+    await soon(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(192 * RECORD_BYTES + 2 * FILE_BYTES));
   });
 
   it('loses its files without live values even if there is no room to rewrite others', async () => {
     const fixture = await open({ diskSpace: () => ({ freeBytes: 30e6, reserveBytes: 200e6 }) });
     await fixture.put(span(0, 128));
     await fixture.delete(span(0, 128));
-    await eventually(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(SLACK_BYTES));
+    await soon(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(SLACK_BYTES));
   });
 });
 
@@ -220,12 +214,12 @@ describe('a view of the value log', () => {
     await fixture.put(span(0, 128));
     const [view, values] = [await openView(fixture), new Map(fixture.model)];
     await fixture.delete(span(0, 128));
-    await eventually(() => expect(fixture.store.stats().viewDiskBytes).toBe(6 * FILE_BYTES));
-    await eventually(() => expect(fixture.paths()).toHaveLength(2));
+    await soon(() => expect(fixture.store.stats().viewDiskBytes).toBe(6 * FILE_BYTES));
+    await soon(() => expect(fixture.paths()).toHaveLength(2));
     expectRows(await read(view), values);
     expect(closedFiles()).toEqual([]);
     view.close();
-    await eventually(() => expect(closedFiles()).toHaveLength(6));
+    await soon(() => expect(closedFiles()).toHaveLength(6));
     await fixture.close();
     await expect(read(view)).rejects.toThrow('closed');
     expect(closedFiles().sort()).toEqual(opened.mock.calls.flat());
@@ -236,7 +230,7 @@ describe('a view of the value log', () => {
     await fixture.put(span(0, 128));
     const view = await openView(fixture);
     await fixture.delete(span(0, 128));
-    await eventually(() => expect(view.isRevoked).toBe(true));
+    await soon(() => expect(view.isRevoked).toBe(true));
     await expect(read(view)).rejects.toMatchObject({ code: 'ESTALE' });
   });
 });
@@ -289,7 +283,7 @@ describe('a value in the value log', () => {
     await fixture.put(span(0, 3), () => randomBytes(1_500_000));
     await fixture.open();
     await fixture.delete([0, 2]);
-    await eventually(() => expect(fixture.diskBytes()).toBeLessThan(1_600_000));
+    await soon(() => expect(fixture.diskBytes()).toBeLessThan(1_600_000));
     expect(await fixture.expectIntact()).toEqual([]);
   });
 
@@ -298,7 +292,7 @@ describe('a value in the value log', () => {
     await fixture.put(span(0, 128));
     await fixture.open({ inlinesValues: true, maySeparate: () => false });
     for (const index of span(0, 128).filter(isOdd)) await fixture.put([index]);
-    await eventually(() => expect([fixture.paths(), fixture.store.stats().valueLogFiles]).toEqual([[], 0]));
+    await soon(() => expect([fixture.paths(), fixture.store.stats().valueLogFiles]).toEqual([[], 0]));
     await fixture.open({ repairsDamage: false });
     expect(await fixture.expectIntact()).toEqual([]);
   });
@@ -329,9 +323,7 @@ describe('the value log after a crash', () => {
     await fixture.close();
     const crashes = fixture.captureSteps();
     await fixture.open();
-    await eventually(() =>
-      expect(fixture.diskBytes()).toBeLessThanOrEqual(24 * RECORD_BYTES + 2 * FILE_BYTES),
-    );
+    await soon(() => expect(fixture.diskBytes()).toBeLessThanOrEqual(24 * RECORD_BYTES + 2 * FILE_BYTES));
     vi.restoreAllMocks();
     expect(crashes.length).toBeGreaterThan(8);
     for (const restore of crashes) {

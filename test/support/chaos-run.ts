@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished, vi } from 'vitest';
-import { eventually } from './processes.ts';
+import { eventually } from './wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 

@@ -15,7 +15,6 @@ import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import { type CommandResult, runCommand } from './command.ts';
 
-export { eventually } from '../../lab/chaos/cluster/process.ts';
 export { partitionsLedBy, type TestCluster };
 
 export interface OperatedCluster extends TestCluster {

@@ -19,7 +19,7 @@ import type { Topology } from '../../src/common/topology.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
 import type { StatusReply } from '../../src/wire/protocol/index.ts';
-import { eventually } from './processes.ts';
+import { eventually } from './wait.ts';
 
 type Docker = ReturnType<ContainerRuntimeClient['container']['getById']>;
 

@@ -1,20 +1,16 @@
 /** Waits for the background work of queues and consumer groups. */
 import { expect, onTestFinished } from 'vitest';
 import type { Queue, QueueStats } from '../../src/client/index.ts';
-
-const POLLING = { timeout: 60_000, interval: 10 };
-
-/** Returns matchers that are retried until they hold. */
-export function soon<T>(probe: () => T | Promise<T>): ReturnType<typeof expect.poll<T>> {
-  return expect.poll(probe as () => T, POLLING);
-}
+import { soon } from './wait.ts';
 
 /** Waits until a queue has these numbers of messages, and none in the other states. */
 export async function statsReach(
   queue: Queue<never> | Queue,
   counts: Partial<QueueStats> = {},
 ): Promise<void> {
-  await soon(() => queue.stats()).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, ...counts });
+  await soon(async () =>
+    expect(await queue.stats()).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, ...counts }),
+  );
 }
 
 /** Returns a promise, and the function that resolves it. It is resolved at the end of the test at the latest. */

@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { vi } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { etcdRestoreProgram } from '../../lab/chaos/os/tools.ts';
 import { requirePackages } from './programs.ts';
+import { soon } from './wait.ts';
 
 const run = promisify(execFile);
 
@@ -120,7 +120,7 @@ export class TestEtcd {
       ];
       member.process ??= spawn('etcd', [...this.#identity(member), ...urls, ...secure], { stdio: 'ignore' });
     }
-    await vi.waitFor(() => this.leader(), { timeout: 30_000, interval: 100 });
+    await soon(() => this.leader(), { timeout: 30_000, interval: 100 });
   }
 
   async kill(...members: Member[]): Promise<void> {

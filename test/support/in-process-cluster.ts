@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { expect, onTestFailed, onTestFinished, vi } from 'vitest';
+import { expect, onTestFailed, onTestFinished } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createLog } from '../../src/common/log.ts';
@@ -18,13 +18,9 @@ import {
 } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { type Connector, makeHello } from '../../src/wire/protocol/index.ts';
+import { soon } from './wait.ts';
 
 export const CLIENT = makeHello({ role: 'client' });
-
-/** Resolves with the result once `check` does not throw. */
-export function soon<T>(check: () => T | Promise<T>, timeout = 60_000): Promise<T> {
-  return vi.waitFor(check, { timeout, interval: 50 });
-}
 
 /** The options with which a node checkpoints often and keeps a short log. */
 export const SHORT_LOG = { walRetentionBytes: 65_536, walSegmentBytes: 65_536, checkpointBytes: 65_536 };

@@ -6,8 +6,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
-import { eventually, freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/process.ts';
 import { requirePackages } from './programs.ts';
+import { eventually } from './wait.ts';
 
 export interface Minio {
   /** Such as `http://127.0.0.1:9000`. */

@@ -3,7 +3,6 @@
  * each test, and their logs are printed if it fails.
  */
 import { afterAll, afterEach } from 'vitest';
-import { eventually } from '../../lab/chaos/cluster/process.ts';
 import {
   type ProcessCluster,
   type ProcessClusterOptions,
@@ -11,8 +10,10 @@ import {
   prepareProcesses,
 } from '../../lab/chaos/cluster/process-cluster.ts';
 import type { Topology } from '../../src/common/topology.ts';
+import { eventually } from './wait.ts';
 
-export { ClusterProcess, eventually, freePort, HEALTHY_TIMEOUT_MS } from '../../lab/chaos/cluster/process.ts';
+export { HEALTHY_TIMEOUT_MS } from '../../lab/chaos/cluster/eventually.ts';
+export { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
 export { type ProcessCluster, partitionsLedBy } from '../../lab/chaos/cluster/process-cluster.ts';
 
 const clusters = new Set<ProcessCluster>();

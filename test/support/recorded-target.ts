@@ -10,6 +10,7 @@ import type { Random } from '../../src/common/random.ts';
 import { MemoryTarget } from './doubles/memory-target.ts';
 import { InProcessCluster } from './in-process-cluster.ts';
 import { keyIn, stallCommit } from './unfinished-transactions.ts';
+import { eventually } from './wait.ts';
 
 export const HOUR_MS = 3_600_000;
 const HOURS = 12;
@@ -38,7 +39,7 @@ export interface RecordedTarget {
 
 async function nextMillisecond(): Promise<number> {
   const time = Date.now() + 1;
-  await vi.waitUntil(() => Date.now() > time, { interval: 1 });
+  await eventually('the clock to advance', () => Date.now() > time);
   return time;
 }
 

@@ -26,7 +26,8 @@ import type { RouterOptions } from '../../src/router/index.ts';
 import { initCa, issue } from '../../src/tools/certs/index.ts';
 import { createConnector } from '../../src/wire/dial/index.ts';
 import type { Connector } from '../../src/wire/protocol/index.ts';
-import { CLIENT, InProcessCluster, soon } from './in-process-cluster.ts';
+import { CLIENT, InProcessCluster } from './in-process-cluster.ts';
+import { soon } from './wait.ts';
 
 export const LOOPBACK = ['127.0.0.1', 'localhost'];
 export const HTTP = { httpListen: '127.0.0.1:0' };

@@ -11,8 +11,8 @@ import {
 } from '../../src/backup/index.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { MemoryTarget } from './doubles/memory-target.ts';
-import { soon } from './in-process-cluster.ts';
 import { readRestoredKeys } from './restored-keys.ts';
+import { soon } from './wait.ts';
 
 const REQUESTS = { signal: new AbortController().signal, timeoutMs: 60_000, readSettings: async () => null };
 

@@ -3,7 +3,7 @@ import { expect, onTestFinished, vi } from 'vitest';
 import type { Keyspace } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
-import { soon } from './in-process-cluster.ts';
+import { soon } from './wait.ts';
 
 /** Returns a key with this prefix in a partition of a cluster with `partitions` partitions. */
 export function keyIn(partition: number, prefix: string, partitions = 4): string {

@@ -10,7 +10,7 @@ import { rm } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach } from 'vitest';
 import { type CommandResult, runCommand } from './command.ts';
-import { eventually } from './processes.ts';
+import { eventually } from './wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 /** Liveness only: generous, because the machine may be shared. */

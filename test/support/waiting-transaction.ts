@@ -3,8 +3,8 @@ import { expect } from 'vitest';
 import type { Keyspace, RingkeepClient, WaitingTransaction } from '../../src/client/index.ts';
 import type { ClusterOptions, TestNode } from '../../src/testing/index.ts';
 import type { OperatedCluster } from './cluster.ts';
-import { soon } from './in-process-cluster.ts';
 import { keyIn as keyInPartition } from './unfinished-transactions.ts';
+import { soon } from './wait.ts';
 
 /** A cluster in which one partition can lose its quorum while another keeps it. */
 export const FOUR_NODES = { nodes: 4, partitions: 8 } satisfies ClusterOptions;

@@ -1,5 +1,6 @@
 /** Tests when a certificate renewal counts as loaded, and when as missed. */
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
+import { eventually } from '../../../test/support/wait.ts';
 import { CertificateRenewer } from './certificate-renewer.ts';
 
 const TIMING = { pauseMs: 60_000, pollMs: 1, pollsMax: 3 };
@@ -29,7 +30,7 @@ it('names a process that keeps presenting the old one, or presents none at the e
 
 it('waits for a process that does not answer for a while', async () => {
   const { renewals, looks } = startRenewer((look) => (look < 10 ? null : NEW));
-  await vi.waitUntil(() => looks() === 10, { timeout: 10_000 });
+  await eventually('ten checks', () => looks() === 10);
   expect(await renewals.stop()).toEqual({ renewals: 1, takenUp: 1, missed: [] });
 });
 

@@ -14,8 +14,9 @@ import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
 import { certificateFiles } from '#src/disk/certificate-files.ts';
 import type { CertificateAuthority } from './certificate-authority.ts';
+import { eventually } from './eventually.ts';
 import { sendHttpRequest } from './http.ts';
-import { eventually, STEP_TIMEOUT_MS } from './process.ts';
+import { STEP_TIMEOUT_MS } from './process.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 /** The timeout of an etcd leadership transfer, which responds only once the successor has taken over. */

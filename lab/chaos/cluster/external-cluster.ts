@@ -18,6 +18,7 @@ import {
   type ScrubReply,
   type StatusReply,
 } from '#src/wire/protocol/index.ts';
+import { eventually } from './eventually.ts';
 import { findHealthProblem } from './health.ts';
 import {
   findProcess,
@@ -26,7 +27,6 @@ import {
   type ProcessKind,
   signalIfSame,
 } from './local-process.ts';
-import { eventually } from './process.ts';
 import type { ChaosCluster, Member } from './target.ts';
 import { ResumeWatchdog } from './watchdog.ts';
 

@@ -5,11 +5,12 @@
 
 export { CertificateRenewer } from './certificate-renewer.ts';
 export { type EtcdMember, makeLeader, waitForLeader } from './etcd.ts';
+export { eventually } from './eventually.ts';
 export { ExternalCluster, ExternalMember } from './external-cluster.ts';
 export { Flow, type FlowShape, sumDeliveredBytes } from './link-proxy.ts';
 export { allDirections, type Direction, Links } from './links.ts';
 export { readProcess, waitForProcessState } from './local-process.ts';
-export { ClusterProcess, eventually, type Launch, STEP_TIMEOUT_MS } from './process.ts';
+export { ClusterProcess, type Launch, STEP_TIMEOUT_MS } from './process.ts';
 export { ProcessCluster, partitionsLedBy, prepareProcesses } from './process-cluster.ts';
 export { ManagedRecovery, restartUntilRunning } from './recovery.ts';
 export type {

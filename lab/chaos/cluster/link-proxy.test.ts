@@ -4,8 +4,9 @@ import { createServer, connect as dial, type Server, type Socket } from 'node:ne
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createRandom } from '#src/common/random.ts';
+import { eventually } from './eventually.ts';
 import { Flow, HEALTHY_SHAPE, LinkProxy } from './link-proxy.ts';
-import { eventually, freePort } from './process.ts';
+import { freePort } from './process.ts';
 
 /** A server that answers every byte with itself, behind a proxy. */
 class Echo {

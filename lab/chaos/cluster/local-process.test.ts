@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { expect, it, onTestFinished } from 'vitest';
+import { eventually } from './eventually.ts';
 import {
   findProcess,
   isLocalAddress,
@@ -18,7 +19,6 @@ import {
   readProcessState,
   signalIfSame,
 } from './local-process.ts';
-import { eventually } from './process.ts';
 import { ResumeWatchdog } from './watchdog.ts';
 
 const LINUX = process.platform === 'linux';

@@ -11,7 +11,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { basename } from 'node:path';
 import { isLoopback, parseAddress } from '#src/wire/dial/index.ts';
-import { eventually } from './process.ts';
+import { eventually } from './eventually.ts';
 
 /** The role of a process in a cluster. */
 export type ProcessKind = 'node' | 'router';

@@ -27,16 +27,10 @@ import {
 } from '#src/wire/protocol/index.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { findAgreedLeader } from './etcd.ts';
+import { eventually, HEALTHY_TIMEOUT_MS } from './eventually.ts';
 import { findHealthProblem } from './health.ts';
 import { allDirections, Links } from './links.ts';
-import {
-  ClusterProcess,
-  eventually,
-  freePort,
-  HEALTHY_TIMEOUT_MS,
-  HOST,
-  STEP_TIMEOUT_MS,
-} from './process.ts';
+import { ClusterProcess, freePort, HOST, STEP_TIMEOUT_MS } from './process.ts';
 import type { ChaosCluster } from './target.ts';
 import { Watchdog } from './watchdog.ts';
 import type { Zones } from './zones.ts';

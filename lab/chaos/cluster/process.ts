@@ -13,7 +13,6 @@ import type { Agent } from 'node:https';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type HttpResponse, sendHttpRequest } from './http.ts';
 
@@ -29,49 +28,15 @@ export const HOST = '127.0.0.1';
  */
 const PORT_MIN = 15_000;
 const PORT_MAX = 32_000;
-const POLL_MS = 25;
 const LOG_TAIL_LINES = 40;
 const TERMINATE_TIMEOUT_MS = 15_000;
 /** A process that is not ready within this time is killed, because it may be paused or hung. In ms. */
 const START_TIMEOUT_MS = 45_000;
 /**
- * The timeout for a cluster to become healthy, in ms. It is meant to catch a cluster that never recovers, not
- * a slow one, and is generous because the machine may be shared.
- */
-export const HEALTHY_TIMEOUT_MS = 60_000;
-/**
  * The timeout of one wait during fault injection, such as for a new leader, in ms. A concurrent fault may
  * prevent the awaited event from ever happening.
  */
 export const STEP_TIMEOUT_MS = 20_000;
-
-/**
- * Polls `probe` until it returns a value other than null. While the probe is not satisfied, it can return
- * `notYet(reason)`, which records the reason and returns null. On timeout, rejects with RingkeepError
- * NOT_READY and the last recorded reason.
- */
-export async function eventually<T>(
-  description: string,
-  probe: (notYet: (text: string) => null) => Promise<T | null> | T | null,
-  timeoutMs: number = HEALTHY_TIMEOUT_MS,
-): Promise<T> {
-  const until = performance.now() + timeoutMs;
-  let reason = '';
-  const notYet = (text: string): null => {
-    reason = text;
-    return null;
-  };
-  for (;;) {
-    const value = await probe(notYet);
-    if (value !== null) return value;
-    if (performance.now() > until)
-      throw new RingkeepError(
-        'NOT_READY',
-        `timeout after ${timeoutMs} ms waiting for ${description} (${reason})`,
-      );
-    await delay(POLL_MS);
-  }
-}
 
 /**
  * The most recently allocated ports. They are not reused, because their owners may not be listening yet or

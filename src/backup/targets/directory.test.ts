@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { describeTargetContract, openForTest } from '../../../test/contract/backup-target.ts';
+import { soon } from '../../../test/support/wait.ts';
 import { TARGET_TEMPORARY_AGE_MS } from './directory.ts';
 
 const BYTE = Buffer.from('x');
@@ -155,7 +156,7 @@ it('does not mistake a directory that has disappeared for an empty one, and cont
   ])
     await expect(call()).rejects.toThrow(/^UNAVAILABLE: .*has disappeared/);
   const read = patient.get('a/1');
-  await vi.waitFor(() => expect(onRetry).toHaveBeenCalled(), 60_000);
+  await soon(() => expect(onRetry).toHaveBeenCalled());
   await fs.rename(away, root);
   expect(await read).toEqual(BYTE);
 });

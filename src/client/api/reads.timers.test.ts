@@ -11,7 +11,8 @@ import {
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ReadOptions } from '../calls/options.ts';
@@ -110,7 +111,7 @@ describe('an unanswered attempt', () => {
       expect(performance.now() - startedAt).toBeLessThan(1_000);
     }
     expect(getsOf(silent)).toHaveLength(1);
-    await until('the slow one to be told', () => silent.cancels.length === 1);
+    await eventually('the slow one to be told', () => silent.cancels.length === 1);
     // The unanswered requests count as load, so that voter is avoided.
     for (let at = 0; at < 50; at++) await direct.get('k', { read: 'quorum' });
     expect(getsOf(silent)).toHaveLength(1);
@@ -134,7 +135,7 @@ describe('an unanswered attempt', () => {
     );
     const asked = nodes.flatMap(getsOf).length;
     expect(asked).toBeGreaterThanOrEqual(2);
-    await until('all to be cancelled', () => nodes.flatMap(({ cancels }) => cancels).length === asked);
+    await eventually('all to be cancelled', () => nodes.flatMap(({ cancels }) => cancels).length === asked);
     await direct.close();
   });
 
@@ -146,7 +147,7 @@ describe('an unanswered attempt', () => {
     };
     const { direct, nodes } = setUp({ n1: late, n2: late, n3: late });
     const read = direct.get('k', { read: 'session' });
-    await until('a hedge', () => nodes.flatMap(getsOf).length === 2);
+    await eventually('a hedge', () => nodes.flatMap(getsOf).length === 2);
     answers[0]!();
     expect(await read).toBeUndefined();
   });

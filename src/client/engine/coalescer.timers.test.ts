@@ -11,7 +11,8 @@ import {
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
 import { COALESCING_PROTOCOL } from '../../common/protocol-versions.ts';
@@ -267,7 +268,7 @@ describe('the calls of a coalesced request', () => {
       const { db, putAll, sent, shapes } = await setUp([silence]);
       const ending = new AbortController();
       const carried = atOnce(() => putAll(KEYS, { signal: ending.signal }));
-      await until('the run is sent', () => sent.length === 1);
+      await eventually('the run is sent', () => sent.length === 1);
       const gathered = atOnce(() => putAll(KEYS, { signal: ending.signal }));
       if (code === 'CLOSED') db.destroy();
       else ending.abort();

@@ -13,7 +13,8 @@ import {
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
@@ -100,14 +101,14 @@ describe('a direct client that is told of routers', () => {
     const codes: string[] = [];
     db.on('error', ({ code }) => codes.push(code));
     fixture.router.stop();
-    await until('it watches at r3', () => r3.watchers.size === 1);
+    await eventually('it watches at r3', () => r3.watchers.size === 1);
     expect(codes).not.toContain('WRONG_CLUSTER');
     fixture.router.state = 'up';
     r3.stop();
-    await until('it is back', () => fixture.router.watchers.size === 1);
+    await eventually('it is back', () => fixture.router.watchers.size === 1);
     r3.state = 'up';
     fixture.router.stop();
-    await until('it watches at r3 again', () => r3.watchers.size === 1);
+    await eventually('it watches at r3 again', () => r3.watchers.size === 1);
     expect(r2.dials).toBe(1);
   });
 
@@ -116,7 +117,7 @@ describe('a direct client that is told of routers', () => {
     let failures = 0;
     db.on('error', () => failures++);
     fixture.router.stop();
-    await until('it has tried all that it knows', () => failures === 1 + NODES.length);
+    await eventually('it has tried all that it knows', () => failures === 1 + NODES.length);
     expect(r2.dials + r3.dials).toBe(0);
   });
 });
@@ -140,7 +141,7 @@ describe('a direct client in a zone', () => {
       for (let n = 0; n < times; n += 1) await db.get('k', { read: 'stale' });
     };
     await read(1);
-    await until('all are connected', () => NODES.every((id) => fixture.node(id).sessions.size === 1));
+    await eventually('all are connected', () => NODES.every((id) => fixture.node(id).sessions.size === 1));
     const near = fixture.node('n2');
     near.requests.length = 0;
     return { near, read };
@@ -195,7 +196,7 @@ describe('direct mode', () => {
     await db.put('k', 1);
     fixture.move(null);
     const write = db.put('k', 2);
-    await until('it was refused', () => fixture.node('n1').requests.length >= 3);
+    await eventually('it was refused', () => fixture.node('n1').requests.length >= 3);
     fixture.move('n3');
     expect(await write).toMatchObject({ duplicate: false });
     expect(await db.get('k')).toBe(2);
@@ -212,7 +213,7 @@ describe('direct mode', () => {
     n1.script = (request, session) => void fixture.model.execute(request, session.clientId);
     const write = db.increment('count');
     const read = db.get('k');
-    await until('both are sent', () => n1.requests.length === length + 2);
+    await eventually('both are sent', () => n1.requests.length === length + 2);
     fixture.move('n3');
     expect(await write).toMatchObject({ value: 2, duplicate: true });
     expect(await read).toBe(1);
@@ -227,7 +228,7 @@ describe('direct mode', () => {
     await db.put('k', 1);
     n1.script = () => {};
     const all = [db.get('k'), db.increment('count'), db.get('k'), db.increment('count')];
-    await until('it is full', () => n1.requests.length === 4);
+    await eventually('it is full', () => n1.requests.length === 4);
     fixture.move('n3');
     expect(await Promise.all(all)).toMatchObject([1, { value: 1 }, 1, { value: 2 }]);
     expect(fixture.model.applied).toBe(3);
@@ -263,7 +264,7 @@ describe('direct mode', () => {
     n1.script = () => {};
     n1.state = 'silent';
     const read = db.get('k');
-    await until('the watch has left the router for n1', () => n1.dials > dials);
+    await eventually('the watch has left the router for n1', () => n1.dials > dials);
     for (const session of [...n1.sessions]) session.cut();
     fixture.move('n3');
     expect(await read).toBe(1);
@@ -291,7 +292,7 @@ describe('direct mode', () => {
     await db.put('k', 1);
     fixture.router.stop();
     await db.put('k', 2);
-    await until('a node is watched', () => NODES.some((id) => fixture.node(id).watchers.size > 0));
+    await eventually('a node is watched', () => NODES.some((id) => fixture.node(id).watchers.size > 0));
     fixture.move('n3');
     await db.put('k', 3);
     const fresh = fixture.client(['n2.test:1']);

@@ -13,7 +13,8 @@ import {
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import type { RingkeepClient } from '../api/client.ts';
@@ -173,7 +174,7 @@ describe('a direct client', () => {
       node.script = (request, session) => void answers.push(() => session.reply(fixture.answer(request)));
     const atCopy = n2.requests.length;
     fixture.lead({ [HOME]: 'n3' });
-    await until('what was at home is at its new leader', () => n3.requests.length > 0);
+    await eventually('what was at home is at its new leader', () => n3.requests.length > 0);
     expect(n2.cancels.length).toBeLessThan(atCopy);
     for (const node of [n1, n3]) node.script = (request, session) => session.reply(fixture.answer(request));
     for (const answer of answers) answer();
@@ -204,7 +205,7 @@ describe('a hedge', () => {
       node.script = () => {};
       for (let n = 0; n < 500 && node.requests.length === 0; n++) await read(db, 1);
       expect(node.requests).toHaveLength(1);
-      await until('the slow one is told', () => node.cancels.length === 1);
+      await eventually('the slow one is told', () => node.cancels.length === 1);
       // The unanswered requests count as load, so that node is avoided.
       await read(db, 30);
       expect(node.requests).toHaveLength(1);
@@ -222,7 +223,7 @@ describe('a hedge', () => {
       if (`${Buffer.from(request.key)}` === 'hot') answer(request, session);
     };
     for (let n = 0; n < 3; n++) void db.get('{hot}cold').catch(() => {});
-    await until('n1 has more to do', () => n1.requests.slice(-3).every(({ key }) => key.length > 3));
+    await eventually('n1 has more to do', () => n1.requests.slice(-3).every(({ key }) => key.length > 3));
     fixture.reset();
     n2.script = () => {};
     await read(db, 1);
@@ -265,7 +266,7 @@ describe('a hedge', () => {
     expect(await db.get('hot')).toBe('v');
     expect(router.requests).toHaveLength(2);
     expect(router.requests[1]).toMatchObject({ attempt: 1, beside: first!.id });
-    await until('the first one is cancelled', () => router.cancels.length === 1);
+    await eventually('the first one is cancelled', () => router.cancels.length === 1);
     // A key that is not salted has one attempt.
     fixture.copies = [];
     await read(db, 1);
@@ -287,7 +288,7 @@ describe('a hedge', () => {
       else session.reply(refusal(request, 'UNAVAILABLE'));
     };
     const get = db.get('hot');
-    await until('both are there', () => router.requests.length === 2);
+    await eventually('both are there', () => router.requests.length === 2);
     answerFirst();
     expect(await get).toBe('v');
   });

@@ -12,7 +12,8 @@ import {
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { SALT_PROTOCOL } from '../../common/protocol-versions.ts';
@@ -304,7 +305,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
         if (!request.saltIn || request.attempt > 1) session.reply(fixture.answer(request));
       };
     const adds = Array.from({ length: 30 }, () => db.add('hits'));
-    await until('30 increments', () => fixture.requests.length === 30);
+    await eventually('30 increments', () => fixture.requests.length === 30);
     const lost = fixture.requests.filter(({ saltIn }) => saltIn);
     expect(lost.length).toBeGreaterThan(0);
     await fixture.reconnected(db);
@@ -338,7 +339,7 @@ it('goes home while a sub-counter has no leader, unless it may have counted ther
   fixture.reset();
   const first = Array.from({ length: 12 }, () => db.add('hits'));
   const attempts = () => fixture.requests.filter(({ attempt }) => attempt === 1);
-  await until('12 increments', () => attempts().length === 12);
+  await eventually('12 increments', () => attempts().length === 12);
   expect(lost.length).toBeGreaterThan(0);
   // The client learns that from a few more answers.
   for (let n = 0; n < 5; n++) await db.add(OTHERS[0]!);

@@ -11,7 +11,8 @@ import {
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
@@ -100,7 +101,7 @@ describe('the outcome of a write', () => {
     const { db, router, writes } = setUp(['drop']);
     expect(await failureCodeOf(db.put('k', 1))).toBe('DEADLINE_EXCEEDED unknown');
     expect(writes.length).toBeGreaterThan(1);
-    await until('the server was told', () => router.cancels.length === writes.length);
+    await eventually('the server was told', () => router.cancels.length === writes.length);
   });
 
   it('is applied if it took effect below the requested level, regardless of later answers', async () => {
@@ -197,7 +198,7 @@ describe('a retried write', () => {
   it('keeps the low-water mark below itself while it is unfinished', async () => {
     const { db, writes } = setUp(['drop', 'apply']);
     const first = db.put('{tag}a', 1);
-    await until('the first is under way', () => writes.length === 1);
+    await eventually('the first is under way', () => writes.length === 1);
     await db.put('{tag}b', 2);
     await first;
     const [a, b] = writes;
@@ -234,7 +235,7 @@ describe('the deduplication session', () => {
     const { db, model, writes } = setUp(['apply', 'apply and cut', 'apply']);
     await db.put('{t}a', 1);
     const write = failureCodeOf(db.put('{t}b', 1));
-    await until('the first attempt was applied', () => model.applied === 2);
+    await eventually('the first attempt was applied', () => model.applied === 2);
     model.logTime += model.windowMs * 2;
     expect(await write).toBe('SESSION_EXPIRED unknown');
     expect(model.applied).toBe(2);
@@ -246,7 +247,7 @@ describe('the deduplication session', () => {
     const { db, model, writes } = setUp(['apply', 'drop', 'apply', expired, 'apply']);
     await db.put('{t}a', 1);
     const lost = failureCodeOf(db.put('{t}b', 1));
-    await until('it is under way', () => writes.length === 2);
+    await eventually('it is under way', () => writes.length === 2);
     await db.put('{t}c', 1);
     expect(await lost).toBe('SESSION_EXPIRED unknown');
     expect(model.applied).toBe(2);
@@ -278,12 +279,12 @@ describe('an abort', () => {
     const { db, router, writes } = setUp(['drop'], { requestTimeoutMs: 60_000 });
     const controller = new AbortController();
     const write = errorOf(db.put('k', 1, { signal: controller.signal }));
-    await until('it was sent', () => writes.length === 1);
+    await eventually('it was sent', () => writes.length === 1);
     controller.abort(new Error('enough'));
     const error = await write;
     expect(`${error.code} ${error.outcome}`).toBe('CANCELLED unknown');
     expect(error.cause).toEqual(new Error('enough'));
-    await until('the server was told', () => router.cancels.length === 1);
+    await eventually('the server was told', () => router.cancels.length === 1);
     expect(router.cancels).toEqual([writes[0]!.id]);
   });
 
@@ -292,7 +293,7 @@ describe('an abort', () => {
     const { db, writes } = setUp([slow], { requestTimeoutMs: 60_000 });
     const controller = new AbortController();
     const write = failureCodeOf(db.put('k', 1, { signal: controller.signal }));
-    await until('it was refused', () => writes.length === 1);
+    await eventually('it was refused', () => writes.length === 1);
     await new Promise((resolve) => setImmediate(resolve));
     await new Promise((resolve) => setImmediate(resolve));
     controller.abort();
@@ -303,7 +304,7 @@ describe('an abort', () => {
     const { db, router } = setUp(['drop', 'apply'], { requestTimeoutMs: 60_000 });
     const controller = new AbortController();
     const read = failureCodeOf(db.get('k', { signal: controller.signal }));
-    await until('it was sent', () => router.requests.length === 1);
+    await eventually('it was sent', () => router.requests.length === 1);
     controller.abort();
     expect(await read).toBe('CANCELLED not_applied');
     const other = new AbortController();
@@ -317,7 +318,7 @@ describe('closing a client', () => {
   it('close waits for open operations, accepts no new ones, and ends the connections', async () => {
     const { db, router } = setUp(['drop', 'apply']);
     const read = db.get('k');
-    await until('it was sent', () => router.requests.length === 1);
+    await eventually('it was sent', () => router.requests.length === 1);
     const closed = db.close();
     expect(await failureCodeOf(db.get('other'))).toBe('CLOSED not_applied');
     await closed;
@@ -329,7 +330,7 @@ describe('closing a client', () => {
   it('destroy does not wait, and writes that were sent end as unknown', async () => {
     const { db, writes } = setUp(['drop'], { requestTimeoutMs: 60_000 });
     const answered = failureCodeOf(db.put('k', 1));
-    await until('it was sent', () => writes.length === 1);
+    await eventually('it was sent', () => writes.length === 1);
     const taken = failureCodeOf(db.put('k2', 1));
     db.destroy();
     expect([await answered, await taken]).toEqual(['CLOSED unknown', 'CLOSED unknown']);
@@ -350,7 +351,7 @@ describe('the limits of a client', () => {
     const error = await errorOf(db.put('k4', 4));
     expect(`${error.code} ${error.outcome}`).toBe('OVERLOADED not_applied');
     expect(error.retryAfterMs).toBeGreaterThan(0);
-    await until('the others were sent', () => writes.length === 3);
+    await eventually('the others were sent', () => writes.length === 3);
     db.destroy();
     expect(await Promise.all(open)).toEqual(new Array(3).fill('CLOSED unknown'));
   });
@@ -372,7 +373,7 @@ describe('the limits of a client', () => {
     });
     router.maxInFlight = 10_000;
     const writesOpen = Array.from({ length: 2_100 }, (_, n) => failureCodeOf(db.put(`{t}${n}`, n)));
-    await until('the window is full', () => writes.length === 2_048);
+    await eventually('the window is full', () => writes.length === 2_048);
     await new Promise((resolve) => setImmediate(resolve));
     expect(writes.length).toBe(2_048);
     db.destroy();

@@ -2,7 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
@@ -54,14 +55,14 @@ describe('routed mode', () => {
       held.push(() => session.reply(model.execute(request, session.clientId)));
     };
     const open = db.get('k');
-    await until('it is under way', () => held.length === 1);
+    await eventually('it is under way', () => held.length === 1);
     for (const session of first!.sessions) session.goaway();
-    await until('the client has moved', () => second!.sessions.size === 1);
+    await eventually('the client has moved', () => second!.sessions.size === 1);
     await db.put('k', 2);
     expect(first!.requests).toHaveLength(1);
     held[0]!();
     expect(await open).toBe(2);
-    await until('the old session has ended', () => first!.sessions.size === 0);
+    await eventually('the old session has ended', () => first!.sessions.size === 0);
   });
 
   it('waits for a router that comes back', async () => {

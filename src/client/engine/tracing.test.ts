@@ -15,7 +15,8 @@ import {
   ScriptedServer,
   StoreModel,
 } from '../../../test/support/doubles/client-network.ts';
-import { clientFor, errorOf, failureCodeOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { AttemptTrace, OperationTrace, RetryTrace } from './tracing.ts';
 
 const PARENT = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
@@ -273,7 +274,7 @@ describe('the context of events', () => {
     await place.run('used here', () => db.get('k'));
     router.stop();
     const waiting = place.run('used here', () => errorOf(db.get('k')));
-    await until('another connection was tried', () => seen.length >= 3);
+    await eventually('another connection was tried', () => seen.length >= 3);
     db.destroy();
     await waiting;
     expect(seen.slice(0, 3)).toEqual([
@@ -351,7 +352,7 @@ describe('a subscriber', () => {
         throw new Error('of a tracer');
       });
     expect(await db.get('k')).toBeUndefined();
-    await until('the process is told', () => thrown.length === 3);
+    await eventually('the process is told', () => thrown.length === 3);
   });
 });
 

@@ -8,7 +8,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { refusal, ScriptedNetwork } from '../../../test/support/doubles/client-network.ts';
 import { clientOf, RangeModel } from '../../../test/support/doubles/range-model.ts';
-import { clientFor, errorOf, until } from '../../../test/support/fixtures/client-fixtures.ts';
+import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { createRandom, type Random } from '../../common/random.ts';
@@ -174,7 +175,10 @@ describe('a watch', () => {
       if (request.watch?.partition === 0) model.script(request, session);
       else held.push(() => model.script(request, session));
     }).watch();
-    await until('the others are asked', () => held.length === PARTITIONS - 1 && model.answered.watch === 1);
+    await eventually(
+      'the others are asked',
+      () => held.length === PARTITIONS - 1 && model.answered.watch === 1,
+    );
     await new Promise(setImmediate);
     await new Promise(setImmediate);
     expect(watch.token).toBe('');

@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { topologyOf } from '../../../test/support/fixtures/router.ts';
-import { listen, until } from '../../../test/support/fixtures/wire.ts';
+import { listen } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { silentLog } from '../../common/log.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
@@ -77,16 +78,16 @@ function linksTo(routers: readonly string[]) {
 it('refuses a controller while one of a later term is attached, and accepts it once that one has gone', async () => {
   const [old, present] = [await startFakeRouter('r1', { term: 5 }), await startFakeRouter('r2', { term: 9 })];
   const { obeyed: accepted } = linksTo([old.server.address, present.server.address]);
-  await until(() => old.streams.size + present.streams.size === 2, 'both are attached');
+  await eventually('both are attached', () => old.streams.size + present.streams.size === 2);
   present.tell(1);
-  await until(() => accepted.length === 1, 'the later one is obeyed');
+  await eventually('the later one is obeyed', () => accepted.length === 1);
   const [refused] = old.streams;
   old.tell(2);
-  await until(() => !old.streams.has(refused!), 'the stream of the earlier one is ended');
+  await eventually('the stream of the earlier one is ended', () => !old.streams.has(refused!));
   present.server.kill();
-  await until(() => old.streams.size === 1, 'it attaches again');
+  await eventually('it attaches again', () => old.streams.size === 1);
   old.tell(3);
-  await until(() => accepted.length === 2, 'the earlier one is obeyed');
+  await eventually('the earlier one is obeyed', () => accepted.length === 2);
   expect(accepted).toEqual([1, 3]);
 });
 
@@ -97,10 +98,10 @@ it('finds a router that it was started with at its new address', async () => {
   ];
   const { links } = linksTo([before.server.address]);
   links.setRouters([before.record]);
-  await until(() => links.attached, 'it is attached');
+  await eventually('it is attached', () => links.attached);
   links.setRouters([after.record]);
   before.server.kill();
-  await until(() => after.streams.size === 1, 'it is attached at the new address');
+  await eventually('it is attached at the new address', () => after.streams.size === 1);
 });
 
 it('attaches once to each announced router, until it is no longer announced', async () => {
@@ -109,15 +110,15 @@ it('attaches once to each announced router, until it is no longer announced', as
     await startFakeRouter('r2', { term: 1 }),
   ];
   const { links } = linksTo([given.server.address.replace('127.0.0.1', 'localhost')]);
-  await until(() => given.streams.size === 1, 'the given one is attached');
+  await eventually('the given one is attached', () => given.streams.size === 1);
   expect(links.attached).toBe(false);
   [...given.streams][0]!.send({ routers: [given.record, told.record] });
-  await until(() => links.attached, 'the controller is attached');
+  await eventually('the controller is attached', () => links.attached);
   links.send({ reports: [] });
   links.heartbeat();
-  await until(() => told.heard.length === 2 && given.heard.length > 0, 'both have heard');
+  await eventually('both have heard', () => told.heard.length === 2 && given.heard.length > 0);
   expect(given.heard).toMatchObject([{ heartbeat: { sequence: 1 } }]);
   expect([given.streams.size, told.streams.size]).toEqual([1, 1]);
   links.setRouters([given.record]);
-  await until(() => told.streams.size === 0, 'the other one is left');
+  await eventually('the other one is left', () => told.streams.size === 0);
 });

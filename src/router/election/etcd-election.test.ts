@@ -3,7 +3,8 @@
  * back.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
+import { soon } from '../../../test/support/wait.ts';
 import { silentLog } from '../../common/log.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { EtcdClient, KeyValue, Transaction, TransactionResult } from '../../wire/etcd/index.ts';
@@ -85,10 +86,10 @@ it('leaves the current controller its store when an ended one gets a late answer
     answer = resolve;
   });
   const { stores } = await start(etcd);
-  await vi.waitFor(() => expect(etcd.opening).toBeNull(), 60_000);
+  await soon(() => expect(etcd.opening).toBeNull());
   etcd.rows.delete(KEYS.controller);
   etcd.notifyWatch();
-  await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
+  await soon(() => expect(stores).toHaveLength(1));
 
   answer();
   await nextTurn();
@@ -99,10 +100,10 @@ it('leaves the current controller its store when an ended one gets a late answer
 it('keeps out the late writes of an earlier controller in the same term', async () => {
   const etcd = new MemoryEtcd();
   const { seat: election, stores } = await start(etcd);
-  await vi.waitFor(() => expect(stores).toHaveLength(1), 60_000);
+  await soon(() => expect(stores).toHaveLength(1));
   const known = stores[0]!.head.text;
   await election.withControllerStopped(async () => {});
-  await vi.waitFor(() => expect(stores).toHaveLength(2), 60_000);
+  await soon(() => expect(stores).toHaveLength(2));
 
   // The writes in flight to etcd are conditional on that head.
   expect(etcd.rows.get(KEYS.head)!.value).not.toBe(known);

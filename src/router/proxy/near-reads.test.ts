@@ -1,7 +1,7 @@
 /** Tests reads that any voter may answer, at a router in the zone of n2. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { found, get, ProxyUnderTest, refusal } from '../../../test/support/fixtures/router.ts';
-import { until } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { systemClock } from '../../common/clock.ts';
 import { SLOW_FOR_MS } from '../../common/replica-choice.ts';
 import { LINEARIZABLE_GET, type Reply, type Request } from '../../wire/protocol/index.ts';
@@ -17,7 +17,9 @@ async function start(inFlightMax = 64) {
   const far = await router.node('n1', found);
   const near = await router.node('n2', (request) => state.answer(request), { limits: { inFlightMax } });
   router.apply(['n1', 'n1', 'n1', 'n1']);
-  await until(() => router.proxy.stats().nodes.every((node) => node.connected), 'the nodes are connected');
+  await eventually('the nodes are connected', () =>
+    router.proxy.stats().nodes.every((node) => node.connected),
+  );
   const client = router.client();
   let lastId = 0;
   const send = (changes: Partial<Request> = {}): number => {
@@ -27,7 +29,7 @@ async function start(inFlightMax = 64) {
   };
   const ask = async (changes: Partial<Request> = {}): Promise<void> => {
     const id = send(changes);
-    await until(() => client.replies.has(id), 'an answer');
+    await eventually('an answer', () => client.replies.has(id));
   };
   /** Resolves with how many of 40 reads, one after the other, have left the zone. */
   const farReads = async (changes: Partial<Request> = {}): Promise<number> => {

@@ -12,7 +12,8 @@ import {
   type ScriptedNodeServer,
   topologyOf,
 } from '../../../test/support/fixtures/router.ts';
-import { receiptReply, until } from '../../../test/support/fixtures/wire.ts';
+import { receiptReply } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
 import { FORWARDS_MAX } from './forwarded-request.ts';
@@ -34,12 +35,14 @@ async function start(
   const n1 = await router.node('n1', first);
   const n2 = await router.node('n2', second);
   router.apply(['n1', 'n1', 'n1', 'n1']);
-  await until(() => router.proxy.stats().nodes.every((node) => node.connected), 'the nodes are connected');
+  await eventually('the nodes are connected', () =>
+    router.proxy.stats().nodes.every((node) => node.connected),
+  );
   return { n1, n2, client: router.client() };
 }
 
 async function replyTo(client: ReturnType<ProxyUnderTest['client']>, id: number) {
-  await until(() => client.replies.has(id), `a reply to request ${id}`);
+  await eventually(`a reply to request ${id}`, () => client.replies.has(id));
   return client.replies.get(id)!;
 }
 
@@ -57,7 +60,7 @@ describe('routing', () => {
       client.session.send(get(20 + partition, partition));
     }
     client.session.send({ ...get(30, 0), operation: 'scan', get: null, scan: scanOf(3) });
-    await until(() => client.replies.size === 9, 'all replies');
+    await eventually('all replies', () => client.replies.size === 9);
     const keys = (node: ScriptedNodeServer) => new Set(node.requests().map(({ key }) => key.toString()));
     expect(keys(n1)).toEqual(new Set([0, 2].map((partition) => keyOf(partition).toString())));
     expect(n2.requests().filter(({ operation }) => operation === 'scan')).toHaveLength(1);
@@ -76,7 +79,7 @@ describe('routing', () => {
     // Also while its partition gets another leader.
     answers = false;
     client.session.send({ ...get(2, 0), operation: 'scan', get: null, scan });
-    await until(() => n2.requests().length === 2, 'the second page');
+    await eventually('the second page', () => n2.requests().length === 2);
     router.apply(['n2', 'n1', 'n1', 'n1'], 2);
     router.apply(['n1', 'n1', 'n1', 'n1'], 3);
     expect(client.replies.has(2)).toBe(false);
@@ -88,7 +91,9 @@ describe('routing', () => {
     const watch = { partition: 0, after: 1, now: false, ...range, bytesMax: 1, waitMs: 60_000 };
     client.session.send({ ...get(1, 0), operation: 'watch', get: null, watch });
     client.session.send(get(2, 0));
-    await until(() => router.proxy.stats().nodes.some(({ sent }) => sent === 2), 'both requests at the node');
+    await eventually('both requests at the node', () =>
+      router.proxy.stats().nodes.some(({ sent }) => sent === 2),
+    );
     router.proxy.endWatches();
     expect(await failureOf(client, 1)).toEqual({ code: 'SHUTTING_DOWN', outcome: 'not_applied' });
     client.session.send({ ...get(3, 0), operation: 'watch', get: null, watch });
@@ -125,7 +130,7 @@ describe('routing', () => {
   it('refuses sessions until a topology is known', async () => {
     router = await ProxyUnderTest.start();
     const client = router.client();
-    await until(() => client.ends.length > 0, 'the end of the session');
+    await eventually('the end of the session', () => client.ends.length > 0);
     expect(client.ends[0]?.code).toBe('NOT_READY');
     expect(client.ends[0]?.message).toContain('2 more of 3 nodes');
   });
@@ -136,20 +141,20 @@ describe('routing', () => {
     router.apply(['n1', 'n1', 'n1', 'n1']);
     const client = router.client();
     for (let id = 1; id <= 5; id += 1) client.session.send(get(id, 0, { keyspace: `${id}` }));
-    await until(
-      () => n1.requests().length === 2 && router.proxy.stats().requests === 5,
+    await eventually(
       'two requests are sent',
+      () => n1.requests().length === 2 && router.proxy.stats().requests === 5,
     );
     expect(router.proxy.stats().nodes[0]).toMatchObject({ queued: 3, sent: 2 });
     let answered = 0;
     while (answered < 5) {
       const session = n1.sessions[0]!;
-      await until(() => session.requests.length > answered, 'the next request');
+      await eventually('the next request', () => session.requests.length > answered);
       expect(session.requests.length - answered).toBeLessThanOrEqual(2);
       session.connection.reply([found(session.requests[answered]!)]);
       answered += 1;
     }
-    await until(() => client.replies.size === 5, 'all replies');
+    await eventually('all replies', () => client.replies.size === 5);
   });
 });
 
@@ -161,11 +166,11 @@ describe('a read that any voter may answer', () => {
   it('goes to all voters, also without a leader; every second attempt goes to the leader', async () => {
     const { n1, n2, client } = await start(answer);
     for (let id = 1; id <= 20; id += 1) client.session.send(later(id));
-    await until(() => client.replies.size === 20, 'all replies');
+    await eventually('all replies', () => client.replies.size === 20);
     expect(Math.min(n1.requests().length, n2.requests().length)).toBeGreaterThan(2);
     const before = n2.requests().length;
     for (let id = 21; id <= 30; id += 1) client.session.send(later(id, { attempt: 2 }));
-    await until(() => client.replies.size === 30, 'all replies');
+    await eventually('all replies', () => client.replies.size === 30);
     expect(n2.requests().length).toBe(before);
     router.apply([null, null, null, null], 2);
     client.session.send(later(31));
@@ -178,7 +183,7 @@ describe('a read that any voter may answer', () => {
     while (n2.requests().length === 0) {
       sent += 1;
       client.session.send(later(sent));
-      await until(() => client.replies.size + n2.requests().length === sent, 'the request is somewhere');
+      await eventually('the request is somewhere', () => client.replies.size + n2.requests().length === sent);
     }
     for (let id = sent + 1; id <= sent + 20; id += 1) {
       client.session.send(later(id));
@@ -193,7 +198,7 @@ describe('a read that any voter may answer', () => {
       refusal(request, { leader: 'n1', epoch: 1 }),
     );
     for (let id = 1; id <= 20; id += 1) client.session.send(later(id));
-    await until(() => client.replies.size === 20, 'all replies');
+    await eventually('all replies', () => client.replies.size === 20);
     expect([...client.replies.values()].map(({ result }) => result)).toEqual(Array(20).fill('value'));
     expect(n2.requests().length).toBeGreaterThan(0);
     expect(n1.requests()).toHaveLength(20);
@@ -245,7 +250,7 @@ describe('a partition without a leader', () => {
     const { n2, client } = await start(answer);
     router.apply([null, 'n1', 'n1', 'n1'], 2);
     client.session.send(put(1, 0, { timeLeftMs: 5_000 }));
-    await until(() => router.proxy.stats().held === 1, 'the request is held');
+    await eventually('the request is held', () => router.proxy.stats().held === 1);
     router.apply(['n2', 'n1', 'n1', 'n1'], 3);
     expect((await replyTo(client, 1)).result).toBe('receipt');
     expect(n2.requests()[0]?.timeLeftMs).toBeLessThan(5_000);
@@ -269,7 +274,7 @@ describe('a partition without a leader', () => {
     const { n2, client } = await start(answer);
     router.apply([null, 'n1', 'n1', 'n1'], 2);
     client.session.send(put(1, 0));
-    await until(() => router.proxy.stats().held === 1, 'the request is held');
+    await eventually('the request is held', () => router.proxy.stats().held === 1);
     client.session.cancel(1);
     expect(await failureOf(client, 1)).toEqual({ code: 'CANCELLED', outcome: 'not_applied' });
     router.apply(['n2', 'n1', 'n1', 'n1'], 3);
@@ -286,10 +291,10 @@ describe('a node that is slow or lost', () => {
     client.session.send(get(2, 0, { timeLeftMs: 60 }));
     expect(await failureOf(client, 1)).toEqual({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
     expect(await failureOf(client, 2)).toEqual({ code: 'DEADLINE_EXCEEDED', outcome: 'not_applied' });
-    await until(() => n1.sessions[0]?.cancels.length === 2, 'the node is told');
+    await eventually('the node is told', () => n1.sessions[0]?.cancels.length === 2);
     expect(router.proxy.stats().requests).toBe(2);
     n1.sessions[0]?.connection.reply(n1.requests().map(found));
-    await until(() => router.proxy.stats().requests === 0, 'the bounds are free again');
+    await eventually('the bounds are free again', () => router.proxy.stats().requests === 0);
   });
 
   it('leaves a sent write unknown and a read not applied when another node leads, except reads that any voter may answer', async () => {
@@ -297,14 +302,14 @@ describe('a node that is slow or lost', () => {
     client.session.send(put(1, 0));
     client.session.send(get(2, 0));
     client.session.send(put(3, 1));
-    await until(() => n1.requests().length === 3, 'they are sent');
+    await eventually('they are sent', () => n1.requests().length === 3);
     for (let id = 4; id < 10; id += 1)
       client.session.send(get(id, 0, { get: QUORUM_GET, keyspace: `${id}` }));
-    await until(() => n1.requests().length + n2.requests().length === 9, 'the others are sent');
+    await eventually('the others are sent', () => n1.requests().length + n2.requests().length === 9);
     router.apply(['n2', 'n1', 'n1', 'n1'], 2);
     expect(await failureOf(client, 1)).toEqual({ code: 'NOT_LEADER', outcome: 'unknown' });
     expect(await failureOf(client, 2)).toEqual({ code: 'NOT_LEADER', outcome: 'not_applied' });
-    await until(() => n1.sessions[0]?.cancels.length === 2, 'the node is told');
+    await eventually('the node is told', () => n1.sessions[0]?.cancels.length === 2);
     expect([...client.replies.keys()].sort()).toEqual([1, 2]);
   });
 
@@ -312,21 +317,21 @@ describe('a node that is slow or lost', () => {
     const { n1, client } = await start(undefined);
     client.session.send(put(1, 0));
     client.session.send(get(2, 0));
-    await until(() => n1.requests().length === 2, 'both are sent');
+    await eventually('both are sent', () => n1.requests().length === 2);
     n1.sessions[0]?.connection.close();
     expect(await failureOf(client, 1)).toEqual({ code: 'UNAVAILABLE', outcome: 'unknown' });
     expect(await failureOf(client, 2)).toEqual({ code: 'UNAVAILABLE', outcome: 'not_applied' });
     client.session.send(put(3, 0));
-    await until(
-      () => n1.sessions.length === 2 && n1.requests().length === 3,
+    await eventually(
       'it is connected and used again',
+      () => n1.sessions.length === 2 && n1.requests().length === 3,
     );
   });
 
   it('leaves its unsent requests queued, for itself or for the next leader', async () => {
     const { n1, n2, client } = await start(undefined);
     await n1.server.stop(0);
-    await until(() => router.proxy.stats().nodes[0]?.connected === false, 'the connection is gone');
+    await eventually('the connection is gone', () => router.proxy.stats().nodes[0]?.connected === false);
     client.session.send(put(1, 0));
     client.session.send(put(2, 1, { timeLeftMs: 100 }));
     expect(await failureOf(client, 2)).toEqual({ code: 'UNAVAILABLE', outcome: 'not_applied' });
@@ -338,11 +343,11 @@ describe('a node that is slow or lost', () => {
   it('gets no new requests after its goaway, and answers the open ones', async () => {
     const { n1, n2, client } = await start(undefined);
     client.session.send(put(1, 0));
-    await until(() => n1.requests().length === 1, 'the first is sent');
+    await eventually('the first is sent', () => n1.requests().length === 1);
     n1.sessions[0]?.connection.goaway();
-    await until(() => router.proxy.stats().nodes[0]?.connected === false, 'the router has heard');
+    await eventually('the router has heard', () => router.proxy.stats().nodes[0]?.connected === false);
     client.session.send(put(2, 1));
-    await until(() => router.proxy.stats().nodes[0]?.queued === 1, 'the second waits');
+    await eventually('the second waits', () => router.proxy.stats().nodes[0]?.queued === 1);
     n1.sessions[0]?.connection.reply([receiptReply(n1.requests()[0]!)]);
     expect((await replyTo(client, 1)).result).toBe('receipt');
     router.apply(['n1', 'n2', 'n1', 'n1'], 2);
@@ -360,22 +365,22 @@ describe('a node that is forgotten', () => {
   it('is disconnected, and is dialed again only if it rejoins', async () => {
     const { n1, client } = await start(undefined);
     client.session.send(put(1, 0));
-    await until(() => n1.requests().length === 1, 'it is sent');
+    await eventually('it is sent', () => n1.requests().length === 1);
     forget(n1, 'n2');
     expect(router.proxy.stats().nodes.map(({ node }) => node)).toEqual(['n2']);
     expect(await failureOf(client, 1)).toEqual({ code: 'UNAVAILABLE', outcome: 'unknown' });
-    await until(() => n1.sessions.every(({ ends }) => ends > 0), 'its stream has ended');
+    await eventually('its stream has ended', () => n1.sessions.every(({ ends }) => ends > 0));
     router.apply(['n1', 'n1', 'n1', 'n1'], 3);
-    await until(() => n1.sessions.length === 2, 'it is dialed again');
+    await eventually('it is dialed again', () => n1.sessions.length === 2);
   });
 
   it('leaves its waiting requests to the next leader', async () => {
     const { n1, n2, client } = await start(undefined);
     await n1.server.stop(0);
-    await until(() => router.proxy.stats().nodes[0]?.connected === false, 'the connection is gone');
+    await eventually('the connection is gone', () => router.proxy.stats().nodes[0]?.connected === false);
     client.session.send(put(1, 0));
     client.session.send(put(2, 1));
-    await until(() => router.proxy.stats().nodes[0]?.queued === 2, 'both wait');
+    await eventually('both wait', () => router.proxy.stats().nodes[0]?.queued === 2);
     forget(n1, 'n2');
     expect((await replyTo(client, 1)).result).toBe('receipt');
     expect(router.proxy.stats()).toMatchObject({ held: 1, nodes: [{ node: 'n2' }] });
@@ -387,9 +392,9 @@ describe('clients that cancel or leave', () => {
   it('have their cancellations forwarded, which the node answers', async () => {
     const { n1, client } = await start(undefined);
     client.session.send(put(1, 0));
-    await until(() => n1.requests().length === 1, 'it is sent');
+    await eventually('it is sent', () => n1.requests().length === 1);
     client.session.cancel(1);
-    await until(() => n1.sessions[0]?.cancels.length === 1, 'the cancel arrives');
+    await eventually('the cancel arrives', () => n1.sessions[0]?.cancels.length === 1);
     expect(n1.sessions[0]?.cancels[0]).toBe(n1.requests()[0]?.id);
     n1.sessions[0]?.connection.reply([refusal(n1.requests()[0]!, { code: 'CANCELLED', outcome: 'unknown' })]);
     expect(await failureOf(client, 1)).toEqual({ code: 'CANCELLED', outcome: 'unknown' });
@@ -398,12 +403,12 @@ describe('clients that cancel or leave', () => {
   it('have their open requests cancelled on leaving, which count until the node has ended them', async () => {
     const { n1, client } = await start(undefined);
     client.session.send(put(1, 0));
-    await until(() => n1.requests().length === 1, 'it is sent');
+    await eventually('it is sent', () => n1.requests().length === 1);
     client.session.close();
-    await until(() => n1.sessions[0]?.cancels.length === 1, 'the cancel arrives');
+    await eventually('the cancel arrives', () => n1.sessions[0]?.cancels.length === 1);
     expect(router.proxy.stats()).toMatchObject({ sessions: 0, requests: 1 });
     n1.sessions[0]?.connection.reply([receiptReply(n1.requests()[0]!)]);
-    await until(() => router.proxy.stats().requests === 0, 'it is forgotten');
+    await eventually('it is forgotten', () => router.proxy.stats().requests === 0);
   });
 });
 
@@ -422,9 +427,9 @@ describe('the limits of a router', () => {
     for (const id of [1, 2, 3]) client.session.send(put(id, 0));
     await refusedAfter(client, 3);
     n1.sessions[0]?.connection.reply(n1.requests().map(receiptReply));
-    await until(() => client.replies.size === 3, 'the others are answered');
+    await eventually('the others are answered', () => client.replies.size === 3);
     client.session.send(put(4, 0));
-    await until(() => n1.requests().length === 3, 'the fourth is sent');
+    await eventually('the fourth is sent', () => n1.requests().length === 3);
   });
 
   it('refuse requests beyond the maximum of bytes', async () => {
@@ -464,7 +469,7 @@ describe('UNAVAILABLE from a node', () => {
     // The second and third get share one request to the node.
     for (const id of [1, 2, 3]) client.session.send(get(id, 0));
     client.session.send(put(4, 1));
-    await until(() => client.replies.size === 4, 'all replies');
+    await eventually('all replies', () => client.replies.size === 4);
     const { counters } = router.proxy;
     expect(counters.redirectedReads).toBe(redirects);
     expect(counters.answered()).toContainEqual({ operation: 'get', code: 'UNAVAILABLE', count: 3 });

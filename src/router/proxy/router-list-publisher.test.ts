@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { routerRecord } from '../../../test/support/doubles/client-network.ts';
 import { found, get, ProxyUnderTest, topologyOf } from '../../../test/support/fixtures/router.ts';
-import { until } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 
 let router: ProxyUnderTest;
 afterEach(() => router.stop());
@@ -11,7 +11,9 @@ async function start(): Promise<void> {
   router = await ProxyUnderTest.start({ id: 'r1' });
   for (const id of ['n1', 'n2', 'n3']) await router.node(id, found);
   router.apply(['n1', 'n1', 'n1', 'n1']);
-  await until(() => router.proxy.stats().nodes.every((node) => node.connected), 'the nodes are connected');
+  await eventually('the nodes are connected', () =>
+    router.proxy.stats().nodes.every((node) => node.connected),
+  );
 }
 
 function publishRouters(...ids: string[]): void {
@@ -26,7 +28,7 @@ function publishRouters(...ids: string[]): void {
 async function roundTrip(client: ReturnType<ProxyUnderTest['client']>): Promise<void> {
   const id = client.replies.size + 1;
   client.session.send(get(id, 0));
-  await until(() => client.replies.has(id), 'an answer');
+  await eventually('an answer', () => client.replies.has(id));
 }
 
 describe('the list of routers', () => {
@@ -65,11 +67,11 @@ describe('the list of routers', () => {
     await roundTrip(client);
     expect(client.routers).toEqual([['r1', 'r2']]);
     await router.stopNode('n2');
-    await until(() => client.routers.length === 2, 'it leaves itself out');
+    await eventually('it leaves itself out', () => client.routers.length === 2);
     await router.node('n2', found);
     router.apply(['n1', 'n1', 'n1', 'n1'], 2);
     publishRouters('r1', 'r2');
-    await until(() => client.routers.at(-1)!.includes('r1'), 'it is back');
+    await eventually('it is back', () => client.routers.at(-1)!.includes('r1'));
     expect(client.routers[1]).toEqual(['r2']);
   });
 });

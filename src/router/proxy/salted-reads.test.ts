@@ -1,7 +1,8 @@
 /** Gets of salted keys through a router, over real connections to scripted nodes. */
 import { afterEach, expect, it } from 'vitest';
 import { found, get, ProxyUnderTest, put, refusal } from '../../../test/support/fixtures/router.ts';
-import { receiptReply, until } from '../../../test/support/fixtures/wire.ts';
+import { receiptReply } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { SALT_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
@@ -31,7 +32,7 @@ class Salted {
     router = await ProxyUnderTest.start(options);
     for (const id of ['n1', 'n2', 'n3']) await router.node(id, (request) => salted.#answer(id, request));
     router.apply(['n1', 'n2', 'n3', 'n1']);
-    await until(() => router.proxy.stats().nodes.every(({ connected }) => connected), 'the nodes');
+    await eventually('the nodes', () => router.proxy.stats().nodes.every(({ connected }) => connected));
     salted.client = router.client();
     return salted;
   }
@@ -52,7 +53,7 @@ class Salted {
   }
 
   async reply(id: number): Promise<Reply> {
-    await until(() => this.client.replies.has(id), `a reply to ${id}`);
+    await eventually(`a reply to ${id}`, () => this.client.replies.has(id));
     return this.client.replies.get(id)!;
   }
 
@@ -119,7 +120,7 @@ it('sends increments of sub-counters only to the partition that their client has
   // If the increment may have been applied, it is sent to no other node.
   salted.answers.n3 = () => undefined;
   salted.client.session.send(put(1_003, 0, sub));
-  await until(() => salted.seen.n3!.length === 2, 'the increment');
+  await eventually('the increment', () => salted.seen.n3!.length === 2);
   await router.stopNode('n3');
   expect((await salted.reply(1_003)).failure).toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
   expect(salted.counts()).toEqual([0, 2, 2]);
@@ -184,7 +185,7 @@ async function stuckAt(salted: Salted): Promise<number> {
   for (let n = 0; n < 200; n += 1) {
     const id = salted.send();
     const { length } = salted.seen.n1!;
-    await until(() => salted.client.replies.has(id) || salted.seen.n2!.length > 0, 'it is somewhere');
+    await eventually('it is somewhere', () => salted.client.replies.has(id) || salted.seen.n2!.length > 0);
     if (salted.seen.n2!.length > 0) return id;
     expect(salted.seen.n1!.length).toBeGreaterThanOrEqual(length);
   }
@@ -205,7 +206,7 @@ it('avoids a copy whose leader does not answer, and asks the home leader when th
   expect(salted.seen.n3!.at(-1)).toMatchObject({ saltIn: 0 });
   expect(router.proxy.counters.saltedReadsHome).toBe(1);
   // The old one is counted until its node has ended it.
-  await until(() => router.proxy.stats().requests === 1, 'the old one is left');
+  await eventually('the old one is left', () => router.proxy.stats().requests === 1);
 });
 
 it('asks the home leader when the connection to a copy breaks', async () => {
@@ -227,7 +228,7 @@ it('sends a hedge to another node than the first attempt, together with the gets
   // Where it goes there may be more to do.
   salted.answers.n1 = (request) => (request.operation === 'put' ? undefined : saltedReply(request, [1]));
   for (let other = 1_001; other <= 1_003; other += 1) salted.client.session.send(put(other, 0));
-  await until(() => salted.seen.n1!.filter(({ put: open }) => open).length === 3, 'n1 has more to do');
+  await eventually('n1 has more to do', () => salted.seen.n1!.filter(({ put: open }) => open).length === 3);
   for (let n = 0; n < 10; n += 1) {
     salted.reset();
     expect((await salted.reply(salted.send({ beside: id }))).result).toBe('value');
@@ -235,7 +236,7 @@ it('sends a hedge to another node than the first attempt, together with the gets
     expect(salted.seen.n1![0]!.beside).toBe(0);
   }
   salted.client.session.cancel(id);
-  await until(() => router.proxy.stats().nodes.length === 3, 'it is cancelled');
+  await eventually('it is cancelled', () => router.proxy.stats().nodes.length === 3);
 });
 
 it('does not make gets of a key wait behind stuck ones, once one of those is retried', async () => {
@@ -244,9 +245,9 @@ it('does not make gets of a key wait behind stuck ones, once one of those is ret
   salted.answers.n1 = () => undefined;
   salted.answers.n2 = () => undefined;
   const first = [salted.send(), salted.send(), salted.send(), salted.send()];
-  await until(() => salted.counts()[0] === 4, 'as many as go by themselves');
+  await eventually('as many as go by themselves', () => salted.counts()[0] === 4);
   const waiting = [salted.send(), salted.send()];
-  await until(() => router.proxy.stats().requests === 6, 'two wait');
+  await eventually('two wait', () => router.proxy.stats().requests === 6);
   salted.answers = {};
   await salted.reply(salted.send({ beside: first[0]! }));
   for (const id of waiting) expect((await salted.reply(id)).result).toBe('value');
@@ -259,13 +260,13 @@ it('sends reads to other copies when the queue to one is full, and refuses them 
   // Three writes that stay open fill the way to n2; the copies of the key are there and at n3.
   salted.answers.n2 = () => undefined;
   for (let id = 1_001; id <= 1_003; id += 1) salted.client.session.send(put(id, 1));
-  await until(() => salted.seen.n2!.length === 3, 'n2 has as much as it takes');
+  await eventually('n2 has as much as it takes', () => salted.seen.n2!.length === 3);
   await salted.read(60);
   expect(salted.seen.n2).toHaveLength(3);
   expect(Math.min(salted.seen.n1!.length, salted.seen.n3!.length)).toBeGreaterThan(10);
   salted.answers.n1 = () => undefined;
   for (let id = 1_004; id <= 1_006; id += 1) salted.client.session.send(put(id, 0));
-  await until(() => router.proxy.stats().nodes[0]!.sent === 3, 'n1 has as much as it takes');
+  await eventually('n1 has as much as it takes', () => router.proxy.stats().nodes[0]!.sent === 3);
   await salted.read(20);
   expect(salted.seen.n3!.slice(-20).map(({ saltIn }) => saltIn)).toEqual(new Array(20).fill(3));
 });
@@ -280,7 +281,7 @@ it('sends a paused copy no more requests than are waiting at the others', async 
     for (let at = 0; at < 3; at += 1) ids.push(salted.send());
     const isSettled = (): boolean =>
       ids.filter((id) => salted.client.replies.has(id)).length + salted.seen.n2!.length === ids.length;
-    await until(isSettled, 'all but those at the paused one are answered');
+    await eventually('all but those at the paused one are answered', isSettled);
   }
   expect(salted.seen.n2!.length).toBeLessThanOrEqual(2);
   expect(Math.min(salted.seen.n1!.length, salted.seen.n3!.length)).toBeGreaterThan(30);

@@ -8,7 +8,8 @@ import {
   refusal,
   type ScriptedNodeServer,
 } from '../../../test/support/fixtures/router.ts';
-import { until, valueReply } from '../../../test/support/fixtures/wire.ts';
+import { valueReply } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { Reply, Request } from '../../wire/protocol/messages.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
 import { KEY_IN_FLIGHT_MAX } from './single-flight.ts';
@@ -22,7 +23,9 @@ async function start(): Promise<{ n1: ScriptedNodeServer; n2: ScriptedNodeServer
   const n1 = await router.node('n1');
   const n2 = await router.node('n2');
   router.apply(['n1', 'n1', 'n1', 'n1']);
-  await until(() => router.proxy.stats().nodes.every((node) => node.connected), 'the nodes are connected');
+  await eventually('the nodes are connected', () =>
+    router.proxy.stats().nodes.every((node) => node.connected),
+  );
   return { n1, n2 };
 }
 
@@ -32,7 +35,7 @@ function answer(node: ScriptedNodeServer, nth: number, reply: (request: Request)
 }
 
 async function sent(node: ScriptedNodeServer, count: number): Promise<Request> {
-  await until(() => node.requests().length >= count, `${count} requests at ${node.id}`);
+  await eventually(`${count} requests at ${node.id}`, () => node.requests().length >= count);
   return node.requests()[count - 1]!;
 }
 
@@ -44,20 +47,23 @@ it('forwards a few gets separately, and merges the others when one of those has 
   const { n1 } = await start();
   const [one, other] = [router.client(), router.client()];
   for (let id = 1; id <= 6; id += 1) for (const client of [one, other]) client.session.send(get(id, 0));
-  await until(() => router.proxy.stats().requests === 12, 'all have come');
+  await eventually('all have come', () => router.proxy.stats().requests === 12);
   await sent(n1, KEY_IN_FLIGHT_MAX);
   expect(n1.requests().map(({ sharedReads }) => sharedReads)).toEqual(new Array(KEY_IN_FLIGHT_MAX).fill(0));
   answer(n1, 0);
   expect((await sent(n1, KEY_IN_FLIGHT_MAX + 1)).sharedReads).toBe(12 - KEY_IN_FLIGHT_MAX - 1);
   // This get arrives after the merged request was sent.
   one.session.send(get(7, 0));
-  await until(() => router.proxy.stats().requests === 13, 'it has come');
+  await eventually('it has come', () => router.proxy.stats().requests === 13);
   answer(n1, KEY_IN_FLIGHT_MAX, ({ id }) => valueReply(id, Buffer.from('together')));
-  await until(() => one.replies.size + other.replies.size === 1 + 12 - KEY_IN_FLIGHT_MAX, 'their answers');
+  await eventually(
+    'their answers',
+    () => one.replies.size + other.replies.size === 1 + 12 - KEY_IN_FLIGHT_MAX,
+  );
   expect((await sent(n1, KEY_IN_FLIGHT_MAX + 2)).sharedReads).toBe(0);
   for (let nth = 1; nth < KEY_IN_FLIGHT_MAX; nth += 1) answer(n1, nth);
   answer(n1, KEY_IN_FLIGHT_MAX + 1, ({ id }) => valueReply(id, Buffer.from('later')));
-  await until(() => one.replies.size + other.replies.size === 13, 'all answers');
+  await eventually('all answers', () => one.replies.size + other.replies.size === 13);
   const all = [...one.replies.values(), ...other.replies.values()].map(replyText);
   expect(all.filter((value) => value === 'together')).toHaveLength(12 - KEY_IN_FLIGHT_MAX);
   expect(replyText(one.replies.get(7))).toBe('later');
@@ -66,7 +72,7 @@ it('forwards a few gets separately, and merges the others when one of those has 
   expect(counters.answered().filter(({ count }) => count > 0)).toEqual([
     { operation: 'get', code: 'OK', count: 13 },
   ]);
-  await until(() => router.proxy.stats().requests === 0, 'nothing is left');
+  await eventually('nothing is left', () => router.proxy.stats().requests === 0);
   expect(router.proxy.stats().requestBytes).toBe(0);
 });
 
@@ -83,10 +89,10 @@ it('does not merge gets of different keys, levels or keyspaces, or anything but 
     client.session.send(get(id + 100, 1));
     client.session.send(put(id + 200, 0));
   }
-  await until(() => router.proxy.stats().requests === 6 * (KEY_IN_FLIGHT_MAX + 1), 'all have come');
+  await eventually('all have come', () => router.proxy.stats().requests === 6 * (KEY_IN_FLIGHT_MAX + 1));
   // Puts and stale gets all go.
   const count = (): number => n1.requests().length + n2.requests().length;
-  await until(() => count() === 4 * KEY_IN_FLIGHT_MAX + 2 * (KEY_IN_FLIGHT_MAX + 1), 'as many as go');
+  await eventually('as many as go', () => count() === 4 * KEY_IN_FLIGHT_MAX + 2 * (KEY_IN_FLIGHT_MAX + 1));
 });
 
 it('ends a waiting get when its client cancels, leaves or times out, and answers the others', async () => {
@@ -98,23 +104,23 @@ it('ends a waiting get when its client cancels, leaves or times out, and answers
   one.session.send(get(23, 0));
   other.session.send(get(24, 0));
   gone.session.send(get(25, 0));
-  await until(() => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 4, 'they wait');
+  await eventually('they wait', () => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 4);
   one.session.send(get(22, 0, { timeLeftMs: 150 }));
   one.session.cancel(21);
   gone.session.close();
-  await until(() => one.replies.has(21) && one.replies.has(22), 'their ends');
+  await eventually('their ends', () => one.replies.has(21) && one.replies.has(22));
   expect([replyText(one.replies.get(21)), replyText(one.replies.get(22))]).toEqual([
     'CANCELLED',
     'DEADLINE_EXCEEDED',
   ]);
   expect(one.replies.get(22)!.failure!.outcome).toBe('not_applied');
-  await until(() => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 2, 'the others wait');
+  await eventually('the others wait', () => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 2);
   answer(n1, 0);
   expect((await sent(n1, KEY_IN_FLIGHT_MAX + 1)).sharedReads).toBe(1);
   answer(n1, KEY_IN_FLIGHT_MAX);
-  await until(() => one.replies.has(23) && other.replies.has(24), 'the others’ answers');
+  await eventually('the others’ answers', () => one.replies.has(23) && other.replies.has(24));
   for (let nth = 1; nth < KEY_IN_FLIGHT_MAX; nth += 1) answer(n1, nth);
-  await until(() => router.proxy.stats().requests === 0, 'nothing is left');
+  await eventually('nothing is left', () => router.proxy.stats().requests === 0);
 });
 
 it('waits until the last deadline of its clients, and reports a failure to all of them', async () => {
@@ -124,12 +130,12 @@ it('waits until the last deadline of its clients, and reports a failure to all o
   await sent(n1, KEY_IN_FLIGHT_MAX);
   client.session.send(get(21, 0, { timeLeftMs: 60_000 }));
   client.session.send(get(22, 0, { timeLeftMs: 15_000 }));
-  await until(() => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 2, 'they wait');
+  await eventually('they wait', () => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 2);
   answer(n1, 1);
   const { timeLeftMs } = await sent(n1, KEY_IN_FLIGHT_MAX + 1);
   expect(timeLeftMs).toBeGreaterThan(15_000);
   answer(n1, KEY_IN_FLIGHT_MAX, (request) => refusal(request, { code: 'NO_QUORUM' }));
-  await until(() => client.replies.has(21) && client.replies.has(22), 'their ends');
+  await eventually('their ends', () => client.replies.has(21) && client.replies.has(22));
   expect([21, 22].map((id) => replyText(client.replies.get(id)))).toEqual(['NO_QUORUM', 'NO_QUORUM']);
 });
 
@@ -137,12 +143,12 @@ it('abandons the gets that were sent to an old leader, and sends the waiting one
   const { n1, n2 } = await start();
   const client = router.client();
   for (let id = 1; id <= KEY_IN_FLIGHT_MAX + 3; id += 1) client.session.send(get(id, 0));
-  await until(() => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 3, 'all have come');
+  await eventually('all have come', () => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 3);
   await sent(n1, KEY_IN_FLIGHT_MAX);
   router.apply(['n2', 'n1', 'n1', 'n1'], 2);
   expect((await sent(n2, 1)).sharedReads).toBe(2);
   answer(n2, 0);
-  await until(() => client.replies.size === KEY_IN_FLIGHT_MAX + 3, 'all ends');
+  await eventually('all ends', () => client.replies.size === KEY_IN_FLIGHT_MAX + 3);
   const values = [...client.replies.values()].map(replyText).sort();
   expect(values).toEqual([...new Array(KEY_IN_FLIGHT_MAX).fill('NOT_LEADER'), 'value', 'value', 'value']);
   expect(n1.requests()).toHaveLength(KEY_IN_FLIGHT_MAX);
@@ -152,15 +158,18 @@ it('continues after the connection breaks', async () => {
   const { n1 } = await start();
   const client = router.client();
   for (let id = 1; id <= KEY_IN_FLIGHT_MAX + 2; id += 1) client.session.send(get(id, 0));
-  await until(() => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 2, 'all have come');
+  await eventually('all have come', () => router.proxy.stats().requests === KEY_IN_FLIGHT_MAX + 2);
   await sent(n1, KEY_IN_FLIGHT_MAX);
   n1.sessions[0]!.connection.close();
-  await until(() => client.replies.size === KEY_IN_FLIGHT_MAX, 'those that were sent have failed');
-  await until(() => n1.sessions.length === 2 && n1.sessions[1]!.requests.length === 1, 'the others are sent');
+  await eventually('those that were sent have failed', () => client.replies.size === KEY_IN_FLIGHT_MAX);
+  await eventually(
+    'the others are sent',
+    () => n1.sessions.length === 2 && n1.sessions[1]!.requests.length === 1,
+  );
   const [together] = n1.sessions[1]!.requests as [Request];
   expect(together.sharedReads).toBe(1);
   n1.sessions[1]!.connection.reply([found(together)]);
-  await until(() => client.replies.size === KEY_IN_FLIGHT_MAX + 2, 'their answers');
+  await eventually('their answers', () => client.replies.size === KEY_IN_FLIGHT_MAX + 2);
   expect(router.proxy.stats().requests).toBe(0);
 });
 

@@ -1,7 +1,7 @@
 /** How a router divides its limits among users, over real connections to a node that never answers. */
 import { expect, it, onTestFinished } from 'vitest';
 import { found, get, ProxyUnderTest, put } from '../../../test/support/fixtures/router.ts';
-import { until } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { ProxyLimits } from './options.ts';
 import { KEY_IN_FLIGHT_MAX } from './single-flight.ts';
 
@@ -18,9 +18,9 @@ it.each<[string, Partial<ProxyLimits>, string | null]>([
   const [greedy, other] = [router.client(), router.client()];
   const handled = (): number => router.proxy.stats().requests + greedy.replies.size + other.replies.size;
   for (let id = 1; id <= 50; id++) greedy.session.send(put(id, 0, { userId: 1, timeLeftMs: 300_000 }));
-  await until(() => handled() === 50, 'the requests of the first user');
+  await eventually('the requests of the first user', () => handled() === 50);
   other.session.send(put(1, 0, { userId: 2, timeLeftMs: 300_000 }));
-  await until(() => handled() === 51, 'the request of the second user');
+  await eventually('the request of the second user', () => handled() === 51);
   expect(greedy.replies.get(50)?.failure?.code).toBe('OVERLOADED');
   expect(other.replies.size).toBe(0);
 });
@@ -32,9 +32,14 @@ it("keeps a part of a node's in-flight limit for a second user", async () => {
   router.apply(['n1', 'n1', 'n1', 'n1']);
   const [greedy, other] = [router.client(), router.client()];
   for (let id = 1; id <= 50; id++) greedy.session.send(put(id, 0, { userId: 1, timeLeftMs: 300_000 }));
-  await until(() => router.proxy.stats().requests === 50 && node.requests().length >= 14, 'the first user');
+  await eventually(
+    'the first user',
+    () => router.proxy.stats().requests === 50 && node.requests().length >= 14,
+  );
   other.session.send(put(1, 0, { userId: 2, timeLeftMs: 300_000 }));
-  await until(() => node.requests().some(({ userId }) => userId === 2), 'the request of the second user');
+  await eventually('the request of the second user', () =>
+    node.requests().some(({ userId }) => userId === 2),
+  );
   expect(node.requests().map(({ userId }) => userId)).toEqual([...Array(14).fill(1), 2]);
 });
 
@@ -49,11 +54,11 @@ it.each([
   const client = router.client();
   const senders = [...Array(KEY_IN_FLIGHT_MAX).fill(1), ...users];
   for (const [index, userId] of senders.entries()) client.session.send(get(index + 1, 0, { userId }));
-  await until(
-    () => router.proxy.stats().requests === senders.length && node.requests().length === KEY_IN_FLIGHT_MAX,
+  await eventually(
     'the gets',
+    () => router.proxy.stats().requests === senders.length && node.requests().length === KEY_IN_FLIGHT_MAX,
   );
   node.sessions[0]!.connection.reply([found(node.requests()[0]!)]);
-  await until(() => node.requests().length > KEY_IN_FLIGHT_MAX, 'the shared get');
+  await eventually('the shared get', () => node.requests().length > KEY_IN_FLIGHT_MAX);
   expect(node.requests().at(-1)).toMatchObject({ sharedReads: 1, userId: expected });
 });

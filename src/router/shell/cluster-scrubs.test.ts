@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { until as untilIn } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { ScrubCall } from '../../wire/protocol/admin-calls.ts';
@@ -82,11 +82,6 @@ class FakeCluster {
   }
 }
 
-/** Waits, but not for ever. */
-function until(condition: () => boolean): Promise<void> {
-  return untilIn(condition, 'the scrubs', 10_000);
-}
-
 const ended = (scrubs: readonly PartitionScrub[]): boolean =>
   scrubs.every(({ state }) => state !== 'SCRUB_RUNNING');
 
@@ -97,10 +92,10 @@ describe('a scrub of the cluster', () => {
     cluster.answers.set('n2', () => ({ state: running ? 'SCRUB_RUNNING' : 'SCRUB_AGREED', bytes: 5 }));
     const told = cluster.begin();
     expect(told().map(({ state }) => state)).toEqual(Array(4).fill('SCRUB_RUNNING'));
-    await until(() => told().filter(({ state }) => state === 'SCRUB_AGREED').length === 3);
+    await eventually('the scrubs', () => told().filter(({ state }) => state === 'SCRUB_AGREED').length === 3);
     expect(told()[1]).toMatchObject({ state: 'SCRUB_RUNNING', bytes: 5 });
     running = false;
-    await until(() => ended(told()));
+    await eventually('the scrubs', () => ended(told()));
     const begun = cluster.asked.filter(({ order }) => order.run === 0);
     expect(begun.map(({ node, order }) => [node, order.partitions])).toEqual([
       ['n1', [0, 2]],
@@ -118,16 +113,16 @@ describe('a scrub of the cluster', () => {
     }));
     cluster.answers.set('n2', () => ({ state: restarted ? 'SCRUB_AGREED' : 'SCRUB_RUNNING' }));
     const told = cluster.begin();
-    await until(() => cluster.asked.length > 8);
+    await eventually('the scrubs', () => cluster.asked.length > 8);
     expect(told()[0]).toMatchObject({
       state: 'SCRUB_RUNNING',
       reason: 'this node does not lead the partition',
     });
     cluster.records = [recordOf(0, 'n3'), recordOf(1, 'n2')];
-    await until(() => told()[0]!.state === 'SCRUB_AGREED');
+    await eventually('the scrubs', () => told()[0]!.state === 'SCRUB_AGREED');
     cluster.forget();
     restarted = true;
-    await until(() => ended(told()));
+    await eventually('the scrubs', () => ended(told()));
     expect(told().map(({ state }) => state)).toEqual(['SCRUB_AGREED', 'SCRUB_AGREED']);
   });
 
@@ -137,7 +132,7 @@ describe('a scrub of the cluster', () => {
     cluster.answers.set('n1', () => ({ state: 'SCRUB_UNDECIDED', reason: 'no answer from n3' }));
     cluster.answers.set('n2', () => ({ state: ++asked === 1 ? 'SCRUB_UNDECIDED' : 'SCRUB_AGREED' }));
     const told = cluster.begin();
-    await until(() => ended(told()));
+    await eventually('the scrubs', () => ended(told()));
     expect(told()).toMatchObject([
       { state: 'SCRUB_UNDECIDED', reason: 'no answer from n3' },
       { state: 'SCRUB_AGREED' },
@@ -151,7 +146,7 @@ describe('a scrub of the cluster', () => {
       throw new RingkeepError('UNAVAILABLE', 'refused');
     });
     const told = cluster.begin();
-    await until(() => ended(told()));
+    await eventually('the scrubs', () => ended(told()));
     expect(told()).toMatchObject([
       { state: 'SCRUB_AGREED' },
       { state: 'SCRUB_UNAVAILABLE', reason: 'n2 does not answer: UNAVAILABLE: refused' },
@@ -170,12 +165,12 @@ describe('a scrub of the cluster', () => {
     for (const node of ['n1', 'n2']) cluster.answers.set(node, older);
     const told = cluster.begin();
     const reason = 'n1 uses an older protocol that does not support on-demand scrubs';
-    await until(() => told()[0]!.reason === reason);
+    await eventually('the scrubs', () => told()[0]!.reason === reason);
     expect(told()[0]!.state).toBe('SCRUB_RUNNING');
     cluster.answers.delete('n2');
-    await until(() => told()[1]!.state === 'SCRUB_AGREED');
+    await eventually('the scrubs', () => told()[1]!.state === 'SCRUB_AGREED');
     now.mockRestore();
-    await until(() => ended(told()));
+    await eventually('the scrubs', () => ended(told()));
     expect(told()).toMatchObject([{ state: 'SCRUB_UNAVAILABLE', reason }, { state: 'SCRUB_AGREED' }]);
   });
 
@@ -184,7 +179,7 @@ describe('a scrub of the cluster', () => {
     const bad = { id: 'n2-0', node: 'n2' };
     cluster.answers.set('n1', () => ({ state: 'SCRUB_DAMAGED', damaged: [bad], voters: 3 }));
     const told = cluster.begin();
-    await until(() => ended(told()));
+    await eventually('the scrubs', () => ended(told()));
     const repaired = (change: Partial<PartitionRecord>): boolean => {
       cluster.records = [{ ...recordOf(0, 'n1'), ...change }];
       return told()[0]!.repaired;
@@ -206,11 +201,11 @@ describe('a scrub of the cluster', () => {
     cluster.answers.set('n1', () => ({ state }));
     cluster.answers.set('n2', () => ({ state: 'SCRUB_DAMAGED', damaged: [of1!], voters: 3 }));
     const told = cluster.begin();
-    await until(() => cluster.asked.some(({ node }) => node === 'n1'));
+    await eventually('the scrubs', () => cluster.asked.some(({ node }) => node === 'n1'));
     for (const [partition, replica] of [of0, of1, of2].entries())
       cluster.scrubs.recordDamage(partition, replica!);
     state = 'SCRUB_AGREED';
-    await until(() => ended(told()));
+    await eventually('the scrubs', () => ended(told()));
     cluster.scrubs.recordDamage(0, { id: 'afterwards', node: 'n3' });
     expect(told()).toMatchObject([
       { state: 'SCRUB_DAMAGED', damaged: [of0] },

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { until } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { silentLog } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
@@ -144,7 +144,7 @@ describe('ControllerShell', () => {
     const { shell, topologies } = await start();
     const nodes = IDS.map((id) => new FakeNode(id).attach(shell));
     const sealed = (node: FakeNode) => node.sent.some(({ seals }) => (seals?.length ?? 0) > 0);
-    await until(() => nodes.every(sealed), 'Seals for all nodes');
+    await eventually('Seals for all nodes', () => nodes.every(sealed));
     for (const node of nodes) {
       expect(node.sent[0]?.topology).toMatchObject({ full: true, partitions: 4 });
       expect(node.topologies()[0]?.records).toHaveLength(4);
@@ -187,7 +187,7 @@ describe('ControllerShell', () => {
     store.unknown = 1;
     const { shell, counts } = await start(store);
     for (const id of IDS) new FakeNode(id).attach(shell);
-    await until(() => shell.formed, 'the cluster is formed');
+    await eventually('the cluster is formed', () => shell.formed);
     expect(counts.cas.unknown).toBe(1);
     expect(store.reads[0]).toContain('partition/0');
   });
@@ -197,7 +197,7 @@ describe('ControllerShell', () => {
     const { shell } = await start(store);
     await expect(shell.setAck({ keyspace: '', ack: 'ACK_ALL' })).rejects.toMatchObject({ code: 'NOT_READY' });
     const nodes = IDS.map((id) => new FakeNode(id).attach(shell));
-    await until(() => shell.formed, 'the cluster is formed');
+    await eventually('the cluster is formed', () => shell.formed);
     store.unknown = 1;
     const acks = { cluster: 'ACK_QUORUM', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] };
     expect(await shell.setAck({ keyspace: 'orders', ack: 'ACK_ALL' })).toEqual(acks);
@@ -218,9 +218,11 @@ describe('ControllerShell', () => {
     slow.takes = false;
     slow.attach(shell);
     const others = ['n2', 'n3'].map((id) => new FakeNode(id).attach(shell));
-    await until(() => others.every((node) => node.sent.length > 1), 'orders for the others');
+    await eventually('orders for the others', () => others.every((node) => node.sent.length > 1));
     slow.takes = true;
-    await until(() => slow.sent.some(({ seals }) => (seals?.length ?? 0) > 0), 'a Seal for the slow node');
+    await eventually('a Seal for the slow node', () =>
+      slow.sent.some(({ seals }) => (seals?.length ?? 0) > 0),
+    );
     expect(slow.sent[0]?.topology?.full).toBe(true);
   });
 
@@ -241,7 +243,7 @@ describe('ControllerShell', () => {
   it('never forms a new cluster over nodes that hold data of an old one', async () => {
     const { shell, store } = await start();
     for (const id of IDS) new FakeNode(id, { clusterId: 'old' }).attach(shell);
-    await until(() => shell.status().waitingFor.includes('knows the topology'), 'the controller waits');
+    await eventually('the controller waits', () => shell.status().waitingFor.includes('knows the topology'));
     expect(store.table.state().entries.size).toBe(0);
     const known: Topology = {
       clusterId: 'old',
@@ -253,7 +255,7 @@ describe('ControllerShell', () => {
       records: [],
     };
     new FakeNode('n4', { clusterId: 'old' }).attach(shell, known);
-    await until(() => shell.formed, 'the old cluster is back');
+    await eventually('the old cluster is back', () => shell.formed);
     expect(shell.topology()).toMatchObject({ clusterId: 'old', partitions: 8 });
   });
 
@@ -261,7 +263,7 @@ describe('ControllerShell', () => {
     const { shell, store, fatal } = await start();
     new FakeNode('n1', { clusterId: 'old' }).attach(shell);
     new FakeNode('n2', { clusterId: 'older' }).attach(shell);
-    await until(() => fatal.length > 0, 'the failure');
+    await eventually('the failure', () => fatal.length > 0);
     expect(fatal[0]).toMatchObject({ code: 'WRONG_CLUSTER' });
     expect(store.table.state().entries.size).toBe(0);
   });

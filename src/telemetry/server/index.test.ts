@@ -1,8 +1,8 @@
 /** The export of a process's spans, with the real libraries and a receiver on loopback. */
 import { diag } from '@opentelemetry/api';
 import { afterEach, expect, it, vi } from 'vitest';
-import { soon } from '../../../test/support/in-process-cluster.ts';
 import { startOtlpReceiver } from '../../../test/support/otlp-receiver.ts';
+import { soon } from '../../../test/support/wait.ts';
 import { createLog } from '../../common/log.ts';
 import { startTracing } from './index.ts';
 

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from 'node:net';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { InProcessCluster } from '../../../test/support/in-process-cluster.ts';
+import { soon } from '../../../test/support/wait.ts';
 import { makeHello } from '../protocol/index.ts';
 import { POLLING_CHANNELS_MAX } from './channel-pool.ts';
 import { grpcConnector } from './connections.ts';
@@ -37,10 +38,10 @@ it('reuses a bounded number of connections, and none after it was closed', async
   for (let at = 0; at < 5; at += 1) await call();
   expect(state.accepted).toBe(1);
   await Promise.all(Array.from({ length: 3 * POLLING_CHANNELS_MAX }, call));
-  await vi.waitFor(() => expect(state.open.size).toBe(POLLING_CHANNELS_MAX), 30_000);
+  await soon(() => expect(state.open.size).toBe(POLLING_CHANNELS_MAX));
   caller.close();
   await call();
-  await vi.waitFor(() => expect(state.open.size).toBe(0), 30_000);
+  await soon(() => expect(state.open.size).toBe(0));
 });
 
 it('repeats a call on a new connection if the idle one turns out to be broken', async () => {

@@ -3,6 +3,7 @@ import dns from 'node:dns';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { soon } from '../../../test/support/wait.ts';
 import { makeHello } from '../protocol/index.ts';
 import { Channel } from './channel.ts';
 import { RECONNECT_MS_MAX } from './intervals.ts';
@@ -42,6 +43,6 @@ it.each([
     channel.getChannel().getConnectivityState(true);
     return times.length;
   };
-  await expect.poll(lookups, { timeout: 60_000 }).toBeGreaterThan(1);
+  await soon(() => expect(lookups()).toBeGreaterThan(1));
   expect(times[1]! - times[0]!).toBeGreaterThan(RECONNECT_MS_MAX / 2);
 });

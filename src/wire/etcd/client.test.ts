@@ -12,7 +12,7 @@ import {
   status as Status,
 } from '@grpc/grpc-js';
 import { expect, it, onTestFinished } from 'vitest';
-import { until } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { EtcdClient } from './client.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -57,7 +57,7 @@ it.each([Status.FAILED_PRECONDITION, Status.UNAVAILABLE])(
     });
     // A second refusal shows that the client has had the first.
     const voter = await member((_, answer) => {
-      until(() => refusals > 1, 'two refusals').then(() => answer(null, SUCCEEDED), answer);
+      eventually('two refusals', () => refusals > 1).then(() => answer(null, SUCCEEDED), answer);
     });
     expect(await clientOf(learner, voter).txn({ success: [] }, TIMEOUT_MS)).toMatchObject({ revision: 7 });
     await expect(clientOf(learner).txn({ success: [] }, TIMEOUT_MS)).rejects.toMatchObject({
@@ -84,12 +84,12 @@ it('reopens a watch that etcd cancels on an open stream, and reports the gap', a
   const stop = clientOf(address).watch('/test/seat', () => {
     news += 1;
   });
-  await until(() => news === 1, 'the watch stands');
+  await eventually('the watch stands', () => news === 1);
   watches[0]!.write(CANCELED);
-  await until(
-    () => watches.length === 2 && news === 2 && watches[0]!.cancelled,
+  await eventually(
     'another one stands in its place',
+    () => watches.length === 2 && news === 2 && watches[0]!.cancelled,
   );
   stop();
-  await until(() => watches[1]!.cancelled, 'that has ended');
+  await eventually('that has ended', () => watches[1]!.cancelled);
 });

@@ -10,9 +10,9 @@ import {
   putRequest,
   receiptReply,
   recorder,
-  until,
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { methods } from '../codecs/index.ts';
 import { encodeFrame, PREFACES, parseAddress } from '../dial/index.ts';
@@ -77,7 +77,7 @@ describe('the port of a server', () => {
       const client = openClient(way.address, { protocolMax: caller });
       cleanups.push(() => client.session.close());
       client.session.send(putRequest(1));
-      await until(() => client.replies.has(1), 'the reply');
+      await eventually('the reply', () => client.replies.has(1));
       expect(way.beginnings).toEqual(beginnings);
       expect(handler.sessions.map(({ requests }) => requests.length)).toEqual([1]);
     },
@@ -88,7 +88,7 @@ describe('the port of a server', () => {
     const socket = open((await serve(handler)).address);
     for (const byte of Buffer.concat([OPENING, clientFrame([putRequest(7)])]))
       await new Promise((resolve) => socket.write(Buffer.of(byte), () => setImmediate(resolve)));
-    await until(() => handler.sessions[0]?.requests[0]?.id === 7, 'the request');
+    await eventually('the request', () => handler.sessions[0]?.requests[0]?.id === 7);
   });
 
   it.each([
@@ -105,7 +105,7 @@ describe('the port of a server', () => {
     const server = await serve(recorder(), { limits: { helloTimeoutMs: 100 } });
     const socket = open(server.address).resume();
     socket.write(bytes);
-    await until(() => socket.destroyed && server.stats().streams === 0, 'the end');
+    await eventually('the end', () => socket.destroyed && server.stats().streams === 0);
   });
 
   it('stops reading frames from a caller that reads no replies, and resumes when it does', async () => {
@@ -116,11 +116,11 @@ describe('the port of a server', () => {
     socket.write(
       Buffer.concat([OPENING, ...Array.from({ length: 400 }, (_, at) => clientFrame([putRequest(at + 1)]))]),
     );
-    await until(() => server.stats().replyBytes > 1024 * 1024, 'unread replies');
+    await eventually('unread replies', () => server.stats().replyBytes > 1024 * 1024);
     expect(server.stats().replyBytes).toBeLessThan(2 * 1024 * 1024);
     expect(handler.sessions[0]!.requests.length).toBeLessThan(400);
     socket.resume();
-    await until(() => handler.sessions[0]!.requests.length === 400, 'all requests');
+    await eventually('all requests', () => handler.sessions[0]!.requests.length === 400);
   });
 
   it('is abandoned by a caller when either direction is cut, but not when the connection is only idle', async () => {
@@ -128,11 +128,11 @@ describe('the port of a server', () => {
     const ways = [await tap(address), await tap(address), await tap(address)];
     const [idle, ...cut] = ways.map((way) => openClient(way.address));
     cleanups.push(() => idle!.session.close());
-    await until(() => [idle!, ...cut].every(({ session }) => session.ready), 'the welcomes');
+    await eventually('the welcomes', () => [idle!, ...cut].every(({ session }) => session.ready));
     ways[1]!.cut('callers');
     ways[2]!.cut('servers');
     // Before the server's own patience ends.
-    await until(() => cut.every(({ ends }) => ends.length > 0), 'their ends', SERVER_KEEPALIVE_MS * 1.8);
+    await eventually('their ends', () => cut.every(({ ends }) => ends.length > 0), SERVER_KEEPALIVE_MS * 1.8);
     for (const { ends } of cut) expect(ends).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'unknown' }]);
     expect(idle!.ends).toEqual([]);
   });

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { IDENTITY, listen, until } from '../../../test/support/fixtures/wire.ts';
+import { IDENTITY, listen } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
 import { grpcConnector } from '../dial/connections.ts';
@@ -152,14 +153,14 @@ describe('Watch', () => {
         onEnd: (error) => errors.push(error),
       }),
     );
-    await until(() => got.length === 1, 'the full topology');
+    await eventually('the full topology', () => got.length === 1);
     expect(got[0]).toEqual(topology(1, true));
     expect(watch.ready).toBe(true);
     for (let revision = 2; revision <= 50; revision += 1) pushes[0]?.send(topology(revision, false));
-    await until(() => got.length === 50, 'the changes');
+    await eventually('the changes', () => got.length === 50);
     expect(got.map((one) => one.revision)).toEqual(Array.from({ length: 50 }, (_, index) => index + 1));
     pushes[0]?.close();
-    await until(() => errors.length === 1 && ends.length === 1, 'the end');
+    await eventually('the end', () => errors.length === 1 && ends.length === 1);
     expect(errors[0]?.code).toBe('UNAVAILABLE');
     expect(watch.ready).toBe(false);
   });
@@ -171,7 +172,7 @@ describe('Watch', () => {
       onTopology: () => {},
       onEnd: (error) => errors.push(error),
     });
-    await until(() => errors.length === 1, 'the refusal');
+    await eventually('the refusal', () => errors.length === 1);
     expect(errors[0]?.code).toBe('WRONG_CLUSTER');
     expect(pushes).toHaveLength(0);
   });
@@ -185,12 +186,12 @@ describe('Watch', () => {
         onEnd: (error) => errors.push(error),
       }),
     );
-    await until(() => pushes.length === 1, 'the watcher');
+    await eventually('the watcher', () => pushes.length === 1);
     // All in one turn: nothing can be read in between.
     for (let revision = 2; revision < 200; revision += 1)
       pushes[0]?.send(topology(revision, false, 'x'.repeat(1000)));
     expect(pushes[0]?.bufferedBytes).toBeLessThanOrEqual(100_000);
-    await until(() => errors.length === 1 && ends.length === 1, 'the end');
+    await eventually('the end', () => errors.length === 1 && ends.length === 1);
     expect(errors[0]?.code).toBe('OVERLOADED');
   });
 });
@@ -251,7 +252,7 @@ describe('Attach', () => {
       const heartbeat = { sequence, draining: false, diskBytes: 5, diskFull: false, durableLsn: 10, figures };
       expect(attachment.send({ heartbeat })).toBe(true);
     }
-    await until(() => seen.messages.length === 20, 'heartbeats');
+    await eventually('heartbeats', () => seen.messages.length === 20);
     expect(welcomes[0]).toMatchObject({ role: 'router', nodeId: 'router-1' });
     expect(seen.opening).toEqual({ register, reports: [report(1), report(2)], topology: topology(4, true) });
     expect(seen.messages.map((message) => message.heartbeat?.sequence)).toEqual(
@@ -259,11 +260,11 @@ describe('Attach', () => {
     );
     expect(seen.push?.send({ topology: topology(5, true) })).toBe(true);
     expect(seen.push?.send({ prepares: [{ partition: 1, epoch: 2, target: 't' }] })).toBe(true);
-    await until(() => got.length === 2, 'messages of the controller');
+    await eventually('messages of the controller', () => got.length === 2);
     expect(got[0]?.topology?.revision).toBe(5);
     expect(got[1]?.prepares).toEqual([{ partition: 1, epoch: 2, target: 't' }]);
     attachment.close();
-    await until(() => seen.ends === 1 && errors.length === 1, 'both ends');
+    await eventually('both ends', () => seen.ends === 1 && errors.length === 1);
     expect(seen.push?.send({})).toBe(false);
   });
 
@@ -292,7 +293,7 @@ describe('Attach', () => {
         onEnd: (error) => errors.push(error),
       },
     );
-    await until(() => errors.length === 1, 'the refusal');
+    await eventually('the refusal', () => errors.length === 1);
     expect(errors[0]?.code).toBe('INVALID_ARGUMENT');
   });
 });
@@ -326,7 +327,7 @@ describe('Subscribe', () => {
           },
         ),
       );
-      await until(() => protocols.length === 2, 'the welcome');
+      await eventually('the welcome', () => protocols.length === 2);
       expect(protocols).toEqual([1, 1]);
       const head = { partition: 1, from: 'r1', to: 'r2', epoch: 3, body: 'scrub' } as const;
       const none = { index: 0, hash: '', damaged: false, underWay: 0, rows: 0, bytes: 0 };
@@ -337,7 +338,7 @@ describe('Subscribe', () => {
       ];
       expect(pushes[0]?.push(scrubs.map((scrub) => ({ ...head, scrub })))).toBe(true);
       pushes[0]?.push([append(2, Buffer.alloc(3))]);
-      await until(() => got.length === 2, 'two messages');
+      await eventually('two messages', () => got.length === 2);
       expect(got[0]).toMatchObject({ body: 'scrub', scrub: { ...none, index: 9, hash: 'ab' } });
       expect(got[1]).toMatchObject({ body: 'append', partition: 2 });
     },
@@ -381,7 +382,7 @@ describe('Subscribe', () => {
         },
       ),
     );
-    await until(() => welcomes.length === 1, 'the welcome');
+    await eventually('the welcome', () => welcomes.length === 1);
     const entry = Buffer.alloc(10_000, 7);
     let taken = 0;
     for (let index = 0; index < 200; index += 1) {
@@ -390,17 +391,17 @@ describe('Subscribe', () => {
     }
     expect(taken).toBeGreaterThan(90);
     expect(taken).toBeLessThan(110);
-    await until(() => got.length === taken, 'everything that was taken');
+    await eventually('everything that was taken', () => got.length === taken);
     expect(batches).toBeLessThan(taken);
     expect(got.map((message) => message.partition)).toEqual(
       Array.from({ length: taken }, (_, index) => Math.floor(index / 2)),
     );
     expect(got[0]).toMatchObject({ body: 'append', epoch: 4, append: { prevIndex: 6, sentAt: 12 } });
     expect(Buffer.from(got[0]?.append?.entries[0] ?? []).equals(entry)).toBe(true);
-    await until(() => pushes[0]?.bufferedBytes === 0, 'the bytes to be accounted');
+    await eventually('the bytes to be accounted', () => pushes[0]?.bufferedBytes === 0);
     expect(pushes[0]?.push([append(1, entry)])).toBe(true);
     subscription.close();
-    await until(() => ended === 1 && errors.length === 1, 'both ends');
+    await eventually('both ends', () => ended === 1 && errors.length === 1);
     expect(pushes[0]?.push([append(1, entry)])).toBe(false);
   });
 });

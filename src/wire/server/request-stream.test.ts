@@ -8,9 +8,9 @@ import {
   type RecordedClient,
   receiptReply,
   recorder,
-  until,
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import type { KeyValueHandler } from '../protocol/contract.ts';
@@ -64,7 +64,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     const clientId = randomBytes(16);
     const client = connect(server, { clientId });
     for (let id = 1; id <= 2000; id += 1) expect(client.session.send(putRequest(id))).toBe(true);
-    await until(() => client.replies.size === 2000, 'all replies');
+    await eventually('all replies', () => client.replies.size === 2000);
     const seen = handler.sessions[0];
     expect(client.welcome).toMatchObject({ nodeId: 'node-1', boot: 7, partitions: 48, maxInFlight: 2048 });
     expect(Buffer.from(seen?.peer.hello.clientId ?? []).equals(clientId)).toBe(true);
@@ -81,13 +81,13 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     const server = await serve(handler);
     const client = connect(server);
     client.session.send(putRequest(1));
-    await until(() => handler.sessions[0]?.requests.length === 1, 'the request');
+    await eventually('the request', () => handler.sessions[0]?.requests.length === 1);
     const seen = handler.sessions[0]!;
     client.session.credit(1, 3);
     client.session.credit(99, 3);
     client.session.cancel(1);
     client.session.cancel(98);
-    await until(() => seen.credits.length === 1 && seen.cancels.length === 1, 'credit and cancel');
+    await eventually('credit and cancel', () => seen.credits.length === 1 && seen.cancels.length === 1);
     expect(seen.credits[0]).toEqual({ id: 1, replies: 3 });
     const rows = (cursor: string, end: boolean) => ({
       id: 1,
@@ -96,7 +96,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
       rows: { rows: [], cursor: Buffer.from(cursor) },
     });
     seen.connection.reply([rows('a', false), rows('b', true), rows('c', true)]);
-    await until(() => client.replies.get(1)?.end === true, 'the end mark');
+    await eventually('the end mark', () => client.replies.get(1)?.end === true);
     expect(String(client.replies.get(1)?.rows?.cursor)).toBe('b');
   });
 
@@ -104,14 +104,14 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     const handler = recorder();
     const server = await serve(handler);
     const client = connect(server);
-    await until(() => client.session.ready, 'the welcome');
+    await eventually('the welcome', () => client.session.ready);
     client.session.close();
     client.session.close();
     expect(client.ends).toHaveLength(0);
-    await until(() => client.ends.length === 1 && handler.sessions[0]?.ends === 1, 'both ends');
+    await eventually('both ends', () => client.ends.length === 1 && handler.sessions[0]?.ends === 1);
     expect(client.ends[0]?.code).toBe('CLOSED');
     expect(client.session.send(putRequest(1))).toBe(false);
-    await until(() => server.stats().streams === 0, 'the slot to be free');
+    await eventually('the slot to be free', () => server.stats().streams === 0);
     expect(server.stats().sessions).toBe(0);
   });
 
@@ -134,7 +134,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
       const server = await serve(handler);
       const client = connect(server, hello);
       client.session.send(putRequest(1));
-      await until(() => client.ends.length === 1, 'the refusal');
+      await eventually('the refusal', () => client.ends.length === 1);
       expect(client.ends[0]).toMatchObject({ code, outcome: 'not_applied' });
       expect(handler.sessions).toHaveLength(0);
       expect(client.welcome).toBeUndefined();
@@ -144,7 +144,7 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
   it('accepts a hello that names the right cluster and node', async () => {
     const server = await serve(recorder(receiptReply));
     const client = connect(server, { clusterId: IDENTITY.clusterId, expectedNode: 'node-1' });
-    await until(() => client.session.ready, 'the welcome');
+    await eventually('the welcome', () => client.session.ready);
   });
 
   it("hands the handler's refusal and its later failure to the client", async () => {
@@ -154,19 +154,19 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
       },
     });
     const refused = connect(refusing);
-    await until(() => refused.ends.length === 1, 'the refusal');
+    await eventually('the refusal', () => refused.ends.length === 1);
     expect(refused.ends[0]).toMatchObject({ code: 'NOT_READY', retryAfterMs: 250 });
 
     const handler = recorder();
     const failing = await serve(handler);
     const client = connect(failing);
     client.session.send(putRequest(1));
-    await until(() => handler.sessions[0]?.requests.length === 1, 'the request');
+    await eventually('the request', () => handler.sessions[0]?.requests.length === 1);
     const { connection, requests } = handler.sessions[0]!;
     connection.reply([receiptReply(requests[0]!)]);
     connection.goaway();
     connection.fail(new RingkeepError('SHUTTING_DOWN', 'bye', 'unknown'));
-    await until(() => client.ends.length === 1, 'the failure');
+    await eventually('the failure', () => client.ends.length === 1);
     expect(client.ends[0]).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'unknown' });
     expect(client.replies.size).toBe(1);
     expect(client.goaways).toBe(1);
@@ -178,9 +178,9 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     const client = connect(server);
     client.session.send(putRequest(5));
     client.session.send(putRequest(5));
-    await until(() => client.ends.length === 1, 'the end');
+    await eventually('the end', () => client.ends.length === 1);
     expect(client.ends[0]?.code).toBe('INVALID_ARGUMENT');
-    await until(() => handler.sessions[0]?.ends === 1, "the handler's end");
+    await eventually("the handler's end", () => handler.sessions[0]?.ends === 1);
   });
 
   it('ends a stream that says no hello in time', async () => {
@@ -200,22 +200,22 @@ describe.each(TRANSPORTS)('Session by %s', (_transport, version) => {
     call.on('data', (message) => {
       code = message.failure?.code;
     });
-    await until(() => code !== undefined, 'the failure');
+    await eventually('the failure', () => code !== undefined);
     expect(code).toBe('DEADLINE_EXCEEDED');
   });
 
   it('accepts no more streams than it has slots, and frees them', async () => {
     const server = await serve(recorder(), { limits: { streamsMax: 1 } });
     const first = connect(server);
-    await until(() => first.session.ready, 'the first');
+    await eventually('the first', () => first.session.ready);
     const second = connect(server);
-    await until(() => second.ends.length === 1, 'the refusal');
+    await eventually('the refusal', () => second.ends.length === 1);
     expect(second.ends[0]?.code).toBe('OVERLOADED');
     expect(second.ends[0]?.retryAfterMs).toBeGreaterThan(0);
     first.session.close();
-    await until(() => server.stats().streams === 0, 'the free slot');
+    await eventually('the free slot', () => server.stats().streams === 0);
     const third = connect(server);
-    await until(() => third.session.ready, 'the third');
+    await eventually('the third', () => third.session.ready);
   });
 });
 
@@ -226,10 +226,10 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     const handler = recorder();
     const server = await serve(handler, { limits: { inFlightMax: 10 } });
     const client = connect(server);
-    await until(() => client.session.ready, 'the welcome');
+    await eventually('the welcome', () => client.session.ready);
     expect(client.welcome?.maxInFlight).toBe(10);
     for (let id = 1; id <= 50; id += 1) client.session.send(putRequest(id));
-    await until(() => client.replies.size === 30, 'the refusals');
+    await eventually('the refusals', () => client.replies.size === 30);
     expect(handler.sessions[0]?.requests).toHaveLength(20);
     for (let id = 21; id <= 50; id += 1) {
       expect(client.replies.get(id)?.failure).toMatchObject({ code: 'OVERLOADED', outcome: 'not_applied' });
@@ -241,7 +241,7 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     const handler = recorder();
     const server = await serve(handler, { limits: { inFlightMax: 10 } });
     const client = connect(server);
-    await until(() => client.session.ready, 'the welcome');
+    await eventually('the welcome', () => client.session.ready);
     let id = 0;
     const sendOne = async (): Promise<void> => {
       id += 1;
@@ -250,17 +250,17 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     };
     for (let count = 0; count < 40; count += 1) await sendOne();
     const seen = handler.sessions[0]!;
-    await until(() => seen.requests.length > 10, 'the credit to be used up');
+    await eventually('the credit to be used up', () => seen.requests.length > 10);
     // The gate may let a message or two through that was asked for already, never twice the credit.
     expect(seen.requests.length).toBeLessThan(20);
     expect(client.replies.size).toBe(0);
     let answered = 0;
-    await until(() => {
+    await eventually('everything to be answered', () => {
       const open = seen.requests.slice(answered);
       answered += open.length;
       seen.connection.reply(open.map(receiptReply));
       return client.replies.size === 40;
-    }, 'everything to be answered');
+    });
     expect([...client.replies.values()].every((reply) => reply.receipt)).toBe(true);
   });
 
@@ -272,25 +272,25 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     const slow = await openStalledSession(server.address);
     cleanups.push(() => slow.destroy());
     slow.sendRequests(1, 4000);
-    await until(() => server.stats().replyBytes > replyBytesMax, 'replies to pile up');
+    await eventually('replies to pile up', () => server.stats().replyBytes > replyBytesMax);
     // Every request is answered at once here, so only the bound limits the buffered bytes.
     let most = 0;
     let settled = 0;
     let before = -1;
-    await until(() => {
+    await eventually('the server to stop reading', () => {
       const { replyBytes } = server.stats();
       most = Math.max(most, replyBytes);
       settled = handler.sessions[0]?.requests.length === before ? settled + 1 : 0;
       before = handler.sessions[0]?.requests.length ?? 0;
       return settled > 50;
-    }, 'the server to stop reading');
+    });
     expect(before).toBeLessThan(4000);
     // Four times the bound, one more value, and the small refusals of the last message.
     expect(most).toBeLessThan(4 * replyBytesMax + value.length + 4096 * 200);
     slow.destroy();
-    await until(
-      () => server.stats().replyBytes === 0 && handler.sessions[0]?.ends === 1,
+    await eventually(
       'everything to be freed',
+      () => server.stats().replyBytes === 0 && handler.sessions[0]?.ends === 1,
     );
   });
 
@@ -302,7 +302,7 @@ describe.each(TRANSPORTS)('flow control of a session by %s', (_transport, versio
     const client = connect(server);
     client.session.send(putRequest(1));
     client.session.send(putRequest(2));
-    await until(() => client.replies.size === 2, 'both replies');
+    await eventually('both replies', () => client.replies.size === 2);
     expect(client.replies.get(1)).toMatchObject({ end: true, failure: { code: 'MESSAGE_TOO_LARGE' } });
     expect(client.replies.get(2)?.receipt).toBeTruthy();
     expect(client.ends).toHaveLength(0);

@@ -9,8 +9,8 @@ import {
   putRequest,
   receiptReply,
   recorder,
-  until,
 } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { methods } from '../codecs/services.ts';
 import type { Services } from '../protocol/contract.ts';
 import { makeHello } from '../protocol/handshake.ts';
@@ -118,11 +118,14 @@ describe('broken bytes', () => {
         expect(status, path).not.toBe('0');
       }
     }
-    await until(() => server.stats().streams === 0 && server.stats().unary === 0, 'all slots to be free');
+    await eventually(
+      'all slots to be free',
+      () => server.stats().streams === 0 && server.stats().unary === 0,
+    );
     const client = openClient(server.address);
     cleanups.push(() => client.session.close());
     client.session.send(putRequest(1));
-    await until(() => client.replies.size === 1, 'an answer');
+    await eventually('an answer', () => client.replies.size === 1);
   });
 
   it('a message longer than the limit ends its call only', async () => {
@@ -155,7 +158,7 @@ describe('broken bytes', () => {
     await closed;
     const client = openClient(server.address);
     cleanups.push(() => client.session.close());
-    await until(() => client.session.ready, 'the welcome');
+    await eventually('the welcome', () => client.session.ready);
   });
 });
 
@@ -185,7 +188,7 @@ describe('listening', () => {
     const client = openClient(server.address);
     cleanups.push(() => client.session.close());
     client.session.send(putRequest(1));
-    await until(() => client.replies.size === 1, 'an answer');
+    await eventually('an answer', () => client.replies.size === 1);
   });
 });
 
@@ -193,7 +196,7 @@ describe('a client without a server', () => {
   it('fails with UNAVAILABLE, not_applied, when no server listens', async () => {
     const client = openClient('127.0.0.1:1');
     client.session.send(putRequest(1));
-    await until(() => client.ends.length === 1, 'the end');
+    await eventually('the end', () => client.ends.length === 1);
     expect(client.ends[0]).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not_applied' });
   });
 
@@ -211,7 +214,7 @@ describe('a client without a server', () => {
       {},
       { connectTimeoutMs: 100 },
     );
-    await until(() => client.ends.length === 1, 'the end');
+    await eventually('the end', () => client.ends.length === 1);
     expect(client.ends[0]).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not_applied' });
   });
 
@@ -219,7 +222,7 @@ describe('a client without a server', () => {
     const malformed = openClient('nowhere');
     const server = stopLater(await listen({}));
     const foreign = openClient(server.address);
-    await until(() => malformed.ends.length + foreign.ends.length === 2, 'both ends');
+    await eventually('both ends', () => malformed.ends.length + foreign.ends.length === 2);
     expect(malformed.ends[0]?.code).toBe('INVALID_ARGUMENT');
     expect(foreign.ends[0]?.code).toBe('VERSION_MISMATCH');
   });
@@ -232,16 +235,16 @@ describe('stop', () => {
     const client = openClient(server.address);
     cleanups.push(() => client.session.close());
     client.session.send(putRequest(1));
-    await until(() => handler.sessions[0]?.requests.length === 1, 'the request');
+    await eventually('the request', () => handler.sessions[0]?.requests.length === 1);
     const stopped = server.stop(10_000);
-    await until(() => client.goaways === 1, 'goaway');
+    await eventually('goaway', () => client.goaways === 1);
     const late = openClient(server.address);
-    await until(() => late.ends.length === 1, 'the refusal');
+    await eventually('the refusal', () => late.ends.length === 1);
     expect(late.ends[0]).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'not_applied' });
     const { connection, requests } = handler.sessions[0]!;
     connection.reply([receiptReply(requests[0]!)]);
     await stopped;
-    await until(() => client.ends.length === 1, 'the end');
+    await eventually('the end', () => client.ends.length === 1);
     expect(client.replies.get(1)?.receipt).toBeTruthy();
     expect(client.ends[0]).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'unknown' });
     expect(handler.sessions[0]?.ends).toBe(1);
@@ -254,7 +257,7 @@ describe('stop', () => {
     const client = openClient(server.address);
     cleanups.push(() => client.session.close());
     client.session.send(putRequest(1));
-    await until(() => handler.sessions[0]?.requests.length === 1, 'the request');
+    await eventually('the request', () => handler.sessions[0]?.requests.length === 1);
     const raw = connectHttp2(`http://${server.address}`);
     cleanups.push(() => raw.destroy());
     raw.on('error', () => {});
@@ -264,12 +267,12 @@ describe('stop', () => {
       'content-type': 'application/grpc',
     });
     idle.on('error', () => {});
-    await until(() => server.stats().streams === 2, 'both streams');
+    await eventually('both streams', () => server.stats().streams === 2);
     await Promise.all([server.stop(50), server.stop(50)]);
-    await until(() => client.ends.length === 1 && handler.sessions[0]?.ends === 1, 'both ends');
+    await eventually('both ends', () => client.ends.length === 1 && handler.sessions[0]?.ends === 1);
     expect(client.replies.size).toBe(0);
     const again = openClient(server.address);
-    await until(() => again.ends.length === 1, 'nobody to listen');
+    await eventually('nobody to listen', () => again.ends.length === 1);
     expect(again.ends[0]?.code).toBe('UNAVAILABLE');
   });
 });
@@ -315,6 +318,6 @@ describe('health and reflection', () => {
     stream.on('data', (chunk: Buffer) => chunks.push(chunk));
     // list_services = 7, any string
     stream.write(frame(Buffer.from([0x3a, 0x01, 0x2a])));
-    await until(() => Buffer.concat(chunks).includes('ringkeep.v1.KeyValue'), 'the list of services');
+    await eventually('the list of services', () => Buffer.concat(chunks).includes('ringkeep.v1.KeyValue'));
   });
 });

@@ -6,9 +6,9 @@ import {
   putRequest,
   receiptReply,
   recorder,
-  until,
   valueReply,
 } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { failureCodec } from '../codecs/compiled-codecs.ts';
 import { type Method, methods } from '../codecs/services.ts';
@@ -94,7 +94,7 @@ describe('unary calls', () => {
       'put',
       'delete',
     ]);
-    await until(() => handler.sessions.every((session) => session.ends === 1), 'every session to end');
+    await eventually('every session to end', () => handler.sessions.every((session) => session.ends === 1));
   });
 
   it('read at the level of the Get, and linearizably by default', async () => {
@@ -209,7 +209,7 @@ describe('unary calls', () => {
     const { handler, call, server } = await serve(() => void caller.abort());
     const result = await call(methods.put, { hello: null, request: putRequest(1) }, undefined, caller.signal);
     expect('error' in result && result.error.code).toBe(Status.CANCELLED);
-    await until(() => handler.sessions[0]?.ends === 1, 'the end');
+    await eventually('the end', () => handler.sessions[0]?.ends === 1);
     expect(handler.sessions[0]?.cancels).toEqual([1]);
     expect(server.stats().unary).toBe(0);
   });
@@ -232,7 +232,7 @@ describe('unary calls', () => {
     cleanups.push(() => server.stop(0));
     const call = plainClient(server.address);
     const first = call(methods.put, { hello: null, request: putRequest(1) }, 60_000);
-    await until(() => server.stats().unary === 1, 'the first');
+    await eventually('the first', () => server.stats().unary === 1);
     const second = await call(methods.put, { hello: null, request: putRequest(1) });
     expect('error' in second && failureOf(second.error).code).toBe('OVERLOADED');
     const { connection, requests } = handler.sessions[0]!;
@@ -250,7 +250,7 @@ describe('long replies of unary calls', () => {
   it('arrive or are refused with an outcome, and do not block writes on the connection', async () => {
     const { handler, server, call } = await serve((one) => (one.put ? receiptReply(one) : undefined));
     const gets = Array.from({ length: 200 }, () => call(methods.get, get, 100_000));
-    await until(() => handler.sessions.length === 200, 'all gets', 60_000);
+    await eventually('all gets', () => handler.sessions.length === 200);
     for (const { connection } of handler.sessions) connection.reply([valueReply(1, value)]);
     expect(await call(methods.put, { hello: null, request: putRequest(1) }, 100_000)).toHaveProperty(
       'response',
@@ -261,7 +261,7 @@ describe('long replies of unary calls', () => {
     expect(refused.map(({ code, outcome }) => [code, outcome])).toEqual(
       Array(136).fill(['OVERLOADED', 'not_applied']),
     );
-    await until(() => server.stats().replyBytes === 0, 'the room to come back');
+    await eventually('the room to come back', () => server.stats().replyBytes === 0);
   });
 
   it('leave room for others while a connection does not read, and free all of it when that connection closes', async () => {
@@ -276,11 +276,11 @@ describe('long replies of unary calls', () => {
     const frame = Buffer.concat([Buffer.of(0, 0, 0, 0, body.length), body]);
     const headers = { ':method': 'POST', ':path': methods.get.path, 'content-type': 'application/grpc' };
     for (let n = 0; n < 10; n += 1) stalled.request(headers).end(frame);
-    await until(() => handler.sessions.length === 10 && server.stats().unary === 0, 'all answers');
+    await eventually('all answers', () => handler.sessions.length === 10 && server.stats().unary === 0);
     expect(server.stats().replyBytes).toBe(4 * MIB);
     expect(await plainClient(server.address)(methods.get, get, 100_000)).toHaveProperty('response');
     stalled.destroy();
-    await until(() => server.stats().replyBytes === 0, 'the room to come back');
+    await eventually('the room to come back', () => server.stats().replyBytes === 0);
   });
 });
 

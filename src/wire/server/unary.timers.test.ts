@@ -1,7 +1,8 @@
 /** The deadline of a unary gRPC call, on virtual time. */
 import { Client, credentials, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { listen, putRequest, recorder, until } from '../../../test/support/fixtures/wire.ts';
+import { listen, putRequest, recorder } from '../../../test/support/fixtures/wire.ts';
+import { eventually } from '../../../test/support/wait.ts';
 import { methods } from '../codecs/services.ts';
 
 const DEADLINE_MS = 60_000;
@@ -31,7 +32,7 @@ it('cancels the request of a unary call when its gRPC deadline expires', async (
     );
   }).finally(() => vi.useRealTimers());
   expect(error?.code).toBe(Status.DEADLINE_EXCEEDED);
-  await until(() => handler.sessions[0]?.ends === 1, 'the end of the request');
+  await eventually('the end of the request', () => handler.sessions[0]?.ends === 1);
   expect(handler.sessions[0]?.cancels).toEqual([1]);
   expect(server.stats().unary).toBe(0);
 });

@@ -1,12 +1,8 @@
 /** The faults of consumers.test.ts. Each one resolves when it has been undone. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { confirmCut } from '../../../lab/chaos/faults/splits.ts';
-import {
-  type ClusterProcess,
-  eventually,
-  type ProcessCluster,
-  partitionsLedBy,
-} from '../../support/processes.ts';
+import { type ClusterProcess, type ProcessCluster, partitionsLedBy } from '../../support/processes.ts';
+import { eventually } from '../../support/wait.ts';
 import type { WorkerProcess } from '../../support/worker-process.ts';
 import { SETTINGS } from './workload.ts';
 

@@ -12,7 +12,7 @@ import { connect, type RingkeepClient } from '../../../src/client/index.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { Random } from '../../../src/common/random.ts';
 import { numbers } from '../../support/consumers.ts';
-import { eventually } from '../../support/processes.ts';
+import { eventually } from '../../support/wait.ts';
 
 /** The number of a lane's messages that take effect. */
 export const LANE_LENGTH = 10;

@@ -19,9 +19,10 @@ import { BACKUP_LAYERS_MAX } from '../../../src/common/limits.ts';
 import { createLog } from '../../../src/common/log.ts';
 import { type OperatedCluster, sharedCluster } from '../../support/cluster.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
-import { InProcessCluster, SHORT_LOG, shortenLogs, soon } from '../../support/in-process-cluster.ts';
+import { InProcessCluster, SHORT_LOG, shortenLogs } from '../../support/in-process-cluster.ts';
 import { inspect, readRestoredKeys } from '../../support/restored-keys.ts';
 import { keyIn, stallCommit } from '../../support/unfinished-transactions.ts';
+import { eventually, soon } from '../../support/wait.ts';
 
 const HOUR_MS = 3_600_000;
 const REQUESTS = { signal: new AbortController().signal, timeoutMs: 60_000, readSettings: async () => null };
@@ -72,7 +73,7 @@ async function restored(moment: Moment = {}, isSalvage = false): Promise<Record<
 /** Resolves with a time after all earlier writes and before all later ones. */
 async function markTime(): Promise<number> {
   const time = Date.now() + 1;
-  await vi.waitUntil(() => Date.now() > time, { interval: 1 });
+  await eventually('the clock to advance', () => Date.now() > time);
   return time;
 }
 

@@ -11,9 +11,9 @@ import { openForTest } from '../../contract/backup-target.ts';
 import { backup, backupJson, temporaryFolder } from '../../support/backup-command.ts';
 import { type OperatedCluster, sharedCluster } from '../../support/cluster.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
-import { soon } from '../../support/in-process-cluster.ts';
 import { SteppedArchive } from '../../support/stepped-archive.ts';
 import { keyIn, stallCommit } from '../../support/unfinished-transactions.ts';
+import { soon } from '../../support/wait.ts';
 
 const HOUR_MS = 3_600_000;
 const NEVER = new AbortController().signal;

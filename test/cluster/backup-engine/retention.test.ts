@@ -19,6 +19,7 @@ import type { Topology } from '../../../src/common/topology.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
 import { HOUR_MS, type RecordedTarget, recordTarget } from '../../support/recorded-target.ts';
 import { inspect, readKeys, readRestoredKeys } from '../../support/restored-keys.ts';
+import { eventually } from '../../support/wait.ts';
 
 const hours = (count: number) => ({ keep: [{ count, unitMs: HOUR_MS }] });
 
@@ -121,7 +122,8 @@ it('fetches the segments of a restore at the same time', async () => {
   let asked = 0;
   vi.spyOn(target, 'get').mockImplementation(async (name) => {
     // No segment arrives before all have been asked for.
-    if (name.startsWith('archive/') && ++asked > 0) await vi.waitUntil(() => asked >= segments.length);
+    if (name.startsWith('archive/') && ++asked > 0)
+      await eventually('a request for every segment', () => asked >= segments.length);
     return get(name);
   });
   await readRestoredKeys(repository, {});

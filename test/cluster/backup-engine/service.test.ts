@@ -18,8 +18,9 @@ import { createLog } from '../../../src/common/log.ts';
 import { backup, copyGoldenBackup } from '../../support/backup-command.ts';
 import { gate } from '../../support/consumers.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
-import { InProcessCluster, soon } from '../../support/in-process-cluster.ts';
+import { InProcessCluster } from '../../support/in-process-cluster.ts';
 import { ShiftedClocks } from '../../support/shifted-clocks.ts';
+import { soon } from '../../support/wait.ts';
 
 const HOUR_MS = 3_600_000;
 const KEEP_AN_HOUR = [{ count: 1, unitMs: HOUR_MS }];
