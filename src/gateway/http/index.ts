@@ -23,8 +23,8 @@ export {
   writeProblem,
 } from './problems.ts';
 export { ReceiveSlots } from './receive-slots.ts';
-export type { Schema } from './schema.ts';
-export * as schema from './schema.ts';
+export type { Schema } from '../schemas/schema.ts';
+export * as schema from '../schemas/schema.ts';
 export { addOperations } from './serve.ts';
 export { StreamSlots } from './stream-slots.ts';
 export { bytesOfUrlText, parseQuery, protectPath } from './url-text.ts';

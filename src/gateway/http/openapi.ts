@@ -6,7 +6,7 @@ import { VERSION } from '../../common/version.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Operation, ResponseSpec } from './operation.ts';
 import { PROBLEM_SCHEMA, PROBLEM_TYPE } from './problems.ts';
-import { type Fields, type Schema, text } from './schema.ts';
+import { type Fields, type Schema, text } from '../schemas/schema.ts';
 
 const RETRY_AFTER = { 'Retry-After': text('The seconds to wait before retrying.') };
 const RATE_LIMIT = {

@@ -9,7 +9,7 @@ import type { Tracer } from '../../common/tracer.ts';
 import type { Caller, ClientPool } from '../clients/index.ts';
 import type { BodyBudget } from './bodies.ts';
 import type { ReceiveSlots } from './receive-slots.ts';
-import type { Fields, Schema } from './schema.ts';
+import type { Fields, Schema } from '../schemas/schema.ts';
 import type { StreamSlots } from './stream-slots.ts';
 
 /** The `Content-Type` of JSON responses. */

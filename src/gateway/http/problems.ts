@@ -11,7 +11,7 @@ import {
   type Outcome,
   RingkeepError,
 } from '../../common/errors.ts';
-import { choice, integer, object, text } from './schema.ts';
+import { choice, integer, object, text } from '../schemas/schema.ts';
 
 /** The codes of problems that are no errors in the SDK. */
 const HTTP_CODES = {

@@ -11,7 +11,7 @@ import { type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Call, GatewayContext, Operation } from './operation.ts';
 import { invalid, Problem, problemOf, sendProblem } from './problems.ts';
 import { hasBody, receiveBody } from './request-body.ts';
-import { closedObject } from './schema.ts';
+import { closedObject } from '../schemas/schema.ts';
 import { type Validator, Validators } from './validation.ts';
 
 const NO_BODY = Buffer.alloc(0);

@@ -8,9 +8,9 @@ import {
 } from '../../common/limits.ts';
 import { defineOperation, type Operation, schema } from '../http/index.ts';
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
-import { EVENT, PARTITIONS, STATUS } from './cluster-schemas.ts';
+import { EVENT, PARTITIONS, STATUS } from '../schemas/cluster.ts';
 import type { EventsResponse, PartitionsResponse, SlowResponse, StatusResponse } from './cluster-types.ts';
-import { SLOW_REQUESTS } from './load-schemas.ts';
+import { SLOW_REQUESTS } from '../schemas/load.ts';
 
 interface TimeoutQuery {
   readonly timeoutMs: number;

@@ -15,7 +15,7 @@ import { TIMEOUT } from './call-options.ts';
 import type { HotResponse, SaltRequest, SaltResponse, TransactionsResponse } from './cluster-types.ts';
 import { DELTA, deltaIn } from './counters.ts';
 import { keyField } from './entries.ts';
-import { HOT_SPOTS, SALT_PLACEMENT, TRANSACTION_REPORT } from './load-schemas.ts';
+import { HOT_SPOTS, SALT_PLACEMENT, TRANSACTION_REPORT } from '../schemas/load.ts';
 
 interface SaltQuery {
   readonly timeoutMs?: number;

@@ -10,7 +10,7 @@ import { GATEWAY_ADMIN_TIMEOUT_MS } from '../../common/limits.ts';
 import { connectionFailureReason } from '../../wire/protocol/index.ts';
 import { type Call, defineOperation, drain, eventStreamOf, schema, streamEvents } from '../http/index.ts';
 import type { LiveFrame } from './cluster-types.ts';
-import { LIVE_FRAME } from './load-schemas.ts';
+import { LIVE_FRAME } from '../schemas/load.ts';
 
 const FRAME_MS = 1_000;
 

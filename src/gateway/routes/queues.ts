@@ -16,7 +16,7 @@ import {
   type Schema,
   schema,
 } from '../http/index.ts';
-import { PARTITION } from './cluster-schemas.ts';
+import { PARTITION } from '../schemas/cluster.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
 import type { GroupFigures, QueueFigures } from './queue-types.ts';
 

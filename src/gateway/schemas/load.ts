@@ -9,8 +9,8 @@ import {
   PARTITION,
   PROBLEMS,
   PROCESS_FIELDS,
-} from './cluster-schemas.ts';
-import { KEY_FIELDS } from './entries.ts';
+} from './cluster.ts';
+import { KEY_FIELDS } from '../routes/entries.ts';
 
 const { choice, flag, integer, list, number, object, orNull, text } = schema;
 
