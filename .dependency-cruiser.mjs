@@ -56,8 +56,9 @@ const DIRECTIONS = {
 
   'src/gateway': {
     clients: [],
-    http: ['clients'],
-    routes: ['http', 'clients'],
+    schemas: [],
+    http: ['schemas', 'clients'],
+    routes: ['http', 'schemas', 'clients'],
   },
 
   'src/telemetry': {

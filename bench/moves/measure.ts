@@ -6,11 +6,11 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import type { MovesSummary } from '#src/admin/reports/index.ts';
 import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import type { MovesSummary } from '#src/wire/protocol/index.ts';
 import { curveOf, measuredLatencyOf, percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { findKnee, nextRate, type SweepPlan, type SweepPoint } from '../report/knee.ts';

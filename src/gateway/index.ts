@@ -10,4 +10,4 @@ export type {
   PlaygroundReply,
   PlaygroundRequest,
   PlaygroundState,
-} from './routes/index.ts';
+} from './schemas/index.ts';

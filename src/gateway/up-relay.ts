@@ -6,7 +6,7 @@ import { type ErrorCode, type Outcome, RingkeepError } from '../common/errors.ts
 import { PLAYGROUND_REQUESTS_MAX } from '../common/limits.ts';
 import { Problem, type UpRelay } from './http/index.ts';
 import type { UpChannel } from './options.ts';
-import type { PlaygroundReply } from './routes/index.ts';
+import type { PlaygroundReply } from './schemas/index.ts';
 
 /** The time for which a gateway waits for an answer of `up`. A login may wait for slow nodes. */
 const PLAYGROUND_REPLY_MS = 30_000;

@@ -2,7 +2,7 @@
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect, it } from 'vitest';
 import { EVENTS_PROTOCOL } from '../../src/common/protocol-versions.ts';
-import type { ClusterEvent, LiveFrame, StatusResponse } from '../../src/gateway/routes/cluster-types.ts';
+import type { ClusterEvent, LiveFrame, StatusResponse } from '../../src/gateway/schemas/index.ts';
 import { issue } from '../../src/tools/certs/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { type HttpClient, openGateway, type RequestOptions } from '../support/gateway.ts';

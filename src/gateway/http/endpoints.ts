@@ -1,7 +1,7 @@
 /** Derives the URLs at which an operation is served, each with the parameters that it accepts. */
 import { KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
+import { choice, type Fields, text } from '../schemas/index.ts';
 import type { Operation } from './operation.ts';
-import { choice, type Fields, text } from '../schemas/schema.ts';
 
 /** The parameter that selects how keys are spelled in a URL. */
 export const ENCODING = choice(

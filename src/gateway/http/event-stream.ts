@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { GATEWAY_TRANSFER_TIMEOUT_MS } from '../../common/limits.ts';
+import type { Schema } from '../schemas/index.ts';
 import type { Call, ResponseSpec } from './operation.ts';
 import { problemOf } from './problems.ts';
-import type { Schema } from '../schemas/schema.ts';
 
 /** How long a browser waits before it reconnects. */
 const RECONNECT_MS = 1_000;

@@ -1,4 +1,6 @@
 /** The HTTP machinery that all routes share: how an operation is described, served and documented. */
+
+export { type Schema, schema } from '../schemas/index.ts';
 export { BodyBudget, bodyText, parseJsonBody } from './bodies.ts';
 export { ENCODING } from './endpoints.ts';
 export { drain, eventStreamOf, streamEvents } from './event-stream.ts';
@@ -13,18 +15,8 @@ export {
   type UpRelay,
 } from './operation.ts';
 export { createOriginCheck, type OriginOptions } from './origins.ts';
-export {
-  invalid,
-  PROBLEM_SCHEMA,
-  Problem,
-  problemOf,
-  rawProblemResponse,
-  sendProblem,
-  writeProblem,
-} from './problems.ts';
+export { invalid, Problem, problemOf, rawProblemResponse, sendProblem, writeProblem } from './problems.ts';
 export { ReceiveSlots } from './receive-slots.ts';
-export type { Schema } from '../schemas/schema.ts';
-export * as schema from '../schemas/schema.ts';
 export { addOperations } from './serve.ts';
 export { StreamSlots } from './stream-slots.ts';
 export { bytesOfUrlText, parseQuery, protectPath } from './url-text.ts';

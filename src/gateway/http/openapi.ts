@@ -3,10 +3,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
 import { VERSION } from '../../common/version.ts';
+import { type Fields, PROBLEM_SCHEMA, type Schema, text } from '../schemas/index.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Operation, ResponseSpec } from './operation.ts';
-import { PROBLEM_SCHEMA, PROBLEM_TYPE } from './problems.ts';
-import { type Fields, type Schema, text } from '../schemas/schema.ts';
+import { PROBLEM_TYPE } from './problems.ts';
 
 const RETRY_AFTER = { 'Retry-After': text('The seconds to wait before retrying.') };
 const RATE_LIMIT = {

@@ -7,9 +7,9 @@ import type { Keyspace } from '../../client/index.ts';
 import type { Log } from '../../common/log.ts';
 import type { Tracer } from '../../common/tracer.ts';
 import type { Caller, ClientPool } from '../clients/index.ts';
+import type { Fields, Schema } from '../schemas/index.ts';
 import type { BodyBudget } from './bodies.ts';
 import type { ReceiveSlots } from './receive-slots.ts';
-import type { Fields, Schema } from '../schemas/schema.ts';
 import type { StreamSlots } from './stream-slots.ts';
 
 /** The `Content-Type` of JSON responses. */

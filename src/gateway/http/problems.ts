@@ -2,6 +2,7 @@
  * Turns every failure into an `application/problem+json` response (RFC 9457) with the SDK's `code` and `outcome`.
  * INVARIANT: only a bug in the gateway gets the status 500, and its message is withheld.
  */
+
 import { type ServerResponse, STATUS_CODES } from 'node:http';
 import type { FastifyReply } from 'fastify';
 import {
@@ -11,14 +12,8 @@ import {
   type Outcome,
   RingkeepError,
 } from '../../common/errors.ts';
-import { choice, integer, object, text } from '../schemas/schema.ts';
+import { HTTP_CODES } from '../schemas/index.ts';
 
-/** The codes of problems that are no errors in the SDK. */
-const HTTP_CODES = {
-  NOT_FOUND: 'The key, consumer group or dead letter does not exist.',
-  CONDITION_FAILED: 'The condition of the request does not hold.',
-  UNKNOWN_OPERATION: 'The API has no operation with this method and path.',
-} as const;
 const TITLES = { ...ERROR_CODES, ...HTTP_CODES };
 type ProblemCode = keyof typeof TITLES;
 
@@ -44,33 +39,6 @@ const STATUSES: Readonly<Record<ErrorCode, number>> = {
 };
 
 export const PROBLEM_TYPE = 'application/problem+json';
-export const PROBLEM_SCHEMA = object(
-  'Problem',
-  {
-    type: text('A URI that identifies the code.'),
-    title: text('What the code means in general.'),
-    status: integer('The HTTP status.', 400, 599),
-    detail: text('What went wrong in this request. Do not rely on its wording.'),
-    code: text(`What went wrong: an error code of the SDK, or ${Object.keys(HTTP_CODES).join(', ')}.`),
-    outcome: choice('Whether a write took effect.', ['not_applied', 'unknown', 'applied']),
-  },
-  {
-    version: integer(
-      "The key's current version, or that of a write which was applied. 0 if the key is absent.",
-    ),
-    partition: integer('The partition in which the error occurred.'),
-    retryAfterMs: integer('The time to wait before retrying.'),
-    failed: {
-      type: 'array',
-      items: { type: 'integer' },
-      description: 'The indexes of the failed operations of a batch or a transaction.',
-    },
-    keyspace: text('For `CONFLICT`: the keyspace of the key on which the transaction last conflicted.'),
-    key: text('For `CONFLICT`: that key, if it is UTF-8 text.'),
-    keyBase64: text('For `CONFLICT`: the bytes of any other key.', { contentEncoding: 'base64' }),
-  },
-);
-
 /** The optional parts of a problem. */
 export interface ProblemDetails {
   readonly outcome?: Outcome;

@@ -5,13 +5,13 @@
  */
 import type { Ajv } from 'ajv';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
+import { closedObject } from '../schemas/index.ts';
 import { bodyText, parseJsonBody } from './bodies.ts';
 import { RequestCall } from './call.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
 import type { Call, GatewayContext, Operation } from './operation.ts';
 import { invalid, Problem, problemOf, sendProblem } from './problems.ts';
 import { hasBody, receiveBody } from './request-body.ts';
-import { closedObject } from '../schemas/schema.ts';
 import { type Validator, Validators } from './validation.ts';
 
 const NO_BODY = Buffer.alloc(0);

@@ -1,7 +1,7 @@
 /** Validates the parts of a request against their JSON Schemas, and says in plain words what is wrong. */
 import type { Ajv, ErrorObject, ValidateFunction } from 'ajv';
+import type { Schema } from '../schemas/index.ts';
 import { invalid } from './problems.ts';
-import type { Schema } from '../schemas/schema.ts';
 import { strayPercentProblem } from './url-text.ts';
 
 /** Checks a part of a request, and fills in its defaults. @throws Problem */

@@ -3,9 +3,10 @@ import type { BatchItemResult, TransactOperation } from '../../client/index.ts';
 import { elementSources, fieldSource } from '../../common/json-source.ts';
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import { type Call, Problem, type Schema, schema } from '../http/index.ts';
+import { DELTA, KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
 import { TTL } from './call-options.ts';
-import { DELTA, deltaIn } from './counters.ts';
-import { type EntryFields, KEY_FIELDS, parseKeyFields, parseValueFields, VALUE_FIELDS } from './entries.ts';
+import { deltaIn } from './counters.ts';
+import { type EntryFields, parseKeyFields, parseValueFields } from './entries.ts';
 
 /** What a list of operations belongs to. */
 type Kind = 'batch' | 'transaction';

@@ -7,10 +7,9 @@ import {
   SLOW_REQUESTS_REPORTED_DEFAULT,
 } from '../../common/limits.ts';
 import { defineOperation, type Operation, schema } from '../http/index.ts';
+import type { EventsResponse, PartitionsResponse, SlowResponse, StatusResponse } from '../schemas/index.ts';
+import { EVENTS, PARTITIONS, SLOW_REQUESTS, STATUS } from '../schemas/index.ts';
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
-import { EVENT, PARTITIONS, STATUS } from '../schemas/cluster.ts';
-import type { EventsResponse, PartitionsResponse, SlowResponse, StatusResponse } from './cluster-types.ts';
-import { SLOW_REQUESTS } from '../schemas/load.ts';
 
 interface TimeoutQuery {
   readonly timeoutMs: number;
@@ -56,10 +55,7 @@ const LIST_EVENTS = defineOperation<TimeoutQuery & { after?: number; limit: numb
     ...limitParameter('events', EVENTS_KEPT, EVENTS_REPORTED_DEFAULT),
     ...ADMIN_TIMEOUT,
   },
-  responses: okJson(
-    'The events.',
-    schema.object('ClusterEvents', { events: schema.list('The oldest first.', EVENT) }),
-  ),
+  responses: okJson('The events.', EVENTS),
   handle: async ({ caller, query }): Promise<EventsResponse> => ({
     events: await caller.db.admin.events({ ...query }),
   }),

@@ -1,7 +1,9 @@
 /** Increments counters. They are read, set and deleted like any other key. */
+
 import { fieldSource } from '../../common/json-source.ts';
 import { parseCounter, toJson } from '../../common/text.ts';
 import { defineOperation, invalid, JSON_TYPE, schema } from '../http/index.ts';
+import { DELTA } from '../schemas/index.ts';
 import {
   RECEIPT_FIELDS,
   receiptOf,
@@ -12,9 +14,6 @@ import {
   write,
 } from './call-options.ts';
 
-export const DELTA = {
-  delta: { type: 'integer', format: 'int64', description: 'The amount to add. Defaults to 1.' },
-};
 export const COUNTER_VALUE = {
   value: { type: 'integer', format: 'int64', description: "The counter's new value." },
 };

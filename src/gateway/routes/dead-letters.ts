@@ -1,4 +1,5 @@
 /** Lists, retries and deletes dead letters. Queues and consumer groups have the same operations. */
+
 import type { DeadLetters } from '../../client/index.ts';
 import { GATEWAY_PAGE_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
 import {
@@ -10,32 +11,13 @@ import {
   problemOf,
   schema,
 } from '../http/index.ts';
-import { formatWithValue, KEY_FIELDS, keyField, VALUE_FIELDS } from './entries.ts';
+import type { DeadLetterFields } from '../schemas/index.ts';
+import { DEAD_LETTER } from '../schemas/index.ts';
+import { formatWithValue, keyField } from './entries.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
-import type { DeadLetterFields } from './queue-types.ts';
 
-const { choice, integer, list, object, orNull, text } = schema;
+const { integer, list, object, orNull, text } = schema;
 
-const FAILED_CHANGE = object(
-  'FailedChange',
-  {
-    type: choice('The kind of change.', ['put', 'delete', 'touch']),
-    version: integer('The version of the write.'),
-  },
-  KEY_FIELDS,
-);
-const DEAD_LETTER = object(
-  'DeadLetter',
-  {
-    id: text('The id of the message. A change gets an id when it becomes a dead letter.'),
-    group: orNull(text("The message's group.")),
-    change: orNull(FAILED_CHANGE),
-    attempts: integer('The number of attempts.'),
-    error: text('The error of the last attempt.'),
-    failedAt: integer('When it became a dead letter, in ms since 1970.'),
-  },
-  VALUE_FIELDS,
-);
 const PAGE = object('DeadLetterPage', {
   deadLetters: list('The dead letters. Those of a consumer group have a `change`.', DEAD_LETTER),
   cursor: orNull(text('Where the next page begins. Null after the last page.')),

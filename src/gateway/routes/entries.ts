@@ -9,24 +9,8 @@ import { asBuffer } from '../../common/bytes.ts';
 import { fieldSource, isJson } from '../../common/json-source.ts';
 import { textOf } from '../../common/text.ts';
 import { invalid, schema } from '../http/index.ts';
-import { CODEC_LABELS, type CodecLabel, encodeJson, showValue } from './values.ts';
-
-const BASE64 = { contentEncoding: 'base64' };
-
-/** The fields that hold a key. Exactly one of them is present. */
-export const KEY_FIELDS = {
-  key: schema.text('The key, if it is UTF-8 text.'),
-  keyBase64: schema.text('The bytes of any other key.', BASE64),
-};
-
-/** The fields that hold a value. */
-export const VALUE_FIELDS = {
-  codec: schema.choice('How the value is stored.', CODEC_LABELS),
-  value: {
-    description: 'The value as JSON, unless its codec is `bytes`. Numbers may have more than 53 bits.',
-  },
-  valueBase64: schema.text('The value, if its codec is `bytes`.', BASE64),
-};
+import type { CodecLabel } from '../schemas/index.ts';
+import { encodeJson, showValue } from './values.ts';
 
 /** The fields of a stored entry, besides its key and value. */
 export const VERSION_FIELDS = {

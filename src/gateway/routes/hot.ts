@@ -1,4 +1,5 @@
 /** Reports hot keys and partitions and the conflicts of transactions, and salts or unsalts a key or a counter. */
+
 import type { HotKeyFigures } from '../../client/index.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import {
@@ -6,16 +7,14 @@ import {
   HOT_REPORTED_DEFAULT,
   HOT_REPORTED_MAX,
   PARTITIONS_MAX,
-  SALT_COPIES_DEFAULT,
-  SALT_COPIES_MAX,
 } from '../../common/limits.ts';
 import { type Call, defineOperation, invalid, type Operation, schema } from '../http/index.ts';
+import type { HotResponse, SaltRequest, SaltResponse, TransactionsResponse } from '../schemas/index.ts';
+import { HOT_SPOTS, SALT_PLACEMENT, SALT_REQUEST, TRANSACTION_REPORT } from '../schemas/index.ts';
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
 import { TIMEOUT } from './call-options.ts';
-import type { HotResponse, SaltRequest, SaltResponse, TransactionsResponse } from './cluster-types.ts';
-import { DELTA, deltaIn } from './counters.ts';
+import { deltaIn } from './counters.ts';
 import { keyField } from './entries.ts';
-import { HOT_SPOTS, SALT_PLACEMENT, TRANSACTION_REPORT } from '../schemas/load.ts';
 
 interface SaltQuery {
   readonly timeoutMs?: number;
@@ -90,27 +89,7 @@ const SALT_KEY = defineOperation<SaltQuery, SaltRequest & { copies: number }>({
   isInKeyspace: true,
   summary: 'Spread the reads of a key, or the increments of a counter, over other nodes',
   query: TIMEOUT,
-  body: {
-    isOptional: true,
-    json: schema.closedObject(
-      'Salt',
-      {},
-      {
-        copies: {
-          ...schema.integer('The number of copies or sub-counters.', 1, SALT_COPIES_MAX),
-          default: SALT_COPIES_DEFAULT,
-        },
-        counter: schema.flag(
-          'Whether to spread increments instead of reads. Increments then need `returnValue=false`.',
-        ),
-        delta: {
-          ...DELTA.delta,
-          description:
-            'The amount of every increment. Defaults to 1. 0 allows any amount, but then the counter has no linearizable reads.',
-        },
-      },
-    ),
-  },
+  body: { isOptional: true, json: SALT_REQUEST },
   responses: okJson('The key is salted.', SALT_PLACEMENT),
   problems: [409, 507],
   handle(call): Promise<SaltResponse> {

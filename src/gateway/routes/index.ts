@@ -15,8 +15,6 @@ import { RANGE_OPERATIONS } from './ranges.ts';
 import { TRANSACTION_OPERATION } from './transaction.ts';
 import { WATCH_OPERATION } from './watch.ts';
 
-export type * from './playground-types.ts';
-
 export const OPERATIONS: readonly Operation[] = [
   ...KEY_OPERATIONS,
   COUNTER_OPERATION,

@@ -3,6 +3,7 @@ import { getStored } from '../../client/features/index.ts';
 import type { ReadLevel, ReadOptions, Receipt } from '../../client/index.ts';
 import { STALENESS_MS_MAX } from '../../common/limits.ts';
 import { type Call, defineOperation, type Operation, Problem, schema, sendProblem } from '../http/index.ts';
+import { CODEC_LABELS, type JsonCodec } from '../schemas/index.ts';
 import {
   inSession,
   RECEIPT_FIELDS,
@@ -24,15 +25,7 @@ import {
   statusOfRead,
   WRITE_CONDITIONS,
 } from './conditions.ts';
-import {
-  CODEC_LABELS,
-  CODEC_QUERY,
-  fromRequestBody,
-  type JsonCodec,
-  MSGPACK_TYPE,
-  toResponseBody,
-  VALUE_CONTENT,
-} from './values.ts';
+import { CODEC_QUERY, fromRequestBody, MSGPACK_TYPE, toResponseBody, VALUE_CONTENT } from './values.ts';
 
 const KEY_NOT_FOUND = new Problem(404, 'NOT_FOUND', 'the key does not exist');
 const VALUE_HEADERS = {

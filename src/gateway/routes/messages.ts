@@ -23,10 +23,11 @@ import {
   TTL_MS_MAX,
 } from '../../common/limits.ts';
 import { type Call, defineOperation, JSON_TYPE, type Operation, Problem, schema } from '../http/index.ts';
+import { type JsonCodec, VALUE_FIELDS } from '../schemas/index.ts';
 import { idempotencyKeyOf } from './call-options.ts';
-import { formatWithValue, VALUE_FIELDS } from './entries.ts';
+import { formatWithValue } from './entries.ts';
 import { NAME_QUERY, queueIn } from './queue-names.ts';
-import { CODEC_QUERY, fromRequestBody, type JsonCodec, VALUE_CONTENT } from './values.ts';
+import { CODEC_QUERY, fromRequestBody, VALUE_CONTENT } from './values.ts';
 
 const { choice, closedObject, flag, integer, list, object, orNull, text } = schema;
 

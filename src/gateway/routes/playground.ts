@@ -2,48 +2,14 @@
  * Describes the playground's operations, and relays them to the `ringkeep up` that started this gateway.
  * INVARIANT: the gateway does not know the token of `up`, and carries out no action itself.
  */
-import { PLAYGROUND_FAULT_MS, PLAYGROUND_LOAD_MS, PLAYGROUND_RATE } from '../../common/limits.ts';
-import { type Call, defineOperation, type Operation, Problem, type Schema, schema } from '../http/index.ts';
-import type { LoadSettings, PlaygroundAction } from './playground-types.ts';
+
+import { PLAYGROUND_FAULT_MS } from '../../common/limits.ts';
+import { type Call, defineOperation, type Operation, Problem, schema } from '../http/index.ts';
+import type { LoadSettings, PlaygroundAction } from '../schemas/index.ts';
+import { ADMIN_TOKEN, bounded, LOAD_SETTINGS, PLAYGROUND_STATE } from '../schemas/index.ts';
 
 /** A gateway relays only this many characters of a token to `up`, whose own token is shorter. */
 export const PLAYGROUND_TOKEN_LENGTH_MAX = 128;
-
-const LOAD = schema.object('PlaygroundLoad', {
-  phase: schema.choice(
-    '`checking` means that the writes have stopped, and the last check is still running.',
-    ['running', 'checking', 'stopped'],
-  ),
-  rate: schema.integer('The checked writes per second.'),
-  hotKey: schema.flag('Whether the load also sends many requests to a single key.'),
-  durationMs: schema.integer('The time after which the load stops by itself.'),
-  keyspace: schema.text("The keyspace of the load's keys."),
-  prefix: schema.text("The prefix of the load's keys."),
-  startedAt: schema.integer('When the load started, in ms since 1970.'),
-  remainingMs: schema.integer('The time until the load stops by itself. 0 unless it is running.'),
-  acknowledged: schema.integer('The writes that a quorum has acknowledged.'),
-  failed: schema.integer('The writes that were refused, and did not take effect.'),
-  unknown: schema.integer('The writes that got no answer, and may have taken effect.'),
-  verified: schema.integer('The acknowledged writes that were read back.'),
-  missing: schema.integer('The acknowledged writes that were found to be lost.'),
-  missingKeys: schema.list('The keys of the first missing writes.', { type: 'string' }),
-  rechecks: schema.integer('How often all keys have been read again, after a fault or at the end.'),
-  recheckRemaining: schema.integer('The keys that the current recheck has yet to read.'),
-  longestPauseMs: schema.integer('The longest time that a write has waited for its answer.'),
-  lastError: schema.orNull(schema.text('The latest error of a write or a read.')),
-});
-
-const NODE = schema.object('PlaygroundNode', {
-  id: schema.text("The node's id."),
-  state: schema.choice('The state of its process.', ['running', 'paused', 'down', 'starting']),
-  pid: schema.orNull(schema.integer('The id of its process. Null while it is down.')),
-  resumesInMs: schema.orNull(schema.integer('The time until `up` resumes or restarts the node.')),
-});
-
-const STATE = schema.object('Playground', {
-  load: schema.orNull(LOAD),
-  nodes: schema.list('The nodes that `up` runs.', NODE),
-});
 
 const COMMON = {
   tag: 'Playground',
@@ -51,16 +17,12 @@ const COMMON = {
   isAnonymous: true,
   headers: { 'Ringkeep-Up-Token': schema.text('The token in the link that `ringkeep up` prints.') },
   responses: {
-    200: { description: 'The state of the playground.', content: { 'application/json': STATE } },
+    200: { description: 'The state of the playground.', content: { 'application/json': PLAYGROUND_STATE } },
   },
   problems: [404, 409],
 } as const;
 
 const NODE_ID = { node: schema.text("The node's id.", { pattern: '^n[0-9]{1,3}$', examples: ['n1'] }) };
-
-function bounded(description: string, range: { min: number; default: number; max: number }): Schema {
-  return { ...schema.integer(description, range.min, range.max), default: range.default };
-}
 
 function relay({ context, request }: Call, action: PlaygroundAction): Promise<unknown> {
   if (context.up === null)
@@ -90,18 +52,7 @@ const START_LOAD = defineOperation<object, LoadSettings>({
   path: '/playground/load',
   summary: 'Start a load, and the check that none of its writes is lost',
   description: 'The status is 409 until the previous load has stopped.',
-  body: {
-    isOptional: true,
-    json: schema.closedObject(
-      'LoadSettings',
-      {},
-      {
-        rate: bounded('The checked writes per second.', PLAYGROUND_RATE),
-        hotKey: schema.flag('Whether to also send many requests to a single key.', { default: false }),
-        durationMs: bounded('The time after which the load stops by itself.', PLAYGROUND_LOAD_MS),
-      },
-    ),
-  },
+  body: { isOptional: true, json: LOAD_SETTINGS },
   handle: (call) => relay(call, { action: 'startLoad', ...call.body }),
 });
 
@@ -149,12 +100,7 @@ const LOGIN = defineOperation({
   responses: {
     200: {
       description: 'A token of the user admin, for the header `Authorization: Bearer TOKEN`.',
-      content: {
-        'application/json': schema.object('AdminToken', {
-          token: schema.text('The secret.'),
-          expiresAt: schema.integer('When the token expires, in ms since 1970.'),
-        }),
-      },
+      content: { 'application/json': ADMIN_TOKEN },
     },
   },
   problems: [404],

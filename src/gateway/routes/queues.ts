@@ -2,66 +2,30 @@
  * Reports the depth of queues and the lag of consumer groups.
  * INVARIANT: a list has every name of its page, even if the figures of some cannot be read.
  */
+
 import { mapBounded } from '../../client/features/index.ts';
 import type { ConsumerGroup } from '../../client/index.ts';
-import { GATEWAY_PAGE_QUEUES_MAX, GROUP_LAG_COUNTED_MAX, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
+import { GATEWAY_PAGE_QUEUES_MAX, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import {
   type Call,
   defineOperation,
   JSON_TYPE,
   type Operation,
-  PROBLEM_SCHEMA,
   Problem,
   problemOf,
   type Schema,
   schema,
 } from '../http/index.ts';
-import { PARTITION } from '../schemas/cluster.ts';
+import type { GroupFigures, QueueFigures } from '../schemas/index.ts';
+import { GROUP_STATS, listed, QUEUE_STATS } from '../schemas/index.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
-import type { GroupFigures, QueueFigures } from './queue-types.ts';
 
-const { choice, flag, integer, list, object, orNull, text } = schema;
+const { integer, list, object, orNull, text } = schema;
 
 /** The number of entries of a list whose figures are read at a time. */
 const ENTRIES_AT_A_TIME = 4;
 const QUEUE_COST = 'The nodes read one key for each message, so ask at most every few seconds.';
 const GROUP_COST = 'The nodes read their logs to count the lag, so ask at most every few seconds.';
-const DEAD = integer('The number of dead letters.');
-
-const QUEUE_STATS = object('QueueStats', {
-  ready: integer('Messages that wait only for a worker, or for earlier messages of their group.'),
-  delayed: integer('Messages that wait for the end of their delay, or for their next attempt.'),
-  active: integer('Messages that a worker has claimed.'),
-  dead: DEAD,
-});
-const GROUP_STATS = object('GroupStats', {
-  keyspace: text('The keyspace that the group consumes. Empty for the default keyspace.'),
-  prefix: text('The prefix that the group consumes.'),
-  members: list('The ids of the running consumers.', { type: 'string' }),
-  lag: integer('The number of changes that are not acknowledged yet.'),
-  isLagExact: flag('False if `lag` is only a lower bound.'),
-  dead: DEAD,
-  retried: integer('The number of dead letters that have been retried and are not handled yet.'),
-  partitions: list(
-    'The partitions that have keys with the prefix.',
-    object('GroupPartition', {
-      partition: PARTITION,
-      owner: orNull(text('The member that reads the partition. Null if none does.')),
-      state: choice('At a `gap`, the group has fallen behind the log, or was restored from a backup.', [
-        'following',
-        'snapshot',
-        'retrying',
-        'gap',
-      ]),
-      lag: orNull(integer(`The partition's lag, counted up to ${GROUP_LAG_COUNTED_MAX}. Null at a gap.`)),
-      error: orNull(text('While retrying, the error of the last attempt.')),
-      gaps: integer(
-        'The number of gaps after which the partition has started again from its current entries.',
-      ),
-    }),
-  ),
-});
-
 interface ListQuery {
   readonly prefix: string;
   readonly cursor: string;
@@ -113,7 +77,7 @@ async function listPage(call: Call<ListQuery>, listing: Listing): Promise<unknow
 
 function defineList(listing: Listing): Operation {
   const { plural, title, tag, summary, cost, stats } = listing;
-  const entry = object(`Listed${title}`, { name: text('The name.') }, { stats, problem: PROBLEM_SCHEMA });
+  const entry = listed(title, stats);
   return defineOperation<ListQuery>({
     id: `list${title}s`,
     method: 'GET',

@@ -22,8 +22,9 @@ import {
   type Operation,
   schema,
 } from '../http/index.ts';
+import { KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
 import { TIMEOUT } from './call-options.ts';
-import { formatEntry, KEY_FIELDS, VALUE_FIELDS, VERSION_FIELDS } from './entries.ts';
+import { formatEntry, VERSION_FIELDS } from './entries.ts';
 import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
 
 /** The bytes that are requested from all partitions together, for each entry of a page. */

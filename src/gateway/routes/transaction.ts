@@ -9,10 +9,11 @@ import {
 } from '../../common/limits.ts';
 import { toJson } from '../../common/text.ts';
 import { type Call, defineOperation, JSON_TYPE, Problem, schema } from '../http/index.ts';
+import { VALUE_FIELDS } from '../schemas/index.ts';
 import { type OperationsBody, operationsFailed, operationsIn, operationsSchema } from './batch-operations.ts';
 import { RECEIPT_FIELDS, SESSION_HEADER, TIMEOUT, type WriteQuery, write } from './call-options.ts';
 import { COUNTER_VALUE } from './counters.ts';
-import { type EntryFields, keyField, parseValueFields, VALUE_FIELDS } from './entries.ts';
+import { type EntryFields, keyField, parseValueFields } from './entries.ts';
 import { SEND_FIELDS } from './messages.ts';
 
 interface TransactionBody extends OperationsBody {

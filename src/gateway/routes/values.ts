@@ -4,24 +4,20 @@
  * INVARIANT: JSON, text and bytes are stored and returned byte for byte.
  * INVARIANT: no value is served with a media type that a browser would run.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { CODEC_TAGS, decodeValue, EncodedValue, encodeValue, formatValue } from '../../client/calls/index.ts';
 import type { Stored } from '../../client/features/index.ts';
 import { parseExact } from '../../common/json-source.ts';
 import { CODEC_COUNTER, parseCounter } from '../../common/text.ts';
 import { bodyText, invalid, JSON_TYPE, Problem, parseJsonBody, schema } from '../http/index.ts';
+import type { CodecLabel, JsonCodec } from '../schemas/index.ts';
 import { isPlainMsgpack } from './msgpack.ts';
 
 const BYTES_TYPE = 'application/octet-stream';
 export const MSGPACK_TYPE = 'application/vnd.msgpack';
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const MSGPACK_TYPES = /application\/(vnd\.|x-)?msgpack(?! *; *q=0(\.0*)? *(,|$))/i;
-
-/** The codecs in which a JSON value can be stored. */
-export type JsonCodec = 'json' | 'msgpack' | 'counter';
-/** The name of each codec that values are shown with. */
-export type CodecLabel = JsonCodec | 'string' | 'bytes';
-export const CODEC_LABELS: readonly CodecLabel[] = ['json', 'string', 'bytes', 'msgpack', 'counter'];
 
 /** The media types of a body that is a value. */
 export const VALUE_CONTENT = {

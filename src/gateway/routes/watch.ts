@@ -7,7 +7,8 @@
 import type { ServerResponse } from 'node:http';
 import { type Stored, type Watch, watchStored } from '../../client/features/index.ts';
 import { type Call, defineOperation, drain, eventStreamOf, schema, streamEvents } from '../http/index.ts';
-import { formatEntry, KEY_FIELDS, VALUE_FIELDS, VERSION_FIELDS } from './entries.ts';
+import { KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
+import { formatEntry, VERSION_FIELDS } from './entries.ts';
 import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
 
 /** The interval at which a stream gets the current id. It also keeps proxies from closing an idle stream. */

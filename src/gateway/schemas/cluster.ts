@@ -1,12 +1,23 @@
-/** Describes the responses about a cluster's health, members, partitions and events. cluster-types.ts has their types. */
+/** Describes the responses about a cluster's health, members, partitions and events. */
 
 import { HEALTH_STATES } from '../../admin/health/index.ts';
-import { EVENT_SEVERITIES } from '../../common/cluster-event.ts';
-import { schema } from '../http/index.ts';
+import { type ClusterEventKind, EVENT_SEVERITIES } from '../../common/cluster-event.ts';
+import {
+  choice,
+  flag,
+  INTEGER,
+  type Infer,
+  integer,
+  list,
+  map,
+  number,
+  object,
+  orNull,
+  STRING,
+  text,
+} from './schema.ts';
 
-const { choice, flag, integer, list, number, object, orNull, text } = schema;
-const SEVERITIES = ['critical', 'warning', 'notice'];
-const NODE_ID = { type: 'string' };
+const SEVERITIES = ['critical', 'warning', 'notice'] as const;
 
 export const HEALTH = choice(
   '`unavailable` if some keys cannot be written, `degraded` if redundancy is lost or soon will be.',
@@ -24,7 +35,7 @@ export const PROBLEMS = list(
     },
     {
       subject: text('The node, router, token, backup target or etcd member that has the problem.'),
-      partitions: list('The affected partitions.', { type: 'integer' }),
+      partitions: list('The affected partitions.', INTEGER),
       dueAt: number('When the disk will be full, or the certificate or token expires, in ms since 1970.'),
     },
   ),
@@ -117,11 +128,7 @@ const BACKUP_TARGET = object(
           problem: text('The error that the service last reported. Empty if there is none.'),
         },
         {
-          failures: {
-            type: 'object',
-            description: 'The last error of each task that keeps failing, such as `prune`.',
-            additionalProperties: { type: 'string' },
-          },
+          failures: map('The last error of each task that keeps failing, such as `prune`.', STRING),
           clockAheadMs: number(
             "How far the service's clock is ahead of the cluster's. Negative if it is behind.",
           ),
@@ -176,8 +183,8 @@ export const PARTITIONS = object('Partitions', {
       partition: PARTITION,
       epoch: integer('Increases with each change of leader.'),
       leader: orNull(text("The leader's node.")),
-      voters: list('The nodes whose replicas count toward a quorum.', NODE_ID),
-      learners: list('The nodes that are copying the partition.', NODE_ID),
+      voters: list('The nodes whose replicas count toward a quorum.', STRING),
+      learners: list('The nodes that are copying the partition.', STRING),
       problem: text('Why the partition takes no writes. Empty if it does.'),
       lag: orNull(
         object('PartitionLag', {
@@ -192,9 +199,29 @@ export const PARTITIONS = object('Partitions', {
 export const EVENT = object('ClusterEvent', {
   id: integer('Increases with each event.'),
   time: integer('When it happened, in ms since 1970.'),
-  kind: text(`One of ${Object.keys(EVENT_SEVERITIES).join(', ')}. Later versions may add kinds.`),
+  kind: text<ClusterEventKind>(
+    `One of ${Object.keys(EVENT_SEVERITIES).join(', ')}. Later versions may add kinds.`,
+  ),
   severity: choice('`critical` if writes were interrupted, and `warning` if a process was lost.', SEVERITIES),
   subject: text('The node or router that the event is about. Empty if there is no single one.'),
   message: text('What happened.'),
   partitionCount: integer('The number of partitions that the event sums up.'),
 });
+
+export const EVENTS = object('ClusterEvents', { events: list('The oldest first.', EVENT) });
+
+export type StatusResponse = Infer<typeof STATUS>;
+export type Health = StatusResponse['health'];
+export type HealthProblem = StatusResponse['problems'][number];
+export type Severity = HealthProblem['severity'];
+export type StatusNode = StatusResponse['nodes'][number];
+export type Disk = NonNullable<StatusNode['disk']>;
+export type Lag = NonNullable<StatusNode['lag']>;
+export type StatusRouter = StatusResponse['routers'][number];
+export type Moves = Infer<typeof MOVES>;
+export type ReplicaMove = Moves['unfinished'][number];
+export type BackupTarget = Infer<typeof BACKUP_TARGET>;
+export type PartitionsResponse = Infer<typeof PARTITIONS>;
+export type Partition = PartitionsResponse['partitions'][number];
+export type EventsResponse = Infer<typeof EVENTS>;
+export type ClusterEvent = Infer<typeof EVENT>;

@@ -1,18 +1,23 @@
-/** Describes the responses about a cluster's load: live frames, slow requests, hot keys and transactions. cluster-types.ts has their types. */
-import { CAUSES, STAGES } from '../../common/latency/index.ts';
-import { schema } from '../http/index.ts';
+/** Describes the responses about a cluster's load: live frames, slow requests, hot keys and transactions. */
+import { CAUSES, type Cause, STAGES } from '../../common/latency/index.ts';
+import { SALT_COPIES_DEFAULT, SALT_COPIES_MAX } from '../../common/limits.ts';
+import { CONTROLLER, EVENT, HEALTH, NODE_FIELDS, PARTITION, PROBLEMS, PROCESS_FIELDS } from './cluster.ts';
+import { DELTA, KEY_FIELDS } from './fields.ts';
 import {
-  CONTROLLER,
-  EVENT,
-  HEALTH,
-  NODE_FIELDS,
-  PARTITION,
-  PROBLEMS,
-  PROCESS_FIELDS,
-} from './cluster.ts';
-import { KEY_FIELDS } from '../routes/entries.ts';
-
-const { choice, flag, integer, list, number, object, orNull, text } = schema;
+  choice,
+  closedObject,
+  flag,
+  INTEGER,
+  type Infer,
+  integer,
+  list,
+  map,
+  NUMBER,
+  number,
+  object,
+  orNull,
+  text,
+} from './schema.ts';
 
 const latency = (name: string) => orNull(number(`The ${name} latency. Null if no call succeeded.`));
 const CALL_FIELDS = {
@@ -45,11 +50,10 @@ export const LIVE_FRAME = object('LiveFrame', {
   problems: PROBLEMS,
   partitionCount: integer('The number of partitions. 0 if unknown.'),
   total: orNull(CALL_RATES),
-  operations: {
-    type: 'object',
-    description: 'The same calls by operation, such as `get`. Operations without calls are omitted.',
-    additionalProperties: CALL_RATES,
-  },
+  operations: map(
+    'The same calls by operation, such as `get`. Operations without calls are omitted.',
+    CALL_RATES,
+  ),
   routers: list(
     'The routers, sorted by id.',
     object('LiveRouter', { ...LIVE_PROCESS_FIELDS, controller: CONTROLLER }),
@@ -61,8 +65,8 @@ export const LIVE_FRAME = object('LiveFrame', {
   ),
   partitionRates: orNull(
     object('PartitionRates', {
-      reads: list('The reads per second, indexed by partition.', { type: 'number' }),
-      writes: list('The writes per second, indexed by partition.', { type: 'number' }),
+      reads: list('The reads per second, indexed by partition.', NUMBER),
+      writes: list('The writes per second, indexed by partition.', NUMBER),
     }),
   ),
 });
@@ -92,7 +96,7 @@ export const SLOW_REQUESTS = object('SlowRequests', {
         'Stages',
         Object.fromEntries(STAGES.map((stage) => [stage, number('The time in this stage, in ms.')])),
       ),
-      causes: list('What coincided with the request, the most important first.', {
+      causes: list<Cause>('What coincided with the request, the most important first.', {
         type: 'string',
         enum: CAUSES,
       }),
@@ -160,6 +164,8 @@ export const HOT_SPOTS = object('HotSpots', {
   salts: list('The salted keys.', SALTED_KEY),
 });
 
+const LOCKED_KEY = object('LockedKey', PLACE_FIELDS, KEY_FIELDS);
+
 const WAITING_TRANSACTION = object('WaitingTransaction', {
   id: text("The transaction's id."),
   home: integer('The partition that decides the transaction.'),
@@ -179,7 +185,7 @@ const WAITING_TRANSACTION = object('WaitingTransaction', {
       ]),
     }),
   ),
-  keys: list('Up to three of its locked keys.', object('LockedKey', PLACE_FIELDS, KEY_FIELDS)),
+  keys: list('Up to three of its locked keys.', LOCKED_KEY),
   waitsFor: list(
     'The partitions for which it waits.',
     object('TransactionObstacle', {
@@ -197,11 +203,7 @@ const WAITING_TRANSACTION = object('WaitingTransaction', {
 
 export const TRANSACTION_REPORT = object('TransactionReport', {
   commits: integer('The committed transactions since each node started, without those that only read.'),
-  conflicts: {
-    type: 'object',
-    description: 'The conflicts since each node started, by reason, such as `written` or `locked`.',
-    additionalProperties: { type: 'integer' },
-  },
+  conflicts: map('The conflicts since each node started, by reason, such as `written` or `locked`.', INTEGER),
   commitsPerSecond: number('The commits per second over about the last 30 seconds.'),
   conflictsPerSecond: number('The conflicts per second over the same time.'),
   keys: list(
@@ -227,3 +229,34 @@ export const SALT_PLACEMENT = object('SaltPlacement', {
     }),
   ),
 });
+
+export const SALT_REQUEST = closedObject(
+  'Salt',
+  {},
+  {
+    copies: {
+      ...integer('The number of copies or sub-counters.', 1, SALT_COPIES_MAX),
+      default: SALT_COPIES_DEFAULT,
+    },
+    counter: flag('Whether to spread increments instead of reads. Increments then need `returnValue=false`.'),
+    delta: {
+      ...DELTA.delta,
+      description:
+        'The amount of every increment. Defaults to 1. 0 allows any amount, but then the counter has no linearizable reads.',
+    },
+  },
+);
+
+export type LiveFrame = Infer<typeof LIVE_FRAME>;
+export type CallRates = Infer<typeof CALL_RATES>;
+export type LiveProcess = Omit<LiveFrame['routers'][number], 'controller'>;
+export type SlowResponse = Infer<typeof SLOW_REQUESTS>;
+export type SlowRequest = SlowResponse['requests'][number];
+export type HotResponse = Infer<typeof HOT_SPOTS>;
+export type HotKey = Infer<typeof HOT_KEY>;
+export type SaltedKey = Infer<typeof SALTED_KEY>;
+export type NamedKey = Infer<typeof LOCKED_KEY>;
+export type TransactionsResponse = Infer<typeof TRANSACTION_REPORT>;
+export type WaitingTransaction = Infer<typeof WAITING_TRANSACTION>;
+export type SaltRequest = Infer<typeof SALT_REQUEST>;
+export type SaltResponse = Infer<typeof SALT_PLACEMENT>;

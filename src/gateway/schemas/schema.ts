@@ -1,52 +1,88 @@
-/** Builds the JSON Schemas that validate requests and describe responses. */
+/**
+ * Builds the JSON Schemas that validate requests and describe responses. Each builder also computes the TypeScript
+ * type of the values that its schema allows, which `Infer` extracts.
+ */
 
-/** A JSON Schema. One with a `title` becomes a named component of the OpenAPI document. */
-export type Schema = Readonly<Record<string, unknown>>;
+/** A JSON Schema for values of type `T`. One with a `title` becomes a named component of the OpenAPI document. */
+export interface Schema<T = unknown> {
+  readonly [keyword: string]: unknown;
+  /** Carries `T` for the compiler. No schema has this property at run time. */
+  readonly '~type'?: T;
+}
 /** Schemas by field, parameter or header name. */
 export type Fields = Readonly<Record<string, Schema>>;
+/** The type of the values that the schema `S` allows. */
+export type Infer<S> = S extends Schema<infer T> ? T : never;
 
-/** Describes a string. */
-export function text(description: string, more: Schema = {}): Schema {
+type Keywords = Schema<never>;
+type NoFields = Record<never, never>;
+type ObjectOf<Required extends Fields, Optional extends Fields> = {
+  readonly [Name in keyof Required]: Infer<Required[Name]>;
+} & { readonly [Name in keyof Optional]?: Infer<Optional[Name]> };
+
+/** The items of lists and maps that need no description of their own. */
+export const STRING: Schema<string> = { type: 'string' };
+export const INTEGER: Schema<number> = { type: 'integer' };
+export const NUMBER: Schema<number> = { type: 'number' };
+
+/** Describes a string. `T` names the values of today's version, where the schema leaves room for more. */
+export function text<T extends string = string>(
+  description: string,
+  more: Keywords = {},
+): Schema<NoInfer<T>> {
   return { type: 'string', description, ...more };
 }
 
 /** Describes one of some strings. */
-export function choice(description: string, values: readonly string[]): Schema {
-  return text(description, { enum: values });
+export function choice<const T extends string>(description: string, values: readonly T[]): Schema<T> {
+  return text<T>(description, { enum: values });
 }
 
 /** Describes a boolean. */
-export function flag(description: string, more: Schema = {}): Schema {
+export function flag(description: string, more: Keywords = {}): Schema<boolean> {
   return { type: 'boolean', description, ...more };
 }
 
 /** Describes a whole number in a range. */
-export function integer(description: string, minimum = 0, maximum = Number.MAX_SAFE_INTEGER): Schema {
+export function integer(description: string, minimum = 0, maximum = Number.MAX_SAFE_INTEGER): Schema<number> {
   return { type: 'integer', description, minimum, maximum };
 }
 
 /** Describes any number. */
-export function number(description: string): Schema {
+export function number(description: string): Schema<number> {
   return { type: 'number', description };
 }
 
 /** Describes an array. */
-export function list(description: string, items: Schema, more: Schema = {}): Schema {
+export function list<T>(description: string, items: Schema<T>, more: Keywords = {}): Schema<readonly T[]> {
   return { type: 'array', description, items, ...more };
 }
 
+/** Describes an object with any field names, all of whose values have one schema. */
+export function map<T>(description: string, values: Schema<T>): Schema<Readonly<Record<string, T>>> {
+  return { type: 'object', description, additionalProperties: values };
+}
+
 /** Allows null besides what `schema` allows. */
-export function orNull(schema: Schema): Schema {
+export function orNull<T>(schema: Schema<T>): Schema<T | null> {
   const isPlain = schema.title === undefined && schema.enum === undefined && typeof schema.type === 'string';
   return isPlain ? { ...schema, type: [schema.type, 'null'] } : { anyOf: [schema, { type: 'null' }] };
 }
 
 /** Describes an object in a response. Later versions may add fields to it. */
-export function object(title: string, required: Fields, optional: Fields = {}): Schema {
+export function object<Required extends Fields, Optional extends Fields = NoFields>(
+  title: string,
+  required: Required,
+  optional?: Optional,
+): Schema<ObjectOf<Required, Optional>> {
   return { title, type: 'object', required: Object.keys(required), properties: { ...required, ...optional } };
 }
 
 /** Describes an object in a request. Unknown fields are refused, so that a misspelled one is noticed. */
-export function closedObject(title: string, required: Fields, optional: Fields = {}): Schema {
+export function closedObject<Required extends Fields, Optional extends Fields = NoFields>(
+  title: string,
+  required: Required,
+  optional?: Optional,
+): Schema<ObjectOf<Required, Optional>> {
   return { ...object(title, required, optional), additionalProperties: false };
 }
