@@ -1,4 +1,5 @@
 /** Builds everything that a node says about itself: in handshakes, heartbeats, status replies, probes and metrics. */
+import type { NodeJson } from '../../admin/model/index.ts';
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../common/limits.ts';
 import { VERSION } from '../../common/version.ts';
 import { hostReporter } from '../../disk/host-report.ts';
@@ -169,7 +170,7 @@ export class NodeReporter {
       storage: this.storageStats(),
       damage: damage.report(),
       host: { ...this.#host(), fsync: runner.latency.writeStages.fsync.toData() },
-    };
+    } satisfies NodeJson;
   }
 
   /** Returns the body of `GET /healthz`, which is a flat object. */
