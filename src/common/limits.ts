@@ -323,8 +323,8 @@ export const TRANSFER_RESERVE_FACTOR = 2;
  */
 export const VALUE_LOG_BYTES_MIN = 1_024;
 /**
- * WAL bytes retained per partition for followers that return after an absence. A follower that is further
- * behind gets a snapshot.
+ * WAL bytes that a node retains for watches, and for followers that return after an absence. All its partitions
+ * share them. A follower that is further behind gets a snapshot.
  */
 export const WAL_RETENTION_BYTES = 256 * 1024 * 1024;
 /**
