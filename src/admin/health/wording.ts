@@ -1,3 +1,5 @@
+/** Formats the lists and durations in the messages of health problems. */
+
 const LISTED_MAX = 8;
 
 /** Joins the first few items with commas, and counts the rest. */

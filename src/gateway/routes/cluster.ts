@@ -7,8 +7,16 @@ import {
   SLOW_REQUESTS_REPORTED_DEFAULT,
 } from '../../common/limits.ts';
 import { defineOperation, type Operation, schema } from '../http/index.ts';
-import type { EventsResponse, PartitionsResponse, SlowResponse, StatusResponse } from '../schemas/index.ts';
-import { EVENTS, PARTITIONS, SLOW_REQUESTS, STATUS } from '../schemas/index.ts';
+import {
+  EVENTS,
+  type EventsResponse,
+  PARTITIONS,
+  type PartitionsResponse,
+  SLOW_REQUESTS,
+  type SlowResponse,
+  STATUS,
+  type StatusResponse,
+} from '../schemas/index.ts';
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
 
 interface TimeoutQuery {

@@ -11,8 +11,7 @@ import {
   problemOf,
   schema,
 } from '../http/index.ts';
-import type { DeadLetterFields } from '../schemas/index.ts';
-import { DEAD_LETTER } from '../schemas/index.ts';
+import { DEAD_LETTER, type DeadLetterFields } from '../schemas/index.ts';
 import { formatWithValue, keyField } from './entries.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
 

@@ -9,8 +9,16 @@ import {
   PARTITIONS_MAX,
 } from '../../common/limits.ts';
 import { type Call, defineOperation, invalid, type Operation, schema } from '../http/index.ts';
-import type { HotResponse, SaltRequest, SaltResponse, TransactionsResponse } from '../schemas/index.ts';
-import { HOT_SPOTS, SALT_PLACEMENT, SALT_REQUEST, TRANSACTION_REPORT } from '../schemas/index.ts';
+import {
+  HOT_SPOTS,
+  type HotResponse,
+  SALT_PLACEMENT,
+  SALT_REQUEST,
+  type SaltRequest,
+  type SaltResponse,
+  TRANSACTION_REPORT,
+  type TransactionsResponse,
+} from '../schemas/index.ts';
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
 import { TIMEOUT } from './call-options.ts';
 import { deltaIn } from './counters.ts';

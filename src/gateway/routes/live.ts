@@ -9,8 +9,7 @@ import { messageWithoutCode } from '../../common/errors.ts';
 import { GATEWAY_ADMIN_TIMEOUT_MS } from '../../common/limits.ts';
 import { connectionFailureReason } from '../../wire/protocol/index.ts';
 import { type Call, defineOperation, drain, eventStreamOf, schema, streamEvents } from '../http/index.ts';
-import type { LiveFrame } from '../schemas/index.ts';
-import { LIVE_FRAME } from '../schemas/index.ts';
+import { LIVE_FRAME, type LiveFrame } from '../schemas/index.ts';
 
 const FRAME_MS = 1_000;
 

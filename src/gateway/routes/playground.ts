@@ -5,8 +5,14 @@
 
 import { PLAYGROUND_FAULT_MS } from '../../common/limits.ts';
 import { type Call, defineOperation, type Operation, Problem, schema } from '../http/index.ts';
-import type { LoadSettings, PlaygroundAction } from '../schemas/index.ts';
-import { ADMIN_TOKEN, bounded, LOAD_SETTINGS, PLAYGROUND_STATE } from '../schemas/index.ts';
+import {
+  ADMIN_TOKEN,
+  bounded,
+  LOAD_SETTINGS,
+  type LoadSettings,
+  PLAYGROUND_STATE,
+  type PlaygroundAction,
+} from '../schemas/index.ts';
 
 /** A gateway relays only this many characters of a token to `up`, whose own token is shorter. */
 export const PLAYGROUND_TOKEN_LENGTH_MAX = 128;

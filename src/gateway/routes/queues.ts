@@ -16,8 +16,7 @@ import {
   type Schema,
   schema,
 } from '../http/index.ts';
-import type { GroupFigures, QueueFigures } from '../schemas/index.ts';
-import { GROUP_STATS, listed, QUEUE_STATS } from '../schemas/index.ts';
+import { GROUP_STATS, type GroupFigures, listed, QUEUE_STATS, type QueueFigures } from '../schemas/index.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
 
 const { integer, list, object, orNull, text } = schema;
