@@ -1,4 +1,4 @@
-/** Formats the lists and durations in the messages of health problems. */
+/** Formats the lists in the messages of health problems. */
 
 const LISTED_MAX = 8;
 
