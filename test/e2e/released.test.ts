@@ -29,6 +29,7 @@ import {
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 import { cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const PROGRAM = `
@@ -65,7 +66,6 @@ await client.close();`;
 /** Reads and writes keys that a transaction has locked, in a cluster with two partitions. */
 const AT_LOCKS = `
 import { connect } from 'ringkeep';
-import { soon } from '../support/wait.ts';
 const [url, mode, read, written] = process.argv.slice(1);
 const client = connect(url, { mode, requestTimeoutMs: 60_000 });
 const db = client.keyspace(mode);

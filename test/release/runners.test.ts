@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
 import { runProgram } from '../support/command.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import { soon } from '../support/wait.ts';
 
 const PAGE = readFileSync(join(ROOT, 'docs/develop/testing.md'), 'utf8');
 const RECIPES = [...PAGE.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code).join('\n');
@@ -50,7 +51,6 @@ test('signals, text and bytes', async () => {
 });`;
 const FORGETFUL = `import { after, before, beforeEach, test } from 'node:test';
 import { startCluster } from 'ringkeep/testing';
-import { soon } from '../support/wait.ts';
 test('forgets', async () => void (await startCluster()));`;
 
 const HOOKS = 'afterAll as after, beforeAll as before, beforeEach, test';

@@ -4,6 +4,7 @@
  * model instead of causing an error.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { backoff } from '../../common/backoff.ts';
 import {
   ETCD_PROBE_TIMEOUT_MS,
   NODE_STATUS_TIMEOUT_MS,
@@ -62,7 +63,7 @@ async function awaitEtcdCheck(first: StatusReply, again: () => Promise<StatusRep
   for (
     let ms = FIRST_RETRY_MS;
     ms < ETCD_PROBE_TIMEOUT_MS && parseStatus(status).isEtcdCheckPending;
-    ms *= 2
+    ms = backoff(ms, ETCD_PROBE_TIMEOUT_MS, 1)
   ) {
     await delay(ms);
     const next = await again().catch(nullIfUnanswered);
