@@ -17,7 +17,7 @@ const DIRECTIONS = {
     level: ['client', 'common'],
     testing: ['client', 'router', 'node', 'admin', 'wire', 'access', 'disk', 'common'],
     telemetry: ['client', 'common'],
-    gateway: ['client', 'admin', 'wire', 'access', 'common'],
+    gateway: ['client', 'admin', 'wire', 'access', 'disk', 'common'],
     backup: ['client', 'admin', 'wire', 'access', 'disk', 'common'],
     tools: ['backup', 'gateway', 'client', 'router', 'node', 'admin', 'wire', 'access', 'disk', 'common'],
     cli: [

@@ -1,3 +1,8 @@
+/**
+ * Runs one import: wires together the input, the importer, the checkpoint file and the file of rejected lines.
+ * INVARIANT: The checkpoint is removed only after every line has been processed. In every other case it is
+ * kept or updated.
+ */
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';

@@ -1,3 +1,4 @@
+/** Formats small parts of output and error messages. */
 export { plural } from '../../common/format.ts';
 
 /** Quotes a word, if necessary, so that it can be pasted into bash, zsh or fish. */
