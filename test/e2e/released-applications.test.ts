@@ -191,7 +191,7 @@ it('keeps every route, parameter and field of the HTTP API', async () => {
   expect(missingFrom(await schemaOf('present'), then)).toEqual([]);
 });
 
-it('renders the files of a deployment again without a new key or the restart of a server', async () => {
+it('renders the files of a deployment again without a new key or the restart of a node or etcd', async () => {
   const folder = temporaryFolder();
   const deploy = async (build: Build, ...args: string[]): Promise<unknown> => {
     const env = { ...process.env, RINGKEEP_CONFIG: join(folder, 'config.json') };
@@ -200,18 +200,19 @@ it('renders the files of a deployment again without a new key or the restart of 
     expect(status, stderr).toBe(0);
     return JSON.parse(stdout);
   };
+  const expectBackups = 'Environment=RINGKEEP_EXPECT_BACKUPS=true\n';
   const secrets = () =>
     readdirSync(folder, { recursive: true, encoding: 'utf8' })
       .filter((name) => /\.(key|crt|service)$/.test(name) && statSync(join(folder, name)).isFile())
-      .map((name) => [name, readFileSync(join(folder, name), 'utf8')]);
+      .map((name) => [name, readFileSync(join(folder, name), 'utf8').replace(expectBackups, '')]);
   const hosts = ['db1=10.0.0.1@a', 'db2=10.0.0.2@b', 'db3=10.0.0.3@c'];
   await deploy('released', 'init', ...hosts, '--backup-to', '/mnt/backups');
   expect(await deploy('released', 'render')).toMatchObject({ isNew: true });
   const before = secrets();
   expect(before.length).toBeGreaterThan(30);
   for (const build of BUILDS.toReversed()) {
-    // The builds have different scripts. Only the two setup scripts run again, and no server restarts.
-    const restart = ['ringkeep-etcd-setup', 'ringkeep-user-setup'];
+    // The builds differ in their setup scripts, and in one line of the routers' units.
+    const restart = ['ringkeep-etcd-setup', 'ringkeep-router', 'ringkeep-user-setup'];
     const changed = ['db1', 'db2', 'db3'].map((name) => ({
       name,
       isNew: false,
