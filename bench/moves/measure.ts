@@ -6,11 +6,12 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { parseStatus } from '#src/admin/model/index.ts';
 import type { MovesSummary } from '#src/admin/reports/index.ts';
 import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
-import { RingkeepError } from '#src/common/errors.ts';
+import { assert, RingkeepError } from '#src/common/errors.ts';
 import { curveOf, measuredLatencyOf, percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { findKnee, nextRate, type SweepPlan, type SweepPoint } from '../report/knee.ts';
@@ -226,8 +227,8 @@ export class PhaseRunner {
     const bytes = new Map<string, number>();
     for (const { id, address, alive } of nodes) {
       if (!alive) continue;
-      const { json } = await statusAt(address, STATUS_TIMEOUT_MS);
-      const { receivedBytes } = JSON.parse(json) as { receivedBytes: number };
+      const { receivedBytes } = parseStatus(await statusAt(address, STATUS_TIMEOUT_MS));
+      assert(receivedBytes !== undefined, 'a node reports the bytes that it has received');
       bytes.set(id, receivedBytes);
     }
     return bytes;

@@ -5,6 +5,8 @@
  * even if the test runner dies, and processes are terminated only if the user asked for faults that do so.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { isRouterStatus, parseStatus } from '#src/admin/model/index.ts';
+import { askEndpoints } from '#src/admin/survey/index.ts';
 import type { ClusterEndpoint } from '#src/cli/shared/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -42,11 +44,12 @@ const POLL_MS = 100;
  */
 const LOOKUPS_MAX = 20;
 
-/** The fields of a router's stats that identify the router. */
-interface RouterIdentity {
+/** The status of a cluster, and the router that gave it. */
+interface RouterStatus {
+  readonly status: StatusReply;
+  readonly address: string;
   readonly id: string;
   readonly pid: number;
-  readonly mode: string;
 }
 
 /** One node or router of an external cluster. */
@@ -151,13 +154,12 @@ export class ExternalCluster implements ChaosCluster {
    */
   static async attach({ url, access, connector }: ClusterEndpoint): Promise<ExternalCluster> {
     const addresses = parseClusterUrl(url).map(formatAddress);
-    const { status, address } = await fetchRouterStatus(connector, addresses, '');
+    const { status, address, id, pid } = await fetchRouterStatus(connector, addresses, '');
     const { topology } = status;
     if (topology === null || topology.partitions === 0 || topology.records.length === 0)
       throw new RingkeepError('NOT_READY', `the cluster at ${address} is not formed yet`);
-    const identity = parseRouterIdentity(status)!;
-    const router = new ExternalMember(identity.id, 'router', address);
-    await router.update(`${identity.pid}`, identity.pid, [address]);
+    const router = new ExternalMember(id, 'router', address);
+    await router.update(`${pid}`, pid, [address]);
     const nodes = topology.nodes.map(
       ({ id, clientAddress }) => new ExternalMember(id, 'node', clientAddress),
     );
@@ -193,9 +195,12 @@ export class ExternalCluster implements ChaosCluster {
 
   /** Fetches the cluster's status, updates the known processes from it, and resolves with the topology. */
   async refresh(): Promise<Topology> {
-    const { status, address } = await fetchRouterStatus(this.#connector, this.addresses, this.#clusterId);
-    const identity = parseRouterIdentity(status)!;
-    await this.router.update(`${identity.pid}`, identity.pid, [address]);
+    const { status, address, pid } = await fetchRouterStatus(
+      this.#connector,
+      this.addresses,
+      this.#clusterId,
+    );
+    await this.router.update(`${pid}`, pid, [address]);
     const { topology } = status;
     if (topology === null) throw new RingkeepError('NOT_READY', 'the router has no topology yet');
     for (const record of topology.nodes) {
@@ -339,31 +344,19 @@ function fetchNodeStatus(
   return connector.adminStatus(clientAddress, hello, STATUS_TIMEOUT_MS);
 }
 
-/** Extracts a router's identity from a status reply. Returns null if the reply is not from a router. */
-function parseRouterIdentity({ json }: StatusReply): RouterIdentity | null {
-  const identity = json === '' ? {} : (JSON.parse(json) as Partial<RouterIdentity>);
-  return identity.mode === undefined ? null : (identity as RouterIdentity);
-}
-
-/**
- * Requests the status from each address in turn until a router responds. If none does, rejects with the last
- * RingkeepError.
- */
+/** Requests the status from each address in turn until a router responds. Rejects like `askEndpoints`. */
 async function fetchRouterStatus(
   connector: Connector,
   addresses: readonly string[],
   clusterId: string,
-): Promise<{ readonly status: StatusReply; readonly address: string }> {
-  let failure: unknown;
-  for (const address of addresses) {
-    try {
-      const hello = makeHello({ role: 'client', clusterId });
-      const status = await connector.adminStatus(address, hello, STATUS_TIMEOUT_MS);
-      if (parseRouterIdentity(status) !== null) return { status, address };
-      failure = new RingkeepError('INVALID_ARGUMENT', `${address} is a node; use the address of a router`);
-    } catch (error) {
-      failure = error;
-    }
-  }
-  throw failure;
+): Promise<RouterStatus> {
+  const { best } = await askEndpoints(addresses, async (address) => {
+    const hello = makeHello({ role: 'client', clusterId });
+    const status = await connector.adminStatus(address, hello, STATUS_TIMEOUT_MS);
+    if (!isRouterStatus(status))
+      throw new RingkeepError('INVALID_ARGUMENT', `${address} is a node; use the address of a router`);
+    const { id = '', pid = 0 } = parseStatus(status);
+    return { status, address, id, pid };
+  });
+  return best.reply;
 }

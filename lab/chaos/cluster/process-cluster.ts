@@ -10,10 +10,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { parseStatus, type RouterJson } from '#src/admin/model/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Topology } from '#src/common/topology.ts';
-import type { RouterStats } from '#src/router/index.ts';
 import { grpcConnector } from '#src/wire/dial/index.ts';
 import {
   type Connector,
@@ -96,7 +96,7 @@ export interface ClusterParts
 }
 
 /** A router's own status, which it reports without consulting the controller. */
-export interface RouterView extends RouterStats {
+export interface RouterView extends Pick<RouterJson, 'id' | 'routers' | 'storeTrouble' | 'unavailable'> {
   readonly isController: boolean;
   readonly status: StatusReply;
 }
@@ -283,9 +283,9 @@ export class ProcessCluster implements ChaosCluster {
       makeHello({ role: 'router' }),
       STATUS_TIMEOUT_MS,
     );
-    const stats = JSON.parse(status.json) as RouterStats;
-    const isController = stats.routers.some(({ id, controller }) => controller && id === stats.id);
-    return { ...stats, isController, status };
+    const { id = '', routers = [], storeTrouble = '', unavailable = [] } = parseStatus(status);
+    const isController = routers.some((router) => router.controller && router.id === id);
+    return { id, routers, storeTrouble, unavailable, isController, status };
   }
 
   /** Resolves when a router says that it is the controller. Rejects with RingkeepError NOT_READY. */

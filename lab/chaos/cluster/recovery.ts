@@ -6,6 +6,7 @@
  * allows.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { parseStatus } from '#src/admin/model/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { badReplicas, type ScrubReply } from '#src/wire/protocol/index.ts';
 import type { ClusterProcess } from './process.ts';
@@ -146,7 +147,7 @@ export class ManagedRecovery implements Recovery {
   async #areReplacedReplicasRemoved(): Promise<boolean> {
     const nodes = this.#cluster.nodes.filter(({ name }) => this.#damaged.has(name));
     const replies = await Promise.all(nodes.map((node) => this.#cluster.status(node)));
-    return replies.every(({ json }) => (JSON.parse(json) as { readonly clearing: number }).clearing === 0);
+    return replies.every((reply) => parseStatus(reply).clearing === 0);
   }
 
   async #scrubOnce(until: number): Promise<ScrubReply> {

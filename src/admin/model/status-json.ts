@@ -62,12 +62,16 @@ export interface RouterJson extends OwnRouterJson, RouterHealthStats {
   readonly routers: readonly RouterRecord[];
 }
 
-/** The status JSON of a node, apart from the counters that it also exports as metrics. */
+/** The status JSON of a node, apart from the counters that are read only as metrics. */
 export interface NodeJson extends Pick<OwnRouterJson, 'pid' | 'version' | 'protocol' | 'host'> {
   /** True while the node is connected to the controller. */
   readonly controllerAttached: boolean;
   /** True while the node refuses writes for lack of space. */
   readonly diskFull: boolean;
+  /** The number of key ranges that the store is still deleting. */
+  readonly clearing: number;
+  /** The bytes of snapshot rows that the node has received since it started. */
+  readonly receivedBytes: number;
   readonly storage: StorageStats;
   readonly damage: DamageReport;
 }
