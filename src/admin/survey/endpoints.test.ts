@@ -28,6 +28,8 @@ describe.each([
     ['UNAUTHENTICATED', 'TLS_FAILED'],
     ['TLS_FAILED', 'UNAVAILABLE'],
     ['WRONG_CLUSTER', 'SHUTTING_DOWN'],
+    ['WRONG_CLUSTER', 'NOT_READY'],
+    ['NOT_READY', 'SHUTTING_DOWN'],
     ['NOT_READY', 'DEADLINE_EXCEEDED'],
     ['INVALID_ARGUMENT', 'UNAVAILABLE'],
   ] as const)('reports %s rather than %s, in both orders', async (code, hidden) => {

@@ -42,7 +42,8 @@ export interface AskOptions<T> {
   readonly explain?: (failure: EndpointFailure) => RingkeepError;
 }
 
-function isRefusedLogin({ code }: RingkeepError): boolean {
+/** Returns true if the error means that a router has refused the caller's credentials or rights. */
+export function isRefusedLogin({ code }: RingkeepError): boolean {
   return code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
 }
 
@@ -53,9 +54,11 @@ export function isUnanswered({ code }: RingkeepError): boolean {
 
 /** Rates how much an error tells the caller about what to do. */
 function significance({ error }: EndpointFailure): number {
-  if (isRefusedLogin(error)) return 3;
+  if (isRefusedLogin(error)) return 4;
   if (isUnanswered(error)) return 0;
-  return error.code === 'SHUTTING_DOWN' ? 1 : 2;
+  // These two pass by themselves, and so must not hide a mistake such as the wrong cluster.
+  if (error.code === 'SHUTTING_DOWN') return 1;
+  return error.code === 'NOT_READY' ? 2 : 3;
 }
 
 /** Returns the failure to report: the last of the most significant ones. There must be at least one. */

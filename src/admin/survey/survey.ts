@@ -128,7 +128,7 @@ export async function surveyProcesses(
 }
 
 /** How to ask a cluster's endpoints, and then its processes. */
-export interface ClusterSurveyOptions extends SurveyOptions, Pick<AskOptions<StatusReply>, 'explain'> {
+export interface ClusterSurveyOptions extends SurveyOptions, Omit<AskOptions<StatusReply>, 'rank'> {
   /** The timeout for each endpoint, in ms. Defaults to `timeoutMs`. */
   readonly endpointTimeoutMs?: number;
 }

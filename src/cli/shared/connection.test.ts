@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
-import { type LoginCredentials, secureEndpoint } from '../../tools/shared/index.ts';
-import { callCluster, FIRST_REPLY_TIMEOUT_MS, unreachableError } from './connection.ts';
+import { type LoginCredentials, plainEndpoint, secureEndpoint } from '../../tools/shared/index.ts';
+import { callCluster, FIRST_REPLY_TIMEOUT_MS, surveyStatus, unreachableError } from './connection.ts';
 
 const URL = 'ringkeep://127.0.0.1:7500';
 
@@ -35,5 +35,21 @@ describe('atCluster', () => {
     expect(await limitOf({ token: 'secret' }, 15_000)).toBe(FIRST_REPLY_TIMEOUT_MS);
     expect(await limitOf({ token: 'secret' }, 200)).toBe(200);
     expect(await limitOf({ username: 'ada', password: 'correct horse' }, 15_000)).toBe(15_000);
+  });
+});
+
+describe('surveyStatus', () => {
+  it('presents refused credentials to no further router', async () => {
+    const url = 'ringkeep://127.0.0.1:7500,127.0.0.1:7501';
+    const endpoint = plainEndpoint(url);
+    const asked: string[] = [];
+    const adminStatus = async (address: string): Promise<never> => {
+      asked.push(address);
+      throw new RingkeepError('UNAUTHENTICATED', 'the password is wrong');
+    };
+    const connector = { ...endpoint.connector, adminStatus };
+    const survey = surveyStatus({ url, json: false, timeout: 1_000, endpoint: { ...endpoint, connector } });
+    await expect(survey).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+    expect(asked).toEqual(['127.0.0.1:7500']);
   });
 });

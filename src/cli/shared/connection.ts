@@ -4,6 +4,7 @@
  */
 import {
   askEndpoints,
+  isRefusedLogin,
   isUnanswered,
   type StatusRequester,
   type Survey,
@@ -162,6 +163,8 @@ export function surveyStatus(options: ClusterOptions): Promise<Survey> {
     timeoutMs: options.timeout,
     endpointTimeoutMs: firstReplyTimeoutMs(options, endpoint),
     scope: 'running',
+    // Each further router would count a failed login, and a silent one would delay the error.
+    isFinal: isRefusedLogin,
     explain: ({ error }) => connectionError(endpoint, error),
   });
 }
