@@ -195,14 +195,10 @@ export type AdminHandlerFor<Caller> = Omit<Handlers<Caller>, Optional> &
 export type AckChange = Fields<'setAck'>;
 /** A command about replica moves. Fields that the command does not need may be omitted. */
 export type MovesCall = Fields<'moves'>;
-/** A request for the status, which may be limited to what a polling caller needs. */
-export type StatusCall = Fields<'status'>;
 /** A request for hot keys: how many, and optionally of which partition. */
 export type HotCall = Fields<'hot'>;
 /** A request for a sample, with the optional parts that it should include. */
 export type SampleCall = Fields<'sample'>;
-/** A request for cluster events. */
-export type EventsCall = Fields<'events'>;
 /** A request for conflicts and waiting transactions. */
 export type TransactionsCall = Fields<'transactions'>;
 /** An order to commit or abort a waiting transaction. */
