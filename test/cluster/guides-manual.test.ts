@@ -8,8 +8,9 @@ import { openCluster } from '../support/cluster.ts';
 
 /** `comments` is the number of outputs that the page shows, and `more` is the output after them. */
 const GUIDES = [
-  { page: 'docs/develop/keys.md', comments: 3, more: [] },
+  { page: 'docs/develop/keys.md', comments: 4, more: [] },
   { page: 'docs/develop/failures.md', comments: 1, more: [] },
+  { page: 'docs/develop/locks.md', comments: 0, more: [] },
   { page: 'docs/develop/scans-and-watches.md', comments: 3, more: [] },
   { page: 'docs/develop/transactions.md', comments: 5, more: ['payment:1 { paid: 10 }'] },
 ];

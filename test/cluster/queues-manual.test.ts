@@ -15,7 +15,7 @@ async function runPage(page: string, key: string, value: number): Promise<string
   const log = (...values: unknown[]): void => void printed.push(format(...values));
   const program = `return (async () => {${first}\nawait handled();\n${others.join('\n')}})()`;
   const handled = (): Promise<void> => soon(async () => expect(await db.get(key)).toBe(value));
-  await compileFunction(program, ['db', 'console', 'mail', 'handled'])(db, { log }, log, handled);
+  await compileFunction(program, ['db', 'console', 'handled'])(db, { log }, handled);
   return printed;
 }
 
