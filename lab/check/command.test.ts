@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
+import { releaseExitOne } from '#src/cli/shared/index.ts';
 import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { get, open, put } from '../../test/support/generators/histories.ts';
@@ -34,6 +35,7 @@ async function run(...args: readonly string[]) {
     return true;
   });
   let status = -1;
+  releaseExitOne();
   const program = new Command().exitOverride();
   addCheckHistoryCommand(program, (result) => {
     status = result;

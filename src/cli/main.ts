@@ -13,6 +13,7 @@ import {
   exitOnClosedOutput,
   printError,
   refuseEmptySelectors,
+  releaseExitOne,
   type SetStatus,
 } from './shared/index.ts';
 
@@ -33,6 +34,7 @@ function wantsJson(argv: readonly string[]): boolean {
  * `process.argv`.
  */
 export async function buildProgram(argv: readonly string[], setStatus: SetStatus): Promise<Command> {
+  releaseExitOne();
   const json = wantsJson(argv);
   const [name = '', ...args] = argv.slice(2);
   let invoked: Command | undefined;

@@ -48,8 +48,8 @@ describe('surveyStatus', () => {
       throw new RingkeepError('UNAUTHENTICATED', 'the password is wrong');
     };
     const connector = { ...endpoint.connector, adminStatus };
-    const survey = surveyStatus({ url, json: false, timeout: 1_000, endpoint: { ...endpoint, connector } });
-    await expect(survey).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+    const flags = { url, json: false, timeout: 1_000, endpoint: { ...endpoint, connector } };
+    await expect(surveyStatus(flags)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
     expect(asked).toEqual(['127.0.0.1:7500']);
   });
 });

@@ -25,6 +25,7 @@ export {
   printNote,
   printResult,
   red,
+  releaseExitOne,
   reserveExitOne,
   showStatusLine,
   write,

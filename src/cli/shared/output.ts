@@ -44,6 +44,11 @@ export function reserveExitOne(): void {
   errorStatus = EXIT.UNANSWERED;
 }
 
+/** Undoes `reserveExitOne`, so that it does not affect a later command in the same process. */
+export function releaseExitOne(): void {
+  errorStatus = EXIT.FAILED;
+}
+
 /** Writes to stdout, and resolves when the stream can accept more data. */
 export function write(text: string | Uint8Array): Promise<void> {
   subject.isBuried = true;
