@@ -106,6 +106,6 @@ await runStudy<Flags>({
   name: 'queues',
   title: 'Queues',
   command,
-  quick: { rounds: 1, seconds: 0.3, warmup: 0.1, high: 32, backlog: 128, groups: 20, depth: 1_500, take: 10 },
+  quick: { rounds: 1, seconds: 0.5, warmup: 2, high: 32, backlog: 128, groups: 20, depth: 1_500, take: 10 },
   run,
 });
