@@ -58,6 +58,8 @@ export const REVOCATION_PROTOCOL = 7;
 export const RECOVERY_PROTOCOL = 7;
 /** The first protocol version in which nodes compare their clocks. */
 export const CLOCK_PROTOCOL = 8;
+/** The first protocol version in which nodes report their condition, and the controller avoids sick nodes. */
+export const CONDITION_PROTOCOL = 8;
 /** The first protocol version in which backup commands report to the cluster. */
 export const BACKUP_REPORT_PROTOCOL = 7;
 /** The protocol gate at which nodes begin to use the value log. From then on, going back needs preparation anyway. */

@@ -113,6 +113,26 @@ export interface NodeRecord {
    * router that does not record the version.
    */
   readonly protocol?: number;
+  /** Why the controller avoids the node as sick. Absent or null if it does not. */
+  readonly avoided?: Avoidance | null;
+}
+
+/** The reasons for which the controller avoids a node, those that stop writes first. */
+export const AVOIDANCE_REASONS = [
+  'disk_stalled',
+  'links_cut',
+  'disk_full',
+  'unreachable_from_router',
+  'paused',
+  'disk_slow',
+  'links_slow',
+] as const;
+
+/** Says why a node is avoided: it gets no leaderships, no new replicas and no reads at the lower levels. */
+export interface Avoidance {
+  readonly reason: (typeof AVOIDANCE_REASONS)[number];
+  /** The measurements that led to the decision, as a clause such as "its disk is full". */
+  readonly evidence: string;
 }
 
 /**
@@ -175,6 +195,8 @@ export interface MoveSettings {
    * is no preference.
    */
   readonly leaderZone?: string;
+  /** If true, the controller avoids no node as sick, and replaces only leaders that are dead. */
+  readonly ignoreSickNodes?: boolean;
 }
 
 /** The default settings for replica moves. */

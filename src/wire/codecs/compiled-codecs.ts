@@ -326,6 +326,8 @@ function writePeerMessage(writer: ProtoWriter, message: wire.PeerMessage, bytesM
   if (message.transactionReply) { const max = bytesMax, mark = writer.begin(20, max); writeTransactionReply(writer, message.transactionReply, max); writer.end(mark); }
   if (message.clockProbe) { const max = bytesMax, mark = writer.begin(21, max); writeClockProbe(writer, message.clockProbe); writer.end(mark); }
   if (message.clockReply) { const max = bytesMax, mark = writer.begin(22, max); writeClockProbe(writer, message.clockReply); writer.end(mark); }
+  if (message.ping) { const max = bytesMax, mark = writer.begin(23, max); writePing(writer, message.ping); writer.end(mark); }
+  if (message.pong) { const max = bytesMax, mark = writer.begin(24, max); writePing(writer, message.pong); writer.end(mark); }
 }
 function readPeerMessage(reader: ProtoReader, outer: number, before?: wire.PeerMessage): wire.PeerMessage {
   const message: Writable<wire.PeerMessage> = { partition: 0, from: '', to: '', epoch: 0, relayed: false, body: undefined as never };
@@ -353,6 +355,8 @@ function readPeerMessage(reader: ProtoReader, outer: number, before?: wire.PeerM
     else if (field === 20) { message.transactionReply = readTransactionReply(reader, reader.enter()); message.body = 'transactionReply'; }
     else if (field === 21) { message.clockProbe = readClockProbe(reader, reader.enter()); message.body = 'clockProbe'; }
     else if (field === 22) { message.clockReply = readClockProbe(reader, reader.enter()); message.body = 'clockReply'; }
+    else if (field === 23) { message.ping = readPing(reader, reader.enter()); message.body = 'ping'; }
+    else if (field === 24) { message.pong = readPing(reader, reader.enter()); message.body = 'pong'; }
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1192,6 +1196,20 @@ function readClockProbe(reader: ProtoReader, outer: number): wire.ClockProbe {
     else if (field === 3) message.time = reader.uint();
     else if (field === 4) message.stepped = reader.bool();
     else if (field === 5) message.confirmed = reader.bool();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writePing(writer: ProtoWriter, message: wire.Ping): void {
+  writer.uint(1, message.boot);
+  writer.uint(2, message.sentAt);
+}
+function readPing(reader: ProtoReader, outer: number): wire.Ping {
+  const message: Writable<wire.Ping> = { boot: 0, sentAt: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.boot = reader.uint();
+    else if (field === 2) message.sentAt = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -458,6 +458,25 @@ export interface Heartbeat {
   figures: readonly ReplicaFigures[]; // Statistics of all the node's replicas. Included periodically and during a replica transfer, and empty in other heartbeats.
   security?: Security | null; // Absent if the node uses plain text on loopback only.
   vitals?: NodeVitals | null; // Included about once a second, and absent in other heartbeats.
+  condition?: NodeCondition | null; // Included about four times a second. Since protocol 8.
+}
+/** How well a node can write, run and reach the other nodes. The controller compares these figures to find sick nodes. Times exclude the pauses of the node's own event loop. */
+export interface NodeCondition {
+  fsyncMs: number; // Duration of the recent WAL fsyncs, weighted by duration.
+  stalledMs: number; // How long the WAL has waited for the fsync in progress.
+  walBytesPerSecond: number;
+  refusesWrites: boolean; // True while the node refuses writes for lack of disk space.
+  pauseMs: number; // Length of the pause of the event loop in which a moment of the last second fell, on average.
+  cpuPercent: number; // CPU time that the process has used recently, in percent of one core.
+  links: LinkCondition[];
+}
+/** How well a node reaches another node. */
+export interface LinkCondition {
+  node: string;
+  silentMs: number; // How long nothing has arrived from that node.
+  roundTripMs: number; // Mean round trip of the recent pings, rounded up. 0 if none was answered.
+  normalRoundTripMs: number; // The shortest round trip of the last one to two hours. 0 if none is known.
+  receivedBytesPerSecond: number;
 }
 /** What a node measures about itself for health checks. */
 export interface NodeVitals {
@@ -575,7 +594,7 @@ export interface PeerMessage {
   to: string; // Id of the receiving replica.
   epoch: number;
   relayed?: boolean; // True if a voter relayed the message between the leaders of two partitions that cannot reach each other.
-  body: 'append' | 'appendReply' | 'confirm' | 'confirmReply' | 'snapshotOffer' | 'snapshotPull' | 'snapshotChunk' | 'scrub' | 'probe' | 'probeReply' | 'copyOrder' | 'copyReply' | 'counterOrder' | 'counterReply' | 'transactionRequest' | 'transactionReply' | 'clockProbe' | 'clockReply'; // names the field that is set
+  body: 'append' | 'appendReply' | 'confirm' | 'confirmReply' | 'snapshotOffer' | 'snapshotPull' | 'snapshotChunk' | 'scrub' | 'probe' | 'probeReply' | 'copyOrder' | 'copyReply' | 'counterOrder' | 'counterReply' | 'transactionRequest' | 'transactionReply' | 'clockProbe' | 'clockReply' | 'ping' | 'pong'; // names the field that is set
   append?: Append | null;
   appendReply?: AppendReply | null;
   confirm?: Confirm | null;
@@ -594,6 +613,8 @@ export interface PeerMessage {
   transactionReply?: TransactionReply | null;
   clockProbe?: ClockProbe | null;
   clockReply?: ClockProbe | null;
+  ping?: Ping | null;
+  pong?: Ping | null;
 }
 /** Asks another node for the time of its wall clock. The reply repeats `boot` and `sent_at`. Both pass between nodes, not replicas, so their PeerMessage has no addressing fields. Since protocol 8. */
 export interface ClockProbe {
@@ -602,6 +623,11 @@ export interface ClockProbe {
   time: number; // In the reply: the answering node's own wall clock, in Unix ms.
   stepped: boolean; // In the probe: the asking node's wall clock has just stepped.
   confirmed: boolean; // In the reply: the answering node has measured that a majority agrees with it.
+}
+/** Measures the round trip between two nodes. The pong repeats the ping's fields. Since protocol 8. */
+export interface Ping {
+  boot: number; // The number of the asking node's process start.
+  sentAt: number; // The time for which the asking node has run, in microseconds.
 }
 /** The messages of two-phase commit, between the leader of a transaction's home and those of its participants. They are addressed like a CopyOrder, and may be lost, delayed or duplicated. Since protocol 7. */
 export type TransactionStep = 'TRANSACTION_PREPARE' | 'TRANSACTION_COMMIT' | 'TRANSACTION_ABORT' | 'TRANSACTION_ASK';

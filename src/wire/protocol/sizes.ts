@@ -293,13 +293,14 @@ export function sizeOfRouters(routers: Topology['routers'] = []): number {
 
 /** Estimates the encoded bytes of a topology. */
 export function sizeOfTopology(topology: Topology): number {
-  let size = 114 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
+  let size = 116 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
   size += sizeOfRouters(topology.routers) + (topology.access ? 24 + 3 * topology.access.policy.length : 0);
   for (const target of topology.archives?.targets ?? []) size += 16 + 3 * target.length;
   for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
   for (const node of topology.nodes) {
     const texts = node.id + node.incarnation + node.address + node.clientAddress + node.zone + node.reason;
     size += 106 + 3 * texts.length;
+    if (node.avoided) size += NESTED + text(node.avoided.reason) + text(node.avoided.evidence);
   }
   for (const record of topology.records) {
     size += 140 + 3 * record.reservationId.length;
@@ -330,6 +331,8 @@ export function sizeOfControllerPart(part: ControllerPart): number {
 /** Estimates the encoded bytes of a message to a controller. */
 export function sizeOfNodePart(part: NodePart): number {
   let size = part.heartbeat?.security ? 112 : 64;
+  if (part.heartbeat?.condition) size += NESTED + 6 * NUMBER;
+  for (const { node } of part.heartbeat?.condition?.links ?? []) size += NESTED + text(node) + 4 * NUMBER;
   for (const reply of part.sealReplies ?? []) {
     size += 100 + 3 * (reply.replica.length + reply.reservationId.length);
   }

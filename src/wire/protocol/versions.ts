@@ -33,6 +33,8 @@
  *         Changes.clock, Changes.stamp, WatchOperation.one_entry and the clock fields of NodeVitals,
  *         which earlier versions ignore
  *         Also BackupTargetReport.state and BackupsRequest.start_failure, which earlier versions ignore
+ *         Also PeerMessage.ping and pong, which nodes send only to peers of this version; and Heartbeat.condition,
+ *         NodeRecord.avoided and MoveSettings.ignore_sick_nodes, which earlier versions ignore
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).

@@ -361,6 +361,8 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
   }),
 );
 
+const ping = fc.record({ boot: uint64, sentAt: uint64 });
+
 const clockProbe = fc.record({
   boot: uint64,
   sentAt: uint64,
@@ -432,6 +434,8 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
   fc.record({ ...peerHead, body: fc.constant('clockProbe' as const), clockProbe }),
   fc.record({ ...peerHead, body: fc.constant('clockReply' as const), clockReply: clockProbe }),
+  fc.record({ ...peerHead, body: fc.constant('ping' as const), ping }),
+  fc.record({ ...peerHead, body: fc.constant('pong' as const), pong: ping }),
   fc.record({
     ...peerHead,
     body: fc.constant('copyOrder' as const),
