@@ -2,8 +2,9 @@
  * Defines `Disk`, the interface for storage I/O. `node-disk.ts` implements it on the real file system. Test
  * clusters use `memory-disk.ts`, and the simulation uses `sim-disk.ts`, which loses unsynced sectors in a
  * crash.
- * Blocking calls are for start-up and rare maintenance; the hot path uses the asynchronous calls. These take
- * callbacks rather than returning promises, so that the simulator can run them from its own event queue.
+ * Blocking calls that fsync, rename or remove are for start-up and rare events. A running node uses the
+ * asynchronous calls, so that a slow disk does not stop its heartbeats. These take callbacks rather than
+ * returning promises, so that the simulator can run them from its own event queue.
  * Errors carry a `DiskError.code`, and nothing is retried at this level.
  */
 
@@ -24,6 +25,12 @@ export class DiskError extends Error {
     this.name = 'DiskError';
     this.code = code;
   }
+}
+
+/** Returns a caught error if it is a DiskError. Any other error is a bug and is rethrown. */
+export function expectDiskError(error: unknown): DiskError {
+  if (error instanceof DiskError) return error;
+  throw error;
 }
 
 export type Callback<T = void> = (error: DiskError | null, result?: T) => void;
@@ -63,6 +70,10 @@ export interface Disk {
   removeSync(path: string): void;
   /** fsync of the directory, so that creates, renames and removes in it survive a power cut. */
   syncDirectorySync(path: string): void;
+  /** Like `renameSync`, `removeSync` and `syncDirectorySync`, but without blocking. */
+  rename(from: string, to: string, done: Callback): void;
+  remove(path: string, done: Callback): void;
+  syncDirectory(path: string, done: Callback): void;
   /** Returns the free disk space available to the current user, in bytes. */
   freeBytesSync(): number;
   /** Returns the size of the file system, in bytes. */

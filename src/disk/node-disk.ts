@@ -252,6 +252,27 @@ export class NodeDisk implements Disk {
     withDiskErrors(() => syncPath(this.#absolute(path)), this.#absolute(path));
   }
 
+  rename(from: string, to: string, done: Callback): void {
+    fs.rename(this.#absolute(from), this.#absolute(to), (error) => done(error && diskError(error)));
+  }
+
+  remove(path: string, done: Callback): void {
+    fs.unlink(this.#absolute(path), (error) => done(error && diskError(error)));
+  }
+
+  syncDirectory(path: string, done: Callback): void {
+    const directory = this.#absolute(path);
+    fs.open(directory, 'r', (openError, descriptor) => {
+      if (openError !== null) return done(diskError(openError));
+      fs.fsync(descriptor, (syncError) =>
+        fs.close(descriptor, (closeError) => {
+          const error = syncError ?? closeError;
+          done(error && diskError(error, directory));
+        }),
+      );
+    });
+  }
+
   freeBytesSync(): number {
     return this.#bytesOf('bavail');
   }

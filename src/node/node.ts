@@ -514,7 +514,7 @@ class NodeShell {
 
   async #close(): Promise<void> {
     this.#halt();
-    this.#topologyFile.close();
+    await this.#topologyFile.close();
     await this.#http?.stop();
     this.#guard?.close();
     await this.#directory.close();

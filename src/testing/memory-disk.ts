@@ -1,6 +1,6 @@
 /** Implements a node's `Disk` in memory. This disk never fails or loses power, so syncs are no-ops. */
 import { posix } from 'node:path';
-import { type Disk, DiskError, type DiskFile } from '../disk/disk.ts';
+import { type Callback, type Disk, DiskError, type DiskFile, expectDiskError } from '../disk/disk.ts';
 
 /** A growable file in memory. The bytes of its buffer beyond the file size are always zero. */
 class MemoryFile {
@@ -61,6 +61,16 @@ class MemoryFile {
   }
 }
 
+/** Runs a blocking call, and reports its result as an asynchronous call does. */
+function complete(call: () => void, done: Callback): void {
+  try {
+    call();
+    process.nextTick(done, null);
+  } catch (error) {
+    process.nextTick(done, expectDiskError(error));
+  }
+}
+
 /** An in-memory disk. Its contents survive a restart of the node that wrote them. */
 export class MemoryDisk implements Disk {
   readonly #files = new Map<string, MemoryFile>();
@@ -105,6 +115,18 @@ export class MemoryDisk implements Disk {
   }
 
   syncDirectorySync(): void {}
+
+  rename(from: string, to: string, done: Callback): void {
+    complete(() => this.renameSync(from, to), done);
+  }
+
+  remove(path: string, done: Callback): void {
+    complete(() => this.removeSync(path), done);
+  }
+
+  syncDirectory(_path: string, done: Callback): void {
+    process.nextTick(done, null);
+  }
 
   totalBytesSync(): number {
     return Number.POSITIVE_INFINITY;

@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Disk, DiskError, type DiskFile } from '../../src/disk/disk.ts';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
+import { replaceFile } from '../../src/disk/replace-file.ts';
 import { MemoryDisk } from '../../src/testing/memory-disk.ts';
 import { SimDisk } from '../support/doubles/sim-disk.ts';
+import { call } from './callbacks.ts';
 
 const roots: string[] = [];
 afterEach(() => {
@@ -137,6 +139,21 @@ describe.each(implementations)('%s', (_, make) => {
     expect(plain(disk.readSync('a'))).toEqual([4]);
     expect(disk.readSync('empty').length).toBe(0);
     expect(disk.listSync('')).toEqual(['a', 'empty']);
+  });
+
+  test('renames, removes and replaces without blocking', async () => {
+    const disk = make();
+    disk.makeDirectorySync('d');
+    disk.replaceSync('d/a.tmp', bytes(9, 9, 9));
+    await call<void>((done) => replaceFile(disk, 'd', 'a', bytes(1, 2), done));
+    await call<void>((done) => disk.rename('d/a', 'd/b', done));
+    expect(disk.listSync('d')).toEqual(['b']);
+    expect(plain(disk.readSync('d/b'))).toEqual([1, 2]);
+    await call<void>((done) => disk.remove('d/b', done));
+    await call<void>((done) => disk.syncDirectory('d', done));
+    expect(disk.listSync('d')).toEqual([]);
+    await expect(call<void>((done) => disk.remove('d/b', done))).rejects.toMatchObject({ code: 'ENOENT' });
+    await expect(call<void>((done) => disk.rename('a', 'b', done))).rejects.toMatchObject({ code: 'ENOENT' });
   });
 
   test('keeps an open handle usable after the file is removed', async () => {

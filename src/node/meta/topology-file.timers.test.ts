@@ -29,6 +29,6 @@ it('writes the first topology at once, and after a pause the newest of those tha
   expect(await storedAfter(1)).toEqual(topology(20));
   // Closed in a pause: nothing more is written.
   file.save(topology(21));
-  file.close();
+  await file.close();
   expect(await storedAfter(10 * PAUSE_MS)).toEqual(topology(20));
 });

@@ -10,7 +10,8 @@ import { Packr } from 'msgpackr';
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import type { Topology } from '../../common/topology.ts';
-import { type Disk, DiskError } from '../../disk/disk.ts';
+import type { Disk, DiskError } from '../../disk/disk.ts';
+import { writeSyncedFile } from '../../disk/replace-file.ts';
 import { tryReadFile } from '../wal/index.ts';
 
 /** The name of the topology file in the data directory. */
@@ -18,7 +19,7 @@ export const TOPOLOGY_NAME = 'TOPOLOGY';
 const TEMPORARY_NAME = 'TOPOLOGY.tmp';
 /**
  * The minimum pause in ms between two writes of the file. Replica moves change the topology at every step,
- * and each write ends with a blocking rename.
+ * and each write costs an fsync.
  */
 const PAUSE_MS = 500;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
@@ -40,7 +41,8 @@ export class TopologyFile {
   #next: Topology | null = null;
   #writing = false;
   #pauseTimer: NodeJS.Timeout | null = null;
-  #closed = false;
+  /** Resolves the promise of `close`. Null until `close` is called. */
+  #onClosed: (() => void) | null = null;
 
   constructor(disk: Disk, onError: (error: DiskError) => void) {
     this.#disk = disk;
@@ -50,13 +52,19 @@ export class TopologyFile {
   /** Schedules a topology to be written, replacing any that is still waiting. */
   save(topology: Topology): void {
     this.#next = topology;
-    if (!this.#writing && this.#pauseTimer === null && !this.#closed) this.#write();
+    if (!this.#writing && this.#pauseTimer === null && this.#onClosed === null) this.#write();
   }
 
-  /** Stops writing. A topology that is still waiting is discarded. */
-  close(): void {
-    this.#closed = true;
+  /**
+   * Stops writing, and resolves when no write is running, so that the directory can be opened again. A topology
+   * that is still waiting is discarded.
+   */
+  close(): Promise<void> {
     if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer);
+    return new Promise((resolve) => {
+      this.#onClosed = resolve;
+      if (!this.#writing) resolve();
+    });
   }
 
   #write(): void {
@@ -66,36 +74,18 @@ export class TopologyFile {
     const bytes = Buffer.allocUnsafe(4 + packed.byteLength);
     bytes.set(packed, 4);
     bytes.writeUInt32LE(crc32c(packed), 0);
-    try {
-      const file = this.#disk.openSync(TEMPORARY_NAME, true);
-      file.truncateSync(0);
-      file.write(0, [bytes], (writeError) => {
-        if (writeError !== null) return this.#finishWrite(writeError, () => file.closeSync());
-        file.sync((syncError) => this.#finishWrite(syncError, () => file.closeSync()));
-      });
-    } catch (error) {
-      if (!(error instanceof DiskError)) throw error;
-      this.#finishWrite(error, () => {});
-    }
+    writeSyncedFile(this.#disk, TEMPORARY_NAME, bytes, (error) => {
+      if (error !== null || this.#onClosed !== null) this.#finishWrite(error);
+      else this.#disk.rename(TEMPORARY_NAME, TOPOLOGY_NAME, (renameError) => this.#finishWrite(renameError));
+    });
   }
 
-  #publish(): void {
-    try {
-      this.#disk.renameSync(TEMPORARY_NAME, TOPOLOGY_NAME);
-    } catch (error) {
-      // A full disk must not stop the node here. The file is only a cache, and is written again at the next
-      // topology change.
-      if (!(error instanceof DiskError)) throw error;
-      this.#onError(error);
-    }
-  }
-
-  #finishWrite(error: DiskError | null, close: () => void): void {
+  #finishWrite(error: DiskError | null): void {
     this.#writing = false;
-    close();
-    if (this.#closed) return;
-    if (error === null) this.#publish();
-    else this.#onError(error);
+    if (this.#onClosed !== null) return this.#onClosed();
+    // A full disk must not stop the node here. The file is only a cache, and is written again at the next
+    // topology change.
+    if (error !== null) this.#onError(error);
     this.#pauseTimer = setTimeout(() => {
       this.#pauseTimer = null;
       if (this.#next !== null) this.#write();

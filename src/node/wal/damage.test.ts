@@ -408,7 +408,11 @@ describe('damage of rewritten entries', { timeout: 240_000 }, () => {
       expect(crashed).toBe(true);
       machine.crash('process');
     } else {
-      while (machine.firstSegment === 1) if (!machine.clock.step()) throw new Error('the head stays');
+      let isDeleted = false;
+      machine.disk.onStep = (step) => {
+        isDeleted ||= step === 'sync directory' && machine.firstSegment > 1;
+      };
+      while (!isDeleted) if (!machine.clock.step()) throw new Error('the head stays');
       if (state === 'closed') machine.close();
     }
     return filesOf(machine);

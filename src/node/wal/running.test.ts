@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { meta, payload, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
 import { MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed, TYPE_MARK } from './record.ts';
@@ -351,5 +351,65 @@ describe('truncateHead', () => {
     const manifest = Buffer.from(machine.disk.readSync(`wal/${MANIFEST_NAME}`)).toString();
     for (const name of segments(machine)) expect(manifest).toContain(`[${segmentNumber(name)},`);
     expect(machine.disk.existsSync(`wal/${segmentName(1)}`)).toBe(false);
+  });
+});
+
+describe('on a slow disk', () => {
+  /** Returns a WAL of several segments that has just begun to drop all but the last. */
+  function dropping(): { machine: WalMachine; lsn: number } {
+    const machine = withReplica(new WalMachine(1));
+    for (let index = 1; index <= 200; index++) {
+      machine.entries(1, index, index);
+      machine.settle(index + 1);
+    }
+    machine.wal.append({ type: 'meta', partition: 1, meta: meta('r1') });
+    machine.wal.flush();
+    machine.settle(202);
+    machine.disk.slowSyncs(400);
+    machine.wal.truncateHead(new Map(), 0);
+    expect(machine.disk.existsSync(`wal/${MANIFEST_NAME}.tmp`)).toBe(true);
+    return { machine, lsn: 202 };
+  }
+
+  test('a roll during the deletion of old segments waits for it, and both reach the manifest', () => {
+    const { machine, lsn } = dropping();
+    const replace = vi.spyOn(machine.disk, 'replaceSync');
+    machine.entries(1, 201, 201, 1, 5_000);
+    machine.entries(1, 202, 202);
+    machine.settle(lsn + 2);
+    const kept = segments(machine);
+    expect(kept).toHaveLength(2);
+    expect(replace).not.toHaveBeenCalled();
+    const firstIndex = machine.wal.firstIndex(1);
+    machine.crash();
+    machine.open();
+    expect(machine.replica(1)).toMatchObject({ firstIndex, lastIndex: 202, damage: null });
+  });
+
+  test('appends become durable, and old entries stay readable, until the new manifest is durable', () => {
+    const { machine, lsn } = dropping();
+    machine.entries(1, 201, 201);
+    machine.settle(lsn + 1);
+    expect(machine.read(1, 1).entries[0]?.index).toBe(1);
+    machine.clock.run(2_000);
+    expect(machine.read(1, 1).gone).toBe(true);
+  });
+
+  test('closing waits for the deletion of old segments', () => {
+    const { machine } = dropping();
+    machine.close();
+    expect(machine.firstSegment).toBeGreaterThan(1);
+    expect(machine.disk.existsSync(`wal/${MANIFEST_NAME}.tmp`)).toBe(false);
+  });
+
+  test('nothing becomes durable after the fsync of the manifest has failed', () => {
+    const { machine, lsn } = dropping();
+    machine.disk.failSyncs(1);
+    machine.clock.run(100);
+    machine.entries(1, 201, 201);
+    machine.clock.run(2_000);
+    expect(machine.failure?.code).toBe('EIO');
+    expect(machine.durableLsn).toBe(lsn);
+    expect(machine.firstSegment).toBe(1);
   });
 });

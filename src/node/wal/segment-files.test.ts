@@ -14,11 +14,11 @@ it('closes a deleted segment only after a read that began while it was the curre
   const close = vi.spyOn(first, 'closeSync');
   const sizes = { segmentBytes: 4_096, preallocateBytes: 0 };
   const files = new SegmentFiles(disk, '.', new Uint8Array(8), [{ number: 1, baseLsn: 1, bytes: 0 }], sizes);
-  onTestFinished(() => files.close(true));
+  onTestFinished(() => new Promise<void>((closed) => files.close(true, closed)));
 
   files.read(1, 0, 1, () => {});
   await call<void>((done) => files.roll(1, done));
-  files.dropBefore(2, 0);
+  await call<void>((done) => files.dropBefore(2, 0, () => {}, done));
   expect(close).not.toHaveBeenCalled();
   const [, , finishRead] = read.mock.calls[0]!;
   finishRead(null, new Uint8Array(0));

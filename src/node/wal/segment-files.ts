@@ -3,6 +3,7 @@
  * manifest that lists them all. It creates and drops segments, and does not interpret their records.
  * INVARIANT: a segment is listed in the manifest only after its header and its directory entry are durable.
  * It is deleted only after it has been removed from the manifest.
+ * INVARIANT: changes of the manifest run one at a time, and each starts from the result of the one before.
  * INVARIANT: `roll` moves to a new segment only when the current one is completely durable. The caller
  * ensures this by calling it between two group writes.
  * INVARIANT: after the last complete group of records, a file contains only the remains of a torn write and
@@ -10,7 +11,8 @@
  */
 
 import { assert } from '../../common/errors.ts';
-import { type Disk, DiskError, type DiskFile } from '../../disk/disk.ts';
+import { type Callback, type Disk, type DiskError, type DiskFile, expectDiskError } from '../../disk/disk.ts';
+import { replaceFile } from '../../disk/replace-file.ts';
 import { encodeManifest, type ListedSegment, MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed } from './record.ts';
 import type { SegmentState } from './recovery.ts';
@@ -53,12 +55,6 @@ function zeroFill(length: number): Uint8Array {
   return zeroes.subarray(0, length);
 }
 
-/** Returns a caught error if it is a DiskError. Any other error is a bug and is rethrown. */
-export function expectDiskError(error: unknown): DiskError {
-  if (error instanceof DiskError) return error;
-  throw error;
-}
-
 export class SegmentFiles {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -72,6 +68,8 @@ export class SegmentFiles {
   #nextNumber: number;
   /** The files open for reading, by segment number, least recently used first. */
   readonly #open = new Map<number, OpenFile>();
+  /** The changes of the set of segments that have not finished. Only the first one is running. */
+  readonly #changes: (() => void)[] = [];
   /** The seed of the current segment's record header checksums. */
   seed: number;
   /**
@@ -216,7 +214,11 @@ export class SegmentFiles {
   }
 
   /** Starts a new segment. After ENOSPC the current segment remains in use. Any other error is fatal. */
-  roll(baseLsn: number, done: (error: DiskError | null) => void): void {
+  roll(baseLsn: number, done: Callback): void {
+    this.#enqueue((finish) => this.#roll(baseLsn, finish), done);
+  }
+
+  #roll(baseLsn: number, done: Callback): void {
     const number = this.#nextNumber++;
     const path = this.#path(number);
     const header = encodeSegmentHeader({ number, baseLsn, salt: this.#salt });
@@ -232,60 +234,82 @@ export class SegmentFiles {
       // Close the new segment's file, and delete it if the disk is full. After any other error the file
       // stays, and the next recovery deletes it.
       file.closeSync();
-      if (error.code === 'ENOSPC') this.#disk.removeSync(path);
-      done(error);
+      if (error.code === 'ENOSPC') this.#disk.remove(path, (removeError) => done(removeError ?? error));
+      else done(error);
     };
+    // A failed fsync is never retried. After ENOSPC, the next roll creates another file.
+    const onSuccess =
+      (proceed: () => void): Callback =>
+      (error) =>
+        error === null ? proceed() : abort(error);
+    const switchOver = (): void => {
+      this.#trimPreallocation();
+      this.#segments.push(next);
+      this.#keepOpen(this.#current.number, this.#currentFile);
+      this.#current = next;
+      this.#currentFile = unusedFile(file);
+      this.#fileEnd = next.bytes;
+      this.seed = segmentSeed(this.#salt, number);
+      done(null);
+    };
+    const list = () => this.#writeManifest([...this.#segments, next], baseLsn - 1, onSuccess(switchOver));
+    const syncName = () => this.#disk.syncDirectory(this.#directory, onSuccess(list));
+    const syncHeader = () => file.sync(onSuccess(syncName));
     this.writtenBytes += header.byteLength;
-    file.write(0, [header], (writeError) => {
-      if (writeError !== null) {
-        abort(writeError);
-        return;
-      }
-      file.sync((syncError) => {
-        if (syncError !== null) {
-          // The fsync of this file is never retried. After ENOSPC, the next roll creates another file.
-          abort(syncError);
-          return;
-        }
-        try {
-          this.#disk.syncDirectorySync(this.#directory);
-          this.#writeManifest([...this.#segments, next], baseLsn - 1);
-        } catch (error) {
-          abort(expectDiskError(error));
-          return;
-        }
-        this.#trimPreallocation();
-        this.#segments.push(next);
-        this.#keepOpen(this.#current.number, this.#currentFile);
-        this.#current = next;
-        this.#currentFile = unusedFile(file);
-        this.#fileEnd = next.bytes;
-        this.seed = segmentSeed(this.#salt, number);
-        done(null);
-      });
-    });
+    file.write(0, [header], onSuccess(syncHeader));
   }
 
-  /** Deletes the segments before segment `number`. Throws DiskError. After ENOSPC, nothing has changed. */
-  dropBefore(number: number, durableLsn: number): void {
-    const kept = this.#segments.filter((segment) => segment.number >= number);
-    assert(kept.at(-1) === this.#current, 'the current segment is never deleted');
-    const dropped = this.#segments.slice(0, this.#segments.length - kept.length);
-    if (dropped.length === 0) return;
-    this.#writeManifest(kept, durableLsn);
-    this.#segments.splice(0, dropped.length);
-    for (const segment of dropped) {
-      const open = this.#open.get(segment.number);
-      if (open !== undefined) {
-        open.dropped = true;
-        this.#open.delete(segment.number);
-        this.#closeUnused(open);
-      }
-      // A segment that was lost to damage is still listed in the manifest, but its file may not exist.
-      for (const path of [this.#path(segment.number), `${this.#directory}/${summaryName(segment.number)}`])
-        if (this.#disk.existsSync(path)) this.#disk.removeSync(path);
-    }
-    this.#disk.syncDirectorySync(this.#directory);
+  /**
+   * Deletes the segments before segment `number`, while appends go on. They can be read until `onUnlisted` is
+   * called, which is when the manifest no longer lists them. If it was not called before ENOSPC, nothing has
+   * changed.
+   */
+  dropBefore(number: number, durableLsn: number, onUnlisted: () => void, done: Callback): void {
+    this.#enqueue((finish) => {
+      const kept = this.#segments.filter((segment) => segment.number >= number);
+      assert(kept.at(-1) === this.#current, 'the current segment is never deleted');
+      const count = this.#segments.length - kept.length;
+      if (count === 0) return finish(null);
+      this.#writeManifest(kept, durableLsn, (error) => {
+        if (error !== null) return finish(error);
+        const dropped = this.#segments.splice(0, count).map((segment) => segment.number);
+        for (const each of dropped) this.#forget(each);
+        onUnlisted();
+        const paths = dropped.flatMap((each) => [
+          this.#path(each),
+          `${this.#directory}/${summaryName(each)}`,
+        ]);
+        this.#removeFiles(paths, finish);
+      });
+    }, done);
+  }
+
+  /** Closes the file of a dropped segment, as soon as nothing reads it. */
+  #forget(number: number): void {
+    const open = this.#open.get(number);
+    if (open === undefined) return;
+    open.dropped = true;
+    this.#open.delete(number);
+    this.#closeUnused(open);
+  }
+
+  #removeFiles([path, ...rest]: readonly string[], done: Callback): void {
+    if (path === undefined) return this.#disk.syncDirectory(this.#directory, done);
+    // A summary may not have been written, and a segment may have been lost to damage.
+    this.#disk.remove(path, (error) =>
+      error === null || error.code === 'ENOENT' ? this.#removeFiles(rest, done) : done(error),
+    );
+  }
+
+  /** Runs `change` after all earlier changes, and passes its result to `done` before the next one starts. */
+  #enqueue(change: (finish: Callback) => void, done: Callback): void {
+    const start = (): void =>
+      change((error) => {
+        done(error);
+        this.#changes.shift();
+        this.#changes[0]?.();
+      });
+    if (this.#changes.push(start) === 1) start();
   }
 
   /** Reads `length` bytes of a segment. The result is shorter if the file ends first. */
@@ -311,25 +335,28 @@ export class SegmentFiles {
   }
 
   /**
-   * Closes all files. No method may be called afterwards. `clean` means that nothing has failed and no write
-   * is incomplete, so the preallocated space can be trimmed.
+   * Closes all files, after any change of the manifest has ended. No method may be called afterwards. `clean`
+   * means that nothing has failed and no write is incomplete, so the preallocated space can be trimmed.
    */
-  close(clean: boolean): void {
-    if (clean) this.#trimPreallocation();
-    for (const open of [this.#currentFile, ...this.#open.values()]) {
-      open.dropped = true;
-      this.#closeUnused(open);
-    }
-    this.#open.clear();
+  close(clean: boolean, done: () => void): void {
+    this.#enqueue((finish) => {
+      if (clean) this.#trimPreallocation();
+      for (const open of [this.#currentFile, ...this.#open.values()]) {
+        open.dropped = true;
+        this.#closeUnused(open);
+      }
+      this.#open.clear();
+      finish(null);
+    }, done);
   }
 
   #path(number: number): string {
     return `${this.#directory}/${segmentName(number)}`;
   }
 
-  #writeManifest(segments: readonly SegmentState[], durableLsn: number): void {
-    const path = `${this.#directory}/${MANIFEST_NAME}`;
-    this.#disk.replaceSync(path, encodeManifest({ salt: this.#salt, durableLsn, segments }));
+  #writeManifest(segments: readonly SegmentState[], durableLsn: number, done: Callback): void {
+    const contents = encodeManifest({ salt: this.#salt, durableLsn, segments });
+    replaceFile(this.#disk, this.#directory, MANIFEST_NAME, contents, done);
   }
 
   #openForReading(number: number): OpenFile {

@@ -9,9 +9,8 @@
  * The writer ensures this by calling `hasSpaceFor`.
  */
 import { randomBytes } from 'node:crypto';
-import { type Disk, DiskError, type DiskFile } from '../../disk/disk.ts';
+import { type Disk, DiskError, type DiskFile, expectDiskError } from '../../disk/disk.ts';
 import { RESERVE_NAME } from './recovery.ts';
-import { expectDiskError } from './segment-files.ts';
 
 /**
  * The number of random bytes that are generated and written to the reserve file at a time while the node

@@ -6,11 +6,11 @@
  * reported, so the next start reads the segment itself.
  */
 import { bytesEqual } from '../../common/bytes.ts';
-import type { Disk, DiskError } from '../../disk/disk.ts';
+import { type Disk, type DiskError, expectDiskError } from '../../disk/disk.ts';
 import { segmentSeed } from './record.ts';
 import type { RecoveredWal } from './recovery.ts';
 import { segmentName } from './segment.ts';
-import { expectDiskError, type SegmentFiles } from './segment-files.ts';
+import type { SegmentFiles } from './segment-files.ts';
 import { Summarizer, summaryName } from './summary.ts';
 
 /**

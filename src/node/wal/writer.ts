@@ -134,6 +134,8 @@ export class WalWriter implements Wal {
    */
   #rewriting = false;
   #headTruncation: HeadTruncation | null = null;
+  /** True while old segments are being removed from the manifest and deleted. */
+  #dropping = false;
   /** The callback passed to `close`. Null until `close` is called. */
   #closing: ((error: DiskError | null) => void) | null = null;
   /**
@@ -246,7 +248,7 @@ export class WalWriter implements Wal {
   truncateHead(floors: ReadonlyMap<number, number>, keepBytes: number, wanted?: WantedEntries): void {
     // Ignore the call if old segments are already being deleted or the WAL accepts no appends. This is safe,
     // because the next checkpoint calls `truncateHead` again.
-    if (this.#rewriting || this.#headTruncation !== null || !this.#acceptsAppends()) return;
+    if (this.#rewriting || this.#headTruncation !== null || this.#dropping || !this.#acceptsAppends()) return;
     const wantedBytes = wanted ? Math.min(this.tailBytes(wanted.floors), wanted.bytesMax) : 0;
     const segment = this.#files.firstSegmentToKeep(Math.max(keepBytes, wantedBytes));
     if (segment <= this.#files.firstNumber) return;
@@ -370,6 +372,8 @@ export class WalWriter implements Wal {
     const { seed, current } = this.#files;
     const chunks = group.finalize(this.#durableLsn, seed, current.bytes);
     this.#files.append(chunks, group.bytes, !this.#full, (error, written) => {
+      // The deletion of old segments may have failed in the meantime.
+      if (this.#phase !== 'writing') return;
       if (error === null) this.#finish(group);
       else if (written || error.code !== 'ENOSPC') this.#fail(error);
       else this.#failOnDiskError(() => this.#onNoSpace(group));
@@ -428,7 +432,7 @@ export class WalWriter implements Wal {
   }
 
   #fail(error: DiskError): void {
-    if (this.#phase === 'failed') return;
+    if (this.#phase === 'failed' || this.#phase === 'closed') return;
     this.#phase = 'failed';
     this.#failure = error;
     this.#summaries.stop();
@@ -598,23 +602,32 @@ export class WalWriter implements Wal {
     this.#headTruncation = null;
     // Check again which segments are needed: a partition's log that changed while its entries were being
     // copied may still have needed entries in the old segments.
-    const segment = firstNeededSegment(this.#logs, truncation.floors, truncation.segment);
-    this.#failOnDiskError(() => {
-      try {
-        this.#files.dropBefore(segment, this.#durableLsn);
-      } catch (error) {
-        // There is no space to write the new manifest. Delete the file that reserves disk space, and retry.
-        // If that file is already gone, the old segments stay until the next checkpoint.
-        if (!(error instanceof DiskError) || error.code !== 'ENOSPC') throw error;
-        this.#enterFull();
-        if (!this.#space.free()) return;
-        this.#files.dropBefore(segment, this.#durableLsn);
-      }
+    this.#dropBefore(firstNeededSegment(this.#logs, truncation.floors, truncation.segment));
+  }
+
+  #dropBefore(segment: number): void {
+    this.#dropping = true;
+    const onUnlisted = (): void => {
       for (const log of this.#logs.values()) log.dropSegmentsBefore(segment);
+    };
+    this.#files.dropBefore(segment, this.#durableLsn, onUnlisted, (error) => {
+      this.#dropping = false;
+      if (this.#phase === 'failed' || this.#phase === 'closed') return;
+      if (error !== null && error.code !== 'ENOSPC') return this.#fail(error);
+      this.#failOnDiskError(() => {
+        if (error !== null) {
+          // There is no space to write the new manifest. Delete the file that reserves disk space, and retry.
+          // If that file is already gone, the old segments stay until the next checkpoint.
+          this.#enterFull();
+          if (this.#space.free()) return this.#dropBefore(segment);
+        }
+        if (this.#phase === 'idle' && this.#closing !== null) this.#continueClosing();
+      });
     });
   }
 
   #continueClosing(): void {
+    if (this.#dropping) return;
     const isLong = this.#files.current.bytes >= this.#options.segmentBytes * CLOSE_ROLL_FRACTION;
     if (!this.#building.empty) this.#start();
     else if (!this.#hasLastMark && (isLong || this.#markedLsn < this.#durableLsn)) {
@@ -633,7 +646,6 @@ export class WalWriter implements Wal {
     this.#phase = 'closed';
     this.#summaries.stop();
     this.#space.stop();
-    this.#files.close(error === null);
-    done(error);
+    this.#files.close(error === null, () => done(error));
   }
 }

@@ -6,7 +6,13 @@
  * fsync, crash inside a blocking call); knows no format.
  * INVARIANT: same random sequence and same calls, same behaviour.
  */
-import { type Callback, type Disk, DiskError, type DiskFile } from '../../../src/disk/disk.ts';
+import {
+  type Callback,
+  type Disk,
+  DiskError,
+  type DiskFile,
+  expectDiskError,
+} from '../../../src/disk/disk.ts';
 import { SimFile } from './sim-file.ts';
 
 /** Latencies as [least, most] in virtual ms. */
@@ -214,6 +220,20 @@ export class SimDisk implements Disk {
     this.#changes = later;
   }
 
+  rename(from: string, to: string, done: Callback): void {
+    this.#callLater(this.#options.writeMs, () => this.renameSync(from, to), done);
+  }
+
+  remove(path: string, done: Callback): void {
+    this.#callLater(this.#options.writeMs, () => this.removeSync(path), done);
+  }
+
+  syncDirectory(path: string, done: Callback): void {
+    const [least, most] = this.#options.syncMs;
+    const range = [least + this.#extraSyncMs, most + this.#extraSyncMs] as const;
+    this.#callLater(range, () => this.syncDirectorySync(path), done);
+  }
+
   totalBytesSync(): number {
     return this.#capacityBytes;
   }
@@ -273,6 +293,18 @@ export class SimDisk implements Disk {
     const generation = this.#generation;
     this.#schedule(range[0] + this.#random() * (range[1] - range[0]), () => {
       if (generation === this.#generation) finish();
+    });
+  }
+
+  /** Runs a blocking call after a latency, and reports its result. */
+  #callLater(range: readonly [number, number], call: () => void, done: Callback): void {
+    this.#later(range, () => {
+      try {
+        call();
+      } catch (error) {
+        return done(expectDiskError(error));
+      }
+      done(null);
     });
   }
 
