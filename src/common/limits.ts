@@ -811,6 +811,10 @@ export const PLAYGROUND_MISSING_KEYS_MAX = 10;
 export const PLAYGROUND_LOGIN_MS = 12 * 3_600_000;
 /** The time for which the playground keeps a node killed or paused. */
 export const PLAYGROUND_FAULT_MS = { min: 1_000, default: 8_000, max: 60_000 } as const;
+/** The time for which the playground keeps a disk slow or hung. A slow disk takes several seconds to be noticed. */
+export const PLAYGROUND_DISK_FAULT_MS = { ...PLAYGROUND_FAULT_MS, default: 20_000 } as const;
+/** The time that the playground adds to each fsync of a slow disk. */
+export const PLAYGROUND_SYNC_DELAY_MS = { min: 1, default: 400, max: 10_000 } as const;
 /** Maximum number of requests that a gateway has relayed to `up`, and that `up` has not answered. */
 export const PLAYGROUND_REQUESTS_MAX = 64;
 

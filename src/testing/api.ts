@@ -80,6 +80,18 @@ export interface TestNode {
   fillDisk(): Promise<void>;
   /** Ends the simulated full disk, so that the node accepts writes again. */
   freeDisk(): Promise<void>;
+  /**
+   * Makes each fsync of the node's log take `ms` milliseconds longer, until `healDisk` is called. The fault
+   * outlasts a restart.
+   */
+  slowDisk(ms: number): Promise<void>;
+  /**
+   * Makes the node's disk hang: no fsync of its log returns until `healDisk` is called. The node keeps running
+   * and answering. The fault outlasts a restart.
+   */
+  hangDisk(): Promise<void>;
+  /** Ends `slowDisk` and `hangDisk`. The fsyncs that were waiting then complete. */
+  healDisk(): Promise<void>;
 }
 
 /**

@@ -72,7 +72,7 @@ export class ClusterMonitor {
   }
 
   #canWriteTo(from: string, id: string): boolean {
-    return this.#reaches(from, id) && !this.#runnerOf(id)!.core.diskFull;
+    return this.#reaches(from, id) && !this.#runnerOf(id)!.core.diskFull && !this.#nodes.get(id)!.isDiskHung;
   }
 
   #hasQuorum(from: string, { voters }: PartitionRecord): boolean {

@@ -4,8 +4,10 @@
  */
 import { join } from 'node:path';
 import { RingkeepError } from '../common/errors.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
 import type { Log } from '../common/log.ts';
 import { createRandom } from '../common/random.ts';
+import { SyncDelay } from '../disk/sync-delay.ts';
 import { type RunningNode, startNode } from '../node/node.ts';
 import type { InMemoryStorage, NodeInternals, NodeTestHooks } from '../node/shell/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
@@ -13,6 +15,7 @@ import type { TestNode } from './api.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { MemoryStore } from './memory-store.ts';
 import type { Network } from './network.ts';
+import { checkDurationMs } from './options.ts';
 import type { TestClock } from './test-clock.ts';
 
 export const ANY_PORT = '127.0.0.1:0';
@@ -66,6 +69,7 @@ export class LocalNode implements TestNode {
   #running: RunningNode | null = null;
   #internals: NodeInternals | undefined;
   #isDiskFull = false;
+  readonly #syncDelay = new SyncDelay();
 
   constructor(id: string, seed: number, context: NodeContext) {
     this.id = id;
@@ -94,6 +98,10 @@ export class LocalNode implements TestNode {
     return this.#internals?.runner;
   }
 
+  get isDiskHung(): boolean {
+    return this.#syncDelay.ms === Number.POSITIVE_INFINITY;
+  }
+
   kill(): Promise<void> {
     return this.#context.enqueue(() => this.stop());
   }
@@ -118,12 +126,29 @@ export class LocalNode implements TestNode {
     return this.#recover(() => this.#setDiskFull(false));
   }
 
+  slowDisk(ms: number): Promise<void> {
+    return this.#context.enqueue(() =>
+      this.#syncDelay.set(checkDurationMs('slowDisk', ms, REQUEST_TIMEOUT_MS_MAX)),
+    );
+  }
+
+  hangDisk(): Promise<void> {
+    return this.#context.enqueue(() => this.#syncDelay.set(Number.POSITIVE_INFINITY));
+  }
+
+  healDisk(): Promise<void> {
+    return this.#recover(() => this.#syncDelay.set(0));
+  }
+
   /** Starts the node on its previous address, or on any free port if that address is now in use. */
   async start(): Promise<void> {
     const { id } = this;
     const { common, router, clock, failed } = this.#context;
     const options = { ...SIZES, ...common, id, dataDirectory: this.directory ?? '', routers: [router] };
-    const startAt = (listen: string) => startNode({ ...options, listen, hooks: this.#hooks });
+    const startAt = (listen: string) =>
+      this.#withoutSyncDelay(() =>
+        startNode({ ...options, listen, syncDelay: this.#syncDelay, hooks: this.#hooks }),
+      );
     this.#running = await startAt(this.address).catch((error: unknown) => {
       if (error instanceof RingkeepError && error.code === 'ADDRESS_IN_USE') return startAt(ANY_PORT);
       throw error;
@@ -135,7 +160,7 @@ export class LocalNode implements TestNode {
   }
 
   async stop(): Promise<void> {
-    await this.#running?.kill();
+    await this.#withoutSyncDelay(async () => this.#running?.kill());
     this.#running = null;
     this.#internals = undefined;
     this.#context.network.setPaused(this.id, false);
@@ -144,7 +169,19 @@ export class LocalNode implements TestNode {
   async clearFaults(): Promise<void> {
     this.#context.network.setPaused(this.id, false);
     if (this.#isDiskFull) this.#setDiskFull(false);
+    this.#syncDelay.set(0);
     if (this.#running === null) await this.start();
+  }
+
+  /** Starting and killing a node wait for its files, which a hung disk would prevent forever. */
+  async #withoutSyncDelay<T>(step: () => Promise<T>): Promise<T> {
+    const { ms } = this.#syncDelay;
+    this.#syncDelay.set(0);
+    try {
+      return await step();
+    } finally {
+      this.#syncDelay.set(ms);
+    }
   }
 
   #setDiskFull(isFull: boolean): void {

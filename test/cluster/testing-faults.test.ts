@@ -35,6 +35,37 @@ describe.each(['memory', 'disk'] as const)('in %s', (storage) => {
     for (const node of cluster.nodes) await node.freeDisk();
     expect(await db.put('a', 3)).toMatchObject({ applied: true });
   });
+
+  it('a slow disk delays writes, and a hung one holds them until it is healed', async () => {
+    const cluster = await openCluster({ storage, nodes: 1 });
+    const db = cluster.connect(PATIENT);
+    const node = cluster.node('n1');
+    await expect(node.slowDisk(-1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    await node.slowDisk(50);
+    const startedAt = performance.now();
+    await db.put('a', 1);
+    expect(performance.now() - startedAt).toBeGreaterThan(45);
+    await node.hangDisk();
+    const waiting = db.increment('n');
+    await expect(db.put('b', 1, BRIEF)).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    await node.healDisk();
+    expect((await waiting).value).toBe(1);
+  });
+
+  it('a node with a hung disk can be restarted, cleared and closed', async () => {
+    const cluster = await openCluster({ storage, nodes: 1 });
+    const db = cluster.connect(PATIENT);
+    const node = cluster.node('n1');
+    await node.hangDisk();
+    await expect(db.put('a', 1, BRIEF)).rejects.toThrow();
+    await node.restart();
+    await expect(db.put('a', 2, BRIEF)).rejects.toThrow();
+    await cluster.clear();
+    await db.put('a', 3);
+    await node.hangDisk();
+    await expect(db.put('a', 4, BRIEF)).rejects.toThrow();
+    await cluster.close();
+  });
 });
 
 describe.each(['routed', 'direct'] as const)('for a %s client', (mode) => {

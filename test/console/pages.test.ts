@@ -203,6 +203,11 @@ describe('with `ringkeep up`', () => {
     await expectFocus(button(page, 'Resume n1'));
     await expectText(card(page, 'What happened'), /got a leader/);
     await expectText(card(page, 'Break a node'), /n1\s+running/);
+    await button(page, 'Hang disk of n2').click();
+    await expectFocus(button(page, 'Heal disk of n2'));
+    await expectText(card(page, 'Break a node'), /n2\s+disk hung/);
+    await button(page, 'Heal disk of n2').click();
+    await expectText(card(page, 'Break a node'), /n2\s+running/);
     await expectText(card(page, 'Check for lost writes'), /Missing writes\s+0/);
     await goTo(page, 'Overview');
     await expectText(card(page, 'Slow requests'), /put, partition \d+[\s\S]*longest stage/);

@@ -22,7 +22,7 @@ import {
   startUp,
   type UpCluster,
 } from '../support/up-cluster.ts';
-import { eventually } from '../support/wait.ts';
+import { eventually, soon } from '../support/wait.ts';
 
 const ONE_NODE = ['--nodes', '1', '--partitions', '2'];
 /** A fault that lasts until the test ends it. */
@@ -212,6 +212,30 @@ describe('the playground', () => {
     expect((await until('n1', ({ nodes }) => nodes[0]!.state === 'running')).nodes[0]!.pid).not.toBe(pid);
     expect(up.events[0]).toMatchObject({ event: 'ended', id: 'n1', pid, restartInMs: 1_500 });
     expect(childrenOf(up.pid).filter((child) => ps('args', child).includes('SIGCONT'))).toEqual([]);
+  });
+
+  it('slows and hangs a disk, heals it, and stops cleanly while it hangs', async () => {
+    const up = await startUp([...ONE_NODE, '--data', newFolder()]);
+    const { send, until } = playgroundOf(up);
+    const db = connect(up.ready.url, { requestTimeoutMs: 60_000 });
+    onTestFinished(() => db.destroy());
+    // The fault reaches the node a moment after the response.
+    const whenWritesWait = () => soon(() => expect(db.put('a', 1, { timeoutMs: 200 })).rejects.toThrow());
+    const { json } = await send('POST', '/slow-disk', { node: 'n1', ...LONG });
+    expect(json.nodes[0]).toMatchObject({ state: 'running', disk: 'slow' });
+    await whenWritesWait();
+    await db.put('a', 2);
+    await send('POST', '/hang-disk', { node: 'n1', durationMs: 1_000 });
+    await until('the healed disk', ({ nodes }) => nodes[0]!.disk === 'healthy');
+    await db.put('a', 3);
+    expect((await send('POST', '/hang-disk', { node: 'n1', ...LONG })).json.nodes[0].disk).toBe('hung');
+    await whenWritesWait();
+    expect((await send('POST', '/resume', { node: 'n1' })).json.nodes[0].diskHealsInMs).toBeNull();
+    await db.put('a', 4);
+    await send('POST', '/hang-disk', { node: 'n1', ...LONG });
+    await whenWritesWait();
+    expect(await up.end('SIGTERM')).toBe(0);
+    expect(readFileSync(join(up.ready.data, 'logs/n1.log'), 'utf8')).toContain('node_stopped');
   });
 
   it.each(['SIGTERM', 'SIGKILL'] as const)('leaves no paused node behind when up gets %s', async (signal) => {

@@ -85,7 +85,16 @@ describe('ringkeep up', () => {
     expect((await askWith(token.slice(1))).status).toBe(403);
     expect(await (await askWith(token)).json()).toEqual({
       load: null,
-      nodes: [{ id: 'n1', state: 'running', pid: cluster.node('n1').pid, resumesInMs: null }],
+      nodes: [
+        {
+          id: 'n1',
+          state: 'running',
+          pid: cluster.node('n1').pid,
+          resumesInMs: null,
+          disk: 'healthy',
+          diskHealsInMs: null,
+        },
+      ],
     });
     await expectStopInTime(cluster, 'SIGTERM');
   });

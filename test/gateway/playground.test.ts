@@ -55,6 +55,8 @@ it.each([
   ['load', { action: 'kill' }],
   ['pause', { node: 'n1', durationMs: 0 }],
   ['kill', { node: 'router' }],
+  ['slow-disk', { node: 'n1', delayMs: 0 }],
+  ['hang-disk', { node: 'n1', delayMs: 400 }],
   ['resume', {}],
 ])('refuses %s with %j, without asking `up`', async (path, json) => {
   const { http, requests } = await openWithUp(() => null);

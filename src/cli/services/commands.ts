@@ -17,6 +17,7 @@ import {
 import type { Log } from '../../common/log.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../common/protocol-versions.ts';
 import type { Tracer } from '../../common/tracer.ts';
+import type { SyncDelay } from '../../disk/sync-delay.ts';
 import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
@@ -180,8 +181,13 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
         security: securityFromFlags(flags),
       };
       // Import the node's code only when it starts, so that `router` and the help do not load it.
-      const start = async (log: Log, tracer: Tracer | undefined) =>
-        startWithPrivateFiles((await import('../../node/node.ts')).startNode, { ...options, log, tracer });
+      const start = async (log: Log, tracer: Tracer | undefined, syncDelay: SyncDelay | undefined) =>
+        startWithPrivateFiles((await import('../../node/node.ts')).startNode, {
+          ...options,
+          log,
+          tracer,
+          syncDelay,
+        });
       setStatus(await runService('node', flags, start));
     });
 }

@@ -4,8 +4,9 @@
  * it.
  *
  * `up` controls its children through their stdin. The line `stop MS\n` requests a stop with a grace period of
- * MS milliseconds, and end of file means that `up` has exited, for whatever reason. Ctrl-C in a terminal also
- * reaches the children, but they ignore the signal and let `up` handle it.
+ * MS milliseconds, and end of file means that `up` has exited, for whatever reason. For the playground,
+ * `delay-syncs MS\n` delays a node's fsyncs, where MS may be `Infinity`. Ctrl-C in a terminal also reaches the
+ * children, but they ignore the signal and let `up` handle it.
  * INVARIANT: After the first stop request, the process exits within the grace period plus STOP_SLACK_MS.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
@@ -14,6 +15,7 @@ import { DRAIN_MS } from '../../common/limits.ts';
 import { createLog, LOG_LEVELS, type Log, type LogLevel } from '../../common/log.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
 import type { Tracer } from '../../common/tracer.ts';
+import { SyncDelay } from '../../disk/sync-delay.ts';
 import { type ProcessTracing, startTracing } from '../../telemetry/server/index.ts';
 import {
   asError,
@@ -77,8 +79,10 @@ export function withProcessOptions(command: Command): Command {
 
 /**
  * Exits this process when its parent is gone, and calls `stop` when the parent requests a stop through stdin.
+ * Returns the delay of fsyncs that the parent controls.
  */
-function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) => void): void {
+function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) => void): SyncDelay {
+  const syncDelay = new SyncDelay();
   const onParentGone = (how: string) => {
     log().warn('parent_gone', { parentPid, how });
     process.exit(EXIT.OK);
@@ -86,9 +90,13 @@ function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) 
   let text = '';
   process.stdin.setEncoding('utf8');
   process.stdin.on('data', (chunk) => {
-    text = (text + chunk).slice(-COMMAND_BYTES_MAX);
-    const command = /^stop (\d{1,6})\n/m.exec(text);
-    if (command !== null) stop(Number(command[1]));
+    const lines = (text + chunk).split('\n');
+    text = lines.pop()!.slice(-COMMAND_BYTES_MAX);
+    for (const line of lines) {
+      const ms = Number(line.split(' ')[1]);
+      if (/^stop \d{1,6}$/.test(line)) stop(ms);
+      else if (/^delay-syncs (\d{1,6}|Infinity)$/.test(line)) syncDelay.set(ms);
+    }
   });
   process.stdin.on('end', () => onParentGone('its pipe is closed'));
   process.stdin.on('error', () => onParentGone('its pipe is broken'));
@@ -96,6 +104,7 @@ function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) 
   onSlowTick(() => {
     if (process.ppid !== parentPid) onParentGone('it has ended');
   });
+  return syncDelay;
 }
 
 function exitOnBugs(log: () => Log): void {
@@ -114,7 +123,7 @@ function exitOnBugs(log: () => Log): void {
 export async function runService(
   kind: 'node' | 'router' | 'gateway',
   { json, id: instance, logLevel, parentPid, certs, tlsCert }: ProcessFlags,
-  start: (log: Log, tracer: Tracer | undefined) => Promise<Service>,
+  start: (log: Log, tracer: Tracer | undefined, syncDelay: SyncDelay | undefined) => Promise<Service>,
 ): Promise<number> {
   // Log to stderr, because stdout carries only the one line that announces that the process is ready. Writes
   // to stderr are synchronous here if it is a pipe or a file.
@@ -162,9 +171,9 @@ export async function runService(
   ignoreClosedOutput();
   exitOnBugs(() => log);
   process.on('SIGTERM', onSignal).on('SIGHUP', onSignal).on('SIGINT', onSignal);
-  if (parentPid !== undefined) watchParent(parentPid, () => log, stop);
+  const syncDelay = parentPid === undefined ? undefined : watchParent(parentPid, () => log, stop);
   tracing = await startTracing(kind, log);
-  service = await start(log, tracing?.tracer);
+  service = await start(log, tracing?.tracer, syncDelay);
   tracing?.setInstanceId(service.id);
   const { id, address, httpAddress: http } = service;
   log = log.with({ instance: id });

@@ -3,7 +3,11 @@
  * INVARIANT: the gateway does not know the token of `up`, and carries out no action itself.
  */
 
-import { PLAYGROUND_FAULT_MS } from '../../common/limits.ts';
+import {
+  PLAYGROUND_DISK_FAULT_MS,
+  PLAYGROUND_FAULT_MS,
+  PLAYGROUND_SYNC_DELAY_MS,
+} from '../../common/limits.ts';
 import { type Call, defineOperation, type Operation, Problem, schema } from '../http/index.ts';
 import {
   ADMIN_TOKEN,
@@ -72,26 +76,55 @@ const STOP_LOAD = defineOperation({
   handle: (call) => relay(call, { action: 'stopLoad' }),
 });
 
+const FAULT = {
+  ...COMMON,
+  method: 'POST',
+  description: 'The status is 409 unless the node is running.',
+} as const;
+
 function faultOperation(action: 'kill' | 'pause', summary: string): Operation {
   const durationMs = bounded('The time after which `up` brings the node back.', PLAYGROUND_FAULT_MS);
   return defineOperation<object, { node: string; durationMs: number }>({
-    ...COMMON,
+    ...FAULT,
     id: `${action}Node`,
-    method: 'POST',
     path: `/playground/${action}`,
     summary,
-    description: 'The status is 409 unless the node is running.',
     body: { json: schema.closedObject('NodeFault', NODE_ID, { durationMs }) },
     handle: (call) => relay(call, { action, ...call.body }),
   });
 }
+
+const DISK_FAULT_MS = bounded('The time after which `up` heals the disk.', PLAYGROUND_DISK_FAULT_MS);
+
+const SLOW_DISK = defineOperation<object, { node: string; durationMs: number; delayMs: number }>({
+  ...FAULT,
+  id: 'slowDisk',
+  path: '/playground/slow-disk',
+  summary: "Make a node's disk slow",
+  body: {
+    json: schema.closedObject('SlowDisk', NODE_ID, {
+      durationMs: DISK_FAULT_MS,
+      delayMs: bounded("The time that is added to each fsync of the node's log.", PLAYGROUND_SYNC_DELAY_MS),
+    }),
+  },
+  handle: (call) => relay(call, { action: 'slowDisk', ...call.body }),
+});
+
+const HANG_DISK = defineOperation<object, { node: string; durationMs: number }>({
+  ...FAULT,
+  id: 'hangDisk',
+  path: '/playground/hang-disk',
+  summary: "Make a node's disk hang",
+  body: { json: schema.closedObject('HungDisk', NODE_ID, { durationMs: DISK_FAULT_MS }) },
+  handle: (call) => relay(call, { action: 'hangDisk', ...call.body }),
+});
 
 const RESUME = defineOperation<object, { node: string }>({
   ...COMMON,
   id: 'resumeNode',
   method: 'POST',
   path: '/playground/resume',
-  summary: 'Resume a paused node, or restart a killed one, now',
+  summary: 'Resume a paused node, restart a killed one, or heal its disk, now',
   body: { json: schema.closedObject('NodeChoice', NODE_ID) },
   problems: [404],
   handle: (call) => relay(call, { action: 'resume', ...call.body }),
@@ -119,6 +152,8 @@ export const PLAYGROUND_OPERATIONS: readonly Operation[] = [
   STOP_LOAD,
   faultOperation('kill', 'Kill a node with SIGKILL'),
   faultOperation('pause', 'Pause a node with SIGSTOP'),
+  SLOW_DISK,
+  HANG_DISK,
   RESUME,
   LOGIN,
 ];

@@ -44,6 +44,8 @@ const NODE = object('PlaygroundNode', {
   state: choice('The state of its process.', ['running', 'paused', 'down', 'starting']),
   pid: orNull(integer('The id of its process. Null while it is down.')),
   resumesInMs: orNull(integer('The time until `up` resumes or restarts the node.')),
+  disk: choice('The fault that the playground has given its disk.', ['healthy', 'slow', 'hung']),
+  diskHealsInMs: orNull(integer('The time until `up` heals the disk.')),
 });
 
 export const PLAYGROUND_STATE = object('Playground', {
@@ -85,7 +87,13 @@ export type PlaygroundLogin = Infer<typeof ADMIN_TOKEN>;
 export type PlaygroundAction =
   | { readonly action: 'state' | 'stopLoad' | 'login' }
   | ({ readonly action: 'startLoad' } & LoadSettings)
-  | { readonly action: 'kill' | 'pause'; readonly node: string; readonly durationMs: number }
+  | { readonly action: 'kill' | 'pause' | 'hangDisk'; readonly node: string; readonly durationMs: number }
+  | {
+      readonly action: 'slowDisk';
+      readonly node: string;
+      readonly durationMs: number;
+      readonly delayMs: number;
+    }
   | { readonly action: 'resume'; readonly node: string };
 
 /** What a gateway sends to `up`. `token` is the caller's header `Ringkeep-Up-Token`. */

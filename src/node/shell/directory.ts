@@ -113,7 +113,8 @@ export class NodeDirectory {
       makeRoomToStart(new NodeDisk(dataDirectory), WAL_DIRECTORY);
       this.#lock = await lockDirectory(resolve(dataDirectory));
     }
-    const disk = memory?.disk ?? new NodeDisk(dataDirectory);
+    const device = memory?.disk ?? new NodeDisk(dataDirectory);
+    const disk = this.#options.syncDelay?.wrap(device) ?? device;
     this.disk = disk;
     this.topology = readTopology(disk);
     const formatProblem = repairFormat(

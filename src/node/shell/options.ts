@@ -8,6 +8,7 @@ import * as limits from '../../common/limits.ts';
 import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
 import type { Tracer } from '../../common/tracer.ts';
+import type { SyncDelay } from '../../disk/sync-delay.ts';
 import type { SecurityOptions } from '../../wire/auth/index.ts';
 import { MESSAGE_BYTES_TARGET } from '../../wire/dial/index.ts';
 import type { NodeCoreOptions } from '../core/index.ts';
@@ -93,6 +94,8 @@ export interface NodeOptions {
   readonly log?: Log;
   /** Samples requests and receives their spans. If absent, no spans are recorded. */
   readonly tracer?: Tracer | undefined;
+  /** Lets a test cluster or the playground delay the node's fsyncs. */
+  readonly syncDelay?: SyncDelay | undefined;
   readonly hooks?: NodeTestHooks;
 }
 

@@ -53,6 +53,8 @@ export interface Child {
   kill(): void;
   /** Suspends the child until the returned function is called. */
   suspend(): () => void;
+  /** Delays each fsync of a node by `ms`, which may be `Infinity`. */
+  delaySyncs(ms: number): void;
 }
 
 /** Calls `onLine` for every line of the stream. A line longer than LINE_BYTES_MAX may lose its beginning. */
@@ -161,5 +163,6 @@ export function startChild(
     stop: (graceMs) => child.stdin.write(`stop ${graceMs}\n`),
     kill: () => child.kill('SIGKILL'),
     suspend: () => suspend(child),
+    delaySyncs: (ms) => child.stdin.write(`delay-syncs ${ms}\n`),
   };
 }

@@ -30,11 +30,14 @@ export interface ProcessStatus {
   readonly pid: number | null;
   /** The time until a paused process is resumed, or one that is down is restarted. */
   readonly resumesInMs: number | null;
+  readonly disk: 'healthy' | 'slow' | 'hung';
+  /** The time until a slow or hung disk is healthy again. */
+  readonly diskHealsInMs: number | null;
 }
 
-/** A time during which a process is paused or down. */
-interface Outage {
-  readonly state: 'paused' | 'down';
+/** A time during which a process, or its disk, is in a faulty state. */
+interface Outage<State> {
+  readonly state: State;
   readonly durationMs: number;
   /** The planned end, on the `performance.now()` clock. */
   readonly endsAt: number;
@@ -78,7 +81,11 @@ const EXITS_MAX = 3;
 /** The error codes with which the cluster rejects a process permanently. Retrying does not help. */
 const PERMANENT_ERRORS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
 
-function startOutage(state: Outage['state'], durationMs: number): Outage {
+function remainingMs(outage: Outage<unknown> | null): number | null {
+  return outage && Math.max(0, Math.round(outage.endsAt - performance.now()));
+}
+
+function startOutage<const State>(state: State, durationMs: number): Outage<State> {
   const early = new AbortController();
   const ended = delay(durationMs, undefined, { signal: early.signal }).catch(() => {});
   return { state, durationMs, endsAt: performance.now() + durationMs, ended, end: () => early.abort() };
@@ -96,7 +103,8 @@ export class SupervisedProcess {
   #restartMs = RESTART_MS_MIN;
   #supervision: Promise<void> = Promise.resolve();
   #exits = 0;
-  #outage: Outage | null = null;
+  #outage: Outage<'paused' | 'down'> | null = null;
+  #diskFault: Outage<'slow' | 'hung'> | null = null;
   #failure: RingkeepError | null = null;
   /**
    * Resolves with the controller's error if the controller refuses to let this process join, for a reason
@@ -124,12 +132,14 @@ export class SupervisedProcess {
   }
 
   get status(): ProcessStatus {
-    const pid = this.#child?.pid ?? null;
-    if (this.#outage === null)
-      return { state: this.#ready === null ? 'starting' : 'running', pid, resumesInMs: null };
-    const { state, endsAt } = this.#outage;
-    const resumesInMs = Math.max(0, Math.round(endsAt - performance.now()));
-    return { state, pid: state === 'down' ? null : pid, resumesInMs };
+    const state = this.#outage?.state ?? (this.#ready === null ? 'starting' : 'running');
+    return {
+      state,
+      pid: state === 'down' ? null : (this.#child?.pid ?? null),
+      resumesInMs: remainingMs(this.#outage),
+      disk: this.#diskFault?.state ?? 'healthy',
+      diskHealsInMs: remainingMs(this.#diskFault),
+    };
   }
 
   /** The address on which the process listens, or will listen after its next start. */
@@ -222,9 +232,27 @@ export class SupervisedProcess {
     });
   }
 
-  /** Resumes the process now if it is paused, and restarts it now if it is down. */
+  /**
+   * Delays each fsync of the running node by `delayMs`, for `ms` or until the node exits. `Infinity` makes its
+   * disk hang. This replaces an earlier delay.
+   */
+  delaySyncsFor(delayMs: number, ms: number): void {
+    const child = this.#child!;
+    const fault = startOutage(Number.isFinite(delayMs) ? 'slow' : 'hung', ms);
+    this.#diskFault?.end();
+    this.#diskFault = fault;
+    child.delaySyncs(delayMs);
+    void fault.ended.then(() => {
+      if (this.#diskFault !== fault) return;
+      this.#diskFault = null;
+      child.delaySyncs(0);
+    });
+  }
+
+  /** Resumes the process now if it is paused, restarts it now if it is down, and heals its disk. */
   resume(): void {
     this.#outage?.end();
+    this.#diskFault?.end();
   }
 
   /** Resolves when the process has exited and will not be restarted. Call it after `stop` or `kill`. */
@@ -271,6 +299,7 @@ export class SupervisedProcess {
     let readyAt = performance.now();
     for (;;) {
       const exit = await child.exited;
+      this.#diskFault?.end();
       const planned = this.#outage?.state === 'down' ? this.#outage : null;
       if (planned === null) {
         // The process may have been killed while it was paused.

@@ -12,9 +12,12 @@ const IDLE_MS = 3_000;
 const ACTIVE_MS = 1_000;
 const DEEDS_KEPT = 100;
 const NODE_ACTIONS = {
-  kill: { tone: 'bad', done: 'killed' },
-  pause: { tone: 'warning', done: 'paused' },
-  resume: { tone: 'neutral', done: 'resumed' },
+  kill: { path: '/kill', tone: 'bad', label: 'killed', deed: 'killed' },
+  pause: { path: '/pause', tone: 'warning', label: 'paused', deed: 'paused' },
+  resume: { path: '/resume', tone: 'neutral', label: 'resumed', deed: 'resumed' },
+  slowDisk: { path: '/slow-disk', tone: 'warning', label: 'disk slow', deed: 'slowed the disk of' },
+  hangDisk: { path: '/hang-disk', tone: 'bad', label: 'disk hung', deed: 'froze the disk of' },
+  healDisk: { path: '/resume', tone: 'neutral', label: 'disk healed', deed: 'healed the disk of' },
 } as const;
 
 export type NodeAction = keyof typeof NODE_ACTIONS;
@@ -37,7 +40,8 @@ export const playgroundPoll = definePoll(
   async (signal): Promise<WatchedState> => {
     const state = await send('', { signal });
     isActive =
-      (state.load?.phase ?? 'stopped') !== 'stopped' || state.nodes.some((node) => node.state !== 'running');
+      (state.load?.phase ?? 'stopped') !== 'stopped' ||
+      state.nodes.some(({ state, disk }) => state !== 'running' || disk !== 'healthy');
     load = state.load && watchLoad(load, state.load, serverNow());
     return { ...state, load };
   },
@@ -65,12 +69,12 @@ export function stopLoad(): Promise<void> {
   );
 }
 
-/** Kills, pauses or resumes a node. */
+/** Starts or ends a fault of a node. */
 export async function actOnNode(action: NodeAction, node: string): Promise<void> {
-  const { tone, done } = NODE_ACTIONS[action];
+  const { path, tone, label, deed } = NODE_ACTIONS[action];
   await act(
-    `/${action}`,
+    path,
     { method: 'POST', json: { node } },
-    { tone, label: `${node} ${done}`, message: `You ${done} ${node}.` },
+    { tone, label: `${node} ${label}`, message: `You ${deed} ${node}.` },
   );
 }

@@ -1,4 +1,4 @@
-/** Shows the nodes of the playground, with the buttons that kill, pause and resume them. */
+/** Shows the nodes of the playground, with the buttons that start and end their faults. */
 
 import type { PlaygroundNode } from '../../api/types.ts';
 import { live } from '../../state/live.ts';
@@ -8,6 +8,7 @@ import { useStore } from '../../state/store.ts';
 import { formatCount } from '../../text/format.ts';
 import { Button } from '../../ui/controls.tsx';
 import { NodeName } from '../../ui/figures.tsx';
+import type { IconName } from '../../ui/icon.tsx';
 import { Badge, Card, ErrorNotice } from '../../ui/panels.tsx';
 import { actOnNode, type NodeAction } from './actions.ts';
 import { Ring, workingLeaders } from './ring.tsx';
@@ -17,6 +18,8 @@ const LOOKS = {
   paused: { tone: 'warning', word: 'paused' },
   down: { tone: 'bad', word: 'killed' },
   starting: { tone: 'neutral', word: 'starting' },
+  slow: { tone: 'warning', word: 'disk slow' },
+  hung: { tone: 'bad', word: 'disk hung' },
 } as const;
 
 interface RowProps {
@@ -26,31 +29,42 @@ interface RowProps {
   readonly onAction: (action: NodeAction) => void;
 }
 
-/** Both buttons stay in place in every state, so that the focus is not lost. */
-function NodeRow({ node: { id, state, resumesInMs }, nodes, leads, onAction }: RowProps) {
-  const { tone, word } = LOOKS[state];
-  const button = (action: NodeAction, verb: string, icon: 'bolt' | 'pause' | 'play') => (
+/** All buttons stay in place in every state, so that the focus is not lost. */
+function NodeRow({
+  node: { id, state, resumesInMs, disk, diskHealsInMs },
+  nodes,
+  leads,
+  onAction,
+}: RowProps) {
+  const { tone, word } = LOOKS[state === 'running' && disk !== 'healthy' ? disk : state];
+  const button = (action: NodeAction, verb: string, icon: IconName) => (
     <Button
       icon={icon}
-      label={`${verb} ${id}`}
+      label={`${verb} ${action.endsWith('Disk') ? 'of ' : ''}${id}`}
       isDisabled={action !== 'resume' && state !== 'running'}
       onClick={() => onAction(action)}
     >
       {verb}
     </Button>
   );
+  const heal = button('healDisk', 'Heal disk', 'play');
+  const healing = diskHealsInMs === null ? '' : `, heals in ${Math.ceil(diskHealsInMs / 1_000)} s`;
   return (
     <li>
       <div>
         <NodeName id={id} nodes={nodes} /> <Badge tone={tone}>{word}</Badge>
         <small>
           {resumesInMs === null
-            ? `leads ${formatCount(leads, 'partition')}`
+            ? `leads ${formatCount(leads, 'partition')}${healing}`
             : `back in ${Math.ceil(resumesInMs / 1_000)} s`}
         </small>
       </div>
-      {state === 'paused' ? button('resume', 'Resume', 'play') : button('pause', 'Pause', 'pause')}
-      {state === 'down' ? button('resume', 'Restart', 'play') : button('kill', 'Kill', 'bolt')}
+      <span class="faults">
+        {state === 'paused' ? button('resume', 'Resume', 'play') : button('pause', 'Pause', 'pause')}
+        {state === 'down' ? button('resume', 'Restart', 'play') : button('kill', 'Kill', 'bolt')}
+        {disk === 'slow' ? heal : button('slowDisk', 'Slow disk', 'clock')}
+        {disk === 'hung' ? heal : button('hangDisk', 'Hang disk', 'stop')}
+      </span>
     </li>
   );
 }

@@ -75,10 +75,7 @@ function Stage({ state: { load, nodes } }: { state: WatchedState }) {
           <TimeChart kind={WRITES} points={points} moments={moments} spanMs={SPAN_MS} height={196} />
         </Card>
         <Card title="What happened">
-          <Timeline
-            moments={moments}
-            whenEmpty="Kill or pause a node, and the steps of the failover appear here."
-          />
+          <Timeline moments={moments} whenEmpty="Break a node, and the steps of the failover appear here." />
         </Card>
       </div>
       {load?.lastError && <Notice tone="warning">The latest error of the load was {load.lastError}</Notice>}

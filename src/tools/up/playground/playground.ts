@@ -50,12 +50,19 @@ export class Playground {
         this.#load?.stop();
         break;
       case 'kill':
-      case 'pause': {
+      case 'pause':
+      case 'slowDisk':
+      case 'hangDisk': {
         const node = this.#node(request.node);
         const { state } = node.status;
         if (state !== 'running') return { conflict: `${request.node} is ${state}, not running` };
         if (request.action === 'kill') node.killFor(request.durationMs);
-        else node.pauseFor(request.durationMs);
+        else if (request.action === 'pause') node.pauseFor(request.durationMs);
+        else
+          node.delaySyncsFor(
+            request.action === 'slowDisk' ? request.delayMs : Number.POSITIVE_INFINITY,
+            request.durationMs,
+          );
         this.#load?.observeNodes();
         break;
       }
@@ -102,7 +109,7 @@ export class Playground {
     // A fault that did not come from the playground, such as `kill -9`, changes this text too.
     const describeNodes = () =>
       this.#nodes()
-        .map(({ state, pid }) => `${state} ${pid}`)
+        .map(({ state, pid, disk }) => `${state} ${pid} ${disk}`)
         .join();
     this.#load = new Load(db, { rate, hotKey, durationMs }, describeNodes);
   }
