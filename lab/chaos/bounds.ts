@@ -11,7 +11,7 @@
  */
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { Requirement } from './faults/index.ts';
-import { longestGapMs, SHORT_TIMEOUT_PREFIX, type Window } from './stats.ts';
+import { observedMs, SHORT_TIMEOUT_PREFIX, type Window } from './stats.ts';
 import type { GuaranteeVerdict } from './verdict.ts';
 
 /** One requirement of a fault, with its measured value and its result. */
@@ -55,7 +55,7 @@ export interface BoundInputs {
 type Measurement = Pick<Bound, 'unit' | 'limit' | 'measured' | 'standstillMs' | 'detail'>;
 
 /** An interval during which a client waited for an operation or an event. */
-interface Wait extends Window {
+export interface Wait extends Window {
   readonly detail: string;
 }
 
@@ -82,13 +82,23 @@ function measureLongestWait(
   const measureWait = ({ from, to, detail }: Wait): Measurement => {
     if (to === NEVER) return { unit: 'ms', limit, measured: null, standstillMs: 0, detail };
     const measured = (to - from) / 1_000;
-    const observedMs = longestGapMs([{ from, to, partition: 0 }], { from, to }, harnessStalls);
-    return { unit: 'ms', limit, measured, standstillMs: measured - observedMs, detail };
+    const standstillMs = measured - observedMs({ from, to }, harnessStalls);
+    return { unit: 'ms', limit, measured, standstillMs, detail };
   };
   const sorted = waits.toSorted((a, b) => b.to - b.from - (a.to - a.from));
   const tooLong = sorted.filter(({ from, to }) => to - from > limit * 1_000);
   const missed = tooLong.find((wait) => resultOf(measureWait(wait)) === 'missed');
   return measureWait(missed ?? sorted[0] ?? { from: 0, to: NEVER, detail: 'no operation' });
+}
+
+/** Judges whether all `waits` end within `limitMs`. A wait whose `to` is Infinity never ended. */
+export function measureWaits(
+  waits: readonly Wait[],
+  limitMs: number,
+  harnessStalls: readonly Window[],
+): Omit<Bound, 'round' | 'kind' | 'what'> {
+  const measurement = measureLongestWait(waits, limitMs, harnessStalls);
+  return { ...measurement, result: resultOf(measurement) };
 }
 
 /**

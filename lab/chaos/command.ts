@@ -42,6 +42,7 @@ The run uses its own keyspace and deletes it at the end.
 
 Examples:
   ringkeep chaos --faults split-one,kill,pause --seconds 60 --seed 1 --html chaos.html
+  ringkeep chaos --scenario sick-nodes --seconds 300
   ringkeep chaos --secure --seconds 120
   ringkeep chaos --etcd --faults availability --clients 200 --rounds 9 --seconds 900
   ringkeep chaos --url ringkeep://127.0.0.1:7400 --list
@@ -132,8 +133,7 @@ export function addChaosCommand(program: Command, done: (status: number) => void
         command.error(
           `error: ${conflicting.join(', ')} cannot be used with --url, which uses a running cluster as it is`,
         );
-      if (!flags.etcd && (isGiven('outageSeconds') || isGiven('slack')))
-        command.error('error: --outage-seconds and --slack need --etcd');
+      if (!flags.etcd && isGiven('outageSeconds')) command.error('error: --outage-seconds needs --etcd');
       if (flags.etcd && flags.clients < 3)
         command.error('error: --etcd needs 3 clients or more: one for each router, and a direct one');
       try {

@@ -8,6 +8,7 @@ import { formatElapsed } from '#src/common/format.ts';
 import { type CheckReport, renderIllegal, renderOperations, renderTransactions } from '../check/index.ts';
 import { type Band, drawChart, escapeHtml, type Mark, renderPage } from '../report/index.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
+import { describeUnjudged, formatSickNodeRows, SICK_NODE_COLUMNS } from './sick-node-verdict.ts';
 import type { PhaseStats } from './stats.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 import { describeTransactions } from './verdict.ts';
@@ -80,6 +81,25 @@ function renderBounds({ bounds: all = [] }: ChaosSummary): string[] {
   return [
     '<h2>Bounds</h2>',
     renderTable(['round', 'fault', 'bound', 'measured', 'required', 'result', ''], rows),
+  ];
+}
+
+function renderSickNodes({ sickNodes }: ChaosSummary): string[] {
+  if (sickNodes.length === 0) return [];
+  const rows = formatSickNodeRows(sickNodes).map(({ verdict, cells }) =>
+    cells
+      .map(escapeHtml)
+      .map((cell, at) =>
+        SICK_NODE_COLUMNS[at] === 'result' ? `<span class="${CLASSES[verdict]}">${cell}</span>` : cell,
+      ),
+  );
+  const unjudged = describeUnjudged(sickNodes).map((text) => `Not judged in ${escapeHtml(text)}.`);
+  return [
+    '<h2>Sick nodes (G13)</h2>',
+    '<p class="faint">Each time is that of the slowest partition with a healthy quorum, and counts from ' +
+      'the last fault of the round. The last column names the key whose writes took longest.</p>',
+    ...(rows.length === 0 ? [] : [renderTable(SICK_NODE_COLUMNS, rows)]),
+    ...(unjudged.length === 0 ? [] : [`<p class="faint">${unjudged.join('<br>')}</p>`]),
   ];
 }
 
@@ -221,6 +241,7 @@ export function renderChaos(
     ${totals.unknown} unknown; ${totals.faults} faults in ${totals.rounds} rounds; ${totals.leaderChanges} leader changes.</p>`,
     renderVerdicts(summary),
     ...renderBounds(summary),
+    ...renderSickNodes(summary),
     '<h2>Timeline</h2>',
     '<p class="faint">Shaded areas are faults, coloured by family and named in the tooltips. ' +
       'Dashed lines are leader changes; if there are too many to mark, the upper chart shows their ' +

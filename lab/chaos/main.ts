@@ -48,8 +48,8 @@ export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
   readonly replicationFactor: number;
   readonly clients: number;
   /**
-   * `etcd` selects a cluster with three zones and etcd. `outageSeconds` and `slack` adjust the timing of that
-   * cluster's faults.
+   * `etcd` selects a cluster with three zones and etcd. `outageSeconds` is the duration of that cluster's
+   * outages, and `slack` multiplies every time bound.
    */
   readonly etcd: boolean;
   readonly outageSeconds?: number;
@@ -90,7 +90,7 @@ function formatRepeatCommand(flags: ChaosFlags, { seed }: ChaosSummary): string 
   const { url, faults, scenario, mixed, together, seconds, rounds } = flags;
   const { nodes, partitions, replicationFactor, clients } = flags;
   const clusterFlags = flags.etcd
-    ? { partitions, 'outage-seconds': flags.outageSeconds, slack: flags.slack }
+    ? { partitions, 'outage-seconds': flags.outageSeconds }
     : { nodes, partitions, 'replication-factor': replicationFactor };
   const size = url === undefined ? clusterFlags : {};
   const options = {
@@ -101,6 +101,7 @@ function formatRepeatCommand(flags: ChaosFlags, { seed }: ChaosSummary): string 
     seconds,
     rounds,
     seed,
+    slack: flags.slack,
   };
   return Object.entries({ ...options, ...size, clients })
     .filter(([, value]) => value !== undefined)

@@ -4,7 +4,9 @@
  * and logs and from the operating system, never from client observations.
  */
 import { readFileSync } from 'node:fs';
+import type { Topology } from '#src/common/topology.ts';
 import type { ChaosCluster } from './cluster/index.ts';
+import type { Layout } from './healthy-quorums.ts';
 import { StallDetector } from './stall-detector.ts';
 import type { Window } from './stats.ts';
 import { nowUs } from './workload/index.ts';
@@ -49,8 +51,21 @@ function readResidentBytes(pid: number): number {
   }
 }
 
+function layoutOf({ records }: Topology, { processes, nodes }: ChaosCluster): Layout {
+  return {
+    placements: records.map(({ partition, leader, voters }) => ({
+      partition,
+      leader: leader?.node ?? null,
+      voters: voters.map(({ node }) => node),
+    })),
+    routers: processes.filter((process) => !nodes.includes(process)).map(({ name }) => name),
+  };
+}
+
 /** Polls a cluster's topology and memory use several times per second. */
 export class Monitor {
+  /** Where the replicas were at the last successful poll. */
+  layout: Layout = { placements: [], routers: [] };
   readonly #cluster: ChaosCluster;
   readonly #epochs = new Map<number, number>();
   readonly #changes: LeaderChange[] = [];
@@ -64,6 +79,11 @@ export class Monitor {
 
   constructor(cluster: ChaosCluster) {
     this.#cluster = cluster;
+  }
+
+  /** The intervals so far in which the test runner itself was stalled. */
+  get harnessStalls(): readonly Window[] {
+    return this.#stallDetector?.windows ?? [];
   }
 
   async start(): Promise<void> {
@@ -86,6 +106,7 @@ export class Monitor {
       this.#routerOutages.push({ from, to: requestedAt });
     }
     this.#lastPollSucceeded = topology !== null;
+    if (topology !== null) this.layout = layoutOf(topology, this.#cluster);
     const at = nowUs();
     for (const { partition, epoch, leader } of topology?.records ?? []) {
       if (leader === null || (this.#epochs.get(partition) ?? -1) >= epoch) continue;
@@ -131,7 +152,7 @@ export class Monitor {
       leaderChanges: this.#changes,
       routerOutages: this.#routerOutages,
       loggedLeaderAckLosses: logs === null ? null : loggedLeaderAckLosses,
-      harnessStalls: this.#stallDetector?.windows ?? [],
+      harnessStalls: this.harnessStalls,
     };
   }
 }

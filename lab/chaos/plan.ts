@@ -68,6 +68,15 @@ export const SCENARIOS: readonly Scenario[] = [
     mixed: 0,
   },
   {
+    name: 'sick-nodes',
+    text: 'a node has a bad disk, bad links or too little CPU time, and the others must serve in its place',
+    faults: [
+      ...['hung-disk', 'slow-disk', 'disk-full', 'starve', 'delay-peers'],
+      ...['split-peers', 'split-peers-one-way', 'split-router', 'split-bridge', 'split-one-way'],
+    ],
+    mixed: 0.3,
+  },
+  {
     name: 'recovery',
     text: 'a majority of replicas is lost and the partitions are recovered: nothing that the survivor had may be lost',
     faults: ['lost-quorum'],

@@ -19,6 +19,7 @@ import type { Monitor } from './monitor.ts';
 import { planRounds, type Round } from './plan.ts';
 import type { ChaosOptions } from './run-options.ts';
 import type { ChaosEvent, FaultRecord } from './run-result.ts';
+import { SickNodeCheck, type SickNodeResult } from './sick-node-check.ts';
 import { RECOVERY_TIMEOUT_MS, type Supervisor } from './supervision.ts';
 import { type LeaderAckWrites, MinorityProbes, nowUs, type WorkloadHarness } from './workload/index.ts';
 
@@ -104,6 +105,7 @@ export class Rounds<C extends ChaosCluster> {
   readonly #leaderAckWrites: LeaderAckWrites;
   readonly faults: FaultRecord[] = [];
   readonly faultRequirements: FaultRequirements[] = [];
+  readonly sickNodes: SickNodeResult[] = [];
   minorityProbes = 0;
   plannedRounds = 0;
   floodRequests = 0;
@@ -147,17 +149,19 @@ export class Rounds<C extends ChaosCluster> {
     for (const round of planRounds(seed, drivers, mixed, this.#options)) {
       if (number >= rounds || performance.now() >= until || this.#aborted) return;
       number += 1;
+      const slack = this.#options.tuning?.slack ?? 1;
+      const check = new SickNodeCheck(number, { harness: this.#harness, monitor: this.#monitor, slack });
       await this.#sleep(round.idleMs);
       if (this.#aborted) return;
       // Every round must start in a healthy cluster, so also recover from any process exit since the last
       // round.
       if ((await this.#supervisor.recover('the fault-free phase')) === null) return;
-      if (!(await this.#runRound(number, round))) return;
+      if (!(await this.#runRound(number, round, check).finally(() => check.stop()))) return;
     }
   }
 
   /** Runs one round, and resolves with whether the cluster is healthy again afterwards. */
-  async #runRound(number: number, { kinds, holdMs, seed }: Round): Promise<boolean> {
+  async #runRound(number: number, { kinds, holdMs, seed }: Round, check: SickNodeCheck): Promise<boolean> {
     const { cluster, size, keyspace } = this.#target;
     const random = createRandom(seed);
     const { tuning } = this.#options;
@@ -166,17 +170,22 @@ export class Rounds<C extends ChaosCluster> {
     try {
       for (const driver of drivers) {
         if (this.#injected.length > 0) await delay(random.next() * holdMs * 0.5);
-        await this.#inject(number, driver, context);
+        await this.#inject(number, driver, context, check);
       }
       await delay(holdMs);
     } catch (error) {
       await this.undoAll();
       throw error;
     }
-    return this.#endRound(number);
+    return this.#endRound(number, kinds, check);
   }
 
-  async #inject(number: number, driver: SupportedFault<C>, context: FaultContext<C>): Promise<void> {
+  async #inject(
+    number: number,
+    driver: SupportedFault<C>,
+    context: FaultContext<C>,
+    check: SickNodeCheck,
+  ): Promise<void> {
     let from: number;
     let active: ActiveFault;
     try {
@@ -194,6 +203,7 @@ export class Rounds<C extends ChaosCluster> {
       this.#emit({ event: 'skipped', round: number, kind: driver.kind, reason: error.message });
       return;
     }
+    check.onFault({ kind: driver.kind, family: driver.family, impairment: active.impairment });
     this.#emit({ event: 'fault', round: number, kind: driver.kind, target: active.target });
     const injected: InjectedFault = { driver, active, from, probes: null };
     this.#injected.push(injected);
@@ -215,7 +225,7 @@ export class Rounds<C extends ChaosCluster> {
    * Undoes all faults of the round, and waits until the cluster is healthy and free of damage. Resolves with
    * whether the cluster recovered.
    */
-  async #endRound(number: number): Promise<boolean> {
+  async #endRound(number: number, kinds: readonly string[], check: SickNodeCheck): Promise<boolean> {
     const injected = this.#injected.splice(0);
     // A failed injection may have stopped a process.
     if (injected.length === 0) return (await this.#supervisor.recover('a skipped fault')) !== null;
@@ -224,6 +234,9 @@ export class Rounds<C extends ChaosCluster> {
       this.minorityProbes += probes?.sentCount ?? 0;
     }
     const proofs = await Promise.all(injected.map(({ active }) => waitForProof(active)));
+    const confirmed = injected.filter((_, at) => proofs[at]!.proof !== '').map(({ driver }) => driver.kind);
+    const sickNodes = await check.finish(kinds.filter((kind) => !confirmed.includes(kind)));
+    if (sickNodes !== null) this.sickNodes.push(sickNodes);
     await Promise.all(injected.map((fault) => this.#undoFault(fault)));
     for (const [at, { active }] of injected.entries()) {
       const stats = await active.abuse?.();

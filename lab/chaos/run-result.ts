@@ -4,6 +4,7 @@ import type { CheckReport } from '../check/index.ts';
 import type { FaultRequirements } from './bounds.ts';
 import type { ClusterSize, RenewalStats } from './cluster/index.ts';
 import type { MonitorReport } from './monitor.ts';
+import type { SickNodeResult } from './sick-node-check.ts';
 import type { Window } from './stats.ts';
 import type { LeaderAckWrites, TransactionCounts, WorkloadHarness } from './workload/index.ts';
 
@@ -106,6 +107,8 @@ export interface ChaosRun {
    */
   readonly faultRequirements: readonly FaultRequirements[];
   readonly unconfirmedKinds: readonly string[];
+  /** The check of guarantee G13 in each round whose faults concern it. */
+  readonly sickNodes: readonly SickNodeResult[];
   /** The results of certificate renewals. Null if the run renewed no certificates. */
   readonly certificates: RenewalStats | null;
   /** Returns whether the key is written repeatedly by a single sequential writer. */

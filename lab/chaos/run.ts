@@ -226,6 +226,7 @@ async function executeAndCheck<C extends ChaosCluster>(run: Run<C>): Promise<Cha
     floodRefused: run.rounds.floodRefused,
     uncompared: run.uncompared,
     skipped: run.rounds.skipped,
+    sickNodes: run.rounds.sickNodes,
     faultRequirements: run.rounds.faultRequirements,
     unconfirmedKinds: options.drivers
       .filter(({ alone, kind }) => alone && isUnconfirmed(kind))

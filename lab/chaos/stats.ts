@@ -128,6 +128,15 @@ export function findGaps(
   return gaps;
 }
 
+/** Returns the length of an interval in ms, without the time within `harnessStalls`, which must be disjoint. */
+export function observedMs({ from, to }: Window, harnessStalls: readonly Window[]): number {
+  const stalledUs = harnessStalls.reduce(
+    (sum, stall) => sum + Math.max(0, Math.min(to, stall.to) - Math.max(from, stall.from)),
+    0,
+  );
+  return (to - from - stalledUs) / US_PER_MS;
+}
+
 /**
  * Returns the length of the longest outage in `gaps` that overlaps the interval from `from` to `to`, in ms,
  * or 0 if none does. Time within `harnessStalls` is subtracted, because the test runner was stalled and
@@ -138,13 +147,8 @@ export function longestGapMs(
   { from, to }: Window,
   harnessStalls: readonly Window[] = [],
 ): number {
-  const observedUs = (gap: Window): number =>
-    harnessStalls.reduce(
-      (left, stall) => left - Math.max(0, Math.min(gap.to, stall.to) - Math.max(gap.from, stall.from)),
-      gap.to - gap.from,
-    );
   const overlapping = gaps.filter((gap) => gap.from < to && gap.to > from);
-  return overlapping.reduce((most, gap) => Math.max(most, observedUs(gap) / US_PER_MS), 0);
+  return overlapping.reduce((most, gap) => Math.max(most, observedMs(gap, harnessStalls)), 0);
 }
 
 /** Divides a run into slices of `sliceMs`, and computes the throughput and latency of each. */

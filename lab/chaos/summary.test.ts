@@ -43,6 +43,7 @@ function runWith({ seconds = 4, kinds = ['kill-router'], residentMax = 0 }): Cha
     floodRefused: 0,
     uncompared: 0,
     skipped: {},
+    sickNodes: [],
     unconfirmedKinds: [],
     certificates: null,
   } as unknown as ChaosRun;

@@ -9,6 +9,8 @@ import { type Bound, judgeBounds, measureBounds } from './bounds.ts';
 import type { RenewalStats } from './cluster/index.ts';
 import type { LeaderChange } from './monitor.ts';
 import type { ChaosRun, FaultRecord } from './run-result.ts';
+import type { SickNodeResult } from './sick-node-check.ts';
+import { judgeSickNodes } from './sick-node-verdict.ts';
 import {
   computePhaseStats,
   computeQuantiles,
@@ -78,6 +80,8 @@ export interface ChaosSummary {
    * and etcd.
    */
   readonly bounds?: readonly Bound[];
+  /** The check of guarantee G13 in each round whose faults concern it. */
+  readonly sickNodes: readonly SickNodeResult[];
   /** The results of certificate renewals. Present only for a secure cluster that the run started. */
   readonly certificates?: RenewalStats;
   readonly totals: {
@@ -212,6 +216,7 @@ function summarizeKinds({ faults, history }: ChaosRun): KindSummary[] {
 /**
  * Returns the last operations on the keys that violate a guarantee, except keys that the history checker
  * already reports as not linearizable, and the keys of transactions, which have no operations in `history`.
+ * The keys of G13 are left out too, because their last operations need not belong to the round that missed it.
  */
 function collectFailingKeys(
   rulings: readonly GuaranteeVerdict[],
@@ -220,7 +225,9 @@ function collectFailingKeys(
 ): KeyOperations[] {
   const illegal = new Set(check.keys.filter((key) => key.illegal !== undefined).map(({ key }) => key));
   const reasons = new Map<string, string>();
-  for (const { guarantee, breaches } of rulings.filter((ruling) => ruling.guarantee !== 'G11'))
+  for (const { guarantee, breaches } of rulings.filter(
+    (ruling) => !['G11', 'G13'].includes(ruling.guarantee),
+  ))
     for (const { key, text } of breaches)
       if (key !== null && !illegal.has(key) && !reasons.has(key)) reasons.set(key, `${guarantee}: ${text}`);
   return [...reasons].slice(0, FAILING_KEYS_MAX).map(([key, reason]) => {
@@ -249,6 +256,8 @@ function measureRunBounds(
 function judge(run: ChaosRun): { rulings: GuaranteeVerdict[]; bounds: Bound[] | null; isAnyHeld: boolean } {
   const { options, history, certificates } = run;
   const rulings = judgeGuarantees(collectEvidence(run));
+  const afterG11 = rulings.findIndex(({ guarantee }) => guarantee === 'G11') + 1;
+  rulings.splice(afterG11, 0, judgeSickNodes(run.sickNodes));
   const bounds = options.zones === true ? measureRunBounds(run, rulings) : null;
   if (bounds !== null) rulings.push(judgeBounds(bounds, run.unconfirmedKinds));
   // Determine whether any guarantee held before adding the security verdict, because successful certificate
@@ -265,14 +274,15 @@ export function hasFailed(run: ChaosRun): boolean {
 
 /** Computes the verdict and the statistics of a run. */
 export function summarize(run: ChaosRun): ChaosSummary {
-  const { options, runWindow, faults, history, check, monitor, certificates } = run;
+  const { options, runWindow, faults, history, check, monitor, certificates, sickNodes } = run;
   const { rulings, bounds, isAnyHeld } = judge(run);
   const broken = rulings.some(({ result }) => result === 'broken');
   // A run does not pass if the history check was inconclusive, if a fault with availability requirements did
   // not take effect, or if a test runner stall made the measurement of such a requirement inconclusive.
+  const allBounds = [...(bounds ?? []), ...sickNodes.flatMap((result) => result.bounds)];
   const hasUndecidedBounds =
-    run.unconfirmedKinds.length > 0 || bounds?.some(({ result }) => result === 'undecided');
-  const isDecided = check.result !== 'unknown' && hasUndecidedBounds !== true;
+    run.unconfirmedKinds.length > 0 || allBounds.some(({ result }) => result === 'undecided');
+  const isDecided = check.result !== 'unknown' && !hasUndecidedBounds;
   const held = isDecided && isAnyHeld;
   const windows: Window[] = faults.map(({ window }) => window);
   const results = history.map(({ output }) => output?.result ?? 'unknown');
@@ -285,6 +295,7 @@ export function summarize(run: ChaosRun): ChaosSummary {
     replicationFactor: options.replicationFactor,
     rulings,
     ...(bounds && { bounds }),
+    sickNodes,
     ...(certificates && { certificates }),
     totals: {
       operations: history.length,

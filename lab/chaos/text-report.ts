@@ -5,6 +5,7 @@ import { escapeText } from '#src/common/text.ts';
 import { formatColumns } from '#src/common/text-table.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import type { ChaosEvent } from './run-result.ts';
+import { describeUnjudged, formatSickNodeRows, SICK_NODE_COLUMNS } from './sick-node-verdict.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 import { describeTransactions } from './verdict.ts';
 
@@ -36,6 +37,15 @@ function formatBounds({ bounds: all = [] }: ChaosSummary): string[] {
     ...formatBoundCells(bound),
   ]);
   return [...formatColumns([['fault', 'bound', 'measured', 'required', '', ''], ...rows]), ''];
+}
+
+function formatSickNodes({ sickNodes }: ChaosSummary): string[] {
+  const rows = formatSickNodeRows(sickNodes).map(({ verdict, cells }) => [MARKS[verdict], ...cells]);
+  const lines = [
+    ...(rows.length === 0 ? [] : formatColumns([['G13', ...SICK_NODE_COLUMNS], ...rows])),
+    ...describeUnjudged(sickNodes).map((text) => `G13 was not judged in ${text}`),
+  ];
+  return lines.length === 0 ? [] : [...lines, ''];
 }
 
 /** Returns the first anomaly of each kind with its explanation. The HTML and JSON reports have more. */
@@ -83,6 +93,7 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
     ...formatColumns([head, ...rows, faultFreeRow]),
     '',
     ...formatBounds(summary),
+    ...formatSickNodes(summary),
     ...formatColumns(
       rulings.map(({ guarantee, title, result, reason }) => [
         `${MARKS[result]} ${guarantee}`,

@@ -69,10 +69,11 @@ export interface GuaranteeVerdict {
 }
 
 /**
- * The guarantees that every chaos run judges. The other two depend on the cluster: `bounds` (time limits for
- * recovery) is judged only with zones and etcd, in bounds.ts, and `secure` only with TLS.
+ * The guarantees that this file judges in every chaos run. G13 is judged in sick-node-verdict.ts. The other two
+ * depend on the cluster: `bounds` (time limits for recovery) is judged only with zones and etcd, in bounds.ts,
+ * and `secure` only with TLS.
  */
-export type GeneralGuarantee = Exclude<Guarantee, 'bounds' | 'secure'>;
+export type GeneralGuarantee = Exclude<Guarantee, 'G13' | 'bounds' | 'secure'>;
 
 const TITLES: Readonly<Record<GeneralGuarantee, string>> = {
   G1: 'Durability',

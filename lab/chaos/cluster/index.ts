@@ -9,7 +9,7 @@ export { eventually } from './eventually.ts';
 export { ExternalCluster, ExternalMember } from './external-cluster.ts';
 export { Flow, type FlowShape, sumDeliveredBytes } from './link-proxy.ts';
 export { allDirections, type Direction, Links } from './links.ts';
-export { readProcess, waitForProcessState } from './local-process.ts';
+export { readProcess, signalIfSame, waitForProcessState } from './local-process.ts';
 export { ClusterProcess, type Launch, STEP_TIMEOUT_MS } from './process.ts';
 export { ProcessCluster, partitionsLedBy, prepareProcesses } from './process-cluster.ts';
 export { ManagedRecovery, restartUntilRunning } from './recovery.ts';

@@ -209,6 +209,9 @@ export class LinkProxy {
   /** `forward` carries data from the dialling process to the target, and `backward` the reverse. */
   readonly forward: Flow;
   readonly backward: Flow;
+  /** The total number of bytes that were sent on half-open connections, and discarded. */
+  discardedBytes = 0;
+  #isSilent = false;
   readonly #target: { readonly host: string; readonly port: number };
   readonly #connections = new Set<ProxiedConnection>();
   readonly #server: Server;
@@ -252,6 +255,7 @@ export class LinkProxy {
     upstream.on('error', () => {});
     downstream.on('close', () => handleClose(downstream, upstream));
     upstream.on('close', () => handleClose(upstream, downstream));
+    if (this.#isSilent) this.makeHalfOpen();
   }
 
   #destroyAfterHeal(connection: ProxiedConnection): void {
@@ -293,10 +297,22 @@ export class LinkProxy {
       for (const pump of connection.pumps) pump.end();
       connection.upstream.resetAndDestroy();
       connection.downstream.removeAllListeners('data');
-      connection.downstream.on('data', () => {});
+      connection.downstream.on('data', (chunk: Buffer) => {
+        this.discardedBytes += chunk.byteLength;
+      });
       connection.downstream.resume();
     }
     return connections.length;
+  }
+
+  /**
+   * While `isSilent` is set, all connections through this proxy are half open, including new ones. Unlike a cut
+   * flow, this leaves alone the connections that the target dials in the other direction.
+   */
+  setSilent(isSilent: boolean): void {
+    this.#isSilent = isSilent;
+    if (isSilent) this.makeHalfOpen();
+    else this.resetHalfOpen();
   }
 
   /** Resets the half-open connections, so that the dialling side notices that they are dead. */

@@ -1,5 +1,5 @@
 /**
- * Failing, slow and full disks, injected without privileges. Either strace makes the system calls of a
+ * Failing, slow, hung and full disks, injected without privileges. Either strace makes the system calls of a
  * running node fail or wait, or prlimit stops its files from growing. Each fault hits the write path. A
  * failed fsync or write makes the node exit, and after its restart it must recover everything that it had
  * acknowledged as durable.
@@ -28,6 +28,10 @@ const SYNCS = ['fsync', 'fdatasync'];
 /** Matches the EFBIG error as reported by the write-ahead log and by the store. */
 const TOO_LARGE = /EFBIG|File too large/;
 const LAST_LINES = 40;
+/** The delay of a hung fsync, in ms. It outlasts every round, and ends when strace detaches. */
+const HANG_MS = 30 * 60_000;
+/** An fsync that has not returned for this long is evidence of a hung disk, in ms. */
+const HUNG_AFTER_MS = 1_000;
 
 /**
  * Restarts the node if it has exited. A failed start is ignored here, because the later health check reports
@@ -39,7 +43,7 @@ async function restartIfStopped(node: ClusterProcess): Promise<void> {
 
 /**
  * Injects errors or delays into the system calls of one node. `proof` returns the evidence that the fault
- * took effect.
+ * took effect. `delayMs` is the time that the fault adds to a write, if it does not stop writes.
  */
 async function tamper(
   context: FaultContext,
@@ -49,13 +53,15 @@ async function tamper(
     calls: TamperedCalls,
     notYet: (text: string) => null,
   ) => Promise<string | null>,
+  delayMs?: number,
 ): Promise<ActiveFault> {
   const node = await pickNode(context);
   if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
   const calls = await TamperedCalls.attach(node.pid, tampering);
   const confirmed = eventually(
     `${tampering.how} in ${node.name}`,
-    (notYet) => (calls.count === 0 ? notYet('no system call was affected') : proof(node, calls, notYet)),
+    (notYet) =>
+      calls.firstCallAt === null ? notYet('no system call was affected') : proof(node, calls, notYet),
     CONFIRM_MS,
   );
   confirmed.catch(() => {});
@@ -63,7 +69,8 @@ async function tamper(
     await calls.detach();
     await restartIfStopped(node);
   };
-  return { target: node.name, cutOff: [], confirmed, undo };
+  const impairment = { nodes: [node.name], ...(delayMs === undefined ? {} : { delayMs }) };
+  return { target: node.name, cutOff: [], impairment, confirmed, undo };
 }
 
 /**
@@ -75,6 +82,7 @@ async function confirmExit(
   { example }: TamperedCalls,
   notYet: (text: string) => null,
 ): Promise<string | null> {
+  if (example === '') return notYet('no system call has failed');
   return node.running ? notYet('it is still running') : `${example}; ${node.name} exited on its own`;
 }
 
@@ -108,9 +116,26 @@ const slowDisk: FaultDriver = {
       context,
       { calls: SYNCS, how: `delay_enter=${ms * 1_000}` },
       async (_, { count }, notYet) =>
-        count < 2 ? notYet('only one fsync was delayed') : `${count} calls were delayed by ${ms} ms each`,
+        count < 2
+          ? notYet('fewer than two fsyncs were delayed')
+          : `${count} calls were delayed by ${ms} ms each`,
+      ms,
     );
   },
+};
+
+const hungDisk: FaultDriver = {
+  kind: 'hung-disk',
+  family: 'disk',
+  group: 'calls',
+  text: 'no fsync of one node returns until the fault ends',
+  unsupportedReason: missingTracing,
+  inject: (context) =>
+    tamper(context, { calls: SYNCS, how: `delay_enter=${HANG_MS * 1_000}` }, async (node, calls, notYet) => {
+      const ms = Math.round(performance.now() - calls.firstCallAt!);
+      const isHung = node.running && calls.count === 0 && ms >= HUNG_AFTER_MS;
+      return isHung ? `an fsync has not returned for ${ms} ms` : notYet('no fsync hangs');
+    }),
 };
 
 const diskFull: FaultDriver = {
@@ -124,7 +149,7 @@ const diskFull: FaultDriver = {
     for (const node of context.cluster.nodes) before.set(node, (await node.logged('disk_full')).length);
     const tampering = { calls: [...WRITES, 'fallocate'], how: 'error=ENOSPC' };
     return tamper(context, tampering, async (node, { example }, notYet) =>
-      (await node.logged('disk_full')).length > before.get(node)!
+      example !== '' && (await node.logged('disk_full')).length > before.get(node)!
         ? `${example}; ${node.name} reports disk_full`
         : notYet('it has not logged disk_full'),
     );
@@ -189,7 +214,7 @@ const shortWrite: FaultDriver = {
       if (node.pid === pid) await setLimit(pid, 'fsize', before);
       await restartIfStopped(node);
     };
-    return { target: node.name, cutOff: [], confirmed, undo };
+    return { target: node.name, cutOff: [], impairment: { nodes: [node.name] }, confirmed, undo };
   },
 };
 
@@ -198,6 +223,7 @@ export const DISK_CALL_FAULTS: readonly FaultDriver[] = [
   failedSync,
   failedWrite,
   slowDisk,
+  hungDisk,
   diskFull,
   shortWrite,
 ];

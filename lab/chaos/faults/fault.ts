@@ -10,6 +10,7 @@ import { RingkeepError } from '#src/common/errors.ts';
 import type { Random } from '#src/common/random.ts';
 import {
   type ChaosCluster,
+  type Direction,
   type FaultFamily,
   type Links,
   type Member,
@@ -62,6 +63,19 @@ export type Requirement = { readonly what: string } & (
   | { readonly of: 'losses' }
 );
 
+/**
+ * What a fault does to a cluster for as long as it is active. All nodes and links that it does not list stay
+ * healthy. The check of guarantee G13 (../sick-node-check.ts) derives from it which partitions must be served.
+ */
+export interface Impairment {
+  /** The nodes that are slow or cannot work at all. */
+  readonly nodes?: readonly string[];
+  /** The directions in which traffic is slow or blocked. */
+  readonly links?: readonly Direction[];
+  /** The time that the fault typically adds to a write that it affects, in ms. Absent if it stops such writes. */
+  readonly delayMs?: number;
+}
+
 /** Counts the requests of an abusive client and the responses to them. */
 export interface AbuseStats {
   readonly sent: number;
@@ -84,6 +98,8 @@ export interface ActiveFault {
    * request.
    */
   readonly cutOff: readonly string[];
+  /** Absent if the fault's effect comes and goes, or depends on the load. G13 is then not judged. */
+  readonly impairment?: Impairment;
   /**
    * Resolves with evidence that the fault took effect, or rejects with RingkeepError NOT_READY if there is
    * none. It settles within about a minute, even if other faults are active.
@@ -183,6 +199,11 @@ export function missingVoters({ replicationFactor = 3 }: ClusterTraits): string 
   return replicationFactor < 3 ? 'it needs three voters per partition' : null;
 }
 
+/** The `unsupportedReason` method of faults that affect only the links between nodes. */
+export function missingPeers({ nodes }: ClusterTraits): string | null {
+  return nodes.length < 2 ? 'it needs two nodes' : null;
+}
+
 /** Returns a random element of `list`. */
 export function pick<T>(random: Random, list: readonly T[]): T {
   return list[random.integer(list.length)]!;
@@ -214,7 +235,8 @@ interface NodePickContext<M> {
 
 /**
  * Picks a node that is running and ready. It usually picks the node that leads the most partitions, because a
- * fault there has the most impact.
+ * fault there has the most impact. Otherwise it picks any node that leads a partition: one that was sick in
+ * earlier rounds may lead none for minutes.
  */
 export async function pickNode<M extends Member & { readonly running: boolean; readonly ready?: boolean }>({
   cluster,
@@ -222,9 +244,10 @@ export async function pickNode<M extends Member & { readonly running: boolean; r
 }: NodePickContext<M>): Promise<M> {
   const running = cluster.nodes.filter(({ ready, running: isRunning }) => ready ?? isRunning);
   const candidates = running.length > 0 ? running : cluster.nodes;
-  if (random.next() < 0.3) return pick(random, candidates);
   const topology = await cluster.topology().catch(() => null);
   if (topology === null) return pick(random, candidates);
   const count = (node: Member): number => partitionsLedBy(topology, node.name).length;
+  const leading = candidates.filter((node) => count(node) > 0);
+  if (random.next() < 0.3) return pick(random, leading.length > 0 ? leading : candidates);
   return candidates.toSorted((a, b) => count(b) - count(a))[0]!;
 }

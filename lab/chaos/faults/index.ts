@@ -10,6 +10,7 @@ export {
   type ActiveFault,
   type FaultContext,
   type FaultDriver,
+  type Impairment,
   type Requirement,
   type SupportedFault,
   type Tuning,

@@ -1,15 +1,23 @@
 /**
- * Faults that kill, terminate, pause or stall processes. They target one node, the router, all processes at
+ * Faults that kill, terminate, pause, stall or starve processes. They target one node, the router, all processes at
  * once, or each node in turn.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { type ClusterProcess, readProcess, STEP_TIMEOUT_MS, waitForProcessState } from '../cluster/index.ts';
+import {
+  type ClusterProcess,
+  readProcess,
+  STEP_TIMEOUT_MS,
+  signalIfSame,
+  waitForProcessState,
+} from '../cluster/index.ts';
 import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
 
 const CONFIRM_MS = 10_000;
 /** The duration of each event loop stall, in ms. */
 const STALL_MS = 900;
+/** A node that is starved of CPU time alternates between these two periods, in ms. */
+const STARVED = { stoppedMs: 450, runningMs: 50 };
 
 /** A module for `--import` that blocks the process's event loop on SIGUSR2. Other threads keep running. */
 export const STALL_HOOK = `data:text/javascript,process.on("SIGUSR2",()=>{const end=Date.now()+${STALL_MS};while(Date.now()<end);})`;
@@ -51,7 +59,7 @@ const kill: FaultDriver = {
   unsupportedReason: ALWAYS_SUPPORTED,
   inject: async (context) => {
     const node = await pickNode(context);
-    return stopProcesses([node], node.name, 'SIGKILL');
+    return { ...(await stopProcesses([node], node.name, 'SIGKILL')), impairment: { nodes: [node.name] } };
   },
 };
 
@@ -90,6 +98,7 @@ const terminate: FaultDriver = {
 const pause: FaultDriver = {
   kind: 'pause',
   family: 'process',
+  group: 'stop',
   text: 'SIGSTOP to one node, then SIGCONT',
   unsupportedReason: ALWAYS_SUPPORTED,
   inject: async (context) => {
@@ -99,7 +108,37 @@ const pause: FaultDriver = {
     node.signal('SIGSTOP');
     const confirmed = waitForProcessState(process, 'T', `${process.pid} is stopped`, CONFIRM_MS);
     const undo = async (): Promise<void> => node.signal('SIGCONT');
-    return { target: node.name, cutOff: [], confirmed, undo };
+    return { target: node.name, cutOff: [], impairment: { nodes: [node.name] }, confirmed, undo };
+  },
+};
+
+const starve: FaultDriver = {
+  kind: 'starve',
+  family: 'process',
+  group: 'stop',
+  text: `one node gets a tenth of the CPU time: it is repeatedly stopped for ${STARVED.stoppedMs} ms`,
+  unsupportedReason: ALWAYS_SUPPORTED,
+  inject: async (context) => {
+    const node = await pickNode(context);
+    const process = readProcess(node.pid);
+    if (process === null) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
+    let ended = false;
+    const task = (async () => {
+      while (!ended) {
+        signalIfSame(process, 'SIGSTOP');
+        await delay(STARVED.stoppedMs);
+        signalIfSame(process, 'SIGCONT');
+        await delay(STARVED.runningMs);
+      }
+    })();
+    const proof = `${process.pid} is stopped for ${STARVED.stoppedMs} ms at a time`;
+    const confirmed = waitForProcessState(process, 'T', proof, CONFIRM_MS);
+    const undo = async (): Promise<void> => {
+      ended = true;
+      await task;
+    };
+    const impairment = { nodes: [node.name], delayMs: STARVED.stoppedMs };
+    return { target: node.name, cutOff: [], impairment, confirmed, undo };
   },
 };
 
@@ -147,7 +186,8 @@ const stall: FaultDriver = {
       ended = true;
       await task;
     };
-    return { target: node.name, cutOff: [], confirmed, undo };
+    const impairment = { nodes: [node.name], delayMs: STALL_MS };
+    return { target: node.name, cutOff: [], impairment, confirmed, undo };
   },
 };
 
@@ -193,5 +233,6 @@ export const PROCESS_FAULTS: readonly FaultDriver[] = [
   terminate,
   pause,
   stall,
+  starve,
   rolling,
 ];

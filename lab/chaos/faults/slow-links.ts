@@ -1,6 +1,6 @@
 /**
  * Faults that degrade links instead of cutting them: delay, jitter, low bandwidth, resets, half-open
- * connections and paused reads. Each fault affects all links of one node at once.
+ * connections and paused reads. Each fault affects the links of one node.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -10,25 +10,38 @@ import {
   ALWAYS_SUPPORTED,
   type FaultContext,
   type FaultDriver,
+  type Impairment,
   linksOf,
+  missingPeers,
   pickNode,
 } from './fault.ts';
 
 const CONFIRM_MS = 5_000;
+/** The delay of the fault `delay-peers` in each direction, in ms. */
+const PEER_DELAY_MS = 200;
+
+/** Returns what the network conditions `shape` on `links` do to writes, unless that depends on the load. */
+function impairmentOf(links: readonly Flow[], shape: Partial<FlowShape>): { impairment?: Impairment } {
+  const { readsPaused = false, delayMs = 0, jitterMs = 0 } = shape;
+  if (readsPaused) return { impairment: { links } };
+  const roundTripMs = 2 * delayMs + jitterMs;
+  return roundTripMs > 0 ? { impairment: { links, delayMs: roundTripMs } } : {};
+}
 
 /**
- * Picks a node and applies the network conditions `shape`, such as a delay, to all traffic to and from it,
- * until the fault is undone.
+ * Picks a node and applies the network conditions `shape`, such as a delay, to its traffic in both directions,
+ * until the fault is undone. `isAffected` selects among that traffic.
  */
 async function degradeLinks(
   context: FaultContext,
   shape: Partial<FlowShape>,
   healthyShape: Partial<FlowShape>,
   proof: (flows: readonly Flow[], notYet: (text: string) => null) => string | null,
+  isAffected: (flow: Flow) => boolean = () => true,
 ): Promise<ActiveFault> {
   const links = linksOf(context.cluster);
   const { name } = await pickNode(context);
-  const flows = links.flowsAround(name);
+  const flows = links.flowsAround(name).filter(isAffected);
   // A delay caused by another fault would be mistaken for evidence of this one.
   if (!flows.every((flow) => flow.isHealthy))
     throw new RingkeepError('NOT_READY', `${name}’s links already have a fault`);
@@ -39,7 +52,7 @@ async function degradeLinks(
   const undo = async (): Promise<void> => {
     links.setShape(flows, healthyShape);
   };
-  return { target: name, cutOff: [], confirmed, undo };
+  return { target: name, cutOff: [], ...impairmentOf(flows, shape), confirmed, undo };
 }
 
 function slowestDeliveryMs(flows: readonly Flow[]): number {
@@ -65,6 +78,23 @@ const slow: FaultDriver = {
   inject: (context) => {
     const delayMs = 30 + context.random.integer(270);
     return degradeLinks(context, { delayMs }, { delayMs: 0 }, proveDelay(delayMs));
+  },
+};
+
+const slowPeers: FaultDriver = {
+  kind: 'delay-peers',
+  family: 'links',
+  text: `the traffic between one node and the other nodes is delayed by ${PEER_DELAY_MS} ms`,
+  unsupportedReason: missingPeers,
+  inject: (context) => {
+    const routers = context.cluster.routers.map(({ name }) => name);
+    return degradeLinks(
+      context,
+      { delayMs: PEER_DELAY_MS },
+      { delayMs: 0 },
+      proveDelay(PEER_DELAY_MS),
+      ({ from, to }) => !routers.includes(from) && !routers.includes(to),
+    );
   },
 };
 
@@ -158,6 +188,7 @@ const halfOpen: FaultDriver = {
 /** All faults that degrade links without cutting them. */
 export const SLOW_LINK_FAULTS: readonly FaultDriver[] = [
   slow,
+  slowPeers,
   jitter,
   bandwidth,
   pausedReads,

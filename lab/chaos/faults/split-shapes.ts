@@ -5,7 +5,14 @@
 
 import { quorumSize } from '#src/common/topology.ts';
 import { allDirections, type Direction } from '../cluster/index.ts';
-import { ALWAYS_SUPPORTED, type FaultContext, type FaultDriver, pickNode, pickSome } from './fault.ts';
+import {
+  ALWAYS_SUPPORTED,
+  type FaultContext,
+  type FaultDriver,
+  missingPeers,
+  pickNode,
+  pickSome,
+} from './fault.ts';
 
 /** A concrete network split, chosen for one fault. */
 export interface Split {
@@ -167,5 +174,40 @@ const oneWay: SplitShape = {
   },
 };
 
+const peers: SplitShape = {
+  kind: 'split-peers',
+  text: 'one node is cut off from the other nodes, but not from the router',
+  unsupportedReason: missingPeers,
+  choose: async (context) => {
+    const { name } = await pickNode(context);
+    return splitIntoSides(context, [[name], nodesExcept(context, [name])]);
+  },
+};
+
+const peersOneWay: SplitShape = {
+  kind: 'split-peers-one-way',
+  text: 'one node cannot send to the other nodes, or cannot receive from them; it still reaches the router',
+  unsupportedReason: missingPeers,
+  choose: async (context) => {
+    const { name } = await pickNode(context);
+    const isOutbound = context.random.next() < 0.5;
+    const others = nodesExcept(context, [name]);
+    return {
+      target: `${name} cannot ${isOutbound ? 'send to' : 'receive from'} ${others.join(' ')}`,
+      cutOff: [],
+      directions: others.map((other) => (isOutbound ? { from: name, to: other } : { from: other, to: name })),
+    };
+  },
+};
+
 /** All types of network split that stay constant while the fault is active, as opposed to flapping. */
-export const SPLIT_SHAPES: readonly SplitShape[] = [one, majority, minority, ring, bridge, oneWay];
+export const SPLIT_SHAPES: readonly SplitShape[] = [
+  one,
+  majority,
+  minority,
+  ring,
+  bridge,
+  oneWay,
+  peers,
+  peersOneWay,
+];

@@ -44,7 +44,7 @@ function toActiveFault(target: string, cutOff: readonly string[], flows: readonl
   const undo = async (): Promise<void> => {
     for (const flow of flows) flow.set({ cut: false });
   };
-  return { target, cutOff, confirmed, undo };
+  return { target, cutOff, impairment: { links: flows }, confirmed, undo };
 }
 
 /** Creates a fault driver that makes a split of the given shape with the link proxies. */
@@ -102,5 +102,38 @@ const flap: FaultDriver = {
   },
 };
 
+const unreachableFromRouter: FaultDriver = {
+  kind: 'split-router',
+  family: 'links',
+  group: 'split',
+  text: 'a router’s connections to one node go silent, while that node’s heartbeats still arrive',
+  unsupportedReason: ALWAYS_SUPPORTED,
+  inject: async (context) => {
+    const { name } = await pickNode(context);
+    // Of several routers, the first is the one that the workloads' first client prefers.
+    const router = context.cluster.routers[0]!.name;
+    const proxy = linksOf(context.cluster).proxy(router, name);
+    const before = proxy.discardedBytes;
+    proxy.setSilent(true);
+    const confirmed = eventually(
+      `${router} to send data to ${name}`,
+      () => proxy.discardedBytes > before && `${proxy.discardedBytes - before} bytes were discarded`,
+      CONFIRM_MS,
+    );
+    confirmed.catch(() => {});
+    return {
+      target: `${router} cannot reach ${name}`,
+      cutOff: [],
+      impairment: { links: [{ from: router, to: name }] },
+      confirmed,
+      undo: async () => proxy.setSilent(false),
+    };
+  },
+};
+
 /** All network split faults that use the link proxies. */
-export const SPLIT_FAULTS: readonly FaultDriver[] = [...SPLIT_SHAPES.map(toProxyFault), flap];
+export const SPLIT_FAULTS: readonly FaultDriver[] = [
+  ...SPLIT_SHAPES.map(toProxyFault),
+  unreachableFromRouter,
+  flap,
+];

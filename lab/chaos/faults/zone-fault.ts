@@ -68,8 +68,8 @@ export async function readMetric(process: ClusterProcess, series: RegExp): Promi
 }
 
 /**
- * Waits until leadership is spread over all nodes and no handover is in progress, so that killing any node
- * causes a failover.
+ * Waits until leadership is spread over the nodes and no handover is in progress. While the controller avoids
+ * a node that was sick, which can last for minutes, the leaders only have to be stable.
  */
 export async function waitForStableLeaders(cluster: ProcessCluster): Promise<void> {
   let last = { epochs: '', since: 0 };
@@ -82,7 +82,8 @@ export async function waitForStableLeaders(cluster: ProcessCluster): Promise<voi
     const least = topology.partitions < counts.length ? 0 : 1;
     const isSpread =
       Math.min(...counts) >= Math.max(least, Math.floor(topology.partitions / counts.length / 2));
-    return isSpread && performance.now() - last.since >= STABLE_MS
+    const isAnyAvoided = topology.nodes.some(({ avoided }) => avoided);
+    return (isSpread || isAnyAvoided) && performance.now() - last.since >= STABLE_MS
       ? true
       : notYet(`partitions led per node: ${counts}`);
   });

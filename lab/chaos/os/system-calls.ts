@@ -23,7 +23,9 @@ export interface Tampering {
 
 /** An strace process that is attached to a process and tampers with its system calls. */
 export class TamperedCalls {
-  /** The number of system calls tampered with so far. */
+  /** When the first of the system calls began, by performance.now(). Null until then. */
+  firstCallAt: number | null = null;
+  /** The number of system calls that were tampered with and have returned. */
   count = 0;
   /** The first system call that was tampered with, as strace printed it. */
   example = '';
@@ -65,8 +67,11 @@ export class TamperedCalls {
         fail(stderr.trim());
       });
       child.stderr?.on('data', (chunk: Buffer) => {
-        stderr = tampered.#read(stderr + chunk.toString());
+        const text = stderr + chunk.toString();
+        stderr = tampered.#read(text);
         if (!tampered.#attached) return;
+        // strace prints the name of a call when it begins, and the rest of the line when it returns.
+        if (calls.some((name) => text.includes(`${name}(`))) tampered.firstCallAt ??= performance.now();
         clearTimeout(timer);
         resolve();
       });

@@ -16,7 +16,7 @@ import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
 import type { NodeClientOptions } from './node-client.ts';
 
 /**
- * The properties that a chaos run judges. G1 to G11 are from docs/concepts/guarantees.md, and `session` and `stale`
+ * The properties that a chaos run judges. G1 to G13 are from docs/concepts/guarantees.md, and `session` and `stale`
  * are the weaker read levels of docs/concepts/consistency.md. `ranges` covers scans and watches, `recovery` covers the
  * recovery from faults, `bounds` covers the time limits for that recovery, and `secure` covers operation with
  * TLS.
@@ -33,6 +33,7 @@ export type Guarantee =
   | 'G9'
   | 'G10'
   | 'G11'
+  | 'G13'
   | 'session'
   | 'stale'
   | 'ranges'

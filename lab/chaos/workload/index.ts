@@ -23,6 +23,7 @@ export { PER_CLIENT_PREFIX, PerClientKeys } from './per-client-keys.ts';
 export { rawRequest } from './raw-request.ts';
 export { Counters, Registers } from './registers.ts';
 export { SALTED_COUNTER_PREFIX, SaltedCounters } from './salted-counters.ts';
+export { type TimedWriter, TimedWrites } from './timed-writes.ts';
 export { TransactionClients, type TransactionCounts } from './transaction-clients.ts';
 export { Transfers } from './transfers.ts';
 export { Watchers } from './watchers.ts';
