@@ -63,6 +63,23 @@ function waitsWithin({ key, waits }: TimedWriter, { from, to }: Window): Wait[] 
     .filter((wait) => wait.to > from);
 }
 
+/**
+ * Returns the time from the start of `window` until a writer's latency was normal. It ends at Infinity unless
+ * latency has since been normal for STEADY_MS. Time within `excused` does not make a write slow.
+ */
+function findSlowPeriod(
+  writer: TimedWriter,
+  window: Window,
+  slowAboveMs: number,
+  excused: readonly Window[],
+): Wait {
+  const since = findNormalSince(waitsWithin(writer, window), window.from, slowAboveMs, excused);
+  // Only an acknowledgement shows that latency is normal. A write that hangs may not count as slow yet.
+  const lastAcknowledgedAt = writer.waits.findLast(({ to }) => to !== null)?.to ?? since;
+  const isSteady = lastAcknowledgedAt - since >= STEADY_MS * 1_000;
+  return { from: window.from, to: isSteady ? since : Infinity, detail: writer.key };
+}
+
 /** Checks G13 in one round. Create it when the fault-free time before the round begins. */
 export class SickNodeCheck {
   readonly #round: number;
@@ -144,21 +161,26 @@ export class SickNodeCheck {
       await delay(POLL_MS);
       const window = { from, to: nowUs() };
       const stalls = monitor.harnessStalls.filter(({ to }) => to > from);
-      const waits = writers.map((writer) => waitsWithin(writer, window));
-      const slowPeriods = writers.map(({ key }, at): Wait => {
-        const since = findNormalSince(waits[at]!, from, slowAboveMs, stalls);
-        return { from, to: window.to - since >= STEADY_MS * 1_000 ? since : Infinity, detail: key };
-      });
-      const isOverdue = observedMs(window, stalls) > NORMAL_MS * slack + STEADY_MS;
+      const findSlowPeriods = (excused: readonly Window[]): Wait[] =>
+        writers.map((writer) => findSlowPeriod(writer, window, slowAboveMs, excused));
+      const slowPeriods = findSlowPeriods([]);
+      const isOverdue = observedMs(window, stalls) > NORMAL_MS * slack + STEADY_MS + slowAboveMs + POLL_MS;
       if (!isOverdue && slowPeriods.some(({ to }) => to === Infinity)) continue;
-      const bound = (what: string, measured: readonly Wait[], limitMs: number): Bound => ({
-        ...heading,
-        what,
-        ...measureWaits(measured, limitMs * slack, stalls),
-      });
+      const waits = writers.flatMap((writer) => waitsWithin(writer, window));
+      const resume = measureWaits(waits, RESUME_MS * slack, stalls);
+      const normal = measureWaits(slowPeriods, NORMAL_MS * slack, stalls);
+      // If the writes were slow only by as much as the test runner was stalled, the cluster may not be to blame.
+      const isExcused =
+        normal.result === 'missed' &&
+        measureWaits(findSlowPeriods(stalls), NORMAL_MS * slack, stalls).result !== 'missed';
       return [
-        ...(stopsWrites ? [bound('time until writes resume', waits.flat(), RESUME_MS)] : []),
-        bound('time until latency is normal', slowPeriods, NORMAL_MS),
+        ...(stopsWrites ? [{ ...heading, what: 'time until writes resume', ...resume }] : []),
+        {
+          ...heading,
+          what: 'time until latency is normal',
+          ...normal,
+          result: isExcused ? 'undecided' : normal.result,
+        },
       ];
     }
   }

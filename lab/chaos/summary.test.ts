@@ -86,3 +86,36 @@ it('counts a run as failed if only the monitor saw the violation', () => {
   expect(hasFailed(runWith({}))).toBe(false);
   expect(hasFailed(runWith({ residentMax: 2 ** 31 }))).toBe(true);
 });
+
+it.each([
+  ['met', 'held', 'held'],
+  ['missed', 'broken', 'broken'],
+  ['undecided', 'not exercised', 'not exercised'],
+] as const)('shows a bound of G13 that is %s in every report', (result, ruling, verdict) => {
+  const what = 'time until writes resume';
+  const measurement = {
+    unit: 'ms',
+    limit: 3_000,
+    measured: 3_100,
+    standstillMs: 0,
+    detail: 'direct-0-1',
+  } as const;
+  const judged = {
+    round: 1,
+    kinds: ['hung-disk'],
+    covered: [{ partition: 0, isLeaderHit: true }],
+    slowAboveMs: 100,
+    bounds: [{ round: 1, kind: 'hung-disk', what, ...measurement, result }],
+    unjudgedReason: '',
+  };
+  const unjudged = { ...judged, round: 2, covered: [], bounds: [], unjudgedReason: 'it has no quorum' };
+  const run = runWith({});
+  const faults = run.faults.map((fault) => ({ ...fault, target: 'r1' }));
+  const summary = summarize({ ...run, faults, sickNodes: [judged, unjudged] });
+  expect(summary.verdict).toBe(verdict);
+  expect(summary.rulings.find(({ guarantee }) => guarantee === 'G13')?.result).toBe(ruling);
+  for (const report of [formatVerdict(summary, '').join('\n'), renderChaos(summary, run.check)]) {
+    expect(report).toMatch(new RegExp(`leader hit in 1.*${what}.*3\\.10 s.*at most 3\\.00 s.*${result}`));
+    expect(report).toContain('judged in round 2 (hung-disk): it has no quorum');
+  }
+});

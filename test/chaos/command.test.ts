@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import { startChaos } from '../support/chaos-run.ts';
+import { SLACK, startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { eventually } from '../support/wait.ts';
 
@@ -47,6 +47,7 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
       '150',
       '--seed',
       '3',
+      ...SLACK,
       '--json',
       ...files,
     ],
@@ -59,7 +60,7 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
   const summary = JSON.parse(lines[0]!) as ChaosSummary;
   const results = new Map(summary.rulings.map(({ guarantee, result }) => [guarantee, result]));
   expect(summary.verdict).toBe('held');
-  for (const guarantee of ['G1', 'G2', 'G4', 'G6', 'G11', 'session', 'stale', 'recovery'] as const)
+  for (const guarantee of ['G1', 'G2', 'G4', 'G6', 'G11', 'G13', 'session', 'stale', 'recovery'] as const)
     expect(results.get(guarantee), guarantee).toBe('held');
   for (const guarantee of ['G7', 'G8', 'G9'] as const)
     expect(results.get(guarantee), guarantee).toBe('not exercised');

@@ -5,21 +5,21 @@
 import { describe, expect, it } from 'vitest';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import type { GeneralGuarantee } from '../../lab/chaos/verdict.ts';
+import type { Guarantee } from '../../lab/chaos/workload/harness.ts';
 import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
-import { forceFloodRefusal } from '../support/chaos-run.ts';
+import { forceFloodRefusal, SLACK } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { requireFault } from '../support/programs.ts';
 
 const TIMEOUT_MS = 420_000;
 const SIZE = { nodes: [1, 2, 3] };
 /** The guarantees that every run exercises. */
-const ALWAYS: readonly GeneralGuarantee[] = ['G2', 'G4', 'G11', 'session', 'stale', 'ranges', 'recovery'];
+const ALWAYS: readonly Guarantee[] = ['G2', 'G4', 'G11', 'session', 'stale', 'ranges', 'recovery'];
 
 /** The additional evidence that a run of one fault must show. */
 interface Expectation {
   readonly seed?: number;
-  readonly held?: readonly GeneralGuarantee[];
+  readonly held?: readonly Guarantee[];
   readonly proof?: RegExp;
   /** Part of the reason of the ruling on G8. */
   readonly damage?: string;
@@ -37,7 +37,13 @@ const upgradeFrom = (protocol: number, seed: number): Expectation => ({
 
 /** By kind of fault. A fault has one run for each entry. */
 const EXPECTATIONS: Readonly<Record<string, readonly Expectation[]>> = {
-  'split-one': [{ held: ['G1', 'G3', 'G6'] }],
+  'split-one': [{ held: ['G1', 'G3', 'G6', 'G13'] }],
+  'split-one-way': [{ held: ['G13'] }],
+  'split-peers': [{ held: ['G6', 'G13'] }],
+  'split-peers-one-way': [{ held: ['G13'] }],
+  'split-router': [{ held: ['G13'] }],
+  'hung-disk': [{ held: ['G13'] }],
+  'disk-full': [{ held: ['G13'] }],
   'kill-router': [{ held: ['G10'] }],
   // The seeds make the fault draw these versions.
   'rolling-upgrade': [upgradeFrom(FRAMES_PROTOCOL - 1, 1), upgradeFrom(PROTOCOL_MAX - 1, 3)],
@@ -51,8 +57,8 @@ const EXPECTATIONS: Readonly<Record<string, readonly Expectation[]>> = {
 
 /** Runs `ringkeep chaos`, which has to end with every exercised guarantee held. */
 async function chaos(args: readonly string[], timeoutMs: number): Promise<ChaosSummary> {
-  const { status, stdout, stderr } = await runCommand(['chaos', ...args, '--json'], { timeoutMs });
-  const context = `ringkeep chaos ${args.join(' ')}\n${stderr}`;
+  const { status, stdout, stderr } = await runCommand(['chaos', ...args, ...SLACK, '--json'], { timeoutMs });
+  const context = `ringkeep chaos ${[...args, ...SLACK].join(' ')}\n${stderr}`;
   expect(stdout, context).not.toBe('');
   const summary = JSON.parse(stdout) as ChaosSummary;
   expect(
@@ -73,7 +79,7 @@ describe('takes effect and breaks no guarantee:', () => {
         const args = ['--faults', kind, '--rounds', '1', '--seed', `${seed}`];
         const { faults, rulings } = await chaos(args, TIMEOUT_MS - 10_000);
         expect(faults).toMatchObject([{ kind, problem: '', proof: expect.stringMatching(proof) }]);
-        const rulingOn = (wanted: GeneralGuarantee) => rulings.find(({ guarantee }) => guarantee === wanted)!;
+        const rulingOn = (wanted: Guarantee) => rulings.find(({ guarantee }) => guarantee === wanted)!;
         for (const ruling of [...ALWAYS, ...held].map(rulingOn))
           expect(ruling.result, `${ruling.guarantee}: ${ruling.reason}`).toBe('held');
         expect(rulingOn('G8').reason).toContain(damage);
@@ -84,6 +90,16 @@ describe('takes effect and breaks no guarantee:', () => {
 
 it('has expectations only of faults that exist', () => {
   expect(DRIVERS.map(({ kind }) => kind)).toEqual(expect.arrayContaining(Object.keys(EXPECTATIONS)));
+});
+
+it('hits a leader in every round, although the nodes of earlier rounds are still avoided', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const args = ['--faults', 'split-peers', '--rounds', '5', '--seconds', '400', '--seed', '1'];
+  const { sickNodes } = await chaos(args, TIMEOUT_MS - 10_000);
+  expect(sickNodes.map(({ covered }) => covered.some(({ isLeaderHit }) => isLeaderHit))).toEqual(
+    Array(5).fill(true),
+  );
 });
 
 it('concurrent faults break no guarantee, and the run finishes', {

@@ -5,12 +5,13 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
+import { SLACK } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 
 const TIMEOUT_MS = 420_000;
 
 async function chaos(...args: string[]): Promise<ChaosSummary> {
-  const { status, stdout, stderr } = await runCommand(['chaos', ...args, '--json'], {
+  const { status, stdout, stderr } = await runCommand(['chaos', ...args, ...SLACK, '--json'], {
     timeoutMs: TIMEOUT_MS - 10_000,
   });
   expect(status, stderr + stdout).toBe(0);

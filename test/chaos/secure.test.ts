@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { prepareProcesses } from '../../lab/chaos/cluster/index.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import { forceFloodRefusal } from '../support/chaos-run.ts';
+import { forceFloodRefusal, SLACK } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 
 const TIMEOUT_MS = 180_000;
@@ -23,6 +23,7 @@ it('keeps its guarantees while certificates are renewed', { timeout: TIMEOUT_MS 
       '120',
       '--seed',
       '1',
+      ...SLACK,
       '--json',
     ],
     { timeoutMs: TIMEOUT_MS },

@@ -8,20 +8,18 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { ZONE_DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import { startChaos } from '../support/chaos-run.ts';
+import { SLACK, startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { requirePackages } from '../support/programs.ts';
 import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 600_000;
-/** Makes every bound on time 10 s or more, so that it only detects a hang. */
-const SLACK = ['--slack', '10'];
 
 /** Runs each of these faults once; all have to take effect, and nothing may be broken. */
 async function runEach(kinds: readonly string[], ...flags: string[]): Promise<ChaosSummary> {
   requirePackages('etcd-server', 'etcd-client');
   const rounds = ['--faults', kinds.join(), '--rounds', `${kinds.length}`, '--seconds', '500', '--seed', '1'];
-  const args = ['chaos', '--etcd', ...rounds, '--json', ...flags];
+  const args = ['chaos', '--etcd', ...rounds, ...SLACK, '--json', ...flags];
   const { status, stdout, stderr } = await runCommand(args, { timeoutMs: TIMEOUT_MS - 10_000 });
   expect(stdout, stderr).not.toBe('');
   const summary = JSON.parse(stdout) as ChaosSummary;
@@ -39,7 +37,7 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const file = join(directory, 'chaos.html');
   const kinds = ZONE_DRIVERS.map(({ kind }) => kind);
-  const flags = ['--clients', '12', '--outage-seconds', '6', ...SLACK, '--html', file];
+  const flags = ['--clients', '12', '--outage-seconds', '6', '--html', file];
   const { bounds = [], rulings } = await runEach(kinds, ...flags);
   expect(new Set(bounds.map(({ kind }) => kind))).toEqual(new Set(kinds));
   const held = rulings.filter(({ result }) => result === 'held').map(({ guarantee }) => guarantee);
@@ -52,7 +50,7 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
 });
 
 it('has a client at each router that it kills, however few there are', { timeout: TIMEOUT_MS }, async () => {
-  const { faults } = await runEach(['router-dies', 'controller-dies'], '--clients', '3', ...SLACK);
+  const { faults } = await runEach(['router-dies', 'controller-dies'], '--clients', '3');
   for (const { proof } of faults) expect(proof).toMatch(/which had [1-9]\d* client connections/);
 });
 
@@ -60,6 +58,11 @@ it('also injects the ordinary faults into a cluster with zones', { timeout: TIME
   const { rulings } = await runEach(['split-minority', 'kill-router', 'kill-all', 'wipe', 'join']);
   expect(rulings.find(({ guarantee }) => guarantee === 'G10')?.result).toBe('held');
   expect(rulings.find(({ guarantee }) => guarantee === 'bounds')?.result).toBe('not exercised');
+});
+
+it('serves despite sick nodes, and goes on while they are avoided', { timeout: TIMEOUT_MS }, async () => {
+  const { rulings } = await runEach(['split-router', 'split-peers', 'controller-and-node-die']);
+  expect(rulings.find(({ guarantee }) => guarantee === 'G13')?.result).toBe('held');
 });
 
 it('leaves no etcd behind when it is killed', async () => {
@@ -79,7 +82,7 @@ it.each([
   [['--etcd'], 'needs the program etcd on the PATH'],
   [['--faults', 'zone-cut'], 'zone-cut [unavailable: needs --etcd]'],
   [['--etcd', '--nodes', '5'], 'cannot be used with'],
-  [['--slack', '2'], 'need --etcd'],
+  [['--outage-seconds', '2'], 'needs --etcd'],
   [['--etcd', '--clients', '2'], 'needs 3 clients or more'],
 ])('refuses %j without etcd', async (args, text) => {
   const { status, stderr } = await runCommand(['chaos', ...args], {

@@ -7,6 +7,9 @@ import { eventually } from './wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 
+/** Makes every bound on time 10 s or more, so that it only detects a hang. The simulation asserts the times. */
+export const SLACK = ['--slack', '10'];
+
 /**
  * Gives the routers that this test starts from now on a credit of 64 requests per stream. One message of a flood has more than twice
  * as many, so it is refused however fast the machine is.
@@ -29,7 +32,7 @@ export interface BackgroundRun {
 
 /** Starts a run with `--json`; resolves once its first fault is on. It is killed after the test. */
 export async function startChaos(...args: string[]): Promise<BackgroundRun> {
-  const child = spawn(process.execPath, [PROGRAM, 'chaos', ...args, '--json'], { stdio: 'pipe' });
+  const child = spawn(process.execPath, [PROGRAM, 'chaos', ...args, ...SLACK, '--json'], { stdio: 'pipe' });
   onTestFinished(() => void child.kill('SIGKILL'));
   const output = { stdout: '', stderr: '' };
   child.stdout.on('data', (chunk: Buffer) => {

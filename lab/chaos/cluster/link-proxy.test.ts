@@ -179,6 +179,20 @@ describe('a proxy', () => {
     await eventually('the end', () => (caller.ended ? true : null));
   });
 
+  it('discards the data of old and new connections while it is silent', async () => {
+    echo.proxy.setSilent(true);
+    const late = new Caller(echo.port);
+    late.socket.write('late');
+    caller.socket.write('lost');
+    await eventually('both writes to be discarded', () => echo.proxy.discardedBytes === 8);
+    expect([echo.received, caller.ended, late.ended]).toEqual([3, false, false]);
+    echo.proxy.setSilent(false);
+    await eventually('the end of both', () => caller.ended && late.ended);
+    caller = new Caller(echo.port);
+    caller.socket.write('two');
+    await caller.hears('two');
+  });
+
   it('forwards a close from either side', async () => {
     for (const socket of echo.sockets) socket.end();
     await once(caller.socket, 'end');
