@@ -114,6 +114,7 @@ const DIRECTIONS = {
     state: [],
     transfers: [],
     host: ['transfers', 'state'],
+    condition: ['host'],
     replication: ['host', 'transfers', 'state'],
     reads: ['replication', 'host', 'state'],
     'hot-keys': ['replication', 'host', 'state'],
@@ -143,8 +144,9 @@ const DIRECTIONS = {
   },
 
   'src/router/controller': {
-    state: [],
-    leaders: ['state'],
+    sickness: [],
+    state: ['sickness'],
+    leaders: ['state', 'sickness'],
     replicas: ['leaders', 'state'],
     formation: ['replicas', 'leaders', 'state'],
   },

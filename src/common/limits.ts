@@ -458,6 +458,37 @@ export const INDEX_JUMP_FROM_MAX = 2 ** 51;
 /** How long the SDK waits for an index jump by default. A survivor may first have to replay and sync its store. */
 export const RECOVERY_TIMEOUT_MS = 120_000;
 
+// ------------------------------------------------------------ Sick nodes
+
+/**
+ * A disk counts as stalled once an fsync has not returned for this long. That leaves time for a failover within
+ * the 3 s of guarantee G13.
+ */
+export const DISK_STALL_MS = 1_500;
+/** A link between two nodes counts as cut after this long without a message. An idle node sends two a second. */
+export const LINK_SILENCE_MS = 1_000;
+/** A disk, process or link counts as stalled or slow only if its delay is at least this many times that of the others. */
+export const SLOW_RATIO = 4;
+/** Slowness counts once it has lasted this long, so that a compaction or a garbage collection moves no leader. */
+export const SLOW_FOR_MS = 4_000;
+/** A disk whose fsyncs take less than this is never slow. A spinning disk stays below it. */
+export const SLOW_FSYNC_MS = 50;
+/** A process whose event loop pauses for less than this on average is never slow. */
+export const SLOW_PAUSE_MS = 25;
+/** A link within a zone whose round trip is shorter than this is never slow. */
+export const SLOW_LINK_MS = 50;
+/**
+ * A link between zones is never slow unless its round trip exceeds the link's own normal one by this much, and is
+ * twice as long.
+ */
+export const SLOW_ZONE_LINK_MS = 150;
+/** A sick node is trusted again once it has been well for this long. The time doubles with each relapse. */
+export const PROBATION_MS = 10_000;
+/** The longest time for which a node that was often sick must be well before it is trusted again. */
+export const PROBATION_MS_MAX = 600_000;
+/** A node's relapses are forgotten once it has been trusted for this long. */
+export const RELAPSE_MEMORY_MS = 1_800_000;
+
 // ------------------------------------------------------------ Backups
 
 /**

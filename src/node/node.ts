@@ -402,9 +402,20 @@ class NodeShell {
       this.#controllers?.tick(isQuiescent);
       return !this.#isPaused;
     });
+    this.#runEvery(SLOW_TICK_MS, () => this.#feedCondition());
     this.#runEvery(SPACE_CHECK_MS, () => this.#checkSpace());
     this.#runEvery(STATS_SAMPLE_MS, () => void this.#replicaStats.sample());
     if (this.#guard !== null) this.#startAccessRelay();
+  }
+
+  /** Gives the core the measurements for the node's condition that only the shell can take. */
+  #feedCondition(): void {
+    const { user, system } = process.cpuUsage();
+    const arriving = this.#peers.pollArriving();
+    this.#runner.run(({ condition }) => {
+      condition.cpuMs = (user + system) / 1_000;
+      for (const peer of arriving) condition.onReceived(peer, []);
+    });
   }
 
   #startAccessRelay(): void {

@@ -23,6 +23,7 @@ import {
   toFailure,
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
+import { ConditionMeter } from './condition/index.ts';
 import {
   ClusterClock,
   type CoreEvent,
@@ -82,6 +83,7 @@ export class NodeCore implements Host {
   readonly transactions: TransactionInspector;
   now = 0;
   readonly clock: ClusterClock = new ClusterClock(this);
+  readonly condition: ConditionMeter = new ConditionMeter(this);
   isIdleHeartbeatTick = false;
   #nextIdleHeartbeatAt = 0;
   durableLsn = 0;
@@ -199,7 +201,7 @@ export class NodeCore implements Host {
     this.durableLsn = input.lastLsn;
     for (const recovered of input.replicas) this.replicas.restore(recovered, input);
     if (input.topology !== null) this.#cache.merge(input.topology);
-    this.#updateClockPeers();
+    this.#updatePeers();
     this.replicas.clearLeftovers(this.#cache.partitionCount);
     for (const partition of this.replicas.byPartition.keys()) this.markDirty(partition);
   }
@@ -228,11 +230,13 @@ export class NodeCore implements Host {
     this.dedupShareBytes = this.#pressure.dedupShareBytes;
     this.applyBehind = this.#pressure.applyBehind;
     this.#checkpoints.tick();
+    this.condition.tick();
   }
 
-  #updateClockPeers(): void {
+  #updatePeers(): void {
     const members =
       this.#cache.toTopology()?.nodes.filter(({ membership }) => membership !== 'NODE_GONE') ?? [];
+    this.condition.setMembers(members);
     this.clock.setPeers(members.map(({ id }) => id).filter((id) => id !== this.options.nodeId));
   }
 
@@ -259,8 +263,11 @@ export class NodeCore implements Host {
   }
 
   onPeerMessages(node: string, messages: readonly PeerMessage[]): void {
+    this.condition.onReceived(node, messages);
     for (const message of messages) {
-      if (message.body === 'clockProbe') this.clock.onProbe(node, message.clockProbe!);
+      if (message.body === 'ping') this.condition.onPing(node, message.ping!);
+      else if (message.body === 'pong') this.condition.onPong(node, message.pong!);
+      else if (message.body === 'clockProbe') this.clock.onProbe(node, message.clockProbe!);
       else if (message.body === 'clockReply') this.clock.onReply(node, message.clockReply!);
       else if (this.#admitted) this.#onReplicaMessage(node, message);
     }
@@ -307,7 +314,7 @@ export class NodeCore implements Host {
       const change = { ...topology, full: false, records: changedRecords, protocolGate };
       this.#effects.topologyChanged = mergeChanges(this.#effects.topologyChanged, change);
     }
-    if (nodes.length > 0) this.#updateClockPeers();
+    if (nodes.length > 0) this.#updatePeers();
     if (this.#admitted) for (const record of changedRecords) this.replicas.onRecord(record);
     else if (this.isAdmittedBy(topology)) this.#admit();
   }
@@ -425,6 +432,7 @@ export class NodeCore implements Host {
 
   /** Handles the notification that the WAL has fsynced all records up to `lsn`. */
   onDurable(lsn: number): void {
+    if (lsn > this.durableLsn) this.condition.onDurable(lsn < this.#lastLsn);
     this.durableLsn = lsn;
     if (this.replicas.pendingDrops.length > 0) this.#effects.reports.push(...this.replicas.onDurable());
     const awaiting = this.#awaitingDurable;
@@ -491,6 +499,7 @@ export class NodeCore implements Host {
       this.#clusterSnapshots.flush();
       this.#flushReplicas();
     }
+    this.condition.endTurn(this);
     const effects = this.#effects;
     this.#effects = emptyEffects();
     return effects;
@@ -624,10 +633,17 @@ export class NodeCore implements Host {
 
   appendWal(record: WalAppend): number {
     if (record.type === 'entry') this.appendedBytes += record.payload.byteLength;
+    if (this.#lastLsn === this.durableLsn) this.condition.onDiskBusy();
     this.#effects.wal.push(record);
     this.#awaitingDurable.add(record.partition);
     this.#lastLsn++;
     return this.#lastLsn;
+  }
+
+  /** Writes one replica's metadata again, unchanged, so that the disk can be timed. */
+  probeDisk(): void {
+    const replica = [...this.replicas.byPartition.values()].find(({ isDropped }) => !isDropped);
+    if (replica) this.appendWal({ type: 'meta', partition: replica.partition, meta: replica.meta });
   }
 
   readWal(effect: WalReadEffect): void {

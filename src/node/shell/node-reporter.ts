@@ -1,6 +1,7 @@
 /** Builds everything that a node says about itself: in handshakes, heartbeats, status replies, probes and metrics. */
 import type { NodeJson } from '../../admin/model/index.ts';
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../common/limits.ts';
+import { CONDITION_PROTOCOL } from '../../common/protocol-versions.ts';
 import { VERSION } from '../../common/version.ts';
 import { hostReporter } from '../../disk/host-report.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
@@ -103,6 +104,9 @@ export class NodeReporter {
     const { isExhausted } = this.#parts.runner.core.diskHeadroom;
     const figures = replicaStats.takeUpdates();
     const vitals = this.#parts.vitals.takeUpdate();
+    // A node that is held to an older protocol gets no pings, so its links would seem to be silent.
+    const condition =
+      this.#parts.protocolMax >= CONDITION_PROTOCOL && this.#parts.runner.core.condition.takeUpdate();
     return {
       sequence,
       draining,
@@ -111,6 +115,7 @@ export class NodeReporter {
       durableLsn,
       figures,
       ...(vitals && { vitals }),
+      ...(condition && { condition }),
       ...(security && { security }),
     };
   }

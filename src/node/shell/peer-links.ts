@@ -92,6 +92,13 @@ export class PeerLinks {
     );
   }
 
+  /** Returns the nodes from which a large message has been arriving since the previous call. */
+  pollArriving(): string[] {
+    return [...this.#inbound]
+      .filter(([, { link }]) => link.current?.ready === true && link.current.pollInbound?.() === 'part')
+      .map(([node]) => node);
+  }
+
   /** The replication service. Other nodes subscribe to it to receive this node's messages. */
   readonly service: ReplicationHandler = {
     onSubscribe: (peer: Peer, push: PeerPush) => {

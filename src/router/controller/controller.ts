@@ -36,7 +36,7 @@ import { offerAccess, stepAccess } from './access.ts';
 import { requestAck, stepAcks } from './ack-defaults.ts';
 import { adoptRecord, observeNode, observeTopology } from './adoption.ts';
 import { type Formation, recoverQuorums, stepFormation } from './formation/index.ts';
-import { balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
+import { assessNodes, balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
 import { stepPartition } from './partition-steps.ts';
 import {
   adoptMovePlan,
@@ -185,6 +185,10 @@ export class Controller {
     if (cluster !== null && !this.#checkClusterId(id, attachment, cluster.clusterId)) return;
     if (refuseLostDirectory(this.#context, id, attachment.incarnation)) return;
     if (refuseBelowGate(this.#context, id, attachment.protocol)) return;
+    const before = this.#context.nodes.get(id);
+    const isSameProcess = before?.incarnation === attachment.incarnation && before.boot === attachment.boot;
+    if (!isSameProcess) this.#context.sickness.onStarted(now, id);
+    else if (!this.#context.nodes.isAlive(id)) this.#context.sickness.observations.onRevived(now, id);
     this.#context.nodes.attach(now, id, attachment, this.#context.store.node(id)?.run ?? '');
     this.#context.stableSince = now;
     const { incarnation, boot } = attachment;
@@ -208,6 +212,7 @@ export class Controller {
     if (update.heartbeat) {
       const wasDraining = this.#context.nodes.isDraining(id);
       this.#context.nodes.heartbeat(now, id, update.heartbeat);
+      this.#context.sickness.observations.onHeartbeat(now, id, update.heartbeat.condition ?? null);
       if (wasDraining !== update.heartbeat.draining) {
         emit(this.#context, 'info', 'node_draining', { node: id, draining: update.heartbeat.draining });
         // Store the announcement at once: the router may be the next process to stop.
@@ -227,6 +232,14 @@ export class Controller {
       touched.add(reply.partition);
     }
     if (this.formed) this.#stepPartitions(now, touched);
+  }
+
+  /**
+   * Handles a router's report of the nodes that it has been unable to reach for about a second. A report counts
+   * for two seconds, or until the router's next one.
+   */
+  routerReach(now: number, router: string, unreachable: readonly string[]): void {
+    this.#context.sickness.observations.onRouterReport(now, router, unreachable);
   }
 
   /** Handles the result of a compare-and-swap on the topology store. */
@@ -349,8 +362,11 @@ export class Controller {
       const { alive, reason } = verdict;
       const level = alive || reason === STOP_ANNOUNCED ? 'info' : 'warn';
       emit(this.#context, level, alive ? 'node_alive' : 'node_dead', { node, reason });
+      if (alive) this.#context.sickness.observations.onRevived(now, node);
     }
-    if (!this.isQuiescent || verdicts.length > 0 || now - this.#steppedAt >= QUIESCENT_STEP_MS) {
+    if (this.formed) assessNodes(this.#context, now);
+    const hasNews = this.#context.outbox.events.length > 0 || this.#context.sickness.hasTrouble;
+    if (!this.isQuiescent || hasNews || now - this.#steppedAt >= QUIESCENT_STEP_MS) {
       this.#steppedAt = now;
       this.#step(now);
     }
@@ -456,6 +472,7 @@ export class Controller {
     for (const node of store.nodes()) {
       if (isGone(node)) continue;
       nodes.watch(now, node.id);
+      if (node.avoided) this.#context.sickness.trust.adopt(now, node.id, node.avoided);
       this.#context.dirtyNodes.add(node.id);
     }
     for (let partition = 0; partition < cluster.partitions; partition += 1) {

@@ -14,6 +14,7 @@ import {
   confirmIfQuorumHolds,
   confirmWhenEstablished,
   failOver,
+  handOverIfSick,
   hasOneOfTwoVotersLeft,
   leaderProblem,
   reserveEpoch,
@@ -79,7 +80,7 @@ function stepPlanned(context: Context, state: PartitionState, now: number): void
     return;
   }
   state.pausedSince = null;
-  if (now < state.changeNotBefore) return;
+  if (handOverIfSick(context, state, now) || now < state.changeNotBefore) return;
   if (!hasReplica(record.voters, record.leader!.replica)) {
     const target = bestTarget(context, state);
     if (target !== null) startChange(context, state, now, 'outside', target.id, null);

@@ -3,6 +3,7 @@
  * is unavailable, and the liveness of each node.
  */
 import type { Formation } from './formation/index.ts';
+import type { AvoidanceStatus } from './sickness/index.ts';
 import { type Context, isGone, type PartitionState } from './state/index.ts';
 
 /**
@@ -26,6 +27,8 @@ export interface ControllerStatus extends Formation {
     readonly draining: boolean;
     readonly diskFull: boolean;
     readonly leaders: number;
+    /** Why the node is avoided as sick, or null. */
+    readonly avoided: AvoidanceStatus | null;
   }[];
 }
 
@@ -78,6 +81,7 @@ export function statusOf(context: Context, formation: Formation): ControllerStat
         draining: heartbeat?.draining === true,
         diskFull: heartbeat?.diskFull === true,
         leaders: context.leaderCounts.get(id) ?? 0,
+        avoided: context.sickness.statusOf(id),
       };
     }),
   };

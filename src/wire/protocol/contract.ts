@@ -162,6 +162,8 @@ export interface SubscribeHandlers extends EndHandler {
 /** A connection that only receives. */
 export interface Subscription {
   readonly ready: boolean;
+  /** Returns what has arrived since the previous call. Absent if the transport has no bandwidth limit. */
+  readonly pollInbound?: (() => Inbound) | undefined;
   close(): void;
 }
 

@@ -20,5 +20,6 @@ export function buildHeartbeat(
     diskBytes: 0,
     diskFull: core.diskFull || core.diskHeadroom.isExhausted,
     figures: stats,
+    condition: core.condition.takeUpdate(),
   };
 }

@@ -48,7 +48,8 @@ export interface ClockNode {
   onClockSettled(): void;
 }
 
-const NO_ADDRESS = { partition: 0, epoch: 0, from: '', to: '' };
+/** The header of a message between two nodes, which concerns no replica. */
+export const NO_ADDRESS = { partition: 0, epoch: 0, from: '', to: '' };
 
 function agree(a: Offset, b: Offset): boolean {
   return a.min - b.max <= TOLERANCE_MS && b.min - a.max <= TOLERANCE_MS;

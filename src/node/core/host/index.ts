@@ -1,5 +1,5 @@
 /** Defines the contracts between a node and its replicas: options, effects and the `Host` interface. */
-export { ClusterClock } from './cluster-clock.ts';
+export { ClusterClock, NO_ADDRESS } from './cluster-clock.ts';
 export { CORE_EVENTS, type CoreEvent, type Effects, type WalReadEffect } from './effects.ts';
 export type { Host, PeerBody } from './host.ts';
 export type { NodeCoreOptions, RestoreInput } from './options.ts';

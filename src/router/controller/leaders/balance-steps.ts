@@ -1,11 +1,12 @@
 /**
- * Starts leadership handovers. Leaders are moved off nodes that are shutting down at once. After the cluster
+ * Starts leadership handovers. Leaders are moved off nodes that are shutting down or sick at once. After the cluster
  * has been stable for a while, they are moved into the leader zone (the zone in which the operator prefers
  * leaders) and balanced, first by count and then by request load. `balance-rule.ts` chooses the handovers.
  * INVARIANT: the nodes inside and outside the leader zone are balanced as separate groups, so balancing never
  * moves a leader out of the zone.
  */
 import type { Replica } from '../../../common/topology.ts';
+import { FITNESS } from '../sickness/index.ts';
 import { type Context, lacksArchiveLog, type PartitionState } from '../state/index.ts';
 import {
   balanceByCount,
@@ -16,6 +17,7 @@ import {
 } from './balance-rule.ts';
 import { isInLeaderZone } from './leader-zone.ts';
 import { bestTarget, canLead, countChanges, startChange } from './planned-change.ts';
+import { fitnessOf, logReplacement } from './sick-leaders.ts';
 
 /**
  * The interval in ms between checks of the leaders' request load. Nodes report their load every few seconds.
@@ -27,7 +29,8 @@ export function balanceLeaders(context: Context, now: number): void {
   const { options, nodes, store } = context;
   if (now - context.stableSince < options.balanceAfterMs) return;
   if (countChanges(context, () => true) >= options.plannedMax) return;
-  const counts = new Map(nodes.leaderCandidates().map((node) => [node, 0]));
+  const trusted = nodes.leaderCandidates().filter((node) => !context.sickness.isAvoided(node));
+  const counts = new Map(trusted.map((node) => [node, 0]));
   if (counts.size < 2) return;
   const leaderships: LoadedLeadership[] = [];
   const transferring = new Set<number>();
@@ -68,12 +71,20 @@ export function balanceLeaders(context: Context, now: number): void {
   for (const handover of byLoad.find(({ length }) => length > 0) ?? []) handOver(context, handover, now);
 }
 
-/** Returns the voters that may take over a partition. Balancing does not justify a gap in a backup's archive. */
+/**
+ * Returns the voters that may take over a partition. Balancing justifies neither a gap in a backup's archive, nor a
+ * node or link that may be sick.
+ */
 function balanceCandidates(context: Context, state: PartitionState): Replica[] {
   const { voters, leader } = state.record!;
   const lacksLog = (replica: Replica): boolean => lacksArchiveLog(context, state.partition, replica);
   const isLogLost = lacksLog({ id: leader!.replica, node: leader!.node });
-  return voters.filter((voter) => canLead(context, state, voter) && (isLogLost || !lacksLog(voter)));
+  const isWell = ({ node }: Replica): boolean =>
+    fitnessOf(context, state, node) === FITNESS.well &&
+    context.sickness.transferFitness(leader!.node, node) === FITNESS.well;
+  return voters.filter(
+    (voter) => canLead(context, state, voter) && isWell(voter) && (isLogLost || !lacksLog(voter)),
+  );
 }
 
 function handOver(context: Context, { partition, to }: Handover, now: number): void {
@@ -97,6 +108,20 @@ export function drainLeaders(context: Context, now: number): void {
     startChange(context, state, now, 'drain', target.id, null);
     active += 1;
   }
+}
+
+/**
+ * Starts a handover if a partition's leader is slow or refuses writes, and another voter is fitter. The number of
+ * such handovers is not limited, since their partitions suffer until they are done. Returns whether one was started.
+ */
+export function handOverIfSick(context: Context, state: PartitionState, now: number): boolean {
+  const fitness = fitnessOf(context, state, state.record!.leader!.node);
+  if (fitness < FITNESS.slow || fitness === FITNESS.stuck || now < state.avoidNotBefore) return false;
+  const target = bestTarget(context, state);
+  if (target === null || fitnessOf(context, state, target.node) >= fitness) return false;
+  logReplacement(context, state, 'handover');
+  startChange(context, state, now, 'avoid', target.id, null);
+  return true;
 }
 
 /**

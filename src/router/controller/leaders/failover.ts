@@ -7,7 +7,7 @@
  * for the old leader's Seal reply.
  * INVARIANT: Seals are sent only for a reservation that the store has confirmed.
  * INVARIANT: a leader is recorded only after a quorum of each voter set has sealed the epoch, and it is the
- * replica with the highest last (epoch, index) among the counted replies. If one of two voters is lost, the
+ * replica with the highest last (epoch, index) among the replies of such a quorum. If one of two voters is lost, the
  * other alone counts as that quorum (`two-voters.ts`).
  * Source: docs/internals/protocol.md, "Failover"; the state diagram is in docs/internals/controller.md.
  */
@@ -15,6 +15,7 @@
 import { backoff } from '../../../common/backoff.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import type { ReplicaReport, SealReply } from '../../../wire/protocol/index.ts';
+import { FITNESS } from '../sickness/index.ts';
 import {
   type Context,
   confirmEstablished,
@@ -37,6 +38,7 @@ import {
   writeRecord,
 } from '../state/index.ts';
 import { isInLeaderZone } from './leader-zone.ts';
+import { fitnessOf, isStuck, logReplacement, stuckLeaderProblem } from './sick-leaders.ts';
 import { hasLostOneOfTwo, hasOneOfTwoVotersLeft } from './two-voters.ts';
 
 /** Seal replies, keyed by replica id. */
@@ -100,6 +102,8 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
     return `leader's node ${leader.node} restarted (boot ${boot}, was ${leader.boot})`;
   const health = context.nodes.health(state.partition, { id: leader.replica, node: leader.node });
   if (health === 'lost') return `leader's replica on ${leader.node} is lost`;
+  const sickness = stuckLeaderProblem(context, state, now);
+  if (sickness !== '') return sickness;
   const report = context.nodes.reportOf(state.partition, leader);
   if (report?.ledEpoch !== record.epoch) {
     const timeoutMs = backoff(context.options.leadTimeoutMs, context.options.establishMsMax, state.failures);
@@ -127,6 +131,8 @@ export function failOver(context: Context, state: PartitionState, now: number, r
   const record = state.record!;
   const level = isLeaderStoppedCleanly(context, record) ? 'info' : 'warn';
   emit(context, level, 'failover_started', { partition: state.partition, epoch: record.epoch, reason });
+  if (context.nodes.isAlive(record.leader!.node) && reason === stuckLeaderProblem(context, state, now))
+    logReplacement(context, state, 'failover');
   context.stableSince = now;
   // No Prepare has been sent and no epoch reserved, so the planned change can simply be dropped.
   if (state.change !== null && state.change.lastPrepare === undefined && state.change.reservationId === '')
@@ -225,7 +231,9 @@ export function stepSealing(context: Context, state: PartitionState, now: number
   state.quorumAt ??= now;
   if (awaitsRemainingReplies(context, state, now, replies) || awaitsOldLeader(context, state, now, replies))
     return;
-  chooseLeader(context, state, replies);
+  const preferred = withoutStuckLogs(context, state, replies);
+  if (preferred === null && awaitsFitterVoter(context, state, now, replies)) return;
+  chooseLeader(context, state, preferred ?? replies);
 }
 
 /**
@@ -336,15 +344,41 @@ function awaitsRemainingReplies(
 }
 
 /**
- * Returns whether a planned change should keep waiting for the old leader's Seal reply. If that leader dies
- * or times out, the change is logged and continues as an unplanned failover.
+ * Returns the replies among which to choose the leader so that it is not stuck, or null if there are none. A leader
+ * that is cut off from its followers has the longest log, so its reply must be left out. That is as safe as if it
+ * had not answered, since the remaining replies still come from a quorum.
+ */
+function withoutStuckLogs(context: Context, state: PartitionState, replies: Replies): Replies | null {
+  const record = state.record!;
+  const longestFit = replicasToSeal(record)
+    .flatMap(({ id, node }) => (isStuck(context, state, node) ? [] : (replies.get(id) ?? [])))
+    .sort(compareLogs)
+    .at(-1);
+  if (longestFit === undefined) return null;
+  const kept = new Map([...replies].filter(([, reply]) => compareLogs(reply, longestFit) <= 0));
+  return missingQuorum(context, record, kept) === '' ? kept : null;
+}
+
+/** Returns whether to wait for the Seal reply of a voter that is not stuck, instead of choosing one that is. */
+function awaitsFitterVoter(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
+  if (now - state.quorumAt! >= context.options.requiredSealMs) return false;
+  return state.record!.voters.some(({ id, node }) => !replies.has(id) && !isStuck(context, state, node));
+}
+
+/**
+ * Returns whether a planned change should keep waiting for the old leader's Seal reply. If that leader dies,
+ * gets stuck or times out, the change is logged and continues as an unplanned failover.
  */
 function awaitsOldLeader(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   const change = state.change;
-  if (change === null || change.unplanned || replies.has(change.leader.replica)) return false;
+  if (change === null || change.unplanned) return false;
+  // A sick leader answers slowly. It has acknowledged nothing that the level target lacks, so its reply is not needed.
+  if (change.reason === 'avoid' && change.isTargetLevel && replies.has(change.target)) return false;
+  const isLeaderStuck = isStuck(context, state, change.leader.node);
+  if (replies.has(change.leader.replica) && !isLeaderStuck) return false;
   const since = change.reservedAt ?? now;
   const isWithinTimeout = now - since < context.options.requiredSealMs;
-  if (isWithinTimeout && context.nodes.isAlive(change.leader.node)) return true;
+  if (isWithinTimeout && context.nodes.isAlive(change.leader.node) && !isLeaderStuck) return true;
   change.unplanned = true;
   const areBothStopping =
     context.nodes.shutdowns.hasAnnounced(change.leader) && isSuccessorStopping(context, state, change);
@@ -414,11 +448,15 @@ function rank(context: Context, state: PartitionState, replica: Replica): number
   const record = state.record!;
   const penaltyUnless = (condition: boolean): number => (condition ? 0 : 1);
   const first = record.configuration === 1 && state.lastLeader === null;
+  const fitness = fitnessOf(context, state, replica.node);
   return [
     penaltyUnless(hasReplica(record.voters, replica.id)),
     penaltyUnless(context.nodes.live(replica.node) !== null),
+    penaltyUnless(fitness < FITNESS.stuck),
     penaltyUnless(!context.nodes.isDraining(replica.node)),
+    Math.max(fitness, FITNESS.doubtful),
     penaltyUnless(state.change?.preferred === replica.id),
+    fitness,
     penaltyUnless(!lacksArchiveLog(context, state.partition, replica)),
     penaltyUnless(isInLeaderZone(context, replica.node)),
     penaltyUnless(state.lastLeader?.replica === replica.id),

@@ -1,6 +1,6 @@
 /**
  * Starts a new epoch while the leader is alive, either to hand over the leadership (because its node shuts
- * down, for balancing, or because the leader is not a voter) or to change the voters (repair or move). It
+ * down or is sick, for balancing, or because the leader is not a voter) or to change the voters (repair or move). It
  * sends the leader a Prepare message, which pauses writes, waits for the target replica to catch up, and
  * reserves the epoch. `failover.ts` then seals the replicas and chooses the leader.
  * INVARIANT: once a Prepare has been sent, a new epoch always follows, because the old leader stays paused
@@ -9,6 +9,7 @@
 
 import { backoff } from '../../../common/backoff.ts';
 import type { Replica } from '../../../common/topology.ts';
+import { FITNESS } from '../sickness/index.ts';
 import {
   type Context,
   emit,
@@ -22,6 +23,7 @@ import {
 } from '../state/index.ts';
 import { isSuccessorStopping, reserveEpoch } from './failover.ts';
 import { isInLeaderZone } from './leader-zone.ts';
+import { fitnessOf } from './sick-leaders.ts';
 
 /**
  * The maximum number of log entries by which a follower may lag and still be a preferred handover target. A
@@ -55,6 +57,7 @@ export function startChange(
     reservationId: '',
     reservedAt: null,
     unplanned: false,
+    isTargetLevel: false,
   };
   emit(context, 'info', 'planned_change_started', { partition: state.partition, epoch, reason, target });
 }
@@ -76,8 +79,8 @@ export function stepPrepare(
     report.paused &&
     report.levelTarget === change.target &&
     change.lastPrepare !== undefined;
-  const isOverdue = now - change.startedAt >= context.options.prepareMs;
-  if (isCaughtUp || isOverdue) {
+  if (isCaughtUp || isOverdue(context, state, change, now)) {
+    change.isTargetLevel = isCaughtUp;
     const { epoch, target } = change;
     const level = isSuccessorStopping(context, state, change) ? 'info' : 'warn';
     if (!isCaughtUp)
@@ -99,6 +102,17 @@ export function stepPrepare(
   context.outbox.prepares.push({ node: change.leader.node, prepare: message });
 }
 
+/** Returns whether a planned change has waited long enough for its target, or the target cannot catch up any more. */
+function isOverdue(context: Context, state: PartitionState, change: PlannedChange, now: number): boolean {
+  const { options, sickness } = context;
+  const { voters, learners } = state.record!;
+  const from = change.leader.node;
+  const to = [...voters, ...learners].find(({ id }) => id === change.target)?.node ?? from;
+  if (to !== from && sickness.transferFitness(from, to) >= FITNESS.refusing) return true;
+  const isUrgent = change.reason === 'avoid' && fitnessOf(context, state, from) === FITNESS.refusing;
+  return now - change.startedAt >= (isUrgent ? options.urgentPrepareMs : options.prepareMs);
+}
+
 /**
  * Ends a planned change, either because its new epoch has a leader or because a different epoch was reserved
  * first. If the partition did not end up with the intended leader and voters, its next planned change is
@@ -117,6 +131,8 @@ export function finishChange(context: Context, state: PartitionState, now: numbe
   state.changeNotBefore = reached
     ? now
     : now + backoff(planBackoffMs, planBackoffMsMax, state.changeFailures - 1);
+  if (change.reason === 'avoid' && record.leader?.replica === change.leader.replica)
+    state.avoidNotBefore = state.changeNotBefore;
   // An orderly handover goes to another voter if its target answers the Seal a moment later. That does no harm.
   const isOrderlyHandover = change.voters === null && !change.unplanned;
   const isRoutine = reached || isOrderlyHandover || isSuccessorStopping(context, state, change);
@@ -131,8 +147,8 @@ export function finishChange(context: Context, state: PartitionState, now: numbe
 }
 
 /**
- * Returns the voter that should lead next, or null if none is eligible (see `canLead`). Prefers voters that
- * are not far behind, then those with the log that backup services need, then those in the leader zone,
+ * Returns the voter that should lead next, or null if none is eligible (see `canLead`). Prefers the fittest voters,
+ * then those that are not far behind, then those with the log that backup services need, then those in the leader zone,
  * then those whose node leads the fewest partitions.
  */
 export function bestTarget(context: Context, state: PartitionState): Replica | null {
@@ -146,8 +162,10 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
   const outside = (replica: Replica): number => (isInLeaderZone(context, replica.node) ? 0 : 1);
   const lacksLog = (replica: Replica): number => Number(lacksArchiveLog(context, state.partition, replica));
+  const fitness = ({ node }: Replica): number => fitnessOf(context, state, node);
   candidates.sort(
     (a, b) =>
+      fitness(a) - fitness(b) ||
       behind(a) - behind(b) ||
       lacksLog(a) - lacksLog(b) ||
       outside(a) - outside(b) ||
@@ -159,7 +177,8 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
 
 /**
  * Returns whether a voter can take over the leadership: it is healthy and not the leader, and its node is
- * connected, alive, not shutting down and not being drained of its replicas.
+ * connected, alive, not shutting down and not being drained of its replicas. The leader must be able to
+ * bring it up to date, and it must be able to commit.
  */
 export function canLead(context: Context, state: PartitionState, replica: Replica): boolean {
   return (
@@ -167,7 +186,9 @@ export function canLead(context: Context, state: PartitionState, replica: Replic
     context.nodes.live(replica.node) !== null &&
     !context.nodes.isDraining(replica.node) &&
     context.store.node(replica.node)?.membership !== 'NODE_LEAVING' &&
-    context.nodes.health(state.partition, replica) === 'healthy'
+    context.nodes.health(state.partition, replica) === 'healthy' &&
+    context.sickness.transferFitness(state.record!.leader!.node, replica.node) < FITNESS.stuck &&
+    fitnessOf(context, state, replica.node) < FITNESS.stuck
   );
 }
 

@@ -85,6 +85,8 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
     if (now < until)
       return `the disk of ${move.to} was full; retrying in ${Math.ceil((until - now) / 1_000)} s`;
     if (context.nodes.isDraining(move.to)) return `${move.to} is being stopped`;
+    const avoidance = context.sickness.trust.avoidanceOf(move.to);
+    if (avoidance !== null) return `${move.to} is avoided as sick: ${avoidance.evidence}`;
   }
   if (now < state.changeNotBefore)
     return 'the new replica did not catch up in time; the move will be retried';

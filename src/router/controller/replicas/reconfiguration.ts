@@ -195,7 +195,7 @@ function isLostVoter(context: Context, state: PartitionState, replica: Replica, 
 function isAtChangeLimit(context: Context, now: number): boolean {
   const { plannedMax, reconfigureMs } = context.options;
   const isCounted = ({ reason, startedAt }: PlannedChange): boolean =>
-    reason !== 'drain' && now - startedAt < reconfigureMs;
+    reason !== 'drain' && reason !== 'avoid' && now - startedAt < reconfigureMs;
   return countChanges(context, isCounted) >= plannedMax;
 }
 

@@ -28,13 +28,23 @@ export function writeNodes(context: Context, now: number): void {
       stored !== null && !verdict.alive ? { ...stored, alive: false, reason: verdict.reason } : stored;
     const updated =
       present === null ? known : { ...present, formerRuns: nextFormerStarts(stored, present.incarnation) };
-    const next = updated === null ? null : { ...updated, membership };
+    const next = updated === null ? null : { ...updated, membership, ...avoidanceField(context, id, stored) };
     if (next === null || (stored !== null && sameNode(stored, next))) {
       pending.membership.delete(id);
       continue;
     }
     store.write([{ key, revision: store.revisionOf(key) + 1, value: next }]);
   }
+}
+
+/** Returns the field `avoided` of a node's record. The record of a node that was never avoided does not have it. */
+function avoidanceField(
+  { sickness }: Context,
+  id: string,
+  stored: NodeRecord | null,
+): Pick<NodeRecord, 'avoided'> {
+  const avoided = sickness.trust.avoidanceOf(id);
+  return avoided === null && !stored?.avoided ? {} : { avoided };
 }
 
 /**
@@ -111,6 +121,8 @@ function sameNode(a: NodeRecord, b: NodeRecord): boolean {
   return (
     fields.every((field) => a[field] === b[field]) &&
     a.protocol === b.protocol &&
+    a.avoided?.reason === b.avoided?.reason &&
+    a.avoided?.evidence === b.avoided?.evidence &&
     (a.reason === STOP_ANNOUNCED) === (b.reason === STOP_ANNOUNCED) &&
     (a.membership ?? 'NODE_MEMBER') === (b.membership ?? 'NODE_MEMBER')
   );

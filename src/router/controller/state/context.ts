@@ -16,6 +16,7 @@ import type {
   StoredAccess,
 } from '../../../common/topology.ts';
 import type { AckName, SealReply, StuckVoter } from '../../../wire/protocol/index.ts';
+import { Sickness } from '../sickness/index.ts';
 import { type ControllerEvent, Outbox } from './effects.ts';
 import { NodeRegistry } from './nodes.ts';
 import type { ControllerOptions } from './options.ts';
@@ -39,7 +40,7 @@ export interface LastSend {
  * sent, a new epoch always follows.
  */
 export interface PlannedChange {
-  readonly reason: 'drain' | 'balance' | 'outside' | 'repair' | 'move' | 'resume' | 'jump';
+  readonly reason: 'drain' | 'avoid' | 'balance' | 'outside' | 'repair' | 'move' | 'resume' | 'jump';
   /** The partition's epoch when the planned change began. `leader` is the leader of that epoch. */
   readonly epoch: number;
   readonly leader: Leader;
@@ -63,6 +64,8 @@ export interface PlannedChange {
    * True if the old leader did not answer the Seal, so the planned change continues as an unplanned failover.
    */
   unplanned: boolean;
+  /** True if the paused leader has reported that the target has its whole log. */
+  isTargetLevel: boolean;
 }
 
 /** The controller's state for one partition. Times are milliseconds on the monotonic clock. */
@@ -147,6 +150,8 @@ export class PartitionState {
   changeFailures = 0;
   /** The earliest time at which the next planned change may start. */
   changeNotBefore = 0;
+  /** The same for a handover away from a sick leader, which waits only after a failure of its own kind. */
+  avoidNotBefore = 0;
   /** The voter move that is in progress or about to start. Null if there is none. */
   move: VoterMove | null = null;
   /** The last learner of a move that had to wait for the backup archives, and when it began to wait. */
@@ -233,6 +238,7 @@ export class Context {
   readonly options: ControllerOptions;
   readonly random: Random;
   readonly nodes: NodeRegistry;
+  readonly sickness = new Sickness();
   readonly store = new StoreView();
   readonly partitions = new Map<number, PartitionState>();
   /** The number of partitions that each node leads, by node id. */

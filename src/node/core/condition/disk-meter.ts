@@ -1,0 +1,67 @@
+/** Times a node's WAL fsyncs, at no cost per record. All times are those of the node's `RunningClock`, in ms. */
+import { SLOW_FSYNC_MS } from '../../../common/limits.ts';
+import type { NodeCondition } from '../../../wire/protocol/index.ts';
+import { Rate, Window } from './windows.ts';
+
+/** A disk whose speed is in question gets a probe after this long without a write. */
+const PROBE_AFTER_MS = 400;
+/** A disk that was slow is probed until this long after its last real write, which is enough for a verdict. */
+const PROBE_FOR_MS = 8_000;
+
+/** Measures one node's disk. */
+export class DiskMeter {
+  readonly #fsyncs = new Window();
+  readonly #bytes = new Rate();
+  /** When the fsync in progress began. Null while everything is durable. */
+  #waitingSince: number | null = null;
+  #idleSince = 0;
+  #isProbing = false;
+  #lastWriteAt = 0;
+  #fsyncMs = 0;
+
+  /** Notes that a record was appended while all earlier ones were durable. */
+  onBusy(time: number): void {
+    this.#waitingSince = time;
+  }
+
+  /** Notes that an fsync has returned. `hasMore` says whether later records wait for the next one. */
+  onDurable(time: number, hasMore: boolean): void {
+    if (this.#waitingSince === null) return;
+    const tookMs = time - this.#waitingSince;
+    // A slow fsync delays more writes than a fast one, in proportion to its duration.
+    this.#fsyncs.add(tookMs, Math.max(tookMs, 0.01));
+    this.#waitingSince = hasMore ? time : null;
+    this.#idleSince = time;
+    if (!this.#isProbing) this.#lastWriteAt = time;
+    this.#isProbing = false;
+  }
+
+  /** Discards the wait so far, because waiting for disk space says nothing about the disk's speed. */
+  onFull(time: number): void {
+    if (this.#waitingSince !== null) this.#waitingSince = time;
+  }
+
+  /**
+   * Returns whether the node should now write a record only to time it. Without probes, a node that gets few writes
+   * could show neither that its disk stays slow nor that it has recovered.
+   */
+  takeProbe(time: number, isAvoided: boolean): boolean {
+    if (this.#waitingSince !== null || time - this.#idleSince < PROBE_AFTER_MS) return false;
+    const wasSlow = this.#fsyncMs >= SLOW_FSYNC_MS && time - this.#lastWriteAt < PROBE_FOR_MS;
+    this.#isProbing = isAvoided || wasSlow;
+    return this.#isProbing;
+  }
+
+  sample(
+    time: number,
+    elapsedMs: number,
+    appendedBytes: number,
+  ): Pick<NodeCondition, 'fsyncMs' | 'stalledMs' | 'walBytesPerSecond'> {
+    this.#fsyncMs = Math.round(this.#fsyncs.advance());
+    return {
+      fsyncMs: this.#fsyncMs,
+      stalledMs: Math.round(time - (this.#waitingSince ?? time)),
+      walBytesPerSecond: this.#bytes.advance(appendedBytes, elapsedMs),
+    };
+  }
+}

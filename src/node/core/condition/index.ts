@@ -1,0 +1,5 @@
+/**
+ * Measures how well a node can write, run and reach the other nodes. Heartbeats carry the result to the controller,
+ * which compares the nodes. `meter.ts` builds each sample from the other files' measurements.
+ */
+export { ConditionMeter } from './meter.ts';

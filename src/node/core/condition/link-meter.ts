@@ -1,0 +1,61 @@
+/** Measures a node's link to one other node. All times are those of the node's `RunningClock`, in ms. */
+import type { LinkCondition, PeerMessage } from '../../../wire/protocol/index.ts';
+import { Rate, Window } from './windows.ts';
+
+/** The shortest round trip is remembered for one to two such periods, so a lasting change of route becomes normal. */
+const NORMAL_PERIOD_MS = 3_600_000;
+
+/** Returns the bytes of the entries or rows in a message. Other messages are too small to fill a link. */
+function payloadBytes({ append, snapshotChunk }: PeerMessage): number {
+  let bytes = 0;
+  const parts = append?.entries ?? snapshotChunk?.values;
+  if (parts !== undefined) for (const part of parts) bytes += part.length;
+  return bytes;
+}
+
+/** Measures the link to the node `node`. */
+export class LinkMeter {
+  readonly #node: string;
+  readonly #roundTrips = new Window();
+  readonly #rate = new Rate();
+  #heardAt: number;
+  #receivedBytes = 0;
+  #periodEndsAt: number;
+  #shortestMs = Number.POSITIVE_INFINITY;
+  #shortestBeforeMs = Number.POSITIVE_INFINITY;
+
+  constructor(node: string, time: number) {
+    this.#node = node;
+    this.#heardAt = time;
+    this.#periodEndsAt = time + NORMAL_PERIOD_MS;
+  }
+
+  /** Notes that something has arrived: these messages, or a part of a large one. */
+  onReceived(time: number, messages: readonly PeerMessage[]): void {
+    this.#heardAt = time;
+    for (const message of messages) this.#receivedBytes += payloadBytes(message);
+  }
+
+  onRoundTrip(tookMs: number): void {
+    // A round trip of 0 would read as unknown.
+    const roundTripMs = Math.max(tookMs, 0.01);
+    this.#roundTrips.add(roundTripMs, 1);
+    this.#shortestMs = Math.min(this.#shortestMs, roundTripMs);
+  }
+
+  sample(time: number, elapsedMs: number): LinkCondition {
+    if (time >= this.#periodEndsAt) {
+      this.#periodEndsAt = time + NORMAL_PERIOD_MS;
+      this.#shortestBeforeMs = this.#shortestMs;
+      this.#shortestMs = Number.POSITIVE_INFINITY;
+    }
+    const normalMs = Math.min(this.#shortestMs, this.#shortestBeforeMs);
+    return {
+      node: this.#node,
+      silentMs: Math.round(time - this.#heardAt),
+      roundTripMs: Math.ceil(this.#roundTrips.advance()),
+      normalRoundTripMs: Number.isFinite(normalMs) ? Math.ceil(normalMs) : 0,
+      receivedBytesPerSecond: this.#rate.advance(this.#receivedBytes, elapsedMs),
+    };
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Samples a node's condition about four times a second, and sends the pings and disk probes that this needs.
+ * The node only measures. The controller compares the samples of all nodes (src/router/controller/sickness/).
+ * INVARIANT: a quiescent node sends its pings together with its idle heartbeats, so they wake no process.
+ */
+import { CONDITION_PROTOCOL } from '../../../common/protocol-versions.ts';
+import { SLOW_TICK_MS, TICK_MS } from '../../../common/ticks.ts';
+import type { NodeRecord } from '../../../common/topology.ts';
+import type { NodeCondition, PeerMessage, Ping } from '../../../wire/protocol/index.ts';
+import { NO_ADDRESS, type PeerProtocols } from '../host/index.ts';
+import { DiskMeter } from './disk-meter.ts';
+import { LinkMeter } from './link-meter.ts';
+import { RunningClock } from './running-clock.ts';
+import { Rate } from './windows.ts';
+
+/** The shortest time between two samples. It is less than a slow tick, so that each slow tick takes one. */
+const SAMPLE_MS = SLOW_TICK_MS - TICK_MS;
+
+/** What a `ConditionMeter` needs from its node. */
+export interface MeteredNode {
+  readonly now: number;
+  readonly options: { readonly nodeId: string; readonly boot: number };
+  readonly protocols: PeerProtocols;
+  readonly isIdleHeartbeatTick: boolean;
+  readonly diskFull: boolean;
+  readonly appendedBytes: number;
+  relay(node: string, message: PeerMessage): void;
+  /** Appends a WAL record that changes nothing. */
+  probeDisk(): void;
+}
+
+/** Measures the condition of one node. */
+export class ConditionMeter {
+  /** The latest sample. Null before the first one. */
+  latest: NodeCondition | null = null;
+  /** The CPU time that the process has used, in ms. The shell keeps it up to date. */
+  cpuMs = 0;
+  readonly #node: MeteredNode;
+  readonly #clock = new RunningClock();
+  readonly #disk = new DiskMeter();
+  readonly #cpu = new Rate();
+  #links = new Map<string, LinkMeter>();
+  #isDiskAvoided = false;
+  #isQuiescent = false;
+  #hasTicked = false;
+  #sampledAt: number | null = null;
+  #isReported = true;
+
+  constructor(node: MeteredNode) {
+    this.#node = node;
+  }
+
+  get #time(): number {
+    return this.#clock.read(this.#node.now);
+  }
+
+  /** Sets the nodes of the cluster, which include this one. */
+  setMembers(members: readonly NodeRecord[]): void {
+    const { nodeId } = this.#node.options;
+    const peers = members.filter(({ id }) => id !== nodeId);
+    this.#links = new Map(peers.map(({ id }) => [id, this.#links.get(id) ?? new LinkMeter(id, this.#time)]));
+    const reason = members.find(({ id }) => id === nodeId)?.avoided?.reason;
+    this.#isDiskAvoided = reason === 'disk_slow' || reason === 'disk_stalled';
+  }
+
+  /** Notes that a WAL record was appended while all earlier ones were durable. */
+  onDiskBusy(): void {
+    this.#disk.onBusy(this.#time);
+  }
+
+  /** Notes that an fsync of the WAL has returned. `hasMore` says whether later records wait for the next one. */
+  onDurable(hasMore: boolean): void {
+    this.#disk.onDurable(this.#time, hasMore);
+  }
+
+  /** Notes that messages have arrived from `peer`. The list is empty if only a part of a large one has. */
+  onReceived(peer: string, messages: readonly PeerMessage[]): void {
+    this.#links.get(peer)?.onReceived(this.#time, messages);
+  }
+
+  onPing(peer: string, ping: Ping): void {
+    this.#node.relay(peer, { ...NO_ADDRESS, body: 'pong', pong: ping });
+  }
+
+  onPong(peer: string, { boot, sentAt }: Ping): void {
+    if (boot === this.#node.options.boot) this.#links.get(peer)?.onRoundTrip(this.#time - sentAt / 1_000);
+  }
+
+  /** Takes a sample and sends pings, if they are due. */
+  tick(): void {
+    const { now, isIdleHeartbeatTick, diskFull } = this.#node;
+    this.#clock.tick(now);
+    this.#hasTicked = true;
+    if (diskFull) this.#disk.onFull(this.#time);
+    const isSampleDue = this.#sampledAt === null || now - this.#sampledAt >= SAMPLE_MS;
+    if (isSampleDue) this.#sample();
+    if (this.#isQuiescent ? isIdleHeartbeatTick : isSampleDue) this.#pingAll();
+    if (isSampleDue && !diskFull && this.#disk.takeProbe(this.#time, this.#isDiskAvoided))
+      this.#node.probeDisk();
+  }
+
+  /** Call it at the end of each turn. After a turn with a tick, the shell slows a quiescent node's ticks down. */
+  endTurn(node: { readonly isQuiescent: boolean }): void {
+    if (!this.#hasTicked) return;
+    this.#hasTicked = false;
+    this.#isQuiescent = node.isQuiescent;
+    if (this.#isQuiescent) this.#clock.expectSlowTick();
+  }
+
+  /** Returns the latest sample for a heartbeat, or null if an earlier heartbeat has carried it. */
+  takeUpdate(): NodeCondition | null {
+    if (this.#isReported) return null;
+    this.#isReported = true;
+    return this.latest;
+  }
+
+  #sample(): void {
+    const { now, appendedBytes, diskFull } = this.#node;
+    const elapsedMs = now - (this.#sampledAt ?? now);
+    const time = this.#time;
+    this.#sampledAt = now;
+    this.#isReported = false;
+    this.latest = {
+      ...this.#disk.sample(time, elapsedMs, appendedBytes),
+      refusesWrites: diskFull,
+      pauseMs: Math.round(this.#clock.pauses.advance()),
+      cpuPercent: Math.round(this.#cpu.advance(this.cpuMs, elapsedMs) / 10),
+      links: [...this.#links.values()].map((link) => link.sample(time, elapsedMs)),
+    };
+  }
+
+  #pingAll(): void {
+    const { options, protocols } = this.#node;
+    const ping = { boot: options.boot, sentAt: Math.floor(this.#time * 1_000) };
+    for (const peer of this.#links.keys())
+      if (protocols.supports(peer, CONDITION_PROTOCOL))
+        this.#node.relay(peer, { ...NO_ADDRESS, body: 'ping', ping });
+  }
+}

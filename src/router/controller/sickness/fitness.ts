@@ -1,0 +1,115 @@
+/**
+ * Says how well a node could lead a partition, given what is wrong with the nodes and links. A leader is as fit as
+ * it is itself, and as the best quorum that it can form: a sick follower or a bad link matters only if every quorum
+ * needs it. The controller moves a leadership only to a voter that is strictly fitter, so it never moves in a circle.
+ */
+import { type Avoidance, quorumSize } from '../../../common/topology.ts';
+import type { LinkSymptom } from './symptoms.ts';
+
+/** The grades of fitness. Lower is better. */
+export const FITNESS = {
+  well: 0,
+  /** Nothing is known to be wrong now, but the node is still avoided, or shows a symptom that is not yet confirmed. */
+  doubtful: 1,
+  slow: 2,
+  /** It could not serve all writes, but could hand its leadership over. */
+  refusing: 3,
+  /** It could commit nothing, so only a failover could replace it. */
+  stuck: 4,
+} as const;
+export type Fitness = (typeof FITNESS)[keyof typeof FITNESS];
+
+/** The confirmed troubles of the cluster at one moment. */
+export interface Diagnosis {
+  readonly live: ReadonlySet<string>;
+  /** The worst trouble of each node, apart from its links. */
+  readonly nodes: ReadonlyMap<string, Avoidance>;
+  /** The links that are cut or slow, by `linkKey`. */
+  readonly links: ReadonlyMap<string, LinkSymptom>;
+}
+
+const AS_LEADER: Record<Avoidance['reason'], Fitness> = {
+  disk_stalled: FITNESS.stuck,
+  links_cut: FITNESS.stuck,
+  disk_full: FITNESS.refusing,
+  unreachable_from_router: FITNESS.refusing,
+  paused: FITNESS.slow,
+  disk_slow: FITNESS.slow,
+  links_slow: FITNESS.slow,
+};
+/** A follower needs no router. */
+const AS_FOLLOWER: typeof AS_LEADER = { ...AS_LEADER, unreachable_from_router: FITNESS.well };
+
+function worse(a: Fitness, b: Fitness): Fitness {
+  return a > b ? a : b;
+}
+
+/** Returns the key of the link between two nodes, which is the same in both directions. */
+export function linkKey(a: string, b: string): string {
+  return a < b ? `${a} ${b}` : `${b} ${a}`;
+}
+
+/** Returns the fitness of the link between two live nodes. */
+function linkFitness({ links }: Diagnosis, a: string, b: string): Fitness {
+  const link = links.get(linkKey(a, b));
+  if (link === undefined) return FITNESS.well;
+  return link.kind === 'cut' ? FITNESS.stuck : FITNESS.slow;
+}
+
+function ownFitness({ live, nodes }: Diagnosis, node: string, grades: typeof AS_LEADER): Fitness {
+  if (!live.has(node)) return FITNESS.stuck;
+  const trouble = nodes.get(node);
+  return trouble === undefined ? FITNESS.well : grades[trouble.reason];
+}
+
+/** Returns how well the node `follower` could follow a leader on the node `leader`. */
+export function followerFitness(diagnosis: Diagnosis, leader: string, follower: string): Fitness {
+  return worse(ownFitness(diagnosis, follower, AS_FOLLOWER), linkFitness(diagnosis, leader, follower));
+}
+
+/** Returns the fitness of the best quorum of `voters` that `leader` can form, leaving the leader's own state out. */
+function quorumFitness(diagnosis: Diagnosis, leader: string, voters: readonly string[]): Fitness {
+  const grades = voters.map((voter) =>
+    voter === leader ? FITNESS.well : followerFitness(diagnosis, leader, voter),
+  );
+  return grades.sort((a, b) => a - b)[quorumSize(voters.length) - 1]!;
+}
+
+/** Returns how well the node `leader` could lead a partition whose voters are on the nodes `voters`. */
+export function leaderFitness(diagnosis: Diagnosis, leader: string, voters: readonly string[]): Fitness {
+  return worse(ownFitness(diagnosis, leader, AS_LEADER), quorumFitness(diagnosis, leader, voters));
+}
+
+/**
+ * Returns the nodes whose links make them worse leaders of some partition than another of its voters. One bad link
+ * between two of three voters blames neither, because each still has a quorum.
+ */
+export function blameLinks(
+  diagnosis: Diagnosis,
+  voterSets: Iterable<readonly string[]>,
+): Map<string, Avoidance> {
+  const blamed = new Map<string, Avoidance>();
+  if (diagnosis.links.size === 0) return blamed;
+  for (const voters of voterSets) {
+    const best = Math.min(...voters.map((voter) => leaderFitness(diagnosis, voter, voters)));
+    for (const node of voters) {
+      const grade = quorumFitness(diagnosis, node, voters);
+      if (!diagnosis.live.has(node) || grade <= best || blamed.get(node)?.reason === 'links_cut') continue;
+      const peers = voters.filter((peer) => linkFitness(diagnosis, node, peer) >= grade).sort();
+      if (peers.length > 0) blamed.set(node, describeLinks(diagnosis, node, peers));
+    }
+  }
+  return blamed;
+}
+
+function describeLinks({ links }: Diagnosis, node: string, peers: readonly string[]): Avoidance {
+  const names = peers.join(' and ');
+  const slow = peers.map((peer) => links.get(linkKey(node, peer))!).find(({ kind }) => kind === 'slow');
+  if (slow === undefined)
+    return {
+      reason: 'links_cut',
+      evidence: `it cannot exchange messages with ${names}, so it has no working quorum`,
+    };
+  const evidence = `round trips between it and ${names} take ${slow.roundTripMs} ms instead of ${slow.expectedMs} ms`;
+  return { reason: 'links_slow', evidence };
+}

@@ -1,0 +1,102 @@
+/**
+ * Keeps what nodes and routers have reported, and when. It also knows since when each node has run without
+ * interruption, because a node that was paused or restarted is silent through no fault of its links.
+ */
+import type { NodeCondition } from '../../../wire/protocol/index.ts';
+
+/** A longer gap between two heartbeats means that the node, or its stream to the controller, was interrupted. */
+const HEARTBEAT_GAP_MS_MAX = 500;
+/** The time that the other processes get to reconnect to a node that has started, or was declared dead. */
+const RECONNECT_MS = 2_000;
+/** A router's report counts for this long. */
+const ROUTER_REPORT_MS = 2_000;
+/** The longest fsync of a node is remembered for this long, since reports of one common stall end at different times. */
+const PEAK_MS = 3_000;
+/** A node's lapses, the times that it was declared dead and came back without a restart, count for this long. */
+const LAPSE_MS = 300_000;
+
+/** What is known about a live node that has reported its condition. */
+export interface NodeView {
+  readonly id: string;
+  readonly zone: string;
+  readonly condition: NodeCondition;
+  /** For how long the node has certainly run, and could be reached by a working link. */
+  readonly steadyMs: number;
+  /** The longest fsync of the last seconds, finished or not. */
+  readonly fsyncPeakMs: number;
+  /** The number of its recent lapses, and whether one has ended since the last view was taken. */
+  readonly lapses: number;
+  readonly hasJustLapsed: boolean;
+}
+
+interface Observed {
+  condition: NodeCondition | null;
+  heartbeatAt: number;
+  steadySince: number;
+  peak: { readonly ms: number; readonly at: number };
+  lapsesAt: number[];
+  hasJustLapsed: boolean;
+}
+
+/** The latest reports of all nodes and routers. Times are in ms on the controller's monotonic clock. */
+export class Observations {
+  readonly #nodes = new Map<string, Observed>();
+  readonly #routers = new Map<string, { readonly at: number; readonly unreachable: readonly string[] }>();
+
+  /** Notes the first contact with a node's process. What an earlier process has reported no longer holds. */
+  onStarted(now: number, id: string): void {
+    this.#nodes.set(id, {
+      condition: null,
+      heartbeatAt: now,
+      steadySince: now + RECONNECT_MS,
+      peak: { ms: 0, at: now },
+      lapsesAt: [],
+      hasJustLapsed: false,
+    });
+  }
+
+  /** Notes that a node that was declared dead is back, with the same process. */
+  onRevived(now: number, id: string): void {
+    const node = this.#nodes.get(id);
+    if (node === undefined) return;
+    node.steadySince = now + RECONNECT_MS;
+    node.lapsesAt = [...node.lapsesAt.filter((at) => now - at < LAPSE_MS), now];
+    node.hasJustLapsed = true;
+  }
+
+  onHeartbeat(now: number, id: string, condition: NodeCondition | null): void {
+    const node = this.#nodes.get(id);
+    if (node === undefined) return;
+    if (now - node.heartbeatAt > HEARTBEAT_GAP_MS_MAX) node.steadySince = Math.max(node.steadySince, now);
+    node.heartbeatAt = now;
+    if (condition === null) return;
+    node.condition = condition;
+    const ms = Math.max(condition.fsyncMs, condition.stalledMs);
+    if (ms >= node.peak.ms || now - node.peak.at > PEAK_MS) node.peak = { ms, at: now };
+  }
+
+  onRouterReport(now: number, router: string, unreachable: readonly string[]): void {
+    if (unreachable.length === 0) this.#routers.delete(router);
+    else this.#routers.set(router, { at: now, unreachable });
+  }
+
+  /** Returns the views of those of the live nodes that report their condition. Older builds do not. */
+  takeViews(now: number, live: readonly { readonly id: string; readonly zone: string }[]): NodeView[] {
+    return live.flatMap(({ id, zone }) => {
+      const node = this.#nodes.get(id);
+      if (!node?.condition) return [];
+      const { condition, hasJustLapsed } = node;
+      node.hasJustLapsed = false;
+      const steadyMs = node.heartbeatAt - node.steadySince;
+      const lapses = node.lapsesAt.filter((at) => now - at < LAPSE_MS).length;
+      return { id, zone, condition, steadyMs, fsyncPeakMs: node.peak.ms, lapses, hasJustLapsed };
+    });
+  }
+
+  /** Returns the nodes that each router cannot reach, for the routers that have recently reported any. */
+  routerReports(now: number): Map<string, readonly string[]> {
+    for (const [router, { at }] of this.#routers)
+      if (now - at > ROUTER_REPORT_MS) this.#routers.delete(router);
+    return new Map([...this.#routers].map(([router, { unreachable }]) => [router, unreachable]));
+  }
+}

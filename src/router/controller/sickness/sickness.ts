@@ -1,0 +1,130 @@
+/**
+ * Holds the controller's current assessment of which nodes and links are sick, and answers its questions about them.
+ * A fault that stops writes counts at once, and slowness only once it has lasted.
+ * INVARIANT: safety never depends on the assessment. It only chooses among leaders that the protocol allows.
+ */
+import { AVOIDANCE_REASONS, type Avoidance } from '../../../common/topology.ts';
+import {
+  blameLinks,
+  type Diagnosis,
+  FITNESS,
+  type Fitness,
+  followerFitness,
+  leaderFitness,
+  linkKey,
+} from './fitness.ts';
+import { Lasting } from './lasting.ts';
+import { Observations } from './observations.ts';
+import {
+  findBlockedDisks,
+  findLinkSymptoms,
+  findRelapses,
+  findSlowNodes,
+  findUnreachable,
+  type LinkSymptom,
+} from './symptoms.ts';
+import { type AvoidanceStatus, Trust } from './trust.ts';
+
+/** The shortest time between two assessments, in ms. */
+const ASSESS_MS = 80;
+/** A longer time between two assessments is a stall of the controller, and does not count as slowness of a node. */
+const ELAPSED_MS_MAX = 500;
+
+/** What an assessment needs to know about the cluster. */
+export interface AssessedCluster {
+  /** True if an operator has turned the rule off. */
+  readonly isOff: boolean;
+  liveNodes(): readonly { readonly id: string; readonly zone: string }[];
+  /** Returns the nodes of the voters of each partition. */
+  voterSets(): Iterable<readonly string[]>;
+}
+
+/** Merges findings about nodes, and keeps the worst for each. */
+function worstOf(...findings: ReadonlyMap<string, Avoidance>[]): Map<string, Avoidance> {
+  const rank = ({ reason }: Avoidance): number => AVOIDANCE_REASONS.indexOf(reason);
+  return new Map(findings.flatMap((found) => [...found]).sort(([, a], [, b]) => rank(b) - rank(a)));
+}
+
+/** The assessment of one controller. Times are in ms on its monotonic clock. */
+export class Sickness {
+  readonly observations = new Observations();
+  readonly trust = new Trust();
+  readonly #slowNodes = new Lasting<Avoidance>();
+  readonly #slowLinks = new Lasting<LinkSymptom>();
+  /** Null while nothing is wrong, or the rule is off. */
+  #diagnosis: Diagnosis | null = null;
+  /** The links that are silent or slow, confirmed or not. */
+  #doubtfulLinks: ReadonlySet<string> = new Set();
+  #sick: ReadonlyMap<string, Avoidance> = new Map();
+  #assessedAt = 0;
+
+  /** Notes the first contact with a node's process. An operator who has restarted the node may have repaired it. */
+  onStarted(now: number, node: string): void {
+    this.observations.onStarted(now, node);
+    this.trust.forgiveRelapses(node);
+  }
+
+  /** Compares the nodes again, if that is due. Returns the nodes that have become avoided or trusted. */
+  assess(now: number, cluster: AssessedCluster): string[] {
+    if (now - this.#assessedAt < ASSESS_MS) return [];
+    const elapsedMs = Math.min(now - this.#assessedAt, ELAPSED_MS_MAX);
+    this.#assessedAt = now;
+    const liveNodes = cluster.isOff ? [] : cluster.liveNodes();
+    const live = new Set(liveNodes.map(({ id }) => id));
+    const views = this.observations.takeViews(now, liveNodes);
+    const nodes = worstOf(
+      findBlockedDisks(views),
+      findUnreachable(views, live, this.observations.routerReports(now)),
+      this.#slowNodes.update(now, elapsedMs, findSlowNodes(views)),
+    );
+    const links = this.#assessLinks(now, elapsedMs, findLinkSymptoms(views));
+    const diagnosis = { live, nodes, links };
+    this.#diagnosis = cluster.isOff || nodes.size + links.size === 0 ? null : diagnosis;
+    this.#sick = worstOf(nodes, blameLinks(diagnosis, cluster.voterSets()), findRelapses(views));
+    return cluster.isOff ? this.trust.clear() : this.trust.update(now, live, this.#sick);
+  }
+
+  #assessLinks(now: number, elapsedMs: number, symptoms: readonly LinkSymptom[]): Map<string, LinkSymptom> {
+    const keyed = symptoms.map((symptom) => [linkKey(...symptom.nodes), symptom] as const);
+    this.#doubtfulLinks = new Set(keyed.map(([key]) => key));
+    const slow = this.#slowLinks.update(
+      now,
+      elapsedMs,
+      new Map(keyed.filter(([, { kind }]) => kind === 'slow')),
+    );
+    return new Map([...slow, ...keyed.filter(([, { kind }]) => kind === 'cut')]);
+  }
+
+  /** True while some node or link is confirmed to be sick. */
+  get hasTrouble(): boolean {
+    return this.#diagnosis !== null;
+  }
+
+  isAvoided(node: string): boolean {
+    return this.trust.avoidanceOf(node) !== null;
+  }
+
+  /** Returns what is wrong with a node now, or null. A node on probation is avoided although nothing is. */
+  troubleOf(node: string): Avoidance | null {
+    return this.#sick.get(node) ?? null;
+  }
+
+  /** Returns how well `node` could lead a partition whose voters are on the nodes that `voters` returns. */
+  fitness(node: string, voters: () => readonly string[]): Fitness {
+    const grade = this.#diagnosis === null ? FITNESS.well : leaderFitness(this.#diagnosis, node, voters());
+    if (grade !== FITNESS.well) return grade;
+    const isDoubted = this.isAvoided(node) || this.#slowNodes.isRecent(this.#assessedAt, node);
+    return isDoubted ? FITNESS.doubtful : FITNESS.well;
+  }
+
+  /** Returns how well a leader on the node `from` could bring a replica on the node `to` up to date. */
+  transferFitness(from: string, to: string): Fitness {
+    const grade = this.#diagnosis === null ? FITNESS.well : followerFitness(this.#diagnosis, from, to);
+    return grade === FITNESS.well && this.#doubtfulLinks.has(linkKey(from, to)) ? FITNESS.doubtful : grade;
+  }
+
+  /** Returns why a node is avoided and for how long, as of the last assessment, or null. */
+  statusOf(node: string): AvoidanceStatus | null {
+    return this.trust.statusOf(this.#assessedAt, node);
+  }
+}

@@ -1,0 +1,211 @@
+/**
+ * Compares the latest reports of the nodes, and finds what is wrong with each node and link at this moment. These
+ * functions have no memory: `sickness.ts` decides whether a symptom has lasted long enough.
+ * INVARIANT: a figure is never a symptom by itself, only beside the figures of the other nodes. What all nodes
+ * share is therefore no symptom.
+ * INVARIANT: a node or link that does much more work than the others is not called slow, because its load would
+ * follow its leaderships to the next node.
+ */
+import {
+  DISK_STALL_MS,
+  LINK_SILENCE_MS,
+  SLOW_FSYNC_MS,
+  SLOW_LINK_MS,
+  SLOW_PAUSE_MS,
+  SLOW_RATIO,
+  SLOW_ZONE_LINK_MS,
+} from '../../../common/limits.ts';
+import type { Avoidance } from '../../../common/topology.ts';
+import type { LinkCondition, NodeCondition } from '../../../wire/protocol/index.ts';
+import type { NodeView } from './observations.ts';
+
+/** Work explains a delay if it is this many times the work of the others, and more than the minimum for its kind. */
+const BUSY_RATIO = 2;
+const BUSY_CPU_PERCENT = 25;
+const BUSY_DISK_BYTES_PER_SECOND = 1024 * 1024;
+const BUSY_LINK_BYTES_PER_SECOND = 128 * 1024;
+
+/** The symptom of the link between two nodes. `late` is a silence that is not yet known to be a cut. */
+export interface LinkSymptom {
+  readonly nodes: readonly [string, string];
+  readonly kind: 'cut' | 'late' | 'slow';
+  /** For a slow link, its round trip and the one that was expected. */
+  readonly roundTripMs: number;
+  readonly expectedMs: number;
+}
+
+/** Returns the value that the fraction `rank` of the values is below, rounding towards the lower one. */
+function quantile(values: readonly number[], rank: number): number {
+  return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) * rank)] ?? 0;
+}
+
+function medianOf(views: readonly NodeView[], figure: (condition: NodeCondition) => number): number {
+  return quantile(
+    views.map(({ condition }) => figure(condition)),
+    0.5,
+  );
+}
+
+function fsyncMsOf({ fsyncMs, stalledMs }: NodeCondition): number {
+  return Math.max(fsyncMs, stalledMs);
+}
+
+function isSlow(ms: number, usualMs: number, floorMs: number): boolean {
+  return ms >= floorMs && ms >= SLOW_RATIO * usualMs;
+}
+
+function isBusy(work: number, usualWork: number, floor: number): boolean {
+  return work > floor && work > BUSY_RATIO * usualWork;
+}
+
+/** Returns the nodes whose event loop has so much more to do than the others' that it delays all that they do. */
+function busyNodes(views: readonly NodeView[]): Set<string> {
+  const usual = medianOf(views, ({ cpuPercent }) => cpuPercent);
+  const busy = views.filter(({ condition }) => isBusy(condition.cpuPercent, usual, BUSY_CPU_PERCENT));
+  return new Set(busy.map(({ id }) => id));
+}
+
+/** Returns the nodes that cannot write at all, while others can. */
+export function findBlockedDisks(views: readonly NodeView[]): Map<string, Avoidance> {
+  const found = new Map<string, Avoidance>();
+  const hasRoom = views.some(({ condition }) => !condition.refusesWrites);
+  // Two working disks can form a quorum, however many others hang.
+  const peaks = views.map(({ fsyncPeakMs }) => fsyncPeakMs).sort((a, b) => a - b);
+  const workingMs = peaks[peaks.length > 2 ? 1 : 0] ?? 0;
+  for (const { id, condition } of views) {
+    if (isSlow(condition.stalledMs, workingMs, DISK_STALL_MS)) {
+      const evidence = `an fsync has not returned for ${condition.stalledMs} ms, while those of other nodes take ${workingMs} ms`;
+      found.set(id, { reason: 'disk_stalled', evidence });
+    } else if (condition.refusesWrites && hasRoom) {
+      found.set(id, { reason: 'disk_full', evidence: 'its disk is full, while other nodes have space' });
+    }
+  }
+  return found;
+}
+
+/** Returns the nodes whose event loop or disk is much slower than that of the median node. */
+export function findSlowNodes(views: readonly NodeView[]): Map<string, Avoidance> {
+  const found = new Map<string, Avoidance>();
+  const busy = busyNodes(views);
+  const usualPauseMs = medianOf(views, ({ pauseMs }) => pauseMs);
+  const usualFsyncMs = medianOf(views, fsyncMsOf);
+  const usualBytes = medianOf(views, ({ walBytesPerSecond }) => walBytesPerSecond);
+  for (const { id, condition } of views) {
+    const { pauseMs, cpuPercent, walBytesPerSecond } = condition;
+    const fsyncMs = fsyncMsOf(condition);
+    if (busy.has(id)) continue;
+    if (isSlow(pauseMs, usualPauseMs, SLOW_PAUSE_MS)) {
+      const evidence = `its process pauses for about ${pauseMs} ms at a time and uses ${cpuPercent} % of a core, while other nodes pause for ${usualPauseMs} ms`;
+      found.set(id, { reason: 'paused', evidence });
+    } else if (
+      isSlow(fsyncMs, usualFsyncMs, SLOW_FSYNC_MS) &&
+      !isBusy(walBytesPerSecond, usualBytes, BUSY_DISK_BYTES_PER_SECOND)
+    ) {
+      const evidence = `its fsyncs take ${fsyncMs} ms, while those of other nodes take ${usualFsyncMs} ms`;
+      found.set(id, { reason: 'disk_slow', evidence });
+    }
+  }
+  return found;
+}
+
+/** Returns the nodes that have just come back from a repeated lapse, while most nodes have had none. */
+export function findRelapses(views: readonly NodeView[]): Map<string, Avoidance> {
+  const isCommon =
+    quantile(
+      views.map(({ lapses }) => lapses),
+      0.5,
+    ) > 0;
+  const relapsed = views.filter(({ lapses, hasJustLapsed }) => hasJustLapsed && lapses > 1 && !isCommon);
+  return new Map(
+    relapsed.map(({ id, lapses }) => [
+      id,
+      {
+        reason: 'paused',
+        evidence: `its heartbeats have stopped and resumed ${lapses} times within 5 minutes`,
+      },
+    ]),
+  );
+}
+
+/**
+ * Returns the nodes that a router cannot reach. A router that misses half of the live nodes or more is ignored,
+ * because the fault is then its own.
+ */
+export function findUnreachable(
+  views: readonly NodeView[],
+  live: ReadonlySet<string>,
+  reports: ReadonlyMap<string, readonly string[]>,
+): Map<string, Avoidance> {
+  const found = new Map<string, Avoidance>();
+  for (const [router, unreachable] of reports) {
+    if (2 * unreachable.filter((id) => live.has(id)).length >= live.size) continue;
+    const evidence = `router ${router} cannot reach it, but reaches most other nodes`;
+    for (const { id, steadyMs } of views)
+      if (unreachable.includes(id) && steadyMs >= LINK_SILENCE_MS)
+        found.set(id, { reason: 'unreachable_from_router', evidence });
+  }
+  return found;
+}
+
+/** A link as its two nodes report it. */
+interface Link {
+  readonly ends: readonly [NodeView, NodeView];
+  /** What each of `ends` has measured. */
+  readonly reports: readonly [LinkCondition, LinkCondition];
+}
+
+function linksOf(views: readonly NodeView[]): Link[] {
+  const reported = views.map(({ condition }) => new Map(condition.links.map((link) => [link.node, link])));
+  const links: Link[] = [];
+  for (const [at, a] of views.entries()) {
+    for (const [before, b] of views.slice(0, at).entries()) {
+      const [ofA, ofB] = [reported[at]!.get(b.id), reported[before]!.get(a.id)];
+      if (ofA !== undefined && ofB !== undefined) links.push({ ends: [a, b], reports: [ofA, ofB] });
+    }
+  }
+  return links;
+}
+
+/** Returns the delay of a link beyond what its zones and the pauses of its nodes explain, and the work that it does. */
+function measure({ ends: [a, b], reports: [ofA, ofB] }: Link) {
+  // A node's own pauses are not in its measurement, but those of the other end are.
+  const fromA = ofA.roundTripMs - 2 * b.condition.pauseMs;
+  const fromB = ofB.roundTripMs - 2 * a.condition.pauseMs;
+  const roundTripMs = Math.max(0, Math.min(fromA, fromB));
+  const normalMs = a.zone === b.zone ? 0 : Math.min(ofA.normalRoundTripMs, ofB.normalRoundTripMs);
+  return {
+    roundTripMs,
+    normalMs,
+    delayMs: Math.max(0, roundTripMs - normalMs),
+    floorMs: a.zone === b.zone ? SLOW_LINK_MS : Math.max(SLOW_ZONE_LINK_MS, normalMs),
+    work: Math.max(ofA.receivedBytesPerSecond, ofB.receivedBytesPerSecond),
+  };
+}
+
+/** Returns the links between live nodes that are silent in either direction, or much slower than the better links. */
+export function findLinkSymptoms(views: readonly NodeView[]): LinkSymptom[] {
+  const links = linksOf(views).map((link) => ({ ...link, ...measure(link) }));
+  const busy = busyNodes(views);
+  // One sick node of three spoils two thirds of the links, so the median link is no standard.
+  const usualMs = quantile(
+    links.map(({ delayMs }) => delayMs),
+    0.25,
+  );
+  const usualWork = quantile(
+    links.map(({ work }) => work),
+    0.25,
+  );
+  return links.flatMap(
+    ({ ends: [a, b], reports: [ofA, ofB], roundTripMs, normalMs, delayMs, floorMs, work }) => {
+      const symptom = { nodes: [a.id, b.id] as const, roundTripMs, expectedMs: normalMs + usualMs };
+      const silentMs = Math.max(ofA.silentMs, ofB.silentMs);
+      if (silentMs >= LINK_SILENCE_MS) {
+        const isCut = Math.min(a.steadyMs, b.steadyMs) >= LINK_SILENCE_MS;
+        return { ...symptom, kind: isCut ? 'cut' : 'late' };
+      }
+      const isExcused =
+        busy.has(a.id) || busy.has(b.id) || isBusy(work, usualWork, BUSY_LINK_BYTES_PER_SECOND);
+      return isSlow(delayMs, usualMs, floorMs) && !isExcused ? { ...symptom, kind: 'slow' } : [];
+    },
+  );
+}
