@@ -79,6 +79,10 @@ export class TopologyCache {
     return this.#records.get(partition);
   }
 
+  node(id: string): NodeRecord | undefined {
+    return this.#nodes.get(id);
+  }
+
   allRecords(): IterableIterator<PartitionRecord> {
     return this.#records.values();
   }

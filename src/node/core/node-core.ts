@@ -744,6 +744,10 @@ export class NodeCore implements Host {
     return this.#cache.record(partition);
   }
 
+  isAvoided(node: string): boolean {
+    return Boolean(this.#cache.node(node)?.avoided);
+  }
+
   uniqueId(): string {
     return hexId(this.options.random);
   }

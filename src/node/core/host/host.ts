@@ -121,6 +121,8 @@ export interface Host {
   readonly partitionCount: number;
   /** Returns this node's cached topology record of a partition, or undefined if it has received none. */
   recordOf(partition: number): PartitionRecord | undefined;
+  /** Returns whether the controller avoids a node, because the node is or recently was sick. */
+  isAvoided(node: string): boolean;
 
   /** Returns the cluster's default acknowledgement level for writes to a keyspace that specify no level. */
   defaultAck(keyspace: string): AckLevel;

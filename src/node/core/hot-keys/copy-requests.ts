@@ -133,8 +133,7 @@ export class CopyRequests {
     copy.requestedAt = this.#host.now;
     const isInstall = kind === 'COPY_INSTALL';
     // An install request must go to the leader that issued its single-use token, never through a relay.
-    const record = this.#host.recordOf(copy.partition);
-    const to = isInstall ? copy.holder : chooseTarget(record, this.#host.options.nodeId, copy.retries);
+    const to = isInstall ? copy.holder : chooseTarget(this.#host, copy.partition, copy.retries);
     if (to === null) return;
     this.#pending.set(copy.pendingRequestId, { salted, copy });
     const token = isInstall ? copy.token : '';

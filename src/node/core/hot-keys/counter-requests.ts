@@ -80,7 +80,7 @@ export class CounterRequests {
   #send(pending: PendingCounterRequest): void {
     const { partition, message } = pending;
     pending.sentAt = this.#host.now;
-    const to = chooseTarget(this.#host.recordOf(partition), this.#host.options.nodeId, pending.attempts);
+    const to = chooseTarget(this.#host, partition, pending.attempts);
     pending.attempts += 1;
     if (to === null) return;
     this.#leader.send(to, { body: 'counterOrder', counterOrder: message }, partition);

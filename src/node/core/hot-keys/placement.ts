@@ -14,13 +14,14 @@ interface Candidate {
 }
 
 /**
- * Returns at most `copies` partitions whose leaders are on different nodes, none of them this node. `key` is
- * a user key as encoded in the store.
+ * Returns at most `copies` partitions whose leaders are on different nodes, none of them this node or an
+ * avoided one. `key` is a user key as encoded in the store.
  */
 export function chooseCopyPartitions(key: Uint8Array, copies: number, host: Host): number[] {
   const best = new Map<string, Candidate>();
   for (const { partition, leader, established, voters } of host.records()) {
-    if (!leader || !established || leader.node === host.options.nodeId) continue;
+    if (!leader || !established || leader.node === host.options.nodeId || host.isAvoided(leader.node))
+      continue;
     // Any voter may become the partition's next leader, so all of them must understand requests to drop a
     // copy.
     if (!voters.every(({ node }) => host.protocols.supports(node, SALT_PROTOCOL))) continue;

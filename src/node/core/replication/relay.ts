@@ -8,6 +8,7 @@
 import { parseReplicaId } from '../../../common/replica-id.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage } from '../../../wire/protocol/index.ts';
+import type { Host } from '../host/index.ts';
 import type { Replica } from './replica.ts';
 
 /** The leader that sent a request to another partition's leader. */
@@ -24,18 +25,20 @@ const DIRECT_ATTEMPTS = 2;
 
 /**
  * Chooses the replica to send a request for a partition's leader to: the leader itself, or a voter that
- * relays it. `attempts` counts earlier attempts, from 0. Returns null if no target is known.
+ * relays it. Avoided voters are tried last, but are tried, since one may be the only voter that reaches both
+ * leaders. `attempts` counts earlier attempts, from 0. Returns null if no target is known.
  */
 export function chooseTarget(
-  record: PartitionRecord | undefined,
-  selfId: string,
+  host: Pick<Host, 'recordOf' | 'isAvoided'> & { readonly options: { readonly nodeId: string } },
+  partition: number,
   attempts: number,
 ): ReplicaName | null {
-  const { leader, voters = [] } = record ?? {};
-  const others = voters.filter(({ node }) => node !== selfId && node !== leader?.node);
+  const { leader, voters = [] } = host.recordOf(partition) ?? {};
+  const others = voters.filter(({ node }) => node !== host.options.nodeId && node !== leader?.node);
   const isRelayed = attempts >= DIRECT_ATTEMPTS && attempts % 2 === 0 && others.length > 0;
-  if (isRelayed) return others[(attempts / 2) % others.length]!;
-  return leader ? { id: leader.replica, node: leader.node } : null;
+  if (!isRelayed) return leader ? { id: leader.replica, node: leader.node } : null;
+  others.sort((a, b) => Number(host.isAvoided(a.node)) - Number(host.isAvoided(b.node)));
+  return others[((attempts - DIRECT_ATTEMPTS) / 2) % others.length]!;
 }
 
 /** Returns whether a replica's reply came directly from its own node rather than through a relay. */

@@ -103,7 +103,7 @@ export class PeerRequests {
 
   #transmit(partition: number, transactionRequest: TransactionRequest, attempts: number): void {
     const { host, leader } = this.#context;
-    const to = chooseTarget(host.recordOf(partition), host.options.nodeId, attempts);
+    const to = chooseTarget(host, partition, attempts);
     if (to !== null) leader.send(to, { body: 'transactionRequest', transactionRequest }, partition);
   }
 
