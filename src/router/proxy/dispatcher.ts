@@ -26,6 +26,7 @@ import {
   unsentReply,
 } from './forwarded-request.ts';
 import { HeldRequests } from './held-requests.ts';
+import type { NodeObservation, NodeReach } from './node-reach.ts';
 import type { ProxySettings, ProxyStats } from './options.ts';
 import type { RequestCounters } from './request-counters.ts';
 import { type PipelineEvents, RequestPipeline } from './request-pipeline.ts';
@@ -44,12 +45,17 @@ export const PROGRESS_NOTICE_MS = 200;
  */
 const DEADLINE_GRACE_MS = 100;
 
+/** A node that leaves a request unanswered for this many ms counts as stuck. Watches wait by design, and do not count. */
+export const STUCK_AFTER_MS = 500;
+
 /** Callbacks through which the dispatcher lists and completes the requests that the proxy has admitted. */
 export interface DispatchEvents {
   /** Returns all requests that have not been answered yet. */
   list(): Iterable<ForwardedRequest>[];
   /** Returns whether a request may enter a queue that has `free` places, given its user's share of them. */
   mayQueue(forward: ForwardedRequest, free: number): boolean;
+  /** Returns whether other requests use half of a limit that this request counts against. */
+  isHalfFull(forward: ForwardedRequest): boolean;
   /**
    * Completes a request that is not in flight to any node. Sends `reply` unless the client was already
    * answered.
@@ -86,6 +92,7 @@ export class Dispatcher {
   readonly #options: ProxySettings;
   readonly #counters: RequestCounters;
   readonly #requests: DispatchEvents;
+  readonly #reach: NodeReach;
   readonly #routing = new Routing();
   /**
    * Caches the route to each partition's leader. Topology updates and the leader hints in NOT_LEADER replies
@@ -103,9 +110,10 @@ export class Dispatcher {
   readonly #saltedReads: SaltedReads;
   #stopped = false;
 
-  constructor(options: ProxySettings, counters: RequestCounters, requests: DispatchEvents) {
+  constructor(options: ProxySettings, counters: RequestCounters, reach: NodeReach, requests: DispatchEvents) {
     this.#options = options;
     this.#counters = counters;
+    this.#reach = reach;
     this.#requests = requests;
     const availablePipeline = (node: string): RequestPipeline | null => this.#availablePipeline(node);
     const { clock } = options;
@@ -145,6 +153,16 @@ export class Dispatcher {
     return advertised.length === 0 ? VALUE_BYTES_CEILING : Math.max(...advertised);
   }
 
+  /** Returns, for each node, whether it has shown a sign of life since the previous call. */
+  observeNodes(): NodeObservation[] {
+    return [...this.#pipelines.values()].map((pipeline) => pipeline.observe());
+  }
+
+  /** Returns whether the node leads any partition. */
+  leadsAny(node: string): boolean {
+    return this.#routing.leadsAny(node);
+  }
+
   /** Closes all connections to nodes. */
   stop(): void {
     this.#stopped = true;
@@ -157,12 +175,14 @@ export class Dispatcher {
    * Queues an unsent request for its target node (usually the leader), or keeps it in the router while no
    * leader is known. The next call of `flush` sends the queued requests.
    */
-  dispatch(forward: ForwardedRequest): void {
-    const route = this.#readRoute(forward) ?? this.#leaderRoute(forward.partition);
+  dispatch(
+    forward: ForwardedRequest,
+    route = this.#readRoute(forward) ?? this.#leaderRoute(forward.partition),
+  ): void {
     const pipeline = route === null ? undefined : this.#pipelines.get(route.node);
     if (route === null || pipeline === undefined) {
       this.#hold(forward);
-    } else if (!this.#requests.mayQueue(forward, this.#options.limits.nodeRequestsMax - pipeline.load)) {
+    } else if (!this.#mayQueue(forward, pipeline.load, pipeline.isStuck)) {
       this.#requests.finish(
         forward,
         overloadedReply(this.#counters, 'node', `the queue for node ${pipeline.node}`),
@@ -172,6 +192,16 @@ export class Dispatcher {
       forward.epoch = route.epoch;
       pipeline.enqueue(forward);
     }
+  }
+
+  /**
+   * Returns whether a request may enter a queue of `length` requests. A queue that is stuck takes none while the router
+   * is half full, which keeps the other half for the nodes that answer. If no node answers, there is no such reserve.
+   */
+  #mayQueue(forward: ForwardedRequest, length: number, isStuck: boolean): boolean {
+    if (!this.#requests.mayQueue(forward, this.#options.limits.nodeRequestsMax - length)) return false;
+    if (!isStuck || !this.#requests.isHalfFull(forward)) return true;
+    return [...this.#pipelines.values()].every((pipeline) => pipeline.isStuck);
   }
 
   /** Sends queued requests to the nodes and buffered replies to the clients. */
@@ -210,19 +240,22 @@ export class Dispatcher {
   }
 
   /**
-   * Chooses a connected voter for a read that any voter may answer. Returns null if the request should go to
-   * the leader or no voter is available.
+   * Chooses a connected voter for a read that any voter may answer, and an avoided one only if there is no other.
+   * Returns null if the request should go to the leader or no voter is available.
    */
-  #voterRoute({
-    request,
-    partition,
-    attempts,
-    avoidedNode,
-  }: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
+  #voterRoute(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
+    const { request, attempts } = forward;
     if (!isForAnyVoter(request) || attempts > 0 || goesToLeader(request.attempt)) return null;
+    return this.#chooseVoter(forward, this.#isWell) ?? this.#chooseVoter(forward, this.#isReachable);
+  }
+
+  #chooseVoter(
+    { request, partition, slowNode }: ForwardedRequest,
+    isEligible: (node: string) => boolean,
+  ): Pick<Route, 'node' | 'epoch'> | null {
     const record = this.#routing.record(partition);
     const pipelines = (record?.voters ?? []).flatMap(({ node }) => this.#pipelines.get(node) ?? []);
-    const ready = pipelines.filter((pipeline) => pipeline.ready && pipeline.node !== avoidedNode);
+    const ready = pipelines.filter(({ ready, node }) => ready && node !== slowNode && isEligible(node));
     const random = (): number => this.#options.clock.random();
     // When the client retries a read, do not prefer nodes in this router's zone, because the earlier attempt
     // may have failed on one of them.
@@ -230,6 +263,11 @@ export class Dispatcher {
     const pipeline = nearest(ready, isNear, ({ load }) => load, random);
     return pipeline === undefined ? null : { node: pipeline.node, epoch: record!.epoch };
   }
+
+  readonly #isReachable = (node: string): boolean => !this.#reach.isUnreachable(node);
+
+  /** Returns whether this router reaches a node, and the controller does not avoid it. */
+  readonly #isWell = (node: string): boolean => this.#isReachable(node) && !this.#routing.node(node)?.avoided;
 
   /**
    * Returns whether reads should prefer a node: it is in this router's zone, is below its limits on open
@@ -255,15 +293,15 @@ export class Dispatcher {
     if (pipeline !== undefined) pipeline.slowAt = this.#options.clock.now();
   }
 
-  /** Returns the pipeline to a node if it is connected and below its request limit, and null otherwise. */
+  /** Returns the pipeline to a node if it is well, connected and below its request limit, and null otherwise. */
   #availablePipeline(node: string): RequestPipeline | null {
     const pipeline = this.#pipelines.get(node);
-    return pipeline?.ready && pipeline.load < this.#options.limits.nodeRequestsMax ? pipeline : null;
+    if (!pipeline?.ready || !this.#isWell(node)) return null;
+    return pipeline.load < this.#options.limits.nodeRequestsMax ? pipeline : null;
   }
 
   #hold(forward: ForwardedRequest): void {
-    const free = this.#options.limits.nodeRequestsMax - this.#held.count;
-    if (this.#requests.mayQueue(forward, free)) return this.#held.add(forward);
+    if (this.#mayQueue(forward, this.#held.count, true)) return this.#held.add(forward);
     const subject = 'the queue of partitions without a leader';
     this.#requests.finish(forward, overloadedReply(this.#counters, 'held', subject));
   }
@@ -348,6 +386,7 @@ export class Dispatcher {
         for (const forward of pipeline.takeQueued(shouldReroute)) this.dispatch(forward);
     }
     this.#abandonOldLeaders(changed);
+    if (topology.nodes.some(({ avoided }) => avoided)) this.divertReads();
     const hasLeader = (at: number): boolean => this.#pipelines.has(this.#routing.leader(at)?.node ?? '');
     for (const forward of this.#held.release(hasLeader)) this.dispatch(forward);
     this.flush(now);
@@ -424,6 +463,33 @@ export class Dispatcher {
   #abandonCopy(forward: ForwardedRequest): void {
     if (forward.owner === null) return;
     this.#saltedReads.onCopyMiss(forward);
+    this.dispatch(this.#replace(forward));
+  }
+
+  /**
+   * Moves the reads that any voter may answer from avoided and unreachable nodes to voters that are well, whether
+   * the reads are queued or in flight.
+   */
+  divertReads(): void {
+    const routeOf = (forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null =>
+      isForAnyVoter(forward.request) && !this.#isWell(forward.node)
+        ? this.#chooseVoter(forward, this.#isWell)
+        : null;
+    for (const pipeline of this.#pipelines.values()) {
+      if (pipeline.queued === 0 || this.#isWell(pipeline.node)) continue;
+      for (const forward of pipeline.takeQueued((queued) => routeOf(queued) !== null))
+        this.dispatch(forward, routeOf(forward));
+    }
+    for (const open of this.#requests.list()) {
+      for (const forward of open) {
+        const route = forward.state === 'sent' && forward.owner !== null ? routeOf(forward) : null;
+        if (route !== null) this.dispatch(this.#replace(forward), route);
+      }
+    }
+  }
+
+  /** Cancels a get that is in flight, and returns an unsent one that answers the client in its place. */
+  #replace(forward: ForwardedRequest): ForwardedRequest {
     const replacement: ForwardedRequest = {
       ...forward,
       request: { ...forward.request, saltIn: 0 },
@@ -432,7 +498,7 @@ export class Dispatcher {
     };
     this.#requests.replace(forward, replacement);
     this.#pipelines.get(forward.node)?.cancel(forward);
-    this.dispatch(replacement);
+    return replacement;
   }
 
   // ------------------------------------------------------------ timeouts and cancellation
@@ -445,12 +511,16 @@ export class Dispatcher {
     const deferred = this.#deferred;
     this.#deferred = [];
     for (const forward of deferred) this.dispatch(forward);
-    for (const pipeline of this.#pipelines.values()) pipeline.pollTransfers(now);
+    for (const pipeline of this.#pipelines.values()) {
+      pipeline.pollTransfers(now);
+      pipeline.hasStuckRequests = false;
+    }
     let unavailable: ReadonlyMap<number, string> | undefined;
     for (const open of this.#requests.list()) {
       for (const forward of open) {
         if (forward.state === 'sent') {
           this.#extendWhileMoving(forward, now);
+          if (now - forward.sentAt >= STUCK_AFTER_MS && !forward.request.watch) this.#markStuck(forward.node);
           if (now >= forward.replyDeadline + DEADLINE_GRACE_MS)
             this.abandon(forward, 'DEADLINE_EXCEEDED', `node ${forward.node} did not answer in time`);
         } else if (now >= forward.sendDeadline && !isWaitingForTransfer(forward, now)) {
@@ -468,6 +538,11 @@ export class Dispatcher {
       pipeline.compact();
     }
     this.flush(now);
+  }
+
+  #markStuck(node: string): void {
+    const pipeline = this.#pipelines.get(node);
+    if (pipeline !== undefined) pipeline.hasStuckRequests = true;
   }
 
   /**

@@ -116,8 +116,8 @@ export interface ForwardedRequest {
    * of them. Null otherwise.
    */
   sharedGet: { readonly forward: ForwardedRequest } | null;
-  /** A node to avoid if another node can serve the request. Empty if there is none. */
-  avoidedNode: string;
+  /** For a hedged read, the node that has not answered the first attempt. Empty otherwise. */
+  slowNode: string;
   /**
    * True once the request's keys and values have been copied, so that they no longer keep the client's whole
    * received message in memory.

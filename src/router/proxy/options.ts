@@ -4,6 +4,7 @@ import {
   ROUTER_NODE_REQUESTS_MAX,
   ROUTER_REQUEST_BYTES_MAX,
   ROUTER_REQUESTS_MAX,
+  STREAM_IN_FLIGHT_MAX,
 } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
@@ -20,6 +21,8 @@ export interface ProxyLimits {
    * number of requests that wait in the router because their partition has no leader.
    */
   readonly nodeRequestsMax: number;
+  /** The maximum number of open requests on one client stream, which the server enforces. */
+  readonly streamRequestsMax: number;
 }
 
 /** The default limits of the request proxy. */
@@ -27,6 +30,7 @@ export const PROXY_LIMITS: ProxyLimits = {
   requestsMax: ROUTER_REQUESTS_MAX,
   requestBytesMax: ROUTER_REQUEST_BYTES_MAX,
   nodeRequestsMax: ROUTER_NODE_REQUESTS_MAX,
+  streamRequestsMax: STREAM_IN_FLIGHT_MAX,
 };
 
 /** The constructor options of `RequestProxy`. */

@@ -31,6 +31,7 @@ import {
   overloadedReply,
   stoppingReply,
 } from './forwarded-request.ts';
+import { NodeReach } from './node-reach.ts';
 import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
 import { ProxySpans } from './proxy-spans.ts';
 import { type Bound, type CallKind, RequestCounters } from './request-counters.ts';
@@ -107,6 +108,9 @@ export class RequestProxy implements KeyValueHandler {
   readonly counters = new RequestCounters();
   readonly #options: ProxySettings;
   readonly #dispatcher: Dispatcher;
+  readonly #reach = new NodeReach();
+  /** True if the last report of `checkReach` named a node. */
+  #hasReportedUnreachable = false;
   readonly #routerList: RouterListPublisher;
   readonly #spans: ProxySpans | null;
   readonly #streams = new Set<ClientStream>();
@@ -125,9 +129,10 @@ export class RequestProxy implements KeyValueHandler {
     this.#options = { ...options, clock, limits: { ...PROXY_LIMITS, ...options.limits } };
     this.#spans = options.tracer ? new ProxySpans(options.tracer, clock) : null;
     this.#routerList = new RouterListPublisher(options.id ?? '');
-    this.#dispatcher = new Dispatcher(this.#options, this.counters, {
+    this.#dispatcher = new Dispatcher(this.#options, this.counters, this.#reach, {
       list: () => [[...this.#sharedGets], ...[...this.#streams].map(({ open }) => open.values())],
       mayQueue: (forward, free) => this.#mayQueue(forward, free),
+      isHalfFull: (forward) => this.#isHalfFull(forward),
       finish: (forward, reply) => this.#finish(forward, reply),
       answer: (forward, reply) => this.#answer(forward, reply),
       endSharedGet: (forward) => this.#endSharedGet(forward),
@@ -168,6 +173,31 @@ export class RequestProxy implements KeyValueHandler {
     this.#options.latency?.applyTopology(topology, this.#options.clock.now());
     this.#dispatcher.applyTopology(topology);
     this.#routerList.applyTopology(topology);
+  }
+
+  /**
+   * Measures which nodes this router cannot reach. Call it on every slow tick. It calls `report` with their ids while
+   * there are any, and once with an empty list when the last of them is reachable again.
+   */
+  checkReach(report: (unreachableNodes: readonly string[]) => void): void {
+    if (this.#stopped) return;
+    this.#reach.tick(this.#dispatcher.observeNodes());
+    const { unreachable, longUnreachable } = this.#reach;
+    this.#routerList.setMissesLeader(longUnreachable.some((node) => this.#dispatcher.leadsAny(node)));
+    if (unreachable.length === 0 && !this.#hasReportedUnreachable) return;
+    this.#hasReportedUnreachable = unreachable.length > 0;
+    this.#dispatcher.divertReads();
+    this.#dispatcher.flush(this.#options.clock.now());
+    report(unreachable);
+  }
+
+  /**
+   * Returns why a load balancer should prefer the other routers, or null. One unreachable leader is no reason: all
+   * routers might miss one, and would then get no traffic for the other partitions either.
+   */
+  whyNotReady(): string | null {
+    if (!this.#reach.missesMostNodes || !this.#routerList.hasOthers) return null;
+    return `the router cannot reach most nodes: ${this.#reach.unreachable.join(', ')}`;
   }
 
   /** Ends all open watches with SHUTTING_DOWN and refuses new ones, because the router is about to stop. */
@@ -283,6 +313,16 @@ export class RequestProxy implements KeyValueHandler {
     return fitsShare(user, this.#used.requests.heldBy(user) - 1, free - 1);
   }
 
+  /** Returns whether the other open requests use half of a limit of the router, or of the request's stream. */
+  #isHalfFull({ owner, bytes }: ForwardedRequest): boolean {
+    const { requestsMax, requestBytesMax, streamRequestsMax } = this.#options.limits;
+    return (
+      2 * (this.#used.requests.total - 1) >= requestsMax ||
+      2 * (this.#used.requestBytes.total - bytes) >= requestBytesMax ||
+      (owner instanceof ClientStream && 2 * (owner.open.size - 1) >= streamRequestsMax)
+    );
+  }
+
   /** Counts a request against the limits, and asks the node to time it. */
   #charge({ user, bytes, request }: ForwardedRequest): void {
     this.#startSweep();
@@ -357,7 +397,7 @@ export class RequestProxy implements KeyValueHandler {
     // A hedged get is sent on its own and avoids the node of the slow first attempt. Gets that were waiting
     // for the slow attempt to finish are sent now.
     const slow = hedged.sharedGet?.forward ?? hedged;
-    forward.avoidedNode = slow.node;
+    forward.slowNode = slow.node;
     this.#dispatcher.noteSlow(slow.node);
     this.#sendWaiters(slow);
     return false;
@@ -454,7 +494,7 @@ export function createForward(
     sharedKey: null,
     isInFlight: false,
     sharedGet: null,
-    avoidedNode: '',
+    slowNode: '',
     ownsBuffers: false,
     span: null,
   };

@@ -28,6 +28,7 @@ import {
   type Welcome,
 } from '../../wire/protocol/index.ts';
 import { type ForwardedRequest, failureReply } from './forwarded-request.ts';
+import type { NodeObservation } from './node-reach.ts';
 import { UserQueues } from './user-queues.ts';
 
 /** Callbacks through which a pipeline reports the progress of its requests and its connection. */
@@ -71,6 +72,8 @@ export class RequestPipeline {
   readonly address: string;
   /** The last time that the node refused, or was slow to answer, a read that other nodes could also serve. */
   slowAt = Number.NEGATIVE_INFINITY;
+  /** True if the last sweep found a request that the node has left unanswered for STUCK_AFTER_MS. */
+  hasStuckRequests = false;
   readonly #options: PipelineOptions;
   readonly #connection: Reconnecting<RequestStream>;
   /** The current stream. Null while disconnected and until the node's welcome message arrives. */
@@ -83,6 +86,10 @@ export class RequestPipeline {
   #protocol = 0;
   /** True once the node has announced that it is stopping. No further requests are sent on this stream. */
   #goneAway = false;
+  /** The process start (`NodeRecord.run`) that has announced that it is stopping. Null if there is none. */
+  #stoppingRun: NodeRecord['run'] | null = null;
+  /** The stream's `receivedBytes` at the last call of `observe`. */
+  #observedBytes = 0;
   #nextId = 1;
   #valueBytesMax = 0;
   /** The requests that were sent and have no final reply yet, by their id on the node's stream. */
@@ -124,6 +131,11 @@ export class RequestPipeline {
     return this.load >= this.#credit;
   }
 
+  /** True if a new request would probably wait for long: the node is disconnected, or does not answer. */
+  get isStuck(): boolean {
+    return this.hasStuckRequests || !this.ready;
+  }
+
   /** The maximum value size in bytes from the node's latest welcome message. 0 before the first welcome. */
   get valueBytesMax(): number {
     return this.#valueBytesMax;
@@ -154,6 +166,15 @@ export class RequestPipeline {
 
   pollTransfers(now: number): void {
     this.#transfers?.poll(now);
+  }
+
+  /** Returns whether the node has shown a sign of life since the previous call. */
+  observe(): NodeObservation {
+    const node = this.#options.record()!;
+    const bytes = this.#stream?.receivedBytes;
+    const hasReceived = this.#stream !== null && bytes !== this.#observedBytes;
+    this.#observedBytes = bytes ?? 0;
+    return { node, isAccountedFor: hasReceived || node.run === this.#stoppingRun };
   }
 
   /** Appends a request to the node's queue. A later call of `pump` sends it. */
@@ -289,6 +310,7 @@ export class RequestPipeline {
       onReplies: (replies) => this.#onReplies(replies),
       onGoaway: () => {
         this.#goneAway = true;
+        this.#stoppingRun = this.#options.record()?.run ?? null;
         log.info('node_going_away', { node: this.node });
         this.#closeWhenIdle();
       },
@@ -307,6 +329,8 @@ export class RequestPipeline {
     this.#credit = welcome.maxInFlight;
     this.#valueBytesMax = welcome.valueBytesMax;
     this.#goneAway = false;
+    this.#stoppingRun = null;
+    this.#observedBytes = 0;
     this.#lastError = '';
     this.#isAbsenceExpected = false;
     this.#outage.end();

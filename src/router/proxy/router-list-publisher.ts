@@ -1,7 +1,7 @@
 /**
  * Sends the list of routers to this router's clients, when a client connects and whenever the list changes. A
- * router that is cut off from most nodes omits itself from the list, so that its clients switch to another
- * router. Clients that cannot reach another router are still served as far as possible.
+ * router that is cut off from most nodes, or for long from a leader, omits itself from the list, so that its
+ * clients switch to another router. Clients that find no better router are still served as far as possible.
  * INVARIANT: an empty list is never sent.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -15,6 +15,7 @@ export class RouterListPublisher {
   #all: readonly RouterRecord[] = [];
   #published: readonly RouterRecord[] = [];
   #isIsolated = false;
+  #missesLeader = false;
 
   /** Creates the publisher for the router whose id is `self`. */
   constructor(self: string) {
@@ -46,9 +47,21 @@ export class RouterListPublisher {
     this.#publish();
   }
 
+  /** Records whether a node that this router has long been unable to reach still leads a partition. */
+  setMissesLeader(missesLeader: boolean): void {
+    if (missesLeader === this.#missesLeader) return;
+    this.#missesLeader = missesLeader;
+    this.#publish();
+  }
+
+  /** Whether the cluster has a router besides this one. */
+  get hasOthers(): boolean {
+    return this.#all.some(({ id }) => id !== this.#self);
+  }
+
   #publish(): void {
     const others = this.#all.filter(({ id }) => id !== this.#self);
-    const routers = this.#isIsolated && others.length > 0 ? others : this.#all;
+    const routers = (this.#isIsolated || this.#missesLeader) && others.length > 0 ? others : this.#all;
     if (isDeepStrictEqual(routers, this.#published)) return;
     this.#published = routers;
     if (routers.length > 0) for (const client of this.#clients) client.sendRouters?.(routers);

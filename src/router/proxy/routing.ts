@@ -108,6 +108,11 @@ export class Routing {
     return this.#nodes.get(id);
   }
 
+  /** Returns whether the node is the recorded leader of any partition. */
+  leadsAny(node: string): boolean {
+    return [...this.#records.values()].some(({ leader }) => leader?.node === node);
+  }
+
   /** Whether a topology has been applied. */
   get ready(): boolean {
     return this.partitions > 0;

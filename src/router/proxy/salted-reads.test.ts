@@ -93,6 +93,19 @@ it('sends linearizable gets, and nothing else, also to the copies that the home 
   for (const seen of Object.values(salted.seen).flat()) expect(seen.saltIn).toBe(0);
 });
 
+it.each([
+  ['n1', 0],
+  ['n2', 1],
+])('reads neither a copy nor the home on avoided node %s', async (node, index) => {
+  const salted = await Salted.start();
+  await salted.read(1);
+  router.avoided.add(node);
+  router.apply(['n1', 'n2', 'n3', 'n1']);
+  salted.reset();
+  await salted.read(30);
+  expect(salted.counts()[index]).toBe(0);
+});
+
 it('ignores a client’s choice of the copy to read', async () => {
   const salted = await Salted.start();
   salted.copies = [];

@@ -16,7 +16,7 @@ import type { Route, Routing } from './routing.ts';
 export interface SaltedReadsOptions {
   readonly counters: RequestCounters;
   readonly routing: Routing;
-  /** Returns the pipeline to a node, or null if the node is disconnected or at its request limit. */
+  /** Returns the pipeline to a node, or null if the node is avoided, disconnected or at its request limit. */
   readonly availablePipeline: (node: string) => RequestPipeline | null;
   readonly isNear: (pipeline: RequestPipeline) => boolean;
   readonly clock: Clock;
@@ -36,7 +36,7 @@ export class SaltedReads {
    * the get should take the normal route to its home partition.
    */
   choose(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
-    const { request, partition, attempts, sharedKey, avoidedNode } = forward;
+    const { request, partition, attempts, sharedKey, slowNode } = forward;
     request.saltIn = 0;
     // A retried get of a salted key goes to the key's home partition, which always has the key, rather than
     // to a copy.
@@ -47,7 +47,7 @@ export class SaltedReads {
     if (copies.length === 0) return null;
     const pipelineOf = (at: number): RequestPipeline | null => {
       const node = routing.leader(at)?.node ?? '';
-      return node === '' || node === avoidedNode ? null : availablePipeline(node);
+      return node === '' || node === slowNode ? null : availablePipeline(node);
     };
     const random = (): number => clock.random();
     const choice = chooseSaltedTarget(partition, copies, pipelineOf, ({ load }) => load, random, isNear);

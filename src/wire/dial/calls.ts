@@ -50,6 +50,8 @@ export interface Call<Name extends StreamName> {
   write(message: Sent<Name>, onWritten: () => void): void;
   /** Returns what has arrived since the previous call. */
   pollInbound(): Inbound;
+  /** Returns the number of bytes received so far, including keepalives. */
+  receivedBytes(): number;
   /** Ends the stream and releases its resources. */
   cancel(): void;
 }
@@ -103,6 +105,7 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
       seenBytes = channel.bytesRead;
       return inbound;
     },
+    receivedBytes: () => channel.bytesRead,
     cancel: () => {
       call.cancel();
       channel.close();
@@ -134,6 +137,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
   #isCancelled = false;
   /** What has arrived since the last call of `pollInbound`. */
   #inbound: Inbound = 'nothing';
+  #receivedBytes = 0;
 
   /** @throws RingkeepError INVALID_ARGUMENT for a malformed address */
   constructor(options: OpenCallOptions<Name>) {
@@ -186,6 +190,10 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     return inbound;
   }
 
+  receivedBytes(): number {
+    return this.#grpcFallback?.receivedBytes() ?? this.#receivedBytes;
+  }
+
   cancel(): void {
     this.#isCancelled = true;
     this.#socket.destroy();
@@ -196,6 +204,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     const from = this.#keepalive === null ? this.#readPreface(chunk, count) : 0;
     if (this.#keepalive === null) return;
     this.#keepalive.markReceived();
+    this.#receivedBytes += count;
     const problem = this.#reader.feed(chunk, from, count);
     if (problem !== null) this.#fail(problem);
     else if (this.#reader.isInMessage) this.#inbound = 'part';

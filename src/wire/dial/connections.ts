@@ -106,6 +106,10 @@ class Connection<Item = never> {
     return this.#call?.pollInbound() ?? 'nothing';
   }
 
+  get receivedBytes(): number {
+    return this.#call?.receivedBytes() ?? 0;
+  }
+
   get ready(): boolean {
     return this.#welcomed && !this.#ended;
   }

@@ -91,6 +91,11 @@ export interface RequestStream {
   /** Returns what has arrived since the previous call. Absent if the transport has no bandwidth limit. */
   readonly pollInbound?: (() => Inbound) | undefined;
   /**
+   * The number of bytes received so far, including keepalives, so it grows at least once a second while the stream
+   * works in both directions. Absent if the transport has no keepalives.
+   */
+  readonly receivedBytes?: number | undefined;
+  /**
    * Queues a request. All requests queued in one event-loop callback are sent as one message.
    * @returns false if the request was not sent, because the byte limit is reached or the stream has ended
    * @throws RingkeepError MESSAGE_TOO_LARGE
@@ -186,6 +191,7 @@ export interface PollingCaller
     | 'access'
     | 'recover'
     | 'raiseVersions'
+    | 'reportReach'
   > {
   /** Closes the idle connections. Later calls still work, each on a connection of its own. */
   close(): void;
