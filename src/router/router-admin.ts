@@ -221,6 +221,24 @@ function createSettingHandlers(sources: AdminSources): Pick<AdminHandler, 'setAc
   };
 }
 
+/**
+ * Passes another router's report of unreachable nodes to the controller. Rejects with RingkeepError
+ * INVALID_ARGUMENT if the caller is not a router, and with NOT_READY if this router is not the controller.
+ */
+async function acceptReachReport(
+  sources: AdminSources,
+  { hello }: Peer,
+  unreachableNodes: readonly string[],
+): Promise<Record<string, never>> {
+  const shell = sources.shell();
+  if (shell === null) throw new RingkeepError('NOT_READY', 'this router is not the controller');
+  const router = hello.role === 'router' && sources.routers().find(({ id }) => id === hello.router?.id);
+  if (!router)
+    throw new RingkeepError('INVALID_ARGUMENT', 'only a router of this cluster can report unreachable nodes');
+  shell.routerReach(router.id, unreachableNodes);
+  return {};
+}
+
 /** Creates the router's handlers for the admin RPCs. */
 export function createAdminHandlers(sources: AdminSources): AdminHandler {
   const { connector, topologySource, events, hello } = sources;
@@ -265,6 +283,7 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
       return reply;
     },
     ...createRecoveryHandlers(sources),
+    reportReach: (peer, unreachableNodes) => acceptReachReport(sources, peer, unreachableNodes),
     scrub: (peer, request) =>
       runOnController(
         sources,

@@ -77,6 +77,7 @@ import {
   collectSample,
   collectSlowRequests,
   KnownTopology,
+  ReachReporter,
   RouterPoller,
   TopologyFeed,
   TopologyWatchers,
@@ -197,7 +198,10 @@ class Router {
       latency: this.#latency,
       zone: options.zone,
       waitingFor: () => this.#controllerStatus().waitingFor,
-      limits: options.limits ?? {},
+      limits: {
+        streamRequestsMax: options.streamInFlightMax ?? limits.STREAM_IN_FLIGHT_MAX,
+        ...options.limits,
+      },
       tracer: options.tracer,
     });
     this.#scrubs = new ClusterScrubs({
@@ -284,7 +288,15 @@ class Router {
     this.#reconcileRole();
     const { httpListen } = this.#options;
     if (httpListen !== undefined) this.#http = await this.#listenHttp(httpListen, server);
+    const reporter = new ReachReporter({
+      caller: this.#polling,
+      shell: () => this.#control.shell,
+      controllerAddress: () => this.#feed.address,
+      routers: () => this.#known.routers,
+      hello: () => ({ ...this.#hello(), router: this.#self() }),
+    });
     this.#stopTicks = onSlowTick(() => {
+      this.#proxy.checkReach((unreachableNodes) => reporter.report(unreachableNodes));
       this.#watchers.tick();
       if (this.#source.location.kind !== 'embedded') this.#reconcileRole();
     });
@@ -617,7 +629,8 @@ class Router {
       };
     };
     const pages = { '/hot': async () => formatHotJson(toHotFigures(await this.#fetchHotKeys({ limit: 0 }))) };
-    return createHttpServer({ listen, ...this.#listenerSecurity(), registry, health, pages });
+    const whyNotReady = (): string | null => this.#proxy.whyNotReady();
+    return createHttpServer({ listen, ...this.#listenerSecurity(), registry, health, whyNotReady, pages });
   }
 
   async #fetchSlowRequests(limit: number, isClusterWide: boolean): Promise<SlowReply> {

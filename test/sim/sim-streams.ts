@@ -123,6 +123,7 @@ class CallerEnd implements RequestStream {
   private unsent: ToServer | null = null;
   private closing = false;
   private hasReceived = false;
+  private keepalives = 0;
   private ended = false;
 
   constructor(
@@ -154,6 +155,13 @@ class CallerEnd implements RequestStream {
       this.hasReceived = false;
       return this.pipe?.isArrivingLeft ? 'part' : hasReceived ? 'messages' : 'nothing';
     };
+  }
+
+  /** Keepalives are not simulated as messages. This grows with every look at it while they would be answered. */
+  get receivedBytes(): number {
+    const { sessions, host, address } = this;
+    if (sessions.network.reachable(host, address) && !sessions.server(address).paused) this.keepalives += 1;
+    return this.keepalives;
   }
 
   send(request: Request): boolean {

@@ -208,6 +208,12 @@ export class ControllerShell implements ControlHandler {
     this.#scheduleEffects();
   }
 
+  /** Passes a router's report of the nodes that it cannot reach to the controller core. */
+  routerReach(router: string, unreachableNodes: readonly string[]): void {
+    this.#controller.routerReach(performance.now(), router, unreachableNodes);
+    this.#scheduleEffects();
+  }
+
   /** Returns the missing routers, and the partitions that are in a planned handover. */
   healthStats(): ReturnType<Controller['healthStats']> {
     return this.#controller.healthStats(performance.now());

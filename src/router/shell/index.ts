@@ -12,6 +12,7 @@ export { type ControllerTerm, ControlService } from './control-service.ts';
 export { ControllerAnnouncer } from './controller-announcer.ts';
 export { type ControllerCounts, ControllerShell } from './controller-shell.ts';
 export { KnownTopology } from './known-topology.ts';
+export { ReachReporter } from './reach-reporter.ts';
 export { RecordsTag } from './records-tag.ts';
 export { RouterPoller } from './router-poller.ts';
 export { TopologyFeed } from './topology-feed.ts';

@@ -64,6 +64,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Access': { user: 'per command', members: ['router'] },
   'Admin/StoreAccess': ROUTERS,
   'Admin/TellAccess': ROUTERS,
+  'Admin/ReportReach': ROUTERS,
   'Health/Check': ANONYMOUS,
   'Health/List': ANONYMOUS,
   'Health/Watch': ANONYMOUS,

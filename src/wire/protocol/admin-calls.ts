@@ -6,6 +6,7 @@
  */
 import {
   BACKUP_REPORT_PROTOCOL,
+  CONDITION_PROTOCOL,
   EVENTS_PROTOCOL,
   RECOVERY_PROTOCOL,
   SAMPLE_PROTOCOL,
@@ -147,6 +148,12 @@ export const ADMIN_CALLS = {
     field: 'access',
     isSecret: true,
     ifUnhandled: 'this process has no certificate, so it cannot enforce an access policy',
+  },
+  /** Tells the controller which nodes the calling router cannot reach. */
+  reportReach: {
+    field: 'unreachableNodes',
+    since: CONDITION_PROTOCOL,
+    ifUnhandled: 'a node moves no leaderships: send the report to the controller',
   },
 } as const satisfies { [Name in keyof Rpcs]?: AdminCall };
 

@@ -835,6 +835,11 @@ export interface TellAccessRequest {
   access: StoredAccess | null;
 }
 export type TellAccessReply = Record<string, never>;
+export interface ReportReachRequest {
+  hello: Hello | null; // Its field `router` names the reporting router.
+  unreachableNodes: readonly string[]; // Empty once the router reaches all nodes again.
+}
+export type ReportReachReply = Record<string, never>;
 export interface RecoverRequest {
   hello: Hello | null;
   lostNodes: readonly string[]; // The nodes that are stopped, and whose data is lost for good.
@@ -1228,4 +1233,5 @@ export interface Rpcs {
   access: { request: AccessRequest; response: AccessReply };
   storeAccess: { request: StoreAccessRequest; response: StoreAccessReply };
   tellAccess: { request: TellAccessRequest; response: TellAccessReply };
+  reportReach: { request: ReportReachRequest; response: ReportReachReply };
 }

@@ -131,6 +131,9 @@ export class RouterChecks {
           get pollInbound() {
             return session.pollInbound;
           },
+          get receivedBytes() {
+            return session.receivedBytes;
+          },
           send: (request) => {
             if (!session.send(request)) return false;
             sent.set(request.id, this.send(node, request));

@@ -4,9 +4,11 @@
  * the router asks the elected router, or else a node, and serves from the production `KnownTopology`.
  * INVARIANT: no timer, session or topology of an ended process has any effect.
  */
+import { every } from '../../../src/common/clock.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { KEY_BYTES_MAX } from '../../../src/common/limits.ts';
 import { silentLog } from '../../../src/common/log.ts';
+import { SLOW_TICK_MS } from '../../../src/common/ticks.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import type { ProxyLimits } from '../../../src/router/proxy/options.ts';
 import { RequestProxy } from '../../../src/router/proxy/proxy.ts';
@@ -78,17 +80,18 @@ export class SimRouter implements SessionServer, ColocatedRouter {
     this.startId += 1;
     this.stopping = false;
     this.topology = null;
-    const { startId } = this;
     const checks = new RouterChecks(world, this.id);
+    const clock = simClock(world, this.id, this.aliveCheck());
     const proxy = new RequestProxy({
       connector: checks.connector(sessions.connector(this.id)),
       addressOf: (node) => node.id,
       unavailable: () => this.controller.unavailable(),
       waitingFor: () => 'the cluster to be formed',
       log: silentLog,
-      limits,
-      clock: simClock(world, this.id, () => startId === this.startId),
+      limits: { streamRequestsMax: this.inFlightMax, ...limits },
+      clock,
     });
+    every(clock, SLOW_TICK_MS, () => proxy.checkReach((nodes) => this.reportReach(nodes)));
     this.checks = checks;
     this.proxy = proxy;
     let held = 0;
@@ -170,6 +173,19 @@ export class SimRouter implements SessionServer, ColocatedRouter {
       nodes.find((node) => node.knownTopology() !== null && isReachable(node))?.knownTopology() ?? null;
     if (update !== null && this.topology === null) world.count('router learnt the topology from a node');
     return update;
+  }
+
+  /** Sends the unreachable nodes to its own controller or, while that stands by, over the network to the elected one. */
+  private reportReach(nodes: readonly string[]): void {
+    const { world, sessions, routers } = this.deps;
+    const deliver = ({ controller }: SimRouter): void => {
+      if (controller.command((core, now) => core.routerReach(now, this.id, nodes)) && nodes.length > 0)
+        world.count('router reported unreachable nodes');
+    };
+    if (this.controller.isActive) return deliver(this);
+    const holder = routers().find(({ controller }) => controller.id === this.controller.election?.holder);
+    if (holder?.running && sessions.network.reachable(this.id, holder.id))
+      sessions.network.datagram(this.id, holder.id, () => deliver(holder));
   }
 
   private hasController(): boolean {
