@@ -8,7 +8,6 @@
 import type { ErrorCode } from '../../common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
-import { goesToLeader, nearest, SLOW_FOR_MS } from '../../common/replica-choice.ts';
 import type { Topology } from '../../common/topology.ts';
 import { makeHello, nodeOfView, type Reply, viewOfRequest } from '../../wire/protocol/index.ts';
 import {
@@ -32,6 +31,7 @@ import type { RequestCounters } from './request-counters.ts';
 import { type PipelineEvents, RequestPipeline } from './request-pipeline.ts';
 import { type Route, Routing } from './routing.ts';
 import { SaltedReads } from './salted-reads.ts';
+import { VoterReads } from './voter-reads.ts';
 
 /**
  * How often a router tells a client that a late request or its reply is still crossing the link to a node. It
@@ -92,7 +92,6 @@ export class Dispatcher {
   readonly #options: ProxySettings;
   readonly #counters: RequestCounters;
   readonly #requests: DispatchEvents;
-  readonly #reach: NodeReach;
   readonly #routing = new Routing();
   /**
    * Caches the route to each partition's leader. Topology updates and the leader hints in NOT_LEADER replies
@@ -107,21 +106,29 @@ export class Dispatcher {
    * of `sweep` forwards them again.
    */
   #deferred: ForwardedRequest[] = [];
+  readonly #voterReads: VoterReads;
   readonly #saltedReads: SaltedReads;
   #stopped = false;
 
   constructor(options: ProxySettings, counters: RequestCounters, reach: NodeReach, requests: DispatchEvents) {
     this.#options = options;
     this.#counters = counters;
-    this.#reach = reach;
     this.#requests = requests;
     const availablePipeline = (node: string): RequestPipeline | null => this.#availablePipeline(node);
-    const { clock } = options;
+    const { zone, clock, limits } = options;
+    this.#voterReads = new VoterReads({
+      zone,
+      clock,
+      limits,
+      reach,
+      routing: this.#routing,
+      pipelines: this.#pipelines,
+    });
     this.#saltedReads = new SaltedReads({
       counters,
       routing: this.#routing,
       availablePipeline,
-      isNear: this.#isNear,
+      isNear: this.#voterReads.isNear,
       clock,
     });
   }
@@ -236,52 +243,8 @@ export class Dispatcher {
     const { get, tracked } = forward.request;
     const viewOwner = nodeOfView(viewOfRequest(forward.request));
     if (viewOwner !== '') return { node: viewOwner, epoch: 0 };
-    return get && !tracked ? (this.#voterRoute(forward) ?? this.#saltedReads.choose(forward)) : null;
+    return get && !tracked ? (this.#voterReads.choose(forward) ?? this.#saltedReads.choose(forward)) : null;
   }
-
-  /**
-   * Chooses a connected voter for a read that any voter may answer, and an avoided one only if there is no other.
-   * Returns null if the request should go to the leader or no voter is available.
-   */
-  #voterRoute(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
-    const { request, attempts } = forward;
-    if (!isForAnyVoter(request) || attempts > 0 || goesToLeader(request.attempt)) return null;
-    return this.#chooseVoter(forward, this.#isWell) ?? this.#chooseVoter(forward, this.#isReachable);
-  }
-
-  #chooseVoter(
-    { request, partition, slowNode }: ForwardedRequest,
-    isEligible: (node: string) => boolean,
-  ): Pick<Route, 'node' | 'epoch'> | null {
-    const record = this.#routing.record(partition);
-    const pipelines = (record?.voters ?? []).flatMap(({ node }) => this.#pipelines.get(node) ?? []);
-    const ready = pipelines.filter(({ ready, node }) => ready && node !== slowNode && isEligible(node));
-    const random = (): number => this.#options.clock.random();
-    // When the client retries a read, do not prefer nodes in this router's zone, because the earlier attempt
-    // may have failed on one of them.
-    const isNear = (pipeline: RequestPipeline): boolean => request.attempt <= 1 && this.#isNear(pipeline);
-    const pipeline = nearest(ready, isNear, ({ load }) => load, random);
-    return pipeline === undefined ? null : { node: pipeline.node, epoch: record!.epoch };
-  }
-
-  readonly #isReachable = (node: string): boolean => !this.#reach.isUnreachable(node);
-
-  /** Returns whether this router reaches a node, and the controller does not avoid it. */
-  readonly #isWell = (node: string): boolean => this.#isReachable(node) && !this.#routing.node(node)?.avoided;
-
-  /**
-   * Returns whether reads should prefer a node: it is in this router's zone, is below its limits on open
-   * requests, and has not been marked as slow within the last SLOW_FOR_MS.
-   */
-  readonly #isNear = (pipeline: RequestPipeline): boolean => {
-    const { zone, clock, limits } = this.#options;
-    if (!zone || this.#routing.node(pipeline.node)?.zone !== zone) return false;
-    return (
-      !pipeline.isFull &&
-      pipeline.load < limits.nodeRequestsMax &&
-      clock.now() - pipeline.slowAt >= SLOW_FOR_MS
-    );
-  };
 
   /**
    * Marks a node as slow, so that reads stop preferring it for a while. Called when a client sends a second
@@ -296,7 +259,7 @@ export class Dispatcher {
   /** Returns the pipeline to a node if it is well, connected and below its request limit, and null otherwise. */
   #availablePipeline(node: string): RequestPipeline | null {
     const pipeline = this.#pipelines.get(node);
-    if (!pipeline?.ready || !this.#isWell(node)) return null;
+    if (!pipeline?.ready || !this.#voterReads.isWell(node)) return null;
     return pipeline.load < this.#options.limits.nodeRequestsMax ? pipeline : null;
   }
 
@@ -471,12 +434,9 @@ export class Dispatcher {
    * the reads are queued or in flight.
    */
   divertReads(): void {
-    const routeOf = (forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null =>
-      isForAnyVoter(forward.request) && !this.#isWell(forward.node)
-        ? this.#chooseVoter(forward, this.#isWell)
-        : null;
+    const routeOf = (forward: ForwardedRequest) => this.#voterReads.chooseInstead(forward);
     for (const pipeline of this.#pipelines.values()) {
-      if (pipeline.queued === 0 || this.#isWell(pipeline.node)) continue;
+      if (pipeline.queued === 0 || this.#voterReads.isWell(pipeline.node)) continue;
       for (const forward of pipeline.takeQueued((queued) => routeOf(queued) !== null))
         this.dispatch(forward, routeOf(forward));
     }
