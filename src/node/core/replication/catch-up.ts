@@ -3,7 +3,7 @@
  * retains the WAL that was written after their snapshots (a WAL hold), and throttles client writes as a last
  * resort. It logs when throttling starts and ends.
  * INVARIANT: a replica that makes no progress for `STALLED_MS` causes no throttling until it makes progress
- * again.
+ * again. Neither does a replica on a node that the controller avoids.
  */
 
 import type { Host } from '../host/index.ts';
@@ -73,6 +73,7 @@ export class CatchUp {
       // A learner that is still receiving its snapshot or the entries that predate it must not cause
       // throttling, because the rate limit for replica moves is what slows it down.
       if (isVoter || rejectsWrites || state === 'snapshot' || match === 0 || match < transferUntil) continue;
+      if (this.#host.isAvoided(replica.node)) continue;
       if (this.#host.now - lastSeenAt <= RECENTLY_SEEN_MS) found.push({ id: replica.id, match });
     }
     return found;
@@ -100,7 +101,7 @@ export class CatchUp {
     let largest: WalHold | null = null;
     for (const { replica, lastProgressAt } of this.#leader.progress.values()) {
       const hold = host.walHolds.get(replica.id);
-      if (hold === null || host.now - lastProgressAt > STALLED_MS) continue;
+      if (hold === null || host.now - lastProgressAt > STALLED_MS || host.isAvoided(replica.node)) continue;
       if (largest === null || hold.heldBytes > largest.heldBytes) largest = hold;
     }
     return largest;

@@ -33,6 +33,12 @@ import {
 import type { Replica } from './replica.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 
+/**
+ * The most confirmation requests that wait for a promise to become durable. On a hung disk they would pile up with
+ * every read. The leader has long given up the older ones, and repeats those that it still needs.
+ */
+const CONFIRMS_MAX = 128;
+
 /** A pending rejection of appends that do not match this replica's log. */
 interface Mismatch {
   readonly leader: ReplicaName;
@@ -309,7 +315,7 @@ export class Follower {
       const confirmReply = { round: confirm.round, granted: false, promiseEpoch: meta.promiseEpoch };
       return this.#replica.send(leader, epoch, { body: 'confirmReply', confirmReply });
     }
-    this.#confirms.push({ leader, epoch, round: confirm.round });
+    if (this.#confirms.push({ leader, epoch, round: confirm.round }) > CONFIRMS_MAX) this.#confirms.shift();
     this.#replica.markDirty();
   }
 

@@ -419,6 +419,11 @@ export class Leader {
     progress.appliedIndex = reply.appliedIndex;
     progress.clock.recordReply(this.#host.now, reply.clock, reply.boot);
     progress.rejectsWrites = reply.diskFull;
+    if (progress.isSnapshotPostponed && !reply.diskFull) {
+      progress.isSnapshotPostponed = false;
+      progress.probe();
+      this.replica.markDirty();
+    }
     if (reply.readsStale && !progress.readsStale) this.#eagerHeartbeats = FRESHNESS_HEARTBEATS;
     progress.readsStale = reply.readsStale === true;
     if (!reply.success) {
@@ -524,7 +529,8 @@ export class Leader {
   #replicate(progress: Progress): void {
     const { log } = this.replica;
     while (progress.next <= log.lastIndex && progress.inFlightBytes < APPEND_IN_FLIGHT_BYTES_MAX) {
-      if (progress.state === 'snapshot' || progress.state === 'reading') return;
+      if (progress.state === 'snapshot' || progress.state === 'reading' || progress.isSnapshotPostponed)
+        return;
       if (progress.state === 'probe' && progress.probeOutstanding) return;
       if (log.epochAt(progress.next - 1) === undefined || this.#isLogLargerThanSnapshot(progress))
         return this.#startSnapshot(progress);
@@ -683,6 +689,7 @@ export class Leader {
       if (progress.state === 'snapshot' && (progress.sender?.tick() ?? true)) {
         progress.closeSender();
         progress.probe();
+        progress.isSnapshotPostponed = true;
         this.replica.markDirty();
       }
       const isDue = isEager || this.#host.now - progress.lastSentAt >= APPEND_IDLE_MS;
@@ -697,6 +704,8 @@ export class Leader {
     // follower may have installed the snapshot, and its reply may have been lost.
     const snapshotIndex = progress.state === 'snapshot' ? progress.sender?.sentIndex : undefined;
     if (snapshotIndex !== undefined) return this.#sendAppend(progress, [], snapshotIndex);
+    // Unlike a confirmation, the reply to an append says whether the follower has room for a snapshot.
+    if (progress.isSnapshotPostponed) return this.#sendAppend(progress, [], this.replica.log.lastIndex);
     const hasPrevEpoch = this.replica.log.epochAt(next - 1) !== undefined;
     // During a snapshot transfer or a WAL read, the heartbeat must not refer to entries that the follower
     // lacks.

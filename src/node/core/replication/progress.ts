@@ -138,6 +138,13 @@ export class Progress {
   sender: SnapshotSender | null = null;
 
   /**
+   * Is true from the end of a snapshot that the follower did not take until it replies that it accepts entries.
+   * The leader sends it only heartbeats in that time, because each snapshot costs the leader a store view and a
+   * write of the dedup table.
+   */
+  isSnapshotPostponed = false;
+
+  /**
    * For a learner, this was the leader's last log index when the leader began to replicate to it. Sending the
    * entries up to this index counts as a transfer, which is rate-limited if the replica is being moved. For a
    * voter, the index is 0.

@@ -192,8 +192,10 @@ export class ScrubRound {
     for (const voterResult of this.#pendingVoters()) {
       const { isReachable, hasStarted } = this.#voterState(voterResult.voter);
       const timeoutMs = this.#timeoutFor(voterResult.voter);
-      // The voter has not applied the scrub entry yet, so its progress timeout does not start.
-      if (isReachable && !hasStarted) voterResult.lastUpdateAt = now;
+      // The voter has not applied the scrub entry yet, so its progress timeout does not start. A sick voter gets no
+      // such grace, because it may keep answering and never arrive.
+      const isSick = this.#host.isAvoided(voterResult.voter.node);
+      if (isReachable && !hasStarted && !isSick) voterResult.lastUpdateAt = now;
       if (isReachable && now - voterResult.lastUpdateAt < timeoutMs) return;
     }
     this.#conclude();

@@ -47,6 +47,18 @@ describe('writers', () => {
     ]);
   });
 
+  it('are no longer throttled for a slower learner once its node is avoided', () => {
+    const bench = withLearner();
+    const { core } = bench.node('a');
+    bench.node('d').disk = false;
+    write(bench, 1, 3_000);
+    bench.advance(600);
+    expect(core.stats().slowedPartitions).toBe(1);
+    bench.avoid('d');
+    bench.advance(20);
+    expect(core.stats().slowedPartitions).toBe(0);
+  });
+
   it('are not throttled for a learner whose disk is full', () => {
     const bench = withLearner();
     const a = bench.node('a');
