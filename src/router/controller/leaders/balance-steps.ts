@@ -7,7 +7,7 @@
  */
 import type { Replica } from '../../../common/topology.ts';
 import { FITNESS } from '../sickness/index.ts';
-import { type Context, lacksArchiveLog, type PartitionState } from '../state/index.ts';
+import { type Context, lacksArchiveLog, type PartitionState, updateLeaderCount } from '../state/index.ts';
 import {
   balanceByCount,
   balanceByLoad,
@@ -121,6 +121,8 @@ export function handOverIfSick(context: Context, state: PartitionState, now: num
   if (target === null || fitnessOf(context, state, target.node) >= fitness) return false;
   logReplacement(context, state, 'handover');
   startChange(context, state, now, 'avoid', target.id, null);
+  // Count the partition for its target now, so that the node's other partitions go to other nodes.
+  updateLeaderCount(context, state, target.node);
   return true;
 }
 

@@ -22,6 +22,7 @@ export function assessNodes(context: Context, now: number): void {
   const { sickness, nodes, store, partitions } = context;
   const changed = sickness.assess(now, {
     isOff: store.moveSettings().ignoreSickNodes === true,
+    routers: context.runningRouters.map(({ id }) => id),
     liveNodes: () =>
       nodes
         .attached()

@@ -93,10 +93,13 @@ export class Observations {
     });
   }
 
-  /** Returns the nodes that each router cannot reach, for the routers that have recently reported any. */
-  routerReports(now: number): Map<string, readonly string[]> {
-    for (const [router, { at }] of this.#routers)
+  /** Returns the nodes that each router cannot reach, for the `running` routers and those that have just reported. */
+  routerReports(now: number, running: readonly string[]): Map<string, readonly string[]> {
+    const reports = new Map<string, readonly string[]>(running.map((router) => [router, []]));
+    for (const [router, { at, unreachable }] of this.#routers) {
       if (now - at > ROUTER_REPORT_MS) this.#routers.delete(router);
-    return new Map([...this.#routers].map(([router, { unreachable }]) => [router, unreachable]));
+      else reports.set(router, unreachable);
+    }
+    return reports;
   }
 }

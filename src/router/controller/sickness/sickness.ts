@@ -34,6 +34,8 @@ const ELAPSED_MS_MAX = 500;
 export interface AssessedCluster {
   /** True if an operator has turned the rule off. */
   readonly isOff: boolean;
+  /** The ids of the running routers. */
+  readonly routers: readonly string[];
   liveNodes(): readonly { readonly id: string; readonly zone: string }[];
   /** Returns the nodes of the voters of each partition. */
   voterSets(): Iterable<readonly string[]>;
@@ -74,7 +76,7 @@ export class Sickness {
     const views = this.observations.takeViews(now, liveNodes);
     const nodes = worstOf(
       findBlockedDisks(views),
-      findUnreachable(views, live, this.observations.routerReports(now)),
+      findUnreachable(views, live, this.observations.routerReports(now, cluster.routers)),
       this.#slowNodes.update(now, elapsedMs, findSlowNodes(views)),
     );
     const links = this.#assessLinks(now, elapsedMs, findLinkSymptoms(views));

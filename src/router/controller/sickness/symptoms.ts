@@ -128,8 +128,9 @@ export function findRelapses(views: readonly NodeView[]): Map<string, Avoidance>
 }
 
 /**
- * Returns the nodes that a router cannot reach. A router that misses half of the live nodes or more is ignored,
- * because the fault is then its own.
+ * Returns the nodes that a router cannot reach. `reports` has an entry for every running router. One that misses half
+ * of the live nodes has the fault itself, so it is ignored if its clients can go to a better router, or if it
+ * misses them all.
  */
 export function findUnreachable(
   views: readonly NodeView[],
@@ -137,9 +138,11 @@ export function findUnreachable(
   reports: ReadonlyMap<string, readonly string[]>,
 ): Map<string, Avoidance> {
   const found = new Map<string, Avoidance>();
+  const missed = (unreachable: readonly string[]): number => unreachable.filter((id) => live.has(id)).length;
+  const hasGoodRouter = [...reports.values()].some((unreachable) => 2 * missed(unreachable) < live.size);
   for (const [router, unreachable] of reports) {
-    if (2 * unreachable.filter((id) => live.has(id)).length >= live.size) continue;
-    const evidence = `router ${router} cannot reach it, but reaches most other nodes`;
+    if (missed(unreachable) >= (hasGoodRouter ? live.size / 2 : live.size)) continue;
+    const evidence = `router ${router} cannot reach it, but reaches other nodes`;
     for (const { id, steadyMs } of views)
       if (unreachable.includes(id) && steadyMs >= LINK_SILENCE_MS)
         found.set(id, { reason: 'unreachable_from_router', evidence });

@@ -1,0 +1,139 @@
+import { describe, expect, it } from 'vitest';
+import { PROTOCOL_MAX } from '../../../common/protocol-versions.ts';
+import { SLOW_TICK_MS, TICK_MS } from '../../../common/ticks.ts';
+import type { NodeRecord } from '../../../common/topology.ts';
+import type { PeerMessage } from '../../../wire/protocol/index.ts';
+import { PeerProtocols } from '../host/index.ts';
+import { ConditionMeter } from './meter.ts';
+
+/** The node n1, with a peer n2 of this version and a peer n3 of an older one. */
+class Node {
+  now = 0;
+  readonly options = { nodeId: 'n1', boot: 1 };
+  readonly protocols = new PeerProtocols('n1');
+  isIdleHeartbeatTick = false;
+  isQuiescent = false;
+  diskFull = false;
+  appendedBytes = 0;
+  probes = 0;
+  readonly sent: { node: string; message: PeerMessage }[] = [];
+  readonly meter = new ConditionMeter(this);
+
+  constructor(avoided: NodeRecord['avoided'] = null) {
+    this.protocols.set('n2', PROTOCOL_MAX);
+    this.protocols.set('n3', 7);
+    this.meter.setMembers([{ id: 'n1', avoided }, { id: 'n2' }, { id: 'n3' }] as NodeRecord[]);
+    this.run(TICK_MS);
+  }
+
+  relay(node: string, message: PeerMessage): void {
+    this.sent.push({ node, message });
+  }
+
+  probeDisk(): void {
+    this.probes++;
+    this.meter.onDiskBusy();
+  }
+
+  /** Ticks at intervals of `gapMs`, and returns the latest sample. */
+  run(ms: number, gapMs = TICK_MS) {
+    for (const end = this.now + ms; this.now < end; ) {
+      this.now += gapMs;
+      this.meter.tick();
+      this.meter.endTurn(this);
+    }
+    return this.meter.latest!;
+  }
+
+  fsync(ms: number): void {
+    this.meter.onDiskBusy();
+    this.run(ms);
+    this.meter.onDurable(false);
+  }
+}
+
+describe('the disk', () => {
+  it('shows one slow fsync among many fast ones, by the time that it took', () => {
+    const node = new Node();
+    for (let count = 0; count < 10; count++) node.fsync(20);
+    node.fsync(400);
+    expect(node.run(240).fsyncMs).toBe(273);
+  });
+
+  it('shows an fsync that does not return, but not the wait for disk space', () => {
+    const node = new Node();
+    node.meter.onDiskBusy();
+    expect(node.run(1_920).stalledMs).toBe(1_920);
+    node.diskFull = true;
+    expect(node.run(1_920)).toMatchObject({ stalledMs: 0, refusesWrites: true });
+  });
+
+  it('is probed for some seconds after a slow fsync, and never after a fast one', () => {
+    const node = new Node();
+    node.fsync(20);
+    node.run(5_000);
+    expect(node.probes).toBe(0);
+    node.fsync(400);
+    for (let round = 0; round < 30; round++) {
+      const before = node.probes;
+      node.run(1_000);
+      if (node.probes > before) node.meter.onDurable(false);
+    }
+    expect(node.probes).toBeGreaterThan(4);
+    expect(node.probes).toBeLessThan(10);
+  });
+
+  it('is probed while the node is avoided for it', () => {
+    const node = new Node({ reason: 'disk_slow', evidence: '' });
+    node.run(1_000);
+    expect(node.probes).toBe(1);
+  });
+});
+
+describe('pauses of the event loop', () => {
+  it('are reported, and count neither against the disk nor against a link', () => {
+    const node = new Node();
+    node.meter.onDiskBusy();
+    const { pauseMs, stalledMs, links } = node.run(2_000, 500);
+    expect(pauseMs).toBe(423);
+    expect([stalledMs, links[0]!.silentMs]).toEqual([160, 160]);
+  });
+
+  it('do not include the slow ticks of a quiescent node', () => {
+    const node = new Node();
+    node.isQuiescent = true;
+    node.run(TICK_MS);
+    expect(node.run(2_000, SLOW_TICK_MS).pauseMs).toBe(0);
+  });
+});
+
+describe('a link', () => {
+  it('is pinged only if its peer supports that, and by a quiescent node only with the idle heartbeats', () => {
+    const node = new Node();
+    expect(node.sent.map(({ node }) => node)).toEqual(['n2']);
+    node.isQuiescent = true;
+    node.run(TICK_MS);
+    node.run(1_000, SLOW_TICK_MS);
+    expect(node.sent).toHaveLength(1);
+    node.isIdleHeartbeatTick = true;
+    node.run(SLOW_TICK_MS, SLOW_TICK_MS);
+    expect(node.sent).toHaveLength(2);
+  });
+
+  it('has the round trip of its pongs, apart from those for an earlier process', () => {
+    const node = new Node();
+    const ping = node.sent[0]!.message.ping!;
+    node.run(100);
+    node.meter.onPong('n2', { ...ping, boot: 0 });
+    node.run(100);
+    node.meter.onPong('n2', ping);
+    expect(node.run(240).links[0]).toMatchObject({ node: 'n2', roundTripMs: 200, normalRoundTripMs: 200 });
+  });
+
+  it('is not silent while a large message arrives', () => {
+    const node = new Node();
+    node.run(1_920);
+    node.meter.onReceived('n2', []);
+    expect(node.run(240).links.map(({ silentMs }) => silentMs)).toEqual([240, 2_160]);
+  });
+});

@@ -1,0 +1,257 @@
+/** The rule for sick nodes, on reports that the test makes up. test/sim/ runs it with real nodes. */
+import { describe, expect, it } from 'vitest';
+import { PROBATION_MS, SLOW_FOR_MS } from '../../../common/limits.ts';
+import type { LinkCondition, NodeCondition } from '../../../wire/protocol/index.ts';
+import { FITNESS, linkKey } from './fitness.ts';
+import { Sickness } from './sickness.ts';
+
+const STEP_MS = 100;
+const WELL = {
+  fsyncMs: 2,
+  stalledMs: 0,
+  walBytesPerSecond: 0,
+  refusesWrites: false,
+  pauseMs: 0,
+  cpuPercent: 5,
+};
+const GOOD_LINK = { silentMs: 100, roundTripMs: 1, normalRoundTripMs: 1, receivedBytesPerSecond: 0 };
+const LONG_MS = 3 * SLOW_FOR_MS;
+
+/** Nodes n1, n2 and so on, which report what the test has set. All of them vote in one partition. */
+class Scene {
+  readonly sickness = new Sickness();
+  readonly conditions = new Map<string, Partial<NodeCondition>>();
+  readonly links = new Map<string, Partial<LinkCondition>>();
+  readonly zones = new Map<string, string>();
+  readonly unreachable = new Map<string, string[]>();
+  readonly silent = new Set<string>();
+  readonly ids: string[];
+  live: string[];
+  routers = ['r1'];
+  isOff = false;
+  now = 0;
+
+  constructor(count = 3) {
+    this.ids = Array.from({ length: count }, (_, at) => `n${at + 1}`);
+    this.live = this.ids;
+    for (const id of this.ids) this.sickness.onStarted(0, id);
+    this.run(5_000);
+  }
+
+  setLinks(node: string, peers: readonly string[], link: Partial<LinkCondition>): void {
+    for (const peer of peers) this.links.set(linkKey(node, peer), link);
+  }
+
+  /** Runs for a time, and returns the reason for each avoided node. */
+  run(ms: number): Record<string, string> {
+    const { observations, trust } = this.sickness;
+    for (const end = this.now + ms; this.now < end; ) {
+      this.now += STEP_MS;
+      for (const id of this.live)
+        if (!this.silent.has(id)) observations.onHeartbeat(this.now, id, this.#conditionOf(id));
+      for (const [router, nodes] of this.unreachable) observations.onRouterReport(this.now, router, nodes);
+      this.sickness.assess(this.now, {
+        isOff: this.isOff,
+        routers: this.routers,
+        liveNodes: () => this.live.map((id) => ({ id, zone: this.zones.get(id) ?? '' })),
+        voterSets: () => [this.ids],
+      });
+    }
+    const avoided = this.ids.filter((id) => this.sickness.isAvoided(id));
+    return Object.fromEntries(avoided.map((id) => [id, trust.avoidanceOf(id)!.reason]));
+  }
+
+  fitness(): number[] {
+    return this.ids.map((id) => this.sickness.fitness(id, () => this.ids));
+  }
+
+  #conditionOf(id: string): NodeCondition {
+    const peers = this.ids.filter((peer) => peer !== id);
+    const links = peers.map((node) => ({ node, ...GOOD_LINK, ...this.links.get(linkKey(id, node)) }));
+    return { ...WELL, links, ...this.conditions.get(id) };
+  }
+}
+
+const NODE_FAULTS = [
+  { reason: 'disk_stalled', condition: { stalledMs: 1_600 }, fitness: FITNESS.stuck, afterMs: STEP_MS },
+  { reason: 'disk_full', condition: { refusesWrites: true }, fitness: FITNESS.refusing, afterMs: STEP_MS },
+  { reason: 'disk_slow', condition: { fsyncMs: 400 }, fitness: FITNESS.slow, afterMs: SLOW_FOR_MS },
+  { reason: 'paused', condition: { pauseMs: 300 }, fitness: FITNESS.slow, afterMs: SLOW_FOR_MS },
+];
+
+describe('a node', () => {
+  it.each(NODE_FAULTS)(
+    'is avoided for $reason after $afterMs ms',
+    ({ reason, condition, fitness, afterMs }) => {
+      const scene = new Scene();
+      scene.conditions.set('n1', condition);
+      expect(scene.run(afterMs - STEP_MS)).toEqual({});
+      expect(scene.run(STEP_MS)).toEqual({ n1: reason });
+      expect(scene.fitness()).toEqual([fitness, FITNESS.well, FITNESS.well]);
+    },
+  );
+
+  it.each(NODE_FAULTS)('is not avoided for $reason if all nodes have the same', ({ condition }) => {
+    const scene = new Scene();
+    for (const id of scene.ids) scene.conditions.set(id, condition);
+    expect(scene.run(LONG_MS)).toEqual({});
+  });
+
+  it('is not avoided for being the last to report the end of a stall of all disks', () => {
+    const scene = new Scene();
+    for (const id of scene.ids) scene.conditions.set(id, { stalledMs: 2_000 });
+    scene.run(500);
+    scene.conditions.delete('n2');
+    scene.conditions.delete('n3');
+    expect(scene.run(1_000)).toEqual({});
+  });
+
+  it.each([
+    { pauseMs: 300, cpuPercent: 95 },
+    { fsyncMs: 400, walBytesPerSecond: 50_000_000 },
+  ])('is not avoided while its work explains its delay: %o', (condition) => {
+    const scene = new Scene();
+    scene.conditions.set('n1', condition);
+    expect(scene.run(LONG_MS)).toEqual({});
+  });
+
+  it.each([
+    { slowMs: 1_000, wellMs: 3_000, avoided: {} },
+    { slowMs: 2_000, wellMs: 1_000, avoided: { n1: 'disk_slow' } },
+  ])(
+    'that is slow for $slowMs ms and well for $wellMs ms in turns leaves $avoided avoided',
+    ({ slowMs, wellMs, avoided }) => {
+      const scene = new Scene();
+      for (let round = 0; round < 10; round++) {
+        scene.conditions.set('n1', { fsyncMs: 400 });
+        scene.run(slowMs);
+        scene.conditions.clear();
+        scene.run(wellMs);
+      }
+      expect(scene.run(0)).toEqual(avoided);
+    },
+  );
+
+  it('is avoided beside a second sick node of five', () => {
+    const scene = new Scene(5);
+    scene.conditions.set('n1', { fsyncMs: 400 }).set('n2', { fsyncMs: 300 });
+    expect(scene.run(SLOW_FOR_MS)).toEqual({ n1: 'disk_slow', n2: 'disk_slow' });
+  });
+
+  it('is avoided when its heartbeats lapse a second time, unless those of most nodes do', () => {
+    const scene = new Scene();
+    const lapse = (...ids: string[]) => {
+      for (const id of ids) scene.sickness.observations.onRevived(scene.now, id);
+      return scene.run(STEP_MS);
+    };
+    expect(lapse('n1')).toEqual({});
+    expect(lapse('n1')).toEqual({ n1: 'paused' });
+    scene.run(LONG_MS);
+    expect(lapse('n1', 'n2')).toEqual({});
+  });
+});
+
+describe('links', () => {
+  it('make a node stuck that they cut off from every quorum', () => {
+    const scene = new Scene();
+    scene.setLinks('n1', ['n2', 'n3'], { silentMs: 1_100 });
+    expect(scene.run(STEP_MS)).toEqual({ n1: 'links_cut' });
+    expect(scene.fitness()).toEqual([FITNESS.stuck, FITNESS.well, FITNESS.well]);
+  });
+
+  it('blame nobody for one cut, but forbid a handover across it', () => {
+    const scene = new Scene();
+    scene.setLinks('n1', ['n2'], { silentMs: 1_100 });
+    expect(scene.run(LONG_MS)).toEqual({});
+    expect(scene.fitness()).toEqual([FITNESS.well, FITNESS.well, FITNESS.well]);
+    expect(scene.sickness.transferFitness('n2', 'n1')).toBe(FITNESS.stuck);
+  });
+
+  it('are not cut by the silence of a node that is itself paused', () => {
+    const scene = new Scene();
+    scene.silent.add('n1');
+    scene.run(600);
+    scene.silent.clear();
+    scene.setLinks('n1', ['n2', 'n3'], { silentMs: 1_100 });
+    expect(scene.run(500)).toEqual({});
+  });
+
+  it.each([
+    { zone: '', link: { roundTripMs: 80, normalRoundTripMs: 80 }, avoided: { n1: 'links_slow' } },
+    { zone: 'far', link: { roundTripMs: 300, normalRoundTripMs: 280 }, avoided: {} },
+    { zone: 'far', link: { roundTripMs: 400, normalRoundTripMs: 80 }, avoided: { n1: 'links_slow' } },
+    { zone: '', link: { roundTripMs: 400, receivedBytesPerSecond: 10_000_000 }, avoided: {} },
+  ])('of a node in zone "$zone" with $link leave $avoided avoided', ({ zone, link, avoided }) => {
+    const scene = new Scene();
+    scene.zones.set('n1', zone);
+    scene.setLinks('n1', ['n2', 'n3'], link);
+    expect(scene.run(LONG_MS)).toEqual(avoided);
+  });
+
+  it('that are all slow blame nobody', () => {
+    const scene = new Scene();
+    for (const id of scene.ids) scene.setLinks(id, scene.ids, { roundTripMs: 400 });
+    expect(scene.run(LONG_MS)).toEqual({});
+  });
+});
+
+describe('a router that cannot reach nodes', () => {
+  it.each([
+    { routers: ['r1', 'r2'], missed: ['n1'], avoided: ['n1'] },
+    { routers: ['r1', 'r2'], missed: ['n1', 'n2'], avoided: [] },
+    { routers: ['r1'], missed: ['n1', 'n2'], avoided: ['n1', 'n2'] },
+    { routers: ['r1'], missed: ['n1', 'n2', 'n3'], avoided: [] },
+  ])('among $routers and missing $missed has $avoided avoided', ({ routers, missed, avoided }) => {
+    const scene = new Scene();
+    scene.routers = routers;
+    scene.unreachable.set('r1', missed);
+    expect(Object.keys(scene.run(STEP_MS))).toEqual(avoided);
+  });
+});
+
+describe('trust', () => {
+  /** Makes n1 sick for a moment, and returns the seconds until it is trusted again. */
+  function probationOf(scene: Scene): number {
+    scene.conditions.set('n1', { refusesWrites: true });
+    scene.run(STEP_MS);
+    scene.conditions.clear();
+    const start = scene.now;
+    while (scene.sickness.isAvoided('n1')) scene.run(STEP_MS);
+    return Math.round((scene.now - start) / 1_000);
+  }
+
+  it('returns more slowly after each relapse, up to a limit, and quickly again after a restart', () => {
+    const scene = new Scene();
+    expect(Array.from({ length: 8 }, () => probationOf(scene))).toEqual([10, 20, 40, 80, 160, 320, 600, 600]);
+    scene.sickness.onStarted(scene.now, 'n1');
+    expect(probationOf(scene)).toBe(20);
+  });
+
+  it('does not return while the node is down', () => {
+    const scene = new Scene();
+    scene.conditions.set('n1', { refusesWrites: true });
+    scene.run(STEP_MS);
+    scene.live = ['n2', 'n3'];
+    expect(scene.run(2 * PROBATION_MS)).toEqual({ n1: 'disk_full' });
+    expect(scene.sickness.statusOf('n1')).toMatchObject({ forMs: 2 * PROBATION_MS, trustedInMs: null });
+  });
+
+  it('is not needed to relieve a node that is sick now', () => {
+    const scene = new Scene();
+    scene.conditions.set('n1', { refusesWrites: true });
+    scene.run(STEP_MS);
+    scene.conditions.clear();
+    scene.conditions.set('n2', { refusesWrites: true });
+    scene.run(STEP_MS);
+    expect(scene.fitness()).toEqual([FITNESS.doubtful, FITNESS.refusing, FITNESS.well]);
+  });
+
+  it('is given to every node when the rule is turned off', () => {
+    const scene = new Scene();
+    scene.conditions.set('n1', { fsyncMs: 400 });
+    expect(scene.run(LONG_MS)).toEqual({ n1: 'disk_slow' });
+    scene.isOff = true;
+    expect(scene.run(LONG_MS)).toEqual({});
+    expect(scene.fitness()).toEqual([FITNESS.well, FITNESS.well, FITNESS.well]);
+  });
+});
