@@ -17,19 +17,21 @@ export interface SlowLink {
   connections: number;
   /** While true, the link loses all bytes without closing its connections. */
   isDead: boolean;
+  /** While true, the link loses only the bytes that come from the target. */
+  losesReplies: boolean;
 }
 
 /** Opens a link to `target`, a HOST:PORT on loopback. The link is closed after the test. */
 export async function openSlowLink(target: string, megabitsPerSecond: number): Promise<SlowLink> {
   const sockets = new Set<Socket>();
-  const carry = async (from: Socket, to: Socket): Promise<void> => {
+  const carry = async (from: Socket, to: Socket, isReply: boolean): Promise<void> => {
     let freeAt = performance.now();
     for await (const chunk of from)
       for (let at = 0; at < chunk.length && !to.destroyed; at += PIECE_BYTES) {
         const piece = chunk.subarray(at, at + PIECE_BYTES);
         freeAt = Math.max(freeAt, performance.now() - CATCH_UP_MS) + piece.length / (megabitsPerSecond * 125);
         if (freeAt > performance.now()) await delay(freeAt - performance.now());
-        if (link.isDead) continue;
+        if (link.isDead || (isReply && link.losesReplies)) continue;
         link.bytes += piece.length;
         to.write(piece);
       }
@@ -43,14 +45,14 @@ export async function openSlowLink(target: string, megabitsPerSecond: number): P
       [far, near],
     ] as const) {
       sockets.add(from.on('error', () => {}));
-      void carry(from, to)
+      void carry(from, to, from === far)
         .catch(() => {})
         .finally(() => to.destroy());
     }
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const link: SlowLink = { address, bytes: 0, connections: 0, isDead: false };
+  const link: SlowLink = { address, bytes: 0, connections: 0, isDead: false, losesReplies: false };
   onTestFinished(() => {
     server.close();
     for (const socket of sockets) socket.destroy();

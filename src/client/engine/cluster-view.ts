@@ -119,16 +119,17 @@ export class TopologyView {
 
   /**
    * Records that a NOT_LEADER error named `node` as the partition's leader in `epoch`, unless the client
-   * already has newer information.
+   * already has newer information. Returns whether the hint was recorded.
    */
-  addHint(partition: number, node: string, epoch: number): void {
-    if (!this.#nodes.has(node)) return;
+  addHint(partition: number, node: string, epoch: number): boolean {
+    if (!this.#nodes.has(node)) return false;
     const record = this.#records.get(partition);
     if (record !== undefined && (record.leader === null ? epoch < record.epoch : epoch <= record.epoch))
-      return;
+      return false;
     const known = this.#hints.get(partition);
-    if (known !== undefined && epoch <= known.epoch) return;
+    if (known !== undefined && epoch <= known.epoch) return false;
     this.#hints.set(partition, { node, epoch });
+    return true;
   }
 
   /** Returns the id and address of a partition's leader, or null if none is known. */
@@ -143,6 +144,16 @@ export class TopologyView {
     return record === undefined || record.clientAddress === ''
       ? null
       : { node, address: record.clientAddress };
+  }
+
+  /** Returns whether the controller receives the node's heartbeats. */
+  isAlive({ node }: Target): boolean {
+    return this.#nodes.get(node)?.alive === true;
+  }
+
+  /** Returns whether the controller avoids the node because it is sick, or has been until recently. */
+  isAvoided({ node }: Target): boolean {
+    return Boolean(this.#nodes.get(node)?.avoided);
   }
 
   /** Returns the client addresses of the nodes in a zone. */

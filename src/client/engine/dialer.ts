@@ -1,7 +1,7 @@
 /**
  * Opens a client's streams to servers, starting each with the client's handshake message (`Hello`), and
- * closes its request pipelines when the client is closed. routed.ts and direct.ts decide which address to
- * connect to and when.
+ * closes its request pipelines when the client is closed. routed.ts, node-connections.ts and topology-watch.ts
+ * decide which address to connect to and when.
  */
 
 import type { RingkeepError } from '../../common/errors.ts';

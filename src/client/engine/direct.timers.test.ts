@@ -7,79 +7,23 @@ import {
   partitionRecord,
   refusal,
   routerRecord,
-  ScriptedNetwork,
   ScriptedServer,
-  StoreModel,
   topologyOf,
 } from '../../../test/support/doubles/client-network.ts';
-import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
-import { clientFor, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import { advanceTime, useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
+import { failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
+import {
+  type DirectFixture,
+  NODES,
+  PARTITIONS,
+  started,
+} from '../../../test/support/fixtures/direct-fixture.ts';
 import { eventually } from '../../../test/support/wait.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
 useAutoAdvancingTime();
-
-const PARTITIONS = 8;
-const NODES = ['n1', 'n2', 'n3'];
-
-/**
- * A router, three nodes and one model of the store. A node refuses requests for partitions that it does not
- * lead.
- */
-class Fixture {
-  readonly model = new StoreModel(PARTITIONS);
-  readonly router = new ScriptedServer('r:1');
-  readonly nodes = new Map(NODES.map((id) => [id, new ScriptedServer(`${id}.test:1`, 'node', id)]));
-  readonly network = new ScriptedNetwork();
-  /** The actual leader, or null if there is none. */
-  leader: string | null = 'n1';
-  epoch = 5;
-  /** Whether a refusal names the leader. */
-  hints = true;
-
-  constructor() {
-    this.network.add(this.router, ...this.nodes.values());
-    for (const [id, node] of this.nodes) {
-      node.script = (request, session) => {
-        if (this.leader === id) return session.reply(this.model.execute(request, session.clientId));
-        const leader = this.hints ? (this.leader ?? '') : '';
-        session.reply(refusal(request, 'NOT_LEADER', { leader, epoch: this.epoch }));
-      };
-    }
-  }
-
-  node(id: string): ScriptedServer {
-    return this.nodes.get(id)!;
-  }
-
-  /** Moves all leaderships. Watchers are notified if `told` is true. */
-  move(leader: string | null, told = true): void {
-    this.leader = leader;
-    this.epoch += 1;
-    if (told) this.tell();
-  }
-
-  tell(): void {
-    const records = Array.from({ length: PARTITIONS }, (_, partition) =>
-      partitionRecord(partition, this.epoch, this.leader),
-    );
-    const topology = topologyOf(NODES.map(nodeRecord), records);
-    for (const server of [this.router, ...this.nodes.values()]) server.push(topology);
-  }
-
-  client(endpoints: string[] = ['r:1'], options: Partial<ConnectOptions> = {}) {
-    const more = { requestTimeoutMs: 5_000, retry: { backoffMs: 2, backoffMsMax: 20 }, ...options };
-    return clientFor(this.network.transport, { endpoints, mode: 'direct', ...more });
-  }
-}
-
-function started(): Fixture {
-  const fixture = new Fixture();
-  fixture.tell();
-  return fixture;
-}
 
 describe('a direct client that is told of routers', () => {
   /** Nodes answer requests, and no watch. */
@@ -144,7 +88,15 @@ describe('a direct client in a zone', () => {
     await eventually('all are connected', () => NODES.every((id) => fixture.node(id).sessions.size === 1));
     const near = fixture.node('n2');
     near.requests.length = 0;
-    return { near, read };
+    const avoid = (...ids: string[]) => {
+      const told = fixture.router.topology!.nodes.map((node) => ({
+        ...node,
+        avoided: ids.includes(node.id) ? ({ reason: 'disk_slow', evidence: 'scripted' } as const) : null,
+      }));
+      fixture.router.push(topologyOf(told, [], false));
+      return new Promise((resolve) => db.on('topology', resolve));
+    };
+    return { fixture, db, near, read, avoid };
   }
 
   it('reads in its zone, and elsewhere when that voter is down', async () => {
@@ -153,6 +105,42 @@ describe('a direct client in a zone', () => {
     expect(near.requests).toHaveLength(30);
     near.stop();
     await read(30);
+  });
+
+  it.each(['stale', 'session', 'quorum'] as const)(
+    'sends no %s read to an avoided voter, until it is trusted again',
+    async (level) => {
+      const { db, near, avoid } = await inZone();
+      const options = level === 'session' ? { read: level, session: db.session() } : { read: level };
+      await avoid('n2');
+      for (let n = 0; n < 20; n += 1) await db.get('k', options);
+      expect(near.requests).toEqual([]);
+      await avoid();
+      await db.get('k', options);
+      expect(near.requests).toHaveLength(1);
+    },
+  );
+
+  it('hedges no read to an avoided voter', async () => {
+    const { fixture, near, read, avoid } = await inZone();
+    await avoid('n2');
+    fixture.node('n3').script = () => {};
+    await read(20);
+    expect(fixture.node('n3').requests.length).toBeGreaterThan(0);
+    expect(near.requests).toEqual([]);
+  });
+
+  it('reads at an avoided voter if no other can be reached, or serves the read', async () => {
+    const { fixture, near, read, avoid } = await inZone();
+    await avoid('n2');
+    const others = ['n1', 'n3'].map((id) => fixture.node(id));
+    for (const node of others)
+      node.script = (request, session) => session.reply(refusal(request, 'UNAVAILABLE'));
+    await read(1);
+    expect(near.requests).toHaveLength(1);
+    for (const server of [...others, fixture.router]) server.stop();
+    await read(1);
+    expect(near.requests).toHaveLength(2);
   });
 
   it('stops asking a silent voter in its zone', async () => {
@@ -270,6 +258,40 @@ describe('direct mode', () => {
     expect(await read).toBe(1);
   });
 
+  it.each<[string, (fixture: DirectFixture) => void]>([
+    [
+      'is silent, and all calls have short timeouts',
+      (fixture) => Object.assign(fixture.node('n1'), { script: () => {} }),
+    ],
+    ['names no successor', (fixture) => Object.assign(fixture, { hints: false })],
+    ['is gone', (fixture) => fixture.node('n1').stop()],
+    ['has resigned', (fixture) => fixture.move(null)],
+  ])('leaves a source of topologies that has missed a failover, if the old leader %s', async (_, fault) => {
+    const fixture = started();
+    const db = fixture.client(['n2.test:1'], { requestTimeoutMs: 200 });
+    await db.put('k', 1);
+    fault(fixture);
+    const cutOff = fixture.node('n2');
+    cutOff.push = () => {};
+    fixture.move('n3');
+    await advanceTime(10);
+    const began = performance.now();
+    while (!(await db.put('k', 2).catch(() => null))) expect(performance.now() - began).toBeLessThan(3_000);
+    expect(cutOff.watchers.size).toBe(0);
+  });
+
+  it('stays with a source of topologies that reports each change', async () => {
+    const fixture = started();
+    const db = fixture.client();
+    await db.put('k', 1);
+    fixture.move('n3');
+    const { dials } = fixture.router;
+    await db.put('k', 2);
+    await advanceTime(3_000);
+    await db.put('k', 3);
+    expect([fixture.router.dials, fixture.router.watchers.size]).toEqual([dials, 1]);
+  });
+
   it('keeps its guarantees when a leader dies with answers unsent', async () => {
     const fixture = started();
     const db = fixture.client();
@@ -317,6 +339,8 @@ describe('direct mode', () => {
     const impostor = new ScriptedServer('n1.test:1', 'node', 'other');
     fixture.network.add(impostor);
     const db = fixture.client(['r:1'], { requestTimeoutMs: 200 });
+    await db.ready();
+    fixture.router.stop();
     expect(await failureCodeOf(db.put('k', 1))).toMatch(/ not_applied$/);
     expect(impostor.requests).toEqual([]);
   });

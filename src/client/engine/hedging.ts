@@ -89,14 +89,15 @@ export function isSlow(
   return now - sentAt >= Math.max(delayMs, roundTripMs * DELAY_FACTOR_MIN) && !transfers.isCongested(now);
 }
 
+/** Returns whether a request has had no reply for a long time, which its link does not explain. */
+export function isLate({ state, sentAt, spec, pipeline }: Operation, now: number): boolean {
+  const overdueMs = OVERDUE_MS + (spec.watch?.waitMs ?? 0);
+  return state === 'sent' && now - sentAt >= overdueMs && !pipeline!.transfers.isCongested(now);
+}
+
 /**
  * Returns whether a request to a leader has had no reply for so long that the leader may have been replaced.
  */
-export function isOverdue(
-  { state, isReplicaRead, waitsForAll, sentAt, spec, pipeline }: Operation,
-  now: number,
-): boolean {
-  const overdueMs = OVERDUE_MS + (spec.watch?.waitMs ?? 0);
-  const isLate = state === 'sent' && !isReplicaRead && !waitsForAll && now - sentAt >= overdueMs;
-  return isLate && !pipeline!.transfers.isCongested(now);
+export function isOverdue(operation: Operation, now: number): boolean {
+  return !operation.isReplicaRead && !operation.waitsForAll && isLate(operation, now);
 }

@@ -95,6 +95,16 @@ async function read(db: RingkeepClient, times: number, key = 'hot'): Promise<voi
 }
 
 describe('a direct client', () => {
+  it('reads no copy at an avoided node', async () => {
+    const fixture = new Fixture();
+    const db = await warm(fixture);
+    const avoided = { reason: 'paused', evidence: 'scripted' } as const;
+    fixture.router.push(topologyOf([{ ...nodeRecord('n2'), avoided }], [], false));
+    await new Promise((resolve) => db.on('topology', resolve));
+    await read(db, 60);
+    expect(fixture.counts().map((count) => count > 0)).toEqual([true, false, true]);
+  });
+
   it('reads a salted key at home and at its copies, and everything else at home', async () => {
     const fixture = new Fixture();
     const db = await warm(fixture);

@@ -62,6 +62,7 @@ export interface SaltingState {
 /** What an operation uses of its `RequestPipeline`. */
 interface OperationPipeline {
   readonly address: string;
+  readonly isRouter: boolean;
   readonly transfers: TransferMonitor;
   roundTripMs: number;
   slowAt: number;
@@ -169,6 +170,8 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   redirected = false;
   /** The error of an earlier attempt that best explains a timeout. Null if no attempt has failed. */
   lastError: RingkeepError | null = null;
+  /** The time of the first DISK_FULL error that announced a new leader, in monotonic ms. Null if there was none. */
+  diskFullAt: number | null = null;
   rows: ScanRow[] | null = null;
 
   /** The timer that measures the call's stages. Null unless a benchmark asked for them. */

@@ -2,7 +2,7 @@
  * Manages one request stream to a router or node: its limit of requests in flight (its flow-control
  * *credit*), its send queue, and the matching of replies to operations. build-request.ts builds the request
  * of each attempt. The pipeline makes no retry decisions: it reports replies and lost requests to a
- * `PipelineSink` (runner.ts), and its own state changes to a `PipelineOwner` (routed.ts or direct.ts).
+ * `PipelineSink` (runner.ts), and its own state changes to a `PipelineOwner` (routed.ts or node-connections.ts).
  * INVARIANT: the number of requests without a final reply, including abandoned ones, never exceeds the limit
  * in the server's handshake reply (`Welcome`).
  * INVARIANT: a sub-counter increment is sent only to servers that support sub-counters. An older server would
@@ -67,6 +67,8 @@ const COMPACT_AT = 1_024;
 /** A request stream to one router or node, with its send queue. */
 export class RequestPipeline {
   readonly address: string;
+  /** True if the server's handshake reply says that it is a router. */
+  isRouter = false;
   /**
    * The last time, in monotonic ms, that the server was slow to answer, or refused, a read that other
    * replicas could also serve. Such reads prefer other replicas for a while afterwards.
@@ -277,6 +279,7 @@ export class RequestPipeline {
   #onWelcome(welcome: Welcome): void {
     this.#state = 'open';
     this.#wasOpened = true;
+    this.isRouter = welcome.role === 'router';
     this.roundTripMs = this.#stream.handshakeMs ?? 0;
     this.#protocol = welcome.protocol;
     this.#credit = Math.max(1, welcome.maxInFlight);

@@ -33,6 +33,10 @@ export class Rotation {
     this.#index = start % addresses.length;
   }
 
+  get addresses(): readonly string[] {
+    return this.#addresses;
+  }
+
   /**
    * Returns the address to try at time `now` (ms), or null during the backoff that follows the failure of all
    * addresses, or a series of dropped connections.

@@ -81,6 +81,10 @@ export class RoutedRoutes implements Routes {
     return false;
   }
 
+  shouldRecall(): boolean {
+    return false;
+  }
+
   ready(now: number): boolean {
     if (this.#current === null) this.#dial(now);
     return this.#current !== null;
@@ -98,6 +102,9 @@ export class RoutedRoutes implements Routes {
   /** Does nothing, because the routers track the leaders in routed mode. */
   suspectStaleTopology(): void {}
 
+  /** Does nothing, for the same reason. */
+  recordTimeout(): void {}
+
   pump(): void {
     this.defaultPipeline?.pump();
     const now = this.#host.now();
@@ -108,6 +115,13 @@ export class RoutedRoutes implements Routes {
 
   close(): void {
     this.#closed = true;
+  }
+
+  /** Stops opening connections, and closes each stream once its requests have been answered. */
+  leave(): void {
+    this.close();
+    if (this.#current === null) this.#setCurrent(null);
+    else this.#current.pipeline.drain();
   }
 
   /**

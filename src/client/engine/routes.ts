@@ -28,6 +28,11 @@ export interface Routes {
    * destination than its last attempt.
    */
   reroute(operation: Operation, error: RingkeepError): boolean;
+  /**
+   * Returns whether an attempt is waiting at a router in vain, and should be sent again on a direct path that
+   * has become available.
+   */
+  shouldRecall(operation: Operation, now: number): boolean;
   /** Returns whether operations can be sent, and starts opening the required connections if not. */
   ready(now: number): boolean;
   /** Returns the error that currently prevents reaching the cluster, or null. */
@@ -36,6 +41,11 @@ export interface Routes {
   routingError(operation: Operation): RingkeepError | null;
   /** Signals that a leader is not responding, so the known topology may be outdated. */
   suspectStaleTopology(now: number): void;
+  /**
+   * Signals that an attempt has timed out. This is a weaker sign of an outdated topology, but the only one for
+   * calls with short timeouts.
+   */
+  recordTimeout(now: number): void;
   /**
    * Sends the requests that were held back by a full stream. The runner calls this in each of its periodic
    * timeout checks.
@@ -61,7 +71,10 @@ export interface RoutesOptions {
 /** The dependencies of a `Routes` implementation, and its three callbacks into the runner. */
 export interface RoutesHost {
   readonly dialer: Dialer;
-  readonly reporter: ClientReporter;
+  readonly reporter: Pick<
+    ClientReporter,
+    'connected' | 'disconnected' | 'connectionFailed' | 'topologyUpdated'
+  >;
   /**
    * The cluster's id and partition count. The `Routes` implementation updates them from the handshake replies
    * and topologies that it receives.
@@ -84,7 +97,7 @@ export interface RoutesHost {
  * Returns whether a connection error applies to the whole cluster rather than to one endpoint, so that trying
  * another endpoint is pointless.
  */
-export function isFatal(error: RingkeepError): boolean {
+function isFatal(error: RingkeepError): boolean {
   return error.code === 'VERSION_MISMATCH' || error.code === 'WRONG_CLUSTER';
 }
 

@@ -382,8 +382,10 @@ export class OperationRunner {
     for (const operation of [...this.#inFlight]) {
       const leader = leaders.get(operation.targetPartition);
       const isOnPipeline = operation.state === 'sent' || operation.state === 'queued';
+      // A router follows the change of leader itself.
       const isAtOldLeader =
         isOnPipeline &&
+        !operation.pipeline?.isRouter &&
         !operation.isReplicaRead &&
         operation.viewNode === '' &&
         operation.pipeline?.address !== leader;
@@ -489,6 +491,7 @@ export class OperationRunner {
     if (fallsBackToHome) return this.#dispatch(operation, now);
     if (operation.isReplicaRead && operation.pipeline !== null) operation.pipeline.slowAt = now;
     if (error.code === 'NO_QUORUM') this.#routes.suspectStaleTopology(now);
+    if (error.code === 'DEADLINE_EXCEEDED') this.#routes.recordTimeout(now);
     if (error.code === 'ACK_NOT_REACHED' && operation.spec.kind !== 'transact')
       this.#windows.recordDurability(operation, 'all');
     if (error.outcome === 'applied' && error.version !== undefined) operation.recordCommit(error.version);
@@ -684,6 +687,8 @@ export class OperationRunner {
         this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'this attempt timed out');
       else if (operation.state === 'parked' && now >= operation.wakeAt) this.#dispatch(operation, now);
       else if (isSlow(operation, now, this.#hedging.delayMs)) this.#hedge(operation, now);
+      else if (this.#routes.shouldRecall(operation, now))
+        this.#abandonAttempt(operation, 'DEADLINE_EXCEEDED', 'the router has not answered this attempt');
       else if (isOverdue(operation, now)) this.#routes.suspectStaleTopology(now);
     }
     this.#routes.pump();
@@ -696,6 +701,7 @@ export class OperationRunner {
   }
 
   #expire(operation: Operation): void {
+    if (operation.pipeline !== null) this.#routes.recordTimeout(this.#clock.now());
     operation.withdraw();
     const connectionError = operation.attempt === 0 ? this.#connectionError() : null;
     this.#fail(
