@@ -28,6 +28,10 @@ export const ERROR_CODES = {
   DEADLINE_EXCEEDED: 'The request timed out.',
   /** If the limit is one of the client's own, the call fails at once. See docs/reference/limits.md#load. */
   OVERLOADED: 'A limit was reached; retry after `retryAfterMs`.',
+  /**
+   * If other voters have space, one of them takes over, and the client waits for that for up to 3 s before it
+   * reports this error. See docs/reference/client.md#retries.
+   */
   DISK_FULL: 'The node cannot write to its disk; reads still work.',
   /** Treat the error as the write's result: its outcome is `applied`, and it has the new `version`. */
   ACK_NOT_REACHED: 'The write is applied, but the acknowledgement level was not reached in time.',

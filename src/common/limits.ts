@@ -312,6 +312,16 @@ export const ACK_KEYSPACES_MAX = 256;
  */
 export const DISK_RESERVE_BYTES = 192 * 1024 * 1024;
 /**
+ * After a leader's disk has become full, the SDK retries refused writes for at most this long, provided that
+ * other voters have the space to take over.
+ */
+export const DISK_FULL_HANDOVER_MS = 3_000;
+/**
+ * The `retryAfterMs` with which a DISK_FULL error announces that another voter is about to take over. The SDK does
+ * not retry the error if it has any other value.
+ */
+export const DISK_FULL_HANDOVER_RETRY_MS = 100;
+/**
  * A node accepts replica transfers only while its free disk space is at least this multiple of
  * DISK_RESERVE_BYTES. A transfer that does not fit is thus aborted before the node starts refusing client
  * writes.

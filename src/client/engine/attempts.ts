@@ -8,7 +8,11 @@
  * INVARIANT: a write takes a new sequence number only if no attempt under the old one can have taken effect.
  */
 import { type ErrorCode, type ErrorDetails, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import {
+  DISK_FULL_HANDOVER_MS,
+  DISK_FULL_HANDOVER_RETRY_MS,
+  REQUEST_TIMEOUT_MS_MAX,
+} from '../../common/limits.ts';
 import type { Operation } from './operation.ts';
 import {
   backoffDelayMs,
@@ -37,6 +41,7 @@ const TIMEOUT_CAUSES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SHUTTING_DOWN',
   'NOT_READY',
   'DAMAGED',
+  'DISK_FULL',
 ]);
 
 /** The inputs of a retry decision, besides the operation and its error. */
@@ -88,6 +93,10 @@ export function decideRetry(
     }
   }
   if (operation.lastError === null || TIMEOUT_CAUSES.has(error.code)) operation.lastError = error;
+  if (error.code === 'DISK_FULL' && error.retryAfterMs === DISK_FULL_HANDOVER_RETRY_MS) {
+    const decision = awaitHandover(operation, context);
+    if (decision !== null) return decision;
+  }
   const kind = retryClass(error.code);
   // Fail immediately if the server asks for a longer wait than the maximum timeout of any call.
   const isFutile = (error.retryAfterMs ?? 0) > REQUEST_TIMEOUT_MS_MAX;
@@ -126,6 +135,24 @@ function scheduleRetry(operation: Operation, error: RingkeepError, context: Atte
     return { kind: 'fail', error: deadlineError(operation, null) };
   }
   return { kind: 'backoff', delayMs, wakeable };
+}
+
+/**
+ * Schedules the retry of a write whose leader has a full disk and expects to be replaced. Returns null if the
+ * write has waited long enough, or if its deadline is so close that a retry might end with an unknown outcome.
+ */
+function awaitHandover(operation: Operation, { budget, random, now }: AttemptContext): RetryDecision | null {
+  operation.diskFullAt ??= now;
+  const lastRetryAt = Math.min(
+    operation.diskFullAt + DISK_FULL_HANDOVER_MS,
+    operation.deadline - DISK_FULL_HANDOVER_RETRY_MS,
+  );
+  // The delay does not grow, because the wait is short and should end soon after the handover.
+  const pauseMs = DISK_FULL_HANDOVER_RETRY_MS * (1 + random());
+  if (now + pauseMs > lastRetryAt) return null;
+  const delayMs = Math.max(pauseMs, budget.withdraw(now));
+  operation.redirected = false;
+  return now + delayMs > lastRetryAt ? null : { kind: 'backoff', delayMs, wakeable: true };
 }
 
 /**

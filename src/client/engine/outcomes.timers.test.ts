@@ -14,6 +14,7 @@ import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time
 import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { eventually } from '../../../test/support/wait.ts';
 import type { HistoryEvent } from '../../common/history.ts';
+import { DISK_FULL_HANDOVER_MS, DISK_FULL_HANDOVER_RETRY_MS } from '../../common/limits.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 
@@ -60,6 +61,34 @@ const noQuorum = (request: Request) => refusal(request, 'NO_QUORUM');
 const ackNotReached = (request: Request) => refusal(request, 'ACK_NOT_REACHED', { outcome: 'applied' });
 const sessionExpired = (request: Request) => refusal(request, 'SESSION_EXPIRED');
 const diskFull = (request: Request) => refusal(request, 'DISK_FULL');
+
+describe('a write whose leader has a full disk', () => {
+  const handover = (request: Request) =>
+    refusal(request, 'DISK_FULL', { retryAfterMs: DISK_FULL_HANDOVER_RETRY_MS });
+
+  it('waits for the new leader that the error announces', async () => {
+    const { db, model } = setUp([handover, handover, 'apply'], { requestTimeoutMs: 10_000 });
+    await db.put('k', 1);
+    expect(model.applied).toBe(1);
+  });
+
+  it('fails at once if the error announces none', async () => {
+    const hopeless = (request: Request) => refusal(request, 'DISK_FULL', { retryAfterMs: 1_000 });
+    const { db, writes } = setUp([handover, hopeless], { requestTimeoutMs: 10_000 });
+    expect(await failureCodeOf(db.put('k', 1))).toBe('DISK_FULL not_applied');
+    expect(writes).toHaveLength(2);
+  });
+
+  it.each([50, 500, 60_000])(
+    'fails in good time if none comes, with a timeout of %i ms',
+    async (timeoutMs) => {
+      const { db } = setUp([handover]);
+      const startedAt = performance.now();
+      expect(await failureCodeOf(db.put('k', 1, { timeoutMs }))).toBe('DISK_FULL not_applied');
+      expect(performance.now() - startedAt).toBeLessThan(Math.min(timeoutMs, DISK_FULL_HANDOVER_MS + 100));
+    },
+  );
+});
 
 describe('the outcome of a write', () => {
   it('is not_applied if every attempt was answered so, with the last code that gives a reason', async () => {

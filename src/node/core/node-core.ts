@@ -24,6 +24,7 @@ import {
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
 import { ConditionMeter } from './condition/index.ts';
+import { announceHandover } from './full-leaders.ts';
 import {
   ClusterClock,
   type CoreEvent,
@@ -91,6 +92,8 @@ export class NodeCore implements Host {
   /** The total key and value bytes of client writes that took effect on this node since process start. */
   clientBytes = 0;
   diskFull = false;
+  /** The time at which `diskFull` last became true. */
+  #diskFullAt = 0;
   overloaded = false;
   applyBehind = false;
   dedupFull = false;
@@ -447,6 +450,7 @@ export class NodeCore implements Host {
   setDiskFull(full: boolean): void {
     if (full !== this.diskFull)
       this.event({ level: full ? 'error' : 'info', event: full ? 'disk_full' : 'disk_ok' });
+    if (full && !this.diskFull) this.#diskFullAt = this.now;
     this.diskFull = full;
   }
 
@@ -769,7 +773,10 @@ export class NodeCore implements Host {
   }
 
   fail(handle: RequestHandle, error: RingkeepError): void {
-    this.reply(handle, { result: 'failure', failure: toFailure(error) });
+    let failure = toFailure(error);
+    if (error.code === 'DISK_FULL')
+      failure = announceHandover(failure, this.#cache, this.diskFull ? this.now - this.#diskFullAt : 0);
+    this.reply(handle, { result: 'failure', failure });
   }
 }
 

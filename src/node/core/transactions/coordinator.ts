@@ -299,7 +299,9 @@ export class Coordinator {
         ? { voters: 1, reached: 0 }
         : code === 'OVERLOADED'
           ? { retryAfterMs: OVERLOADED_RETRY_AFTER_MS }
-          : {};
+          : code === 'DISK_FULL' && partition !== undefined
+            ? { partition }
+            : {};
     this.#context.replica.fail(attempt.proposal.handle, code, text, 'not_applied', details);
     return null;
   }
