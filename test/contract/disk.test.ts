@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Disk, DiskError, type DiskFile } from '../../src/disk/disk.ts';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
-import { replaceFile } from '../../src/disk/replace-file.ts';
+import { type DiskStep, replaceFile } from '../../src/disk/replace-file.ts';
 import { MemoryDisk } from '../../src/testing/memory-disk.ts';
 import { SimDisk } from '../support/doubles/sim-disk.ts';
 import { call } from './callbacks.ts';
@@ -154,6 +154,20 @@ describe.each(implementations)('%s', (_, make) => {
     expect(disk.listSync('d')).toEqual([]);
     await expect(call<void>((done) => disk.remove('d/b', done))).rejects.toMatchObject({ code: 'ENOENT' });
     await expect(call<void>((done) => disk.rename('a', 'b', done))).rejects.toMatchObject({ code: 'ENOENT' });
+  });
+
+  test('replaces nothing if a prerequisite fails, and reports the most serious error', async () => {
+    const disk = make();
+    disk.makeDirectorySync('d');
+    disk.replaceSync('d/a', bytes(1));
+    const steps = (['ENOSPC', 'EIO', 'ENOSPC'] as const).map(
+      (failure): DiskStep =>
+        (done) =>
+          setImmediate(done, new DiskError(failure, 'a test')),
+    );
+    const replacing = call<void>((done) => replaceFile(disk, 'd', 'a', bytes(2), done, steps));
+    await expect(replacing).rejects.toMatchObject({ code: 'EIO' });
+    expect([disk.listSync('d'), plain(disk.readSync('d/a'))]).toEqual([['a'], [1]]);
   });
 
   test('keeps an open handle usable after the file is removed', async () => {

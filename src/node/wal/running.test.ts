@@ -395,6 +395,16 @@ describe('on a slow disk', () => {
     expect(machine.read(1, 1).gone).toBe(true);
   });
 
+  test('a roll delays its group by two fsyncs, so that a slow disk is not taken for a hung one', () => {
+    const machine = withReplica(new WalMachine(1));
+    machine.entries(1, 1, 1, 1, 5_000);
+    machine.settle(2);
+    machine.disk.slowSyncs(400);
+    machine.entries(1, 2, 2);
+    machine.clock.run(3 * 400 + 10);
+    expect([machine.durableLsn, segments(machine).length]).toEqual([3, 2]);
+  });
+
   test('closing waits for the deletion of old segments', () => {
     const { machine } = dropping();
     machine.close();

@@ -12,7 +12,7 @@
 
 import { assert } from '../../common/errors.ts';
 import { type Callback, type Disk, type DiskError, type DiskFile, expectDiskError } from '../../disk/disk.ts';
-import { replaceFile } from '../../disk/replace-file.ts';
+import { type DiskStep, replaceFile } from '../../disk/replace-file.ts';
 import { encodeManifest, type ListedSegment, MANIFEST_NAME } from './manifest.ts';
 import { segmentSeed } from './record.ts';
 import type { SegmentState } from './recovery.ts';
@@ -237,12 +237,9 @@ export class SegmentFiles {
       if (error.code === 'ENOSPC') this.#disk.remove(path, (removeError) => done(removeError ?? error));
       else done(error);
     };
-    // A failed fsync is never retried. After ENOSPC, the next roll creates another file.
-    const onSuccess =
-      (proceed: () => void): Callback =>
-      (error) =>
-        error === null ? proceed() : abort(error);
-    const switchOver = (): void => {
+    const switchOver: Callback = (error) => {
+      // A failed fsync is never retried. After ENOSPC, the next roll creates another file.
+      if (error !== null) return abort(error);
       this.#trimPreallocation();
       this.#segments.push(next);
       this.#keepOpen(this.#current.number, this.#currentFile);
@@ -252,11 +249,15 @@ export class SegmentFiles {
       this.seed = segmentSeed(this.#salt, number);
       done(null);
     };
-    const list = () => this.#writeManifest([...this.#segments, next], baseLsn - 1, onSuccess(switchOver));
-    const syncName = () => this.#disk.syncDirectory(this.#directory, onSuccess(list));
-    const syncHeader = () => file.sync(onSuccess(syncName));
     this.writtenBytes += header.byteLength;
-    file.write(0, [header], onSuccess(syncHeader));
+    file.write(0, [header], (error) => {
+      if (error !== null) return abort(error);
+      // Appends wait for the roll, so the header, the file's name and the new manifest are fsynced together.
+      this.#writeManifest([...this.#segments, next], baseLsn - 1, switchOver, [
+        (synced) => file.sync(synced),
+        (synced) => this.#disk.syncDirectory(this.#directory, synced),
+      ]);
+    });
   }
 
   /**
@@ -354,9 +355,14 @@ export class SegmentFiles {
     return `${this.#directory}/${segmentName(number)}`;
   }
 
-  #writeManifest(segments: readonly SegmentState[], durableLsn: number, done: Callback): void {
+  #writeManifest(
+    segments: readonly SegmentState[],
+    durableLsn: number,
+    done: Callback,
+    prerequisites: readonly DiskStep[] = [],
+  ): void {
     const contents = encodeManifest({ salt: this.#salt, durableLsn, segments });
-    replaceFile(this.#disk, this.#directory, MANIFEST_NAME, contents, done);
+    replaceFile(this.#disk, this.#directory, MANIFEST_NAME, contents, done, prerequisites);
   }
 
   #openForReading(number: number): OpenFile {
