@@ -78,3 +78,12 @@ it('a counter loses no increment when its leader is killed', async () => {
   await db.increment('visits', 1, { timeoutMs: HANG.timeout });
   expect(await db.get('visits', { timeoutMs: HANG.timeout })).toBe(2);
 });
+
+it("a counter loses no increment when its leader's disk hangs", async () => {
+  await db.increment('visits');
+  const leader = cluster.leaderOf('visits');
+  await leader.hangDisk();
+  await db.increment('visits', 1, { timeoutMs: HANG.timeout });
+  expect(cluster.leaderOf('visits')).not.toBe(leader);
+  expect(await db.get('visits', { timeoutMs: HANG.timeout })).toBe(2);
+});
