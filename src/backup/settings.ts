@@ -16,6 +16,7 @@ import type { RingkeepClient } from '../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import { isCount, isFields, isListOf } from '../common/json-shape.ts';
 import * as limits from '../common/limits.ts';
+import { CONDITION_PROTOCOL } from '../common/protocol-versions.ts';
 import { escapeText } from '../common/text.ts';
 import {
   ACK_DEFAULTS,
@@ -70,11 +71,19 @@ const MOVE_LABELS: Readonly<Record<keyof MoveSettings, string>> = {
   lostAfterSeconds: 'the seconds after which a node counts as lost',
   automatic: 'automatic moves',
   leaderZone: 'the leader zone',
+  ignoreSickNodes: 'the ignoring of sick nodes',
 };
 
 function movesOf(moves: MoveSettings | null | undefined): Required<MoveSettings> {
   const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone = '' } = moves ?? MOVE_SETTINGS;
-  return { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone };
+  return {
+    bytesPerSecond,
+    perNode,
+    lostAfterSeconds,
+    automatic,
+    leaderZone,
+    ignoreSickNodes: moves?.ignoreSickNodes ?? false,
+  };
 }
 
 function readCluster({ admin }: RingkeepClient): Promise<{ topology: Topology; isSecure: boolean }> {
@@ -132,7 +141,9 @@ function isMoveSettings(moves: unknown): boolean {
     (moves.lostAfterSeconds === 0 ||
       isBetween(moves.lostAfterSeconds, limits.LOST_AFTER_S_MIN, limits.LOST_AFTER_S_MAX)) &&
     typeof moves.automatic === 'boolean' &&
-    typeof moves.leaderZone === 'string'
+    typeof moves.leaderZone === 'string' &&
+    // Backups of 0.2.0 lack this setting.
+    typeof (moves.ignoreSickNodes ?? false) === 'boolean'
   );
 }
 
@@ -188,7 +199,11 @@ function planAcks(draft: Draft, current: AckDefaults, saved: AckDefaults): void 
   }
 }
 
-function planMoves(draft: Draft, { moves, nodes }: Topology, saved: Required<MoveSettings>): void {
+function planMoves(
+  draft: Draft,
+  { moves, nodes, protocolGate = 0 }: Topology,
+  saved: Required<MoveSettings>,
+): void {
   const { leaderZone } = saved;
   const hasZone = nodes.some(
     ({ zone, membership = 'NODE_MEMBER' }) => zone === leaderZone && membership === 'NODE_MEMBER',
@@ -196,6 +211,10 @@ function planMoves(draft: Draft, { moves, nodes }: Topology, saved: Required<Mov
   for (const [name, label] of Object.entries(MOVE_LABELS) as [keyof MoveSettings, string][]) {
     if (name === 'leaderZone' && leaderZone !== '' && !hasZone) {
       draft.lines.push(`Skip ${label}: no node is in zone ${JSON.stringify(leaderZone)}.`);
+      continue;
+    }
+    if (name === 'ignoreSickNodes' && saved.ignoreSickNodes && protocolGate < CONDITION_PROTOCOL) {
+      draft.lines.push(`Skip ${label}: the cluster must be upgraded first.`);
       continue;
     }
     const values = [movesOf(moves), saved, movesOf(null)].map((each) => JSON.stringify(each[name]));
@@ -264,7 +283,7 @@ export async function planSettings(
       `Keep the replication factor at ${topology.replicationFactor}. The backup's cluster had ${replicationFactor}.`,
     );
   planAcks(draft, topology.acks ?? ACK_DEFAULTS, acks);
-  planMoves(draft, topology, moves);
+  planMoves(draft, topology, movesOf(moves));
   if (access !== null && isSecure) await planAccess(draft, access);
   else if (access !== null)
     draft.lines.push(

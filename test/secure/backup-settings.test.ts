@@ -28,19 +28,20 @@ it('restores passwords, tokens and settings, and skips those that the cluster ca
     .moves(target.address('r1'), CLIENT, { order: 'MOVES_CONFIGURE', settings: { perNode: 3 } }, 5_000);
   const plan = await planSettings(
     db,
-    { ...saved, moves: { ...saved.moves, leaderZone: 'mars' } },
+    { ...saved, moves: { ...saved.moves, leaderZone: 'mars', ignoreSickNodes: true } },
     { overwrite: false },
   );
   expect(plan.lines).toEqual([
     'Set the acknowledgement level of keyspace "shop" to all.',
     'Keep the number of moves per node at 3: it was set here. The backup has 5.',
     'Skip the leader zone: no node is in zone "mars".',
+    'Set the ignoring of sick nodes to true.',
     'Add role ada.',
     'Add user ada.',
     `Add token ${saved.access.tokens[0].id} of user ada.`,
     'Add the rate limit of user "ada".',
   ]);
-  expect(plan.changes).toBe(5);
+  expect(plan.changes).toBe(6);
   expect(await outcomeOf(target.accessCommand({ order: 'whoami' }, byToken))).toMatch(/^UNAUTHENTICATED/);
   await target.accessCommand({ order: 'addRole', name: 'meanwhile' });
   await plan.apply();

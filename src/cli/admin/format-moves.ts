@@ -122,9 +122,16 @@ export function planOutcomeText(summary: MovesSummary, emptyText: string): strin
   );
 }
 
-/** Formats the move settings for `rebalance --show`. */
+/** Formats the move settings for `rebalance --show`. A router that omits `ignoreSickNodes` is too old to avoid any. */
 export function settingsText({ settings, replicationFactor }: MovesSummary): string {
-  const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone } = settings;
+  const {
+    bytesPerSecond,
+    perNode,
+    lostAfterSeconds,
+    automatic,
+    leaderZone,
+    ignoreSickNodes = true,
+  } = settings;
   const lost = lostAfterSeconds === 0 ? 'never' : `after ${formatSeconds(lostAfterSeconds)}`;
   return [
     `Each partition is on ${replicationFactor} nodes.`,
@@ -134,5 +141,6 @@ export function settingsText({ settings, replicationFactor }: MovesSummary): str
     leaderZone
       ? `Leaders are in zone ${leaderZone} wherever a voter there is healthy.`
       : 'Leaders are in any zone.',
+    `Sick nodes are ${ignoreSickNodes ? 'not ' : ''}avoided.`,
   ].join('\n');
 }

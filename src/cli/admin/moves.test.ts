@@ -83,6 +83,22 @@ describe('rebalance --leader-zone', () => {
   });
 });
 
+it.each(['on', 'off'])(
+  'refuses --avoid-sick-nodes %s if the router does not know the setting',
+  async (value) => {
+    const { flags } = await router(() => IDLE);
+    const program = new Command();
+    addRebalanceCommand(program, () => {});
+    const run = program.parseAsync(['rebalance', '--url', flags.url, '--avoid-sick-nodes', value], {
+      from: 'user',
+    });
+    await expect(run).rejects.toMatchObject({
+      code: 'VERSION_MISMATCH',
+      message: expect.stringContaining('does not support avoiding sick nodes: upgrade it first'),
+    });
+  },
+);
+
 describe('draining a node', () => {
   it('starts one plan of moves after another, and ends when no moves remain', async () => {
     let plans = 2;

@@ -151,18 +151,19 @@ interface RebalanceFlags extends ClusterOptions {
   readonly replicationFactor?: number;
   /** The preferred zone for leaders. False (from `--no-leader-zone`) clears the setting. */
   readonly leaderZone?: string | false;
+  readonly avoidSickNodes?: boolean;
 }
 
 function isChange(flags: RebalanceFlags): boolean {
-  const { rate, perNode, lostAfter, automatic, replicationFactor, leaderZone } = flags;
-  return [rate, perNode, lostAfter, automatic, replicationFactor, leaderZone].some(
+  const { rate, perNode, lostAfter, automatic, replicationFactor, leaderZone, avoidSickNodes } = flags;
+  return [rate, perNode, lostAfter, automatic, replicationFactor, leaderZone, avoidSickNodes].some(
     (value) => value !== undefined,
   );
 }
 
 /** Changes the move settings given in the flags. The router leaves all other settings unchanged. */
 async function configure(flags: RebalanceFlags): Promise<MovesReply> {
-  const { rate, perNode, lostAfter, automatic, replicationFactor = 0 } = flags;
+  const { rate, perNode, lostAfter, automatic, avoidSickNodes, replicationFactor = 0 } = flags;
   const leaderZone = flags.leaderZone === false ? '' : flags.leaderZone;
   const settings: MoveChange = omitUndefined({
     bytesPerSecond: rate,
@@ -170,13 +171,19 @@ async function configure(flags: RebalanceFlags): Promise<MovesReply> {
     lostAfterSeconds: lostAfter,
     automatic,
     leaderZone,
+    ignoreSickNodes: avoidSickNodes === undefined ? undefined : !avoidSickNodes,
   });
   const reply = await requestMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
-  // An older router silently ignores `leaderZone`, so check that the reply includes it.
-  if (!leaderZone || reply.settings?.leaderZone) return reply;
-  const text =
-    'this router version does not support a leader zone: upgrade it first (docs/operate/upgrades.md)';
-  throw new RingkeepError('VERSION_MISMATCH', `${text}; any other settings in this command were applied`);
+  // An older router silently ignores the settings that it does not know, so check that the reply includes them.
+  if (leaderZone && !reply.settings?.leaderZone) throw unsupportedSetting('a leader zone');
+  if (avoidSickNodes !== undefined && reply.settings?.ignoreSickNodes === undefined)
+    throw unsupportedSetting('avoiding sick nodes');
+  return reply;
+}
+
+function unsupportedSetting(feature: string): RingkeepError {
+  const text = `this router version does not support ${feature}: upgrade it first (docs/operate/upgrades.md)`;
+  return new RingkeepError('VERSION_MISMATCH', `${text}; any other settings in this command were applied`);
 }
 
 const HELP = `
@@ -192,6 +199,7 @@ Examples:
   ringkeep rebalance --rate 64MiB --per-node 4
   ringkeep rebalance --replication-factor 5
   ringkeep rebalance --leader-zone a
+  ringkeep rebalance --avoid-sick-nodes off
 `;
 
 /**
@@ -250,6 +258,11 @@ export function addRebalanceCommand(program: Command, setStatus: SetStatus): voi
     )
     .option('--leader-zone <zone>', 'lead partitions from this zone wherever a voter there is healthy')
     .option('--no-leader-zone', 'allow leaders in any zone again')
+    .option(
+      '--avoid-sick-nodes <on|off>',
+      'whether leaderships move away from nodes that are slow or cannot write',
+      parseOnOff,
+    )
     .addHelpText('after', HELP)
     .action(async (flags: RebalanceFlags) => {
       const modes = [flags.plan, flags.abort, flags.show, isChange(flags)].filter(Boolean).length;

@@ -1128,6 +1128,7 @@ export interface MoveChange {
   lostAfterSeconds?: number;
   automatic?: boolean;
   leaderZone?: string;
+  ignoreSickNodes?: boolean;
 }
 export interface MovesRequest {
   hello: Hello | null;

@@ -230,7 +230,8 @@ export class MoveCommands {
     return {
       ...status,
       moves: status.moves.map((move) => this.#toWireMove(move, sizes)),
-      settings: store.moveSettings(),
+      // Callers take a reply without `ignoreSickNodes` for that of an older router.
+      settings: { ignoreSickNodes: false, ...store.moveSettings() },
       replicationFactor: store.cluster()!.replicationFactor,
       choices: [],
       bytesPerSecond: Math.round(this.#meter.rate),
@@ -278,12 +279,14 @@ export function stepConfiguration(context: Context): void {
  */
 function configurationFrom({ settings, replicationFactor }: MovesRequest): MoveConfiguration {
   const change: { -readonly [Name in keyof MoveSettings]?: MoveSettings[Name] } = {};
-  const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone }: MoveChange = settings ?? {};
+  const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone, ignoreSickNodes }: MoveChange =
+    settings ?? {};
   if (bytesPerSecond !== undefined) change.bytesPerSecond = bytesPerSecond;
   if (perNode !== undefined) change.perNode = perNode;
   if (lostAfterSeconds !== undefined) change.lostAfterSeconds = lostAfterSeconds;
   if (automatic !== undefined) change.automatic = automatic;
   if (leaderZone !== undefined) change.leaderZone = leaderZone;
+  if (ignoreSickNodes !== undefined) change.ignoreSickNodes = ignoreSickNodes;
   return replicationFactor === 0 ? change : { ...change, replicationFactor };
 }
 
