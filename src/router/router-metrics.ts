@@ -12,6 +12,7 @@ import {
   type MetricSeries,
   type Registry,
 } from '../common/metrics.ts';
+import { AVOIDANCE_REASONS } from '../common/topology.ts';
 import type { ServerStats } from '../wire/server/index.ts';
 import { CONTROLLER_EVENTS, type ControllerStatus, type PlanStatus } from './controller/index.ts';
 import type { ProxyStats, RequestCounters } from './proxy/index.ts';
@@ -115,6 +116,24 @@ function defineController(
   );
   labelled('node_alive', '1 while the failure detector considers the node alive.', ['target'], () =>
     controller().nodes.map(({ id, alive }) => [{ target: node(id) }, alive ? 1 : 0]),
+  );
+  const avoidedHelp = `1 while the node is avoided as sick for this reason: ${AVOIDANCE_REASONS.join(', ')}.`;
+  labelled('node_avoided', avoidedHelp, ['target', 'reason'], () =>
+    controller().nodes.flatMap(({ id, alive, avoided }) =>
+      AVOIDANCE_REASONS.map(
+        (reason): MetricSeries => [{ target: node(id), reason }, Number(alive && avoided?.reason === reason)],
+      ),
+    ),
+  );
+  labelled(
+    'node_avoided_seconds',
+    'How long the node has been avoided. 0 while it is trusted or down.',
+    ['target'],
+    () =>
+      controller().nodes.map(({ id, alive, avoided }) => [
+        { target: node(id) },
+        alive && avoided ? avoided.forMs / 1_000 : 0,
+      ]),
   );
   labelled('partitions', 'Partitions by controller phase.', ['phase'], () =>
     controller().partitions.map(({ phase }) => [{ phase }, 1]),

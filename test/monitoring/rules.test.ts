@@ -44,8 +44,8 @@ function expectAlert(name: string, input: Record<string, string>, times: Record<
   );
 }
 
-/** Evaluates the rules on `input`, and checks `queries`, which have the format of `promql_expr_test`. */
-function expectQueries(input: Record<string, string>, queries: object[]): void {
+/** Evaluates the rules on `input`, and checks `queries`, as `promql_expr_test`, and `alerts`, as `alert_rule_test`. */
+function expectQueries(input: Record<string, string>, queries: object[], alerts: object[] = []): void {
   const test = {
     interval: '1m',
     input_series: Object.entries(input).map(([selector, values]) => ({
@@ -53,6 +53,7 @@ function expectQueries(input: Record<string, string>, queries: object[]): void {
       values,
     })),
     promql_expr_test: queries,
+    alert_rule_test: alerts,
   };
   const { path, remove } = temporaryDirectory();
   onTestFinished(remove);
@@ -263,6 +264,41 @@ it('reports no controller if all routers of one cluster are down', () => {
     'ringkeep_router_is_controller{cluster="b"}': '1x9',
   };
   expectAlert('NoController', input, { '5m': ['a'] });
+});
+
+describe('the alert for an avoided node', () => {
+  const avoided = (reason: string): string => `ringkeep_router_node_avoided{target="n1",reason="${reason}"}`;
+  const SECONDS = 'ringkeep_router_node_avoided_seconds{target="n1"}';
+
+  it('ignores a short sickness, and fires although the reason keeps changing', () => {
+    const input = {
+      [avoided('disk_slow')]: '0 1 0 0 1 0 1 0 1 0',
+      [avoided('disk_stalled')]: '0 0 0 1 0 1 0 1 0 0',
+      [SECONDS]: '0 30 0 30+60x5 0',
+    };
+    expectAlert('NodeAvoided', input, { '1m': [], '4m': [], '5m': ['a'], '6m': ['a'], '9m': [] });
+  });
+
+  it("names the node and the reason, and quotes that node's measurements", () => {
+    const input = {
+      [avoided('disk_slow')]: '1x5',
+      [SECONDS]: '0+60x5',
+      'ringkeep_node_fsync_seconds{node="n1"}': '0.402x5',
+      'ringkeep_node_fsync_seconds{node="n2"}': '0.9x5',
+      'ringkeep_node_fsync_stalled_seconds{node="n1"}': '0.2x5',
+      'ringkeep_node_link_round_trip_seconds{node="n1",target="n2"}': '0.002x5',
+    };
+    const alert = {
+      exp_labels: { cluster: 'a', target: 'n1', reason: 'disk_slow', severity: 'warning' },
+      exp_annotations: {
+        summary: 'Node n1 of cluster a is avoided as sick: disk_slow.',
+        description:
+          "Its fsyncs take 402ms. Its longest round trip to a node takes 2ms. `ringkeep status` has the controller's evidence.",
+        runbook_url: 'docs/RUNBOOKS.md#ringkeepnodeavoided',
+      },
+    };
+    expectQueries(input, [], [{ alertname: 'RingkeepNodeAvoided', eval_time: '4m', exp_alerts: [alert] }]);
+  });
 });
 
 describe('the backup alerts', () => {

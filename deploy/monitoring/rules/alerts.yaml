@@ -22,6 +22,25 @@ groups:
           summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} are short of a replica."
           runbook_url: docs/RUNBOOKS.md#ringkeepunderreplicated
 
+      # The controller has avoided a node as sick for over two minutes. The label `reason` says why. The time is the
+      # controller's, so a node whose reason keeps changing is reported too.
+      - alert: RingkeepNodeAvoided
+        expr: |
+          max by (cluster, target, reason) (ringkeep_router_node_avoided) == 1
+          and on (cluster, target) ringkeep_router_node_avoided_seconds > 120
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.target }} of cluster {{ $labels.cluster }} is avoided as sick: {{ $labels.reason }}."
+          description: >-
+            {{ $node := printf "{cluster=%q,node=%q}" $labels.cluster $labels.target -}}
+            {{ range query (print "max(ringkeep_node_fsync_seconds" $node ")") }}Its fsyncs take {{ humanizeDuration .Value }}. {{ end -}}
+            {{ range query (print "max(ringkeep_node_fsync_stalled_seconds" $node ") > 1") }}An fsync has hung for {{ humanizeDuration .Value }}. {{ end -}}
+            {{ range query (print "max(ringkeep_node_pause_seconds" $node ")") }}It pauses for {{ humanizeDuration .Value }}. {{ end -}}
+            {{ range query (print "max(ringkeep_node_link_round_trip_seconds" $node ")") }}Its longest round trip to a node takes {{ humanizeDuration .Value }}. {{ end -}}
+            {{ range query (print "max(ringkeep_node_link_silent_seconds" $node ") > 1") }}A node has been silent towards it for {{ humanizeDuration .Value }}. {{ end -}}
+            `ringkeep status` has the controller's evidence.
+          runbook_url: docs/RUNBOOKS.md#ringkeepnodeavoided
+
       # A transaction keeps keys locked because it cannot finish.
       - alert: RingkeepTransactionsWaiting
         expr: max by (cluster) (ringkeep_router_problems{kind="transactions_waiting"}) > 0

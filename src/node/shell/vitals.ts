@@ -10,6 +10,7 @@ import type { DamageReport } from '../../common/damage.ts';
 import { expose, type MetricSeries, type Registry } from '../../common/metrics.ts';
 import type { FollowerLag, NodeVitals } from '../../wire/protocol/index.ts';
 import type { NodeCore } from '../core/index.ts';
+import { exposeCondition } from './condition-metrics.ts';
 import { type DiskForecast, DiskTrend } from './disk-trend.ts';
 import { FollowerLagMeter } from './follower-lag.ts';
 import { ProgressWatch } from './progress-watch.ts';
@@ -97,8 +98,9 @@ export class VitalsSampler {
     return this.latest;
   }
 
-  /** Registers the metrics for disk space, the clock and replication lag. Their values are those of the latest sample. */
+  /** Registers the metrics for the node's condition, disk space, clock and replication lag, as of the latest samples. */
   register(registry: Registry): void {
+    exposeCondition(registry, () => this.#sources.core.condition.latest);
     const disk = (field: 'diskFreeBytes' | 'diskTotalBytes') => () =>
       this.latest?.diskTotalBytes ? this.latest[field] : Number.NaN;
     const freeHelp = 'Free space in the file system of the data directory.';
