@@ -32,6 +32,7 @@ export function connect(target: string | ConnectOptions, options?: Partial<Conne
 }
 
 export type {
+  AvoidanceStatus,
   BackupService,
   BackupStatus,
   BackupVerification,
@@ -91,6 +92,7 @@ export {
 } from '../common/errors.ts';
 export type { HistoryCondition, HistoryEvent, HistoryOperation, HistoryOutput } from '../common/history.ts';
 export type { Cause, SlowRequest, Stage, StageTimes } from '../common/latency/index.ts';
+export type { Avoidance } from '../common/topology.ts';
 export type { SlowRequests } from '../wire/protocol/index.ts';
 export {
   type AccessOptions,

@@ -19,6 +19,10 @@ export type ClusterEventKind =
   | 'node_stopped'
   /** A node responds again, or has restarted. */
   | 'node_back'
+  /** The controller avoids a node as sick, or does so for a new reason. The message gives the evidence. */
+  | 'node_avoided'
+  /** A node is no longer avoided. */
+  | 'node_trusted'
   /** A node is being drained. */
   | 'node_draining'
   /** A node was removed. */
@@ -29,6 +33,8 @@ export type ClusterEventKind =
   | 'leaders_elected'
   /** Running nodes handed leaderships over, as before a shutdown or for balance. */
   | 'leaders_moved'
+  /** Other nodes took over the leaderships of an avoided node, by handover or by failover. */
+  | 'sick_leaders_replaced'
   /** Replicas started to move or to be replaced. */
   | 'moves_started'
   /** Replicas ceased to move or to be replaced. */
@@ -50,11 +56,14 @@ export const EVENT_SEVERITIES: Readonly<Record<ClusterEventKind, ProblemSeverity
   node_down: 'warning',
   node_stopped: 'notice',
   node_back: 'notice',
+  node_avoided: 'warning',
+  node_trusted: 'notice',
   node_draining: 'notice',
   node_left: 'notice',
   leaders_lost: 'critical',
   leaders_elected: 'notice',
   leaders_moved: 'notice',
+  sick_leaders_replaced: 'notice',
   moves_started: 'notice',
   moves_finished: 'notice',
   controller_changed: 'warning',
@@ -72,7 +81,10 @@ export interface ClusterEvent {
   readonly time: number;
   /** The stable name of this kind of event. Programs should test it rather than `message`. */
   readonly kind: ClusterEventKind;
-  /** `critical` if writes were interrupted, `warning` if a process, an outcome or a quorum was lost, and otherwise `notice`. */
+  /**
+   * `critical` if writes were interrupted, `warning` if a node is sick or if a process, an outcome or a quorum was lost,
+   * and otherwise `notice`.
+   */
   readonly severity: ProblemSeverity;
   /** The id of the node or router that the event is about. Empty if there is no single one. */
   readonly subject: string;

@@ -24,13 +24,22 @@ export class ClusterMonitor {
   readonly #nodeRecords = new Map<string, NodeRecord>();
   readonly #nodes: ReadonlyMap<string, LocalNode>;
   readonly #network: Network;
+  #avoidsSickNodes = true;
 
   constructor(nodes: ReadonlyMap<string, LocalNode>, network: Network) {
     this.#nodes = nodes;
     this.#network = network;
   }
 
+  /** True while the controller avoids some node as sick. */
+  get hasAvoidedNode(): boolean {
+    return [...this.#nodeRecords.values()].some(
+      ({ avoided, membership }) => avoided && membership !== 'NODE_GONE',
+    );
+  }
+
   applyTopology(change: Topology): void {
+    if (change.moves) this.#avoidsSickNodes = !change.moves.ignoreSickNodes;
     for (const node of change.nodes) this.#nodeRecords.set(node.id, node);
     for (const record of change.records) {
       this.#records.set(record.partition, record);
@@ -84,12 +93,19 @@ export class ClusterMonitor {
   }
 
   /**
-   * Returns true if the partition is certain to get a working leader. That is not certain while the router
-   * can still reach a leader that is unable to commit.
+   * Returns true if the partition is certain to get a working leader. If the router can still reach a leader
+   * that is unable to commit, that is certain only if the controller will replace it as sick.
    */
   #willGetLeader(record: PartitionRecord): boolean {
     const id = record.leader?.node ?? '';
-    return this.#hasQuorum(ROUTER, record) && (!this.#reaches(ROUTER, id) || this.#canCommit(id, record));
+    if (!this.#hasQuorum(ROUTER, record)) return false;
+    if (!this.#reaches(ROUTER, id) || this.#canCommit(id, record)) return true;
+    // A full disk is always noticed, whereas a hung one is not until the node has something to write.
+    const isSick = this.#runnerOf(id)!.core.diskFull || Boolean(this.#nodeRecords.get(id)?.avoided);
+    const hasSuccessor = record.voters.some(
+      ({ node }) => this.#reaches(ROUTER, node) && this.#canCommit(node, record),
+    );
+    return this.#avoidsSickNodes && isSick && hasSuccessor;
   }
 
   #servingPartitionOf(record: PartitionRecord): ServingPartition | null {

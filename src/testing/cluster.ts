@@ -196,6 +196,7 @@ export class LocalCluster implements TestCluster {
       this.#clock.endLeases();
       await this.#unsaltAll();
       await this.#eraseAllPartitions();
+      await this.#trustAllNodes();
       this.#clock.advance(0);
     });
   }
@@ -313,6 +314,22 @@ export class LocalCluster implements TestCluster {
     const db = this.connect();
     for (const { key, keyspace } of salted) await db.admin.unsalt(key, keyspace === '' ? {} : { keyspace });
     await db.close();
+  }
+
+  /**
+   * Makes the controller forget which nodes were sick, by turning its rule off and on. Otherwise each test with a
+   * fault would double the time for which the following tests find a node avoided.
+   */
+  async #trustAllNodes(): Promise<void> {
+    if (!this.#monitor.hasAvoidedNode) return;
+    await using db = connect(this.url);
+    const setIgnoring = (ignoreSickNodes: boolean) =>
+      db.admin.callRouter('settings', (transport, at, hello, ms) =>
+        transport.moves(at, hello, { order: 'MOVES_CONFIGURE', settings: { ignoreSickNodes } }, ms),
+      );
+    await setIgnoring(true);
+    await this.#waitUntil(() => (this.#monitor.hasAvoidedNode ? 'a node is still avoided' : null));
+    await setIgnoring(false);
   }
 
   /**

@@ -64,6 +64,54 @@ it('status, the SDK and the metrics agree as nodes die and return', async () => 
   await soon(async () => expect(kindsOf(await db.admin.health())).toContain('disk_full'));
 });
 
+it('every view names an avoided node and the evidence, until the rule is turned off', async () => {
+  const cluster = await openCluster({ metrics: true });
+  const { admin } = cluster.connect();
+  const sick = cluster.leaderOf('key');
+  const avoidedSeries = () =>
+    metric(cluster.httpAddress, 'router_node_avoided', `target="${sick.id}",reason="disk_full"`);
+  expect(await avoidedSeries()).toBe(0);
+  await sick.fillDisk();
+  await cluster.settle();
+  expect(cluster.leaderOf('key')).not.toBe(sick);
+
+  const avoided = { reason: 'disk_full', evidence: expect.stringContaining('its disk is full') };
+  const avoidedIn = ({ nodes }: { nodes: readonly { id: string; avoided?: unknown }[] }) =>
+    nodes.find(({ id }) => id === sick.id)!.avoided;
+  const message = `Node ${sick.id} is sick and avoided: its disk is full`;
+  expect(avoidedIn(await admin.status())).toEqual({
+    ...avoided,
+    forMs: expect.any(Number),
+    trustedInMs: null,
+  });
+  expect(avoidedIn(await admin.sample())).toEqual(avoided);
+  expect(avoidedIn(JSON.parse((await cluster.run(['status', '--json'])).stdout))).toMatchObject(avoided);
+  expect((await cluster.run(['status'])).stdout).toMatch(
+    new RegExp(`^degraded\n.*${message}[^]*avoided: disk_full`),
+  );
+  expect(await avoidedSeries()).toBe(1);
+  const fromNode = connect(`ringkeep://${sick.address}`);
+  onTestFinished(() => fromNode.destroy());
+  await soon(async () =>
+    expect(avoidedIn(await fromNode.admin.status())).toEqual({ ...avoided, forMs: null, trustedInMs: null }),
+  );
+
+  expect((await cluster.run(['rebalance', '--show'])).stdout).toContain('Sick nodes are avoided.');
+  expect((await cluster.run(['rebalance', '--avoid-sick-nodes', 'off'])).stdout).toContain(
+    'Sick nodes are not avoided.',
+  );
+  await soon(async () => {
+    const events = (await admin.events()).filter(({ subject }) => subject === sick.id);
+    expect(events).toEqual(
+      expect.arrayContaining([
+        expect.objectContaining({ kind: 'node_avoided', message: expect.stringContaining(message) }),
+        expect.objectContaining({ kind: 'node_trusted' }),
+      ]),
+    );
+  });
+  expect([await avoidedSeries(), avoidedIn(await admin.status())]).toEqual([0, null]);
+});
+
 it('a dead router is missing, also after a restart of the controller, until it is forgotten', async () => {
   const site = new InProcessCluster();
   const shape = { initialNodes: 1, replicationFactor: 1 };

@@ -43,6 +43,17 @@ async function checked(http: HttpClient) {
   return { check, get, live, status: (): Promise<StatusResponse> => get('/status', 'Status') };
 }
 
+it('shows an avoided node in the status and the live stream, until the test cluster is cleared', async () => {
+  const cluster = await openCluster();
+  const { live, status } = await checked((await openGateway(cluster.url)).http);
+  await cluster.node('n1').fillDisk();
+  const frame = await (await live()).until(({ nodes }) => nodes[0]?.avoided);
+  expect(frame.nodes[0]).toMatchObject({ state: 'up', avoided: { reason: 'disk_full' } });
+  expect((await status()).nodes[0]!.avoided).toMatchObject({ reason: 'disk_full', trustedInMs: null });
+  await cluster.clear();
+  await soon(async () => expect(await status()).toMatchObject({ health: 'healthy', problems: [] }));
+});
+
 it('shows the failure of a node, and then of the router, in the status, the partitions and the live stream', async () => {
   const cluster = new InProcessCluster();
   await cluster.router('r1', { slowRequestMs: 1 });

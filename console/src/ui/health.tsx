@@ -22,7 +22,12 @@ export const SEVERITY_TONES: Readonly<Record<Severity, Tone>> = {
   notice: 'neutral',
 };
 
-const RECOVERIES: readonly ClusterEvent['kind'][] = ['node_back', 'leaders_elected', 'moves_finished'];
+const RECOVERIES: readonly ClusterEvent['kind'][] = [
+  'node_back',
+  'node_trusted',
+  'leaders_elected',
+  'moves_finished',
+];
 
 /** The short form of each event, for charts. `#` stands for its subject. Lost leaders are implied by the node's mark. */
 const EVENT_LABELS: Readonly<Record<ClusterEvent['kind'], string>> = {
@@ -30,11 +35,14 @@ const EVENT_LABELS: Readonly<Record<ClusterEvent['kind'], string>> = {
   node_down: '# down',
   node_stopped: '# stopped',
   node_back: '# back',
+  node_avoided: '# avoided',
+  node_trusted: '# trusted',
   node_draining: '# draining',
   node_left: '# left',
   leaders_lost: '',
   leaders_elected: 'new leaders',
   leaders_moved: 'leaders moved',
+  sick_leaders_replaced: 'leaders moved',
   moves_started: 'moves started',
   moves_finished: 'moves done',
   controller_changed: 'new controller',

@@ -2,7 +2,7 @@
  * Defines the observations from which health is judged. They describe what processes have reported, and
  * contain no verdicts. src/admin/model/health-facts.ts extracts them from status replies.
  */
-import type { PartitionRecord } from '../../common/topology.ts';
+import type { Avoidance, PartitionRecord } from '../../common/topology.ts';
 
 /** What a node measures about itself. See `NodeVitals` in proto/ringkeep.proto for the fields. */
 export interface NodeVitalFacts {
@@ -28,6 +28,14 @@ export interface NodeVitalFacts {
   readonly logAheadMs?: number | undefined;
 }
 
+/** Why the controller avoids a node as sick, and for how long. */
+export interface AvoidanceStatus extends Avoidance {
+  /** For how many ms the node has been avoided. Null unless the controller itself has reported it. */
+  readonly forMs: number | null;
+  /** In how many ms the node will be trusted, if it stays well. Null while it is still sick, and if `forMs` is null. */
+  readonly trustedInMs: number | null;
+}
+
 /** The observations about one member node. */
 export interface NodeFacts {
   readonly id: string;
@@ -39,6 +47,8 @@ export interface NodeFacts {
   readonly downReason: string;
   /** True if the node is being drained or has been drained. */
   readonly isLeaving: boolean;
+  /** Null if the node is trusted or down. */
+  readonly avoided: AvoidanceStatus | null;
   /** True if the node has too little disk space to accept replica transfers. */
   readonly isDiskLow: boolean;
   /** When the node's certificate or its CA expires, in ms since the Unix epoch. Null if none is known. */

@@ -4,6 +4,7 @@
  */
 export { archiveDelayMs, BACKUP_TASKS, type BackupTask, clockDifferenceText } from './backup-checks.ts';
 export type {
+  AvoidanceStatus,
   BackupService,
   BackupStatus,
   BackupVerification,

@@ -48,6 +48,7 @@ function judge(changes: Partial<ClusterFacts> = {}, nodeChanges: NodeChanges = {
     isUp: true,
     downReason: '',
     isLeaving: false,
+    avoided: null,
     isDiskLow: false,
     certificateExpiresAt: null,
     vitals: VITALS,
@@ -90,6 +91,35 @@ const withRecord = (partition: number, changes: Partial<PartitionRecord>) => ({
   records: RECORDS.with(partition, { ...RECORDS[partition]!, ...changes }),
 });
 const DOWN = { isUp: false };
+
+describe('an avoided node', () => {
+  const SLOW = {
+    reason: 'disk_slow',
+    evidence: 'its fsyncs take 402 ms',
+    forMs: 9_000,
+    trustedInMs: null,
+  } as const;
+
+  it('degrades the cluster, with the evidence and the partitions that it still leads', () => {
+    const message = 'Node n1 is sick and avoided: its fsyncs take 402 ms.';
+    expect(judge(withRecord(0, { leader: RECORDS[1]!.leader }), { n1: { avoided: SLOW } })).toMatchObject({
+      health: 'degraded',
+      problems: [
+        { kind: 'node_avoided', subject: 'n1', message, action: expect.stringContaining('its disk') },
+      ],
+    });
+    expect(judge({}, { n1: { avoided: SLOW } }).problems[0]!.message).toBe(
+      `${message} It still leads partition 0.`,
+    );
+  });
+
+  it('leaves the cluster healthy once it is well again', () => {
+    expect(judge({}, { n1: { avoided: { ...SLOW, trustedInMs: 19_200 } } })).toMatchObject({
+      health: 'healthy',
+      problems: [{ severity: 'notice', message: expect.stringContaining('will be trusted in 20 seconds') }],
+    });
+  });
+});
 
 describe('partitions', () => {
   it('are healthy with all replicas, also on nodes that report no vitals', () => {

@@ -1,4 +1,4 @@
-/** Finds the problems of individual nodes: liveness, reachability, replication lag, disks, clocks and damage. */
+/** Finds the problems of individual nodes: liveness, sickness, reachability, replication lag, disks, clocks and damage. */
 import { durationText, formatBytes } from '../../common/format.ts';
 import {
   DAMAGE_NOTICE_MS,
@@ -7,11 +7,23 @@ import {
   REPLICATION_LAG_WARNING_MS,
   WRITE_STALL_WARNING_MS,
 } from '../../common/limits.ts';
+import type { Avoidance } from '../../common/topology.ts';
 import type { ClusterFacts, NodeFacts } from './facts.ts';
 import type { HealthProblem } from './problems.ts';
 import { listText, partitionsText } from './wording.ts';
 
 const FREE_SPACE_ACTION = 'Free space on the disk or enlarge it, delete keys, or add a node.';
+
+/** What an operator should do about a node that is avoided, by the reason. */
+const SICKNESS_ACTIONS: Readonly<Record<Avoidance['reason'], string>> = {
+  disk_stalled: 'Check its disk and its kernel log.',
+  disk_full: FREE_SPACE_ACTION,
+  disk_slow: 'Check its disk, the limits of its volume, and what else writes to it.',
+  links_cut: 'Check the network and the firewalls between it and the other nodes.',
+  links_slow: 'Check the network between it and the other nodes for delay and packet loss.',
+  paused: 'Check its CPU limit, the other processes on its machine, and whether it swaps.',
+  unreachable_from_router: 'Check the network and the firewalls between it and the routers.',
+};
 
 function downProblem(facts: ClusterFacts, { id, zone, downReason, isLeaving }: NodeFacts): HealthProblem {
   const hasReplicas = facts.records.some(({ voters }) => voters.some(({ node }) => node === id));
@@ -28,6 +40,25 @@ function downProblem(facts: ClusterFacts, { id, zone, downReason, isLeaving }: N
     message: `${name} is down${downReason === '' ? '' : `: ${downReason}`}.`,
     action: `Start it, or restore its network. If it is gone for good, run ${drain}\`ringkeep forget ${id}\`.`,
   };
+}
+
+function avoidanceProblems({ records }: ClusterFacts, { id, avoided }: NodeFacts): HealthProblem[] {
+  if (avoided === null) return [];
+  const { reason, evidence, trustedInMs } = avoided;
+  // A newer controller may know more reasons.
+  const advice = SICKNESS_ACTIONS[reason] ?? 'Check its machine.';
+  const base = { kind: 'node_avoided', subject: id } as const;
+  // A node that has recovered leaves the cluster healthy, so that scripts do not wait until it is trusted.
+  if (trustedInMs !== null) {
+    const message = `Node ${id} is well again, and will be trusted in ${durationText(trustedInMs, Math.ceil)}. It was avoided on this evidence: ${evidence}.`;
+    const action = `${advice} Each relapse makes the wait longer.`;
+    return [{ ...base, severity: 'notice', message, action }];
+  }
+  const led = records.filter(({ leader }) => leader?.node === id).map(({ partition }) => partition);
+  const leads = led.length === 0 ? '' : ` It still leads ${partitionsText(led.sort((a, b) => a - b))}.`;
+  const message = `Node ${id} is sick and avoided: ${evidence}.${leads}`;
+  const action = `${advice} The node is trusted again once it has been well for a while.`;
+  return [{ ...base, severity: 'warning', message, action }];
 }
 
 /** Returns the problems of wrong advertised addresses, also those of nodes that are not members yet. */
@@ -70,9 +101,10 @@ export function isDiskStalled({ vitals }: NodeFacts): boolean {
   return vitals !== null && !vitals.refusesWrites && vitals.unsyncedMs >= WRITE_STALL_WARNING_MS;
 }
 
-function stallProblem({ id, vitals }: NodeFacts): HealthProblem {
+function stallProblem({ id, vitals, avoided }: NodeFacts): HealthProblem {
   const message = `The disk of ${id} is stalled: a write has waited ${durationText(vitals!.unsyncedMs)} for its fsync.`;
-  const action = `Check the disk and the kernel log of ${id}. If the other replicas work, kill ${id}, so that the partitions that it leads fail over.`;
+  const failover = ` If the other replicas work, kill ${id}, so that the partitions that it leads fail over.`;
+  const action = `Check the disk and the kernel log of ${id}.${avoided === null ? failover : ''}`;
   return { kind: 'disk_stalled', severity: 'warning', subject: id, message, action };
 }
 
@@ -167,6 +199,7 @@ export function nodeProblems(facts: ClusterFacts): HealthProblem[] {
   const memberProblems = facts.nodes.flatMap((node) =>
     node.isUp
       ? [
+          ...avoidanceProblems(facts, node),
           // A stalled disk explains why a follower is silent or behind, so the network is not blamed.
           ...(isDiskStalled(node) ? [stallProblem(node)] : followerProblems(facts, node)),
           ...diskProblems(facts, node),

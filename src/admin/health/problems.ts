@@ -38,6 +38,12 @@ export type ProblemKind =
   | 'no_controller'
   /** Warning. A node is down. It is a notice if the node was drained first. */
   | 'node_down'
+  /**
+   * Warning. A node runs, but is sick, so the controller keeps leaderships and new replicas away from it. The message
+   * gives the evidence. It is a notice while the node is well again but not yet trusted. See
+   * docs/operate/sick-nodes.md.
+   */
+  | 'node_avoided'
   /** Warning. Partitions have fewer working replicas than the replication factor. */
   | 'partitions_under_replicated'
   /** Warning. A router that was part of the cluster is not connected. */
@@ -134,35 +140,36 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   transactions_waiting: 4,
   no_controller: 5,
   node_down: 6,
-  partitions_under_replicated: 7,
-  router_missing: 8,
-  router_address_unreachable: 9,
-  router_not_answering: 10,
-  store_unreachable: 11,
-  etcd_member_down: 12,
-  node_address_unreachable: 13,
-  follower_unreachable: 14,
-  replication_lag: 15,
-  disk_stalled: 16,
-  disk_full: 17,
-  disk_low: 18,
-  disk_filling: 19,
-  clock_disagrees: 20,
-  log_time_ahead: 21,
-  replicas_damaged: 22,
-  damage_repaired: 23,
-  certificate_expiring: 24,
-  token_expiring: 25,
-  archive_lagging: 26,
-  backup_late: 27,
-  backup_not_running: 28,
-  archive_failing: 29,
-  backup_failing: 30,
-  prune_failing: 31,
-  verify_failing: 32,
-  backup_unverified: 33,
-  backup_damaged: 34,
-  backup_clock_wrong: 35,
+  node_avoided: 7,
+  partitions_under_replicated: 8,
+  router_missing: 9,
+  router_address_unreachable: 10,
+  router_not_answering: 11,
+  store_unreachable: 12,
+  etcd_member_down: 13,
+  node_address_unreachable: 14,
+  follower_unreachable: 15,
+  replication_lag: 16,
+  disk_stalled: 17,
+  disk_full: 18,
+  disk_low: 19,
+  disk_filling: 20,
+  clock_disagrees: 21,
+  log_time_ahead: 22,
+  replicas_damaged: 23,
+  damage_repaired: 24,
+  certificate_expiring: 25,
+  token_expiring: 26,
+  archive_lagging: 27,
+  backup_late: 28,
+  backup_not_running: 29,
+  archive_failing: 30,
+  backup_failing: 31,
+  prune_failing: 32,
+  verify_failing: 33,
+  backup_unverified: 34,
+  backup_damaged: 35,
+  backup_clock_wrong: 36,
 };
 
 /** All kinds of problems. They are also the label values of the metric `ringkeep_router_problems`. */

@@ -8,7 +8,7 @@
 import type { DamageReport } from '../../common/damage.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import type { NodeVitals, StatusReply } from '../../wire/protocol/index.ts';
-import type { ClusterFacts, NodeFacts, RouterFacts } from '../health/index.ts';
+import type { AvoidanceStatus, ClusterFacts, NodeFacts, RouterFacts } from '../health/index.ts';
 import { parseStatus, type StatusJson, unavailableIn } from './status-json.ts';
 
 /** The replies that individual processes gave to the caller, in addition to the cluster's status. */
@@ -82,6 +82,13 @@ function vitalsOfOlderNode(reply: StatusReply): NodeVitals {
   };
 }
 
+/** Returns why a node is avoided. Every process knows that from the topology, but only the controller knows the times. */
+function avoidanceOf({ id, avoided }: NodeRecord, { nodes }: StatusJson): AvoidanceStatus | null {
+  const reported = nodes?.find((node) => node.id === id)?.avoided;
+  if (reported !== undefined) return reported;
+  return avoided ? { ...avoided, forMs: null, trustedInMs: null } : null;
+}
+
 function nodeFactsOf(status: StatusReply, json: StatusJson, direct: DirectStatuses): NodeFacts[] {
   const { nodes: replies = new Map<string, StatusReply>() } = direct;
   // The controller keeps the topology of an attached node up to date.
@@ -92,7 +99,8 @@ function nodeFactsOf(status: StatusReply, json: StatusJson, direct: DirectStatus
   // probably outside the nodes' network. It relies on the router's connections, or else on the last topology.
   const answers = (id: string): boolean | undefined =>
     replies.size > 0 ? replies.has(id) : json.proxy?.nodes.some((to) => to.node === id && to.connected);
-  return membersOf(status).map(({ id, zone, boot, alive, reason, membership }) => {
+  return membersOf(status).map((record) => {
+    const { id, zone, boot, alive, reason, membership } = record;
     const reply = id === answeringNode ? status : replies.get(id);
     const [relayed, own] = [status, reply].map((each) => each?.nodes.find((node) => node.id === id));
     const isUp = id === answeringNode || (hasView ? alive : (answers(id) ?? alive));
@@ -103,6 +111,7 @@ function nodeFactsOf(status: StatusReply, json: StatusJson, direct: DirectStatus
       isUp,
       downReason: isUp ? '' : reason || (hasView ? '' : 'it does not answer'),
       isLeaving: membership === 'NODE_LEAVING',
+      avoided: isUp ? avoidanceOf(record, json) : null,
       isDiskLow: (relayed ?? own)?.diskFull ?? false,
       certificateExpiresAt: (own ?? relayed)?.security?.expiresAt || null,
       vitals: isUp ? (own?.vitals ?? relayed?.vitals ?? (reply ? vitalsOfOlderNode(reply) : null)) : null,

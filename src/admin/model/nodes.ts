@@ -6,7 +6,7 @@ import type { DamageReport } from '../../common/damage.ts';
 import type { NodeRecord, PartitionRecord } from '../../common/topology.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/index.ts';
-import type { ClusterFacts } from '../health/index.ts';
+import type { AvoidanceStatus, ClusterFacts } from '../health/index.ts';
 import { byId, type DiskSample, type LagSample, worstLags } from '../samples/index.ts';
 import { membersOf } from './health-facts.ts';
 import { type ProcessSecurity, summarizeSecurity } from './security.ts';
@@ -34,6 +34,8 @@ export interface NodeSummary
   readonly leaving: boolean;
   /** The reason why the node is considered down. Empty while it is alive. */
   readonly reason: string;
+  /** Why the controller avoids the node as sick. Null if the node is trusted or down. */
+  readonly avoided: AvoidanceStatus | null;
   /** The node's disk usage in bytes. Null if there is no controller and the node does not reply. */
   readonly diskBytes: number | null;
   /** The free space and the size of the node's file system, in bytes. Null if the node has not reported them. */
@@ -136,6 +138,7 @@ export function describeNodes(
       alive,
       reason: alive ? '' : reason,
       leaving: membership === 'NODE_LEAVING',
+      avoided: facts.nodes.find((node) => node.id === id)!.avoided,
       diskBytes: stats?.diskBytes ?? (hasNoController ? null : 0),
       diskFreeBytes: vitals?.diskTotalBytes ? vitals.diskFreeBytes : null,
       diskTotalBytes: vitals?.diskTotalBytes || null,

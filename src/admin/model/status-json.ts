@@ -8,7 +8,7 @@ import type { RouterRecord } from '../../common/topology.ts';
 import type { HostReport } from '../../disk/host-report.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { Security, StatusReply } from '../../wire/protocol/index.ts';
-import type { ClusterFacts } from '../health/index.ts';
+import type { AvoidanceStatus, ClusterFacts } from '../health/index.ts';
 
 /** The part of the status that each router reports about itself. */
 export interface OwnRouterJson {
@@ -54,6 +54,8 @@ export interface RouterJson extends OwnRouterJson, RouterHealthStats {
   readonly waitingFor: string;
   /** The unavailable partitions, each with its controller phase and the reason. */
   readonly unavailable: readonly { partition: number; phase: string; reason: string }[];
+  /** The controller's view of each node. Empty without a controller. `avoided` is absent before protocol 8. */
+  readonly nodes: readonly { readonly id: string; readonly avoided?: AvoidanceStatus | null }[];
   /** The highest protocol version that each attached node reports. */
   readonly protocols: readonly { readonly node: string; readonly protocol: number }[];
   /** The nodes that cannot be reached at their advertised address. */

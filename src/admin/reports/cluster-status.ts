@@ -1,7 +1,12 @@
 /** Presents the model of a cluster as the results of the SDK's `status()` and `partitions()`. */
 
 import type { MovesReply } from '../../wire/protocol/index.ts';
-import { type BackupStatus, checkPartitions, type HealthReport } from '../health/index.ts';
+import {
+  type AvoidanceStatus,
+  type BackupStatus,
+  checkPartitions,
+  type HealthReport,
+} from '../health/index.ts';
 import type { ClusterModel, NodeModel } from '../model/index.ts';
 import {
   byId,
@@ -24,6 +29,8 @@ export interface StatusNode {
   readonly state: 'up' | 'draining' | 'down';
   /** Why the node counts as down. Empty if it does not, or if the reason is unknown. */
   readonly reason: string;
+  /** Why the controller avoids the node as sick. Null if the node is trusted or down. */
+  readonly avoided: AvoidanceStatus | null;
   /** The number of partitions that the topology assigns to this node as their leader. */
   readonly leads: number;
   /** The number of partitions in which the node is a voter. */
@@ -129,9 +136,10 @@ export interface PartitionStatus {
   readonly lag: Omit<PartitionLag, 'partition'> | null;
 }
 
-function toStatusNode({ id, zone, clientAddress: address, leads, votes, observed }: NodeModel): StatusNode {
+function toStatusNode(node: NodeModel): StatusNode {
+  const { id, zone, clientAddress: address, avoided, leads, votes, observed } = node;
   const { state, reason, disk, lag } = observed;
-  return { id, zone, address, state, reason, leads, votes, disk, lag };
+  return { id, zone, address, state, reason, avoided, leads, votes, disk, lag };
 }
 
 function routersOf({ routerRecords, facts }: ClusterModel): StatusRouter[] {

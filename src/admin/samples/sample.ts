@@ -6,7 +6,7 @@
  * were requested.
  */
 import type { LatencyData } from '../../common/latency/index.ts';
-import type { NodeRecord, Topology } from '../../common/topology.ts';
+import type { Avoidance, NodeRecord, Topology } from '../../common/topology.ts';
 
 /** Counts the answered calls of one operation, such as `get` or `put`. */
 export interface CallCounters {
@@ -97,6 +97,8 @@ export interface RouterSample extends ProcessSample {
 export interface NodeSample extends ProcessSample {
   /** The number of partitions that the topology assigns to this node as their leader. */
   readonly leaders: number;
+  /** Why the controller avoids the node as sick. Null if it is trusted or down. Absent before version 0.3.0. */
+  readonly avoided?: Avoidance | null;
   /** The node's disk space. Null if the node did not report it. */
   readonly disk: DiskSample | null;
   /** The node's replication lag, as its leaders report it. Null if no leader reports on this node. */
@@ -213,6 +215,7 @@ export function assembleSample(
       zone: node.zone,
       state: nodeState(node, result),
       leaders: leaders.get(node.id) ?? 0,
+      avoided: (node.alive && node.avoided) || null,
       disk: result.sample?.disk ?? null,
       lag: lags.get(node.id) ?? null,
       ...(result.sample?.partitionLags && { partitionLags: result.sample.partitionLags }),

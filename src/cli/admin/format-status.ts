@@ -20,6 +20,8 @@ function nodeState(node: NodeSummary): string {
   const states = node.leaving ? [node.votes === 0 ? 'drained' : 'leaving'] : [];
   if (node.draining) states.push('draining');
   if (node.diskFull) states.push('disk full');
+  if (node.avoided)
+    states.push(`avoided: ${node.avoided.trustedInMs === null ? node.avoided.reason : 'well again'}`);
   return states.join(', ') || 'up';
 }
 

@@ -125,6 +125,17 @@ describe('a frame of top', () => {
     expect(lines.at(-1)).toBe('No figures from n1: too old');
   });
 
+  it('lists an avoided node first, as avoided', () => {
+    const frame = frameOf(['n1', 'n2'], [], []);
+    const { sample } = frame.figures!;
+    const nodes = sample.nodes.with(1, {
+      ...sample.nodes[1]!,
+      avoided: { reason: 'paused', evidence: 'it pauses' },
+    });
+    const lines = linesOf({ ...frame, figures: { ...frame.figures!, sample: { ...sample, nodes } } }, null);
+    expect(lines[lines.findIndex((line) => line.startsWith('PROCESS')) + 1]).toMatch(/^n2 +avoided /);
+  });
+
   it('counts wide characters twice, and colors only if asked', () => {
     expect(renderLine({ text: '"\u6f22\u5b57\u{1f600}\u6f22"' }, 7, false)).toBe('"\u6f22\u5b57>');
     expect(renderLine({ text: 'down', color: 'red' }, 80, false)).toBe('down');

@@ -137,24 +137,28 @@ function processesSection({ sample, rates }: Figures, columns: number): Section 
   const routers = sample.routers.map((router, at) => {
     const role = router.controller ? 'controller' : 'router';
     const cells = processCells(router, router.state === 'up' ? role : router.state, rates?.routers[at]);
-    return { process: router, cells: [...cells, '', '', '', ''] };
+    return { process: router, isWell: router.state === 'up', cells: [...cells, '', '', '', ''] };
   });
   const nodes = sample.nodes.map((node, at) => {
     const sizes = [node.disk?.usedBytes, node.disk?.freeBytes].map(formatSize);
-    const cells = processCells(node, node.state, rates?.nodes[at]);
-    return { process: node, cells: [...cells, `${node.leaders}`, ...sizes, formatLag(node)] };
+    const state = node.state === 'up' && node.avoided ? 'avoided' : node.state;
+    const cells = processCells(node, state, rates?.nodes[at]);
+    return {
+      process: node,
+      isWell: state === 'up',
+      cells: [...cells, `${node.leaders}`, ...sizes, formatLag(node)],
+    };
   });
-  const isWell = ({ process }: { process: ProcessSample }) => process.state === 'up';
-  const all = [...routers, ...nodes].sort((a, b) => Number(isWell(a)) - Number(isWell(b)));
+  const all = [...routers, ...nodes].sort((a, b) => Number(a.isWell) - Number(b.isWell));
   // The zone comes last, because a narrow terminal can best do without it.
   const hasZones = all.some(({ process }) => process.zone !== '');
   const header = [...PROCESS_COLUMNS, hasZones ? 'ZONE' : ''];
   const cells = all.map(({ process, cells }) => [...cells, hasZones ? formatName(process.zone) : '']);
   const section = table('row', formatColumns([header, ...cells], '<<>>>>>>>><', columns));
-  const rows = section.rows.map((line, at): Line => (isWell(all[at]!) ? line : { ...line, color: 'red' }));
+  const rows = section.rows.map((line, at): Line => (all[at]!.isWell ? line : { ...line, color: 'red' }));
   // Without this note, a running process that has no figures would look idle.
   const notes = all
-    .filter((entry) => isWell(entry) && entry.process.problem !== '')
+    .filter(({ process }) => process.state === 'up' && process.problem !== '')
     .map(({ process }) => ({ text: escapeText(`No figures from ${process.id}: ${process.problem}`) }));
   return { ...section, rows: [...rows, ...notes] };
 }

@@ -9,6 +9,7 @@
  */
 import type { NodeSelfReport, RouterSummary } from '../../admin/model/index.ts';
 import {
+  type Avoidance,
   type NodeRecord,
   type PartitionRecord,
   quorumSize,
@@ -38,6 +39,8 @@ export interface ClusterSurvey {
    * nodes' reports in `nodes` are collected, and a voter has caught up if its report reaches this index.
    */
   readonly committed: ReadonlyMap<number, number>;
+  /** Why nodes are avoided, by node id. It omits the nodes that are well again, which work like any others. */
+  readonly sickNodes: ReadonlyMap<string, Avoidance>;
   /** The controller's reasons why partitions are unavailable, by partition. */
   readonly unavailable: ReadonlyMap<number, string>;
   /** The number of unfinished replica moves in the controller's running plan. Null if it is unknown. */
@@ -69,6 +72,8 @@ export interface StopDecision {
 }
 
 const PARTITIONS_NAMED_MAX = 8;
+/** The sicknesses with which a node cannot be part of a quorum, although it may have all committed entries. */
+const DISABLING_SICKNESSES: ReadonlySet<Avoidance['reason']> = new Set(['disk_stalled', 'links_cut']);
 
 function partitionsText(records: readonly Pick<PartitionRecord, 'partition'>[]): string {
   const numbers = records.map(({ partition }) => partition).sort((a, b) => a - b);
@@ -98,7 +103,9 @@ function unavailableReason(survey: ClusterSurvey, id: string): string | null {
   if (selfReport === undefined) return record.reason === '' ? 'is down' : `is down (${record.reason})`;
   if (selfReport.draining) return 'is stopping';
   if (!record.alive || !selfReport.controllerAttached) return 'is not attached to the controller';
-  return selfReport.diskFull ? 'has a full disk' : null;
+  if (selfReport.diskFull) return 'has a full disk';
+  const sickness = survey.sickNodes.get(id);
+  return sickness && DISABLING_SICKNESSES.has(sickness.reason) ? `is sick (${sickness.evidence})` : null;
 }
 
 function reportOf(survey: ClusterSurvey, { id, node }: Replica): ReplicaReport | undefined {
@@ -227,10 +234,23 @@ function nodeWarnings(topology: Topology | null, records: readonly PartitionReco
   return warnings;
 }
 
+/** Warns of the slow nodes on which a quorum would depend without the node `id`. They may stay slow for good. */
+function sicknessWarnings(survey: ClusterSurvey, id: string, records: readonly PartitionRecord[]): string[] {
+  const isWell = ({ node }: Replica) => node !== id && !survey.sickNodes.has(node);
+  const needed = records
+    .filter(({ voters }) => voters.filter(isWell).length < quorumSize(voters.length))
+    .flatMap(({ voters }) => voters.map(({ node }) => node));
+  return [...survey.sickNodes]
+    .filter(([sick]) => sick !== id && needed.includes(sick) && unavailableReason(survey, sick) === null)
+    .map(
+      ([sick, { evidence }]) => `while ${id} is down, writes depend on ${sick}, which is sick (${evidence})`,
+    );
+}
+
 /** Decides whether a node may be stopped now. */
 export function decideNodeStop(survey: ClusterSurvey, id: string): StopDecision {
   const records = votingPartitions(survey, id);
-  const warnings = nodeWarnings(survey.topology, records);
+  const warnings = [...nodeWarnings(survey.topology, records), ...sicknessWarnings(survey, id, records)];
   const control = controlBlockers(survey);
   if (control.length > 0) return { waits: control, warnings };
   // A node that is already down may always be stopped, because nothing depends on it.

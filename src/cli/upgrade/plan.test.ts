@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeSelfReport, RouterSummary } from '../../admin/model/index.ts';
-import type { NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
+import type { Avoidance, NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { ClusterSurvey } from './blockers.ts';
 import { checkStop, planUpgrade, type UpgradeTarget } from './plan.ts';
@@ -106,6 +106,7 @@ function cluster(sets = ['n1 n2 n3', 'n2 n3 n1'], zones: Record<string, string> 
     waitingFor: '',
     unresponsiveAddresses: [],
     unavailable: new Map(),
+    sickNodes: new Map(),
     moves: 0,
     routers: [router('router', { controller: true, store: 'embedded' })],
     nodes: new Map(ids.map((id) => [id, word(id)])),
@@ -162,6 +163,29 @@ function upgraded(survey: ClusterSurvey, ...ids: string[]): ClusterSurvey {
 }
 
 const texts = ({ waits }: { waits: readonly { text: string }[] }) => waits.map(({ text }) => text);
+
+describe('a sick node', () => {
+  const sick = (reason: Avoidance['reason'], survey = cluster()) =>
+    set({ sickNodes: new Map([['n3', { reason, evidence: 'the evidence' }]]) })(survey);
+
+  it.each(['disk_stalled', 'links_cut'] as const)('with %s may be stopped, but no other voter', (reason) => {
+    expect(texts(checkStop(sick(reason), 'n1', TARGET))).toEqual([
+      'n3 is sick (the evidence)',
+      'without n1, partitions 0, 1 would have no quorum',
+    ]);
+    expect(checkStop(sick(reason), 'n3', TARGET)).toMatchObject({ mayStop: true, warnings: [] });
+    expect(planUpgrade(sick(reason), TARGET).state).toBe('waiting');
+  });
+
+  it('that is only slow causes a warning, and only if a quorum would need it', () => {
+    expect(checkStop(sick('disk_slow'), 'n1', TARGET)).toMatchObject({
+      mayStop: true,
+      warnings: ['while n1 is down, writes depend on n3, which is sick (the evidence)'],
+    });
+    expect(planUpgrade(sick('disk_slow'), TARGET).next?.id).toBe('n1');
+    expect(checkStop(sick('disk_slow', cluster(['n1 n2 n3 n4 n5'])), 'n1', TARGET).warnings).toEqual([]);
+  });
+});
 
 describe('the order', () => {
   it('is nodes zone by zone, standby routers, the controller, and then etcd', () => {

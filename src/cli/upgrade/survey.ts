@@ -121,6 +121,9 @@ export async function surveyForUpgrade(flags: ClusterOptions): Promise<ClusterSu
       .filter((at) => !routers.some(({ clientAddress }) => clientAddress === at)),
     nodes: new Map(selfReportsOf(model).map((report) => [report.id, report])),
     committed,
+    sickNodes: new Map(
+      model.nodes.flatMap(({ id, avoided }) => (avoided?.trustedInMs === null ? [[id, avoided]] : [])),
+    ),
     unavailable: unavailableIn(best.reply),
     moves,
   };

@@ -68,7 +68,7 @@ export function processesWithRates<Process extends ProcessSample>(
 function outlineOf({ routers, nodes }: ClusterSample): string {
   return JSON.stringify([
     routers.map(({ id, state, controller }) => [id, state, controller]),
-    nodes.map(({ id, state, leaders }) => [id, state, leaders]),
+    nodes.map(({ id, state, leaders, avoided }) => [id, state, leaders, avoided?.reason]),
   ]);
 }
 

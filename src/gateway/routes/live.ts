@@ -40,9 +40,10 @@ function toLiveFrame(frame: Frame): LiveFrame {
     total: rates?.total ?? null,
     operations: rates?.operations ?? {},
     routers: processesWithRates(sample?.routers, rates?.routers),
-    nodes: processesWithRates(sample?.nodes, rates?.nodes).map(({ leaders, ...node }) => ({
+    nodes: processesWithRates(sample?.nodes, rates?.nodes).map(({ leaders, avoided = null, ...node }) => ({
       ...node,
       leads: leaders,
+      avoided,
     })),
     events,
     partitionRates: byPartition

@@ -2,6 +2,7 @@
 
 import { HEALTH_STATES } from '../../admin/health/index.ts';
 import { type ClusterEventKind, EVENT_SEVERITIES } from '../../common/cluster-event.ts';
+import { AVOIDANCE_REASONS, type Avoidance } from '../../common/topology.ts';
 import {
   choice,
   flag,
@@ -48,6 +49,14 @@ export const CONTROLLER = flag('True if the router is the controller.');
 const LAG_FIELDS = {
   entries: integer('The committed log entries that the replica lacks.'),
   ms: number('The age of the oldest of them.'),
+};
+
+/** Why the controller avoids a node as sick. */
+export const AVOIDANCE_FIELDS = {
+  reason: text<Avoidance['reason']>(
+    `Why the node is avoided as sick: one of ${AVOIDANCE_REASONS.join(', ')}. Later versions may add reasons.`,
+  ),
+  evidence: text('The measurements that show it, in words.'),
 };
 
 /** The fields of a node that the status and the live frames share. */
@@ -155,6 +164,15 @@ export const STATUS = object('Status', {
       address: ADDRESS,
       state: choice('A `draining` node is shutting down or losing its replicas.', ['up', 'draining', 'down']),
       reason: text('Why the node is down.'),
+      avoided: orNull(
+        object('AvoidanceStatus', {
+          ...AVOIDANCE_FIELDS,
+          forMs: orNull(number('How long the node has been avoided. Null without a controller.')),
+          trustedInMs: orNull(
+            number('The time until a node that is well again is trusted. Null while it is sick.'),
+          ),
+        }),
+      ),
       votes: integer('The number of partitions in which the node is a voter.'),
     }),
   ),
@@ -202,7 +220,10 @@ export const EVENT = object('ClusterEvent', {
   kind: text<ClusterEventKind>(
     `One of ${Object.keys(EVENT_SEVERITIES).join(', ')}. Later versions may add kinds.`,
   ),
-  severity: choice('`critical` if writes were interrupted, and `warning` if a process was lost.', SEVERITIES),
+  severity: choice(
+    '`critical` if writes were interrupted, and `warning` if a process was lost or is sick.',
+    SEVERITIES,
+  ),
   subject: text('The node or router that the event is about. Empty if there is no single one.'),
   message: text('What happened.'),
   partitionCount: integer('The number of partitions that the event sums up.'),

@@ -1,7 +1,16 @@
 /** Describes the responses about a cluster's load: live frames, slow requests, hot keys and transactions. */
 import { CAUSES, type Cause, STAGES } from '../../common/latency/index.ts';
 import { SALT_COPIES_DEFAULT, SALT_COPIES_MAX } from '../../common/limits.ts';
-import { CONTROLLER, EVENT, HEALTH, NODE_FIELDS, PARTITION, PROBLEMS, PROCESS_FIELDS } from './cluster.ts';
+import {
+  AVOIDANCE_FIELDS,
+  CONTROLLER,
+  EVENT,
+  HEALTH,
+  NODE_FIELDS,
+  PARTITION,
+  PROBLEMS,
+  PROCESS_FIELDS,
+} from './cluster.ts';
 import { DELTA, KEY_FIELDS } from './fields.ts';
 import {
   choice,
@@ -58,7 +67,14 @@ export const LIVE_FRAME = object('LiveFrame', {
     'The routers, sorted by id.',
     object('LiveRouter', { ...LIVE_PROCESS_FIELDS, controller: CONTROLLER }),
   ),
-  nodes: list('The nodes, sorted by id.', object('LiveNode', { ...LIVE_PROCESS_FIELDS, ...NODE_FIELDS })),
+  nodes: list(
+    'The nodes, sorted by id.',
+    object('LiveNode', {
+      ...LIVE_PROCESS_FIELDS,
+      ...NODE_FIELDS,
+      avoided: orNull(object('Avoidance', AVOIDANCE_FIELDS)),
+    }),
+  ),
   events: list(
     'The events since the previous frame, the oldest first. The first frame has the latest 100.',
     EVENT,

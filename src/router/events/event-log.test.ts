@@ -169,3 +169,24 @@ it('invents no start for a move that is under way, and reports one that is aband
   const moves = log.latest(60_000, 0).filter(({ kind }) => kind.startsWith('moves'));
   expect(moves.map(({ message }) => message)).toEqual(['Replica moves ended without a change.']);
 });
+
+it('says why a node is avoided, that its leaderships moved for that reason, and when it is trusted', () => {
+  const { node, elect, news } = setUp();
+  node('n1', { avoided: { reason: 'disk_slow', evidence: 'its fsyncs take 402 ms' } });
+  elect(0, 'n2');
+  elect(3, 'n3');
+  elect(1, 'n3');
+  node('n1', { avoided: { reason: 'disk_slow', evidence: 'its fsyncs take 398 ms' } });
+  expect(news()).toEqual([
+    'node_avoided: Node n1 is sick and avoided: its fsyncs take 402 ms.',
+    'sick_leaders_replaced: The leadership of 2 partitions moved from a sick node: 1 to n2, 1 to n3.',
+    'leaders_moved: The leadership of 1 partition was handed over to n3.',
+  ]);
+  node('n1', { avoided: { reason: 'disk_stalled', evidence: 'an fsync hangs' } });
+  node('n1', { avoided: null });
+  node('n1');
+  expect(news()).toEqual([
+    'node_avoided: Node n1 is sick and avoided: an fsync hangs.',
+    'node_trusted: Node n1 is trusted again.',
+  ]);
+});

@@ -35,6 +35,7 @@ const SUMMARIES = {
   partitions_recovered: { quietMs: 750, longestMs: 10_000 },
   leaders_elected: { quietMs: 750, longestMs: 10_000 },
   leaders_moved: { quietMs: 2_500, longestMs: 30_000 },
+  sick_leaders_replaced: { quietMs: 2_500, longestMs: 30_000 },
   moves_finished: { quietMs: 3_000, longestMs: Number.POSITIVE_INFINITY },
 } as const;
 
@@ -56,10 +57,11 @@ function describe(kind: SummaryKind, { partitions }: Summary): Incident {
   for (const node of partitions.values()) counts.set(node, (counts.get(node) ?? 0) + 1);
   const nodes = [...counts].map(([id, led]) => ({ id, led })).sort(byId);
   const subject = nodes.length === 1 ? nodes[0]!.id : '';
-  const [text, preposition] =
-    kind === 'leaders_elected'
-      ? [`${count} got a leader`, 'on']
-      : [`The leadership of ${count} was handed over`, 'to'];
+  const [text, preposition] = {
+    leaders_elected: [`${count} got a leader`, 'on'],
+    leaders_moved: [`The leadership of ${count} was handed over`, 'to'],
+    sick_leaders_replaced: [`The leadership of ${count} moved from a sick node`, 'to'],
+  }[kind];
   const message =
     nodes.length === 1 || nodes.length > NODES_NAMED_MAX
       ? `${text} ${preposition} ${subject || `${nodes.length} nodes`}.`
@@ -84,14 +86,18 @@ export class EventLog {
     this.#endSummaries(now);
     const [wasMoving, isFirst] = [this.#diff.isMoving, !this.#hasTopology];
     this.#hasTopology = true;
-    const { incidents, elected, handedOver, reconfigured, recovered } = this.#diff.observe(topology);
+    const findings = this.#diff.observe(topology);
+    const { incidents, elected, handedOver, takenFromSick, reconfigured, recovered } = findings;
     // The handovers of a stopping node are listed before its stop, and one failover before the next.
     if (incidents.some(({ kind }) => kind === 'node_stopped' || kind === 'node_down'))
-      for (const kind of ['leaders_elected', 'leaders_moved'] as const) this.#endSummary(kind, now);
+      for (const kind of ['leaders_elected', 'leaders_moved', 'sick_leaders_replaced'] as const)
+        this.#endSummary(kind, now);
     for (const incident of incidents) this.#add(incident, now, now);
     for (const [partition, node] of recovered) this.#extend('partitions_recovered', now).set(partition, node);
     for (const [partition, node] of elected) this.#extend('leaders_elected', now).set(partition, node);
     for (const [partition, node] of handedOver) this.#extend('leaders_moved', now).set(partition, node);
+    for (const [partition, node] of takenFromSick)
+      this.#extend('sick_leaders_replaced', now).set(partition, node);
     if (wasMoving === this.#diff.isMoving && reconfigured.length === 0) return;
     // Moves in the first topology began at an unknown time.
     if (!this.#summaries.has('moves_finished') && !isFirst)

@@ -32,10 +32,16 @@ export interface Findings {
   readonly elected: [partition: number, node: string][];
   /** The partitions whose working leader was replaced, each with the new leader's node. */
   readonly handedOver: [partition: number, node: string][];
+  /** Like `handedOver`, for the partitions whose former leader's node is avoided. */
+  readonly takenFromSick: [partition: number, node: string][];
   /** The partitions whose voters have changed. */
   readonly reconfigured: number[];
   /** The partitions that an operator has recovered from a lost quorum, each with the node of its new sole voter. */
   readonly recovered: [partition: number, node: string][];
+}
+
+function emptyFindings(): Findings {
+  return { incidents: [], elected: [], handedOver: [], takenFromSick: [], reconfigured: [], recovered: [] };
 }
 
 function isMoving({ learners, previousVoters }: PartitionRecord): boolean {
@@ -81,6 +87,14 @@ function nodeIncidents(before: NodeRecord | undefined, after: NodeRecord): Incid
   ];
 }
 
+/** Returns the event for a change in whether, or why, a running node is avoided. Newer evidence alone is no event. */
+function avoidanceIncidents(before: NodeRecord | undefined, { id, alive, avoided }: NodeRecord): Incident[] {
+  if (!alive || before?.avoided?.reason === avoided?.reason) return [];
+  return avoided
+    ? [{ kind: 'node_avoided', subject: id, message: `Node ${id} is sick and avoided: ${avoided.evidence}.` }]
+    : [{ kind: 'node_trusted', subject: id, message: `Node ${id} is trusted again.` }];
+}
+
 /** Follows the topology that one router receives. */
 export class TopologyDiff {
   readonly #self: string;
@@ -106,13 +120,7 @@ export class TopologyDiff {
 
   /** Takes the next full or incremental topology. The first one is only the state to compare with. */
   observe({ nodes, records, routers = [] }: Topology): Findings {
-    const findings: Findings = {
-      incidents: [],
-      elected: [],
-      handedOver: [],
-      reconfigured: [],
-      recovered: [],
-    };
+    const findings = emptyFindings();
     for (const node of nodes) this.#observeNode(node, findings);
     for (const record of records) this.#observeRecord(record, findings);
     if (routers.length > 0) this.#observeRouters(routers, findings);
@@ -120,14 +128,14 @@ export class TopologyDiff {
     this.#hasTopology = true;
     const message = `${routerName(this.#self)} started. It knows no earlier events.`;
     const incidents: Incident[] = [{ kind: 'router_joined', subject: this.#self, message }];
-    return { incidents, elected: [], handedOver: [], reconfigured: [], recovered: [] };
+    return { ...emptyFindings(), incidents };
   }
 
   #observeNode(node: NodeRecord, findings: Findings): void {
     const { id } = node;
     const before = this.#nodes.get(id);
     applyNodeRecord(this.#nodes, node);
-    findings.incidents.push(...nodeIncidents(before, node));
+    findings.incidents.push(...nodeIncidents(before, node), ...avoidanceIncidents(before, node));
     if (before === undefined) return;
     if (hasRestarted(before, node) || (before.alive && !node.alive)) {
       const lost = [...this.#leaders].filter(([, leader]) => leader.node === id);
@@ -166,7 +174,10 @@ export class TopologyDiff {
     const former = this.#leaders.get(partition);
     this.#leaders.set(partition, leader);
     if (former === undefined) findings.elected.push([partition, leader.node]);
-    else if (former.node !== leader.node) findings.handedOver.push([partition, leader.node]);
+    else if (former.node !== leader.node) {
+      const changes = this.#nodes.get(former.node)?.avoided ? findings.takenFromSick : findings.handedOver;
+      changes.push([partition, leader.node]);
+    }
   }
 
   #observeRouters(routers: readonly RouterRecord[], { incidents }: Findings): void {

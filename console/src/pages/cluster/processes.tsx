@@ -1,6 +1,6 @@
 /** Lists the nodes and the routers, with their state from the status and their load from the live stream. */
 import type { Disk, Lag, LiveProcess, StatusNode, StatusRouter } from '../../api/types.ts';
-import { formatBytes, formatDuration, formatNumber, formatPercent } from '../../text/format.ts';
+import { asSentence, formatBytes, formatDuration, formatNumber, formatPercent } from '../../text/format.ts';
 import { compareIds, Meter, NodeName } from '../../ui/figures.tsx';
 import { Badge, Card } from '../../ui/panels.tsx';
 import { type Column, Table } from '../../ui/table.tsx';
@@ -32,6 +32,22 @@ function DiskUse({ disk }: { disk: Disk | null }) {
   );
 }
 
+function NodeState({ node: { state, reason, avoided } }: { node: StatusNode }) {
+  const isRecovered = typeof avoided?.trustedInMs === 'number';
+  const note = isRecovered
+    ? `Well again. Trusted in ${Math.ceil(avoided.trustedInMs! / 1_000)} s.`
+    : avoided
+      ? asSentence(avoided.evidence)
+      : reason;
+  return (
+    <>
+      {(state !== 'up' || !avoided) && <Badge tone={TONES[state]}>{state}</Badge>}{' '}
+      {avoided && <Badge tone={isRecovered ? 'neutral' : 'warning'}>avoided</Badge>}
+      {note && <small class="reason">{note}</small>}
+    </>
+  );
+}
+
 function loadColumns(figures: readonly LiveProcess[]): Column<{ id: string }>[] {
   const of = (id: string) => figures.find((process) => process.id === id);
   return [
@@ -59,15 +75,7 @@ export function NodesCard({
         </>
       ),
     },
-    {
-      title: 'State',
-      cell: ({ state, reason }) => (
-        <>
-          <Badge tone={TONES[state]}>{state}</Badge>
-          {reason && <small class="reason">{reason}</small>}
-        </>
-      ),
-    },
+    { title: 'State', cell: (node) => <NodeState node={node} /> },
     ...(nodes.some(({ zone }) => zone !== '')
       ? [{ title: 'Zone', cell: ({ zone }: StatusNode) => zone }]
       : []),

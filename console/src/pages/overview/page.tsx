@@ -51,6 +51,7 @@ function Figures({ state }: { state: Live }) {
   const frame = state.error === null && state.frame?.error === null ? state.frame : null;
   const { total, nodes = [] } = frame ?? {};
   const up = nodes.filter(({ state }) => state === 'up' || state === 'draining');
+  const avoided = nodes.filter((node) => node.avoided !== null).length;
   const stored = frame && nodes.reduce((sum, { disk }) => sum + (disk?.usedBytes ?? 0), 0);
   return (
     <dl class="card stats">
@@ -67,7 +68,10 @@ function Figures({ state }: { state: Live }) {
       <Stat
         label="Nodes up"
         value={frame ? `${up.length} of ${nodes.length}` : '–'}
-        note={frame && formatCount(frame.partitionCount, 'partition')}
+        note={
+          frame &&
+          (avoided > 0 ? `${avoided} avoided as sick` : formatCount(frame.partitionCount, 'partition'))
+        }
       />
       <Stat label="On disk" value={formatBytes(stored)} note={frame && 'with all replicas and logs'} />
     </dl>
