@@ -175,7 +175,7 @@ export const PURE = [
   '^src/tools/doctor/(findings|[a-z]+-checks)\\.ts$',
   '^src/client/engine/(retry-policy|circuits|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
-  '^src/common/(backoff|buckets|bytes|cluster-event|crc32c|damage|errors|fifo|format|hash|history|json-shape|limits|managed-keyspaces|native-hash|protocol-versions|random|replica-choice|replica-id|text|text-table|ticks|topology|topology-cache|trace-parent|units|user-shares)\\.ts$',
+  '^src/common/(backoff|buckets|bytes|cluster-event|crc32c|damage|errors|fifo|format|group-by|hash|history|json-shape|limits|managed-keyspaces|native-hash|protocol-versions|random|replica-choice|replica-id|text|text-table|ticks|topology|topology-cache|trace-parent|units|user-shares)\\.ts$',
   '^src/common/latency/',
   '^src/admin/(health|model|reports|samples)/',
   '^src/access/policy/',
@@ -190,6 +190,7 @@ export const PURE = [
   '^bench/compare/(etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
   '^bench/growth/(checks|dimensions|figures|memory)\\.ts$',
   '^bench/reads/(conditions|results)\\.ts$',
+  '^bench/(sick/(figures|table)|steady/findings)\\.ts$',
   '^bench/study/(render|report)\\.ts$',
 ];
 const library = (names) => `(^|/)node_modules/(${names})/`;

@@ -190,6 +190,11 @@ async function start(context: SystemContext): Promise<RunningSystem> {
   return etcd;
 }
 
+/** Returns the version of the `etcd` on the PATH. */
+export function etcdVersion(): string {
+  return versionOf('etcd', /etcd Version: (\S+)/);
+}
+
 /** The definition of etcd as a system under test, with h2load as the load generator. */
 export const etcdSystem: SystemUnderTest = {
   name: 'etcd',
@@ -197,7 +202,7 @@ export const etcdSystem: SystemUnderTest = {
   install: 'apt-get install etcd-server nghttp2-client (Debian, Ubuntu), brew install etcd nghttp2 (macOS)',
   setting: `${MEMBERS} members with default settings and a quota of ${QUOTA_BYTES / 1_024 ** 3} GiB; h2load sends requests for one key to the leader`,
   versions: () => ({
-    etcd: versionOf('etcd', /etcd Version: (\S+)/),
+    etcd: etcdVersion(),
     h2load: versionOf('h2load', /nghttp2\/(\S+)/),
   }),
   start,

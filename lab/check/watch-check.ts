@@ -5,6 +5,7 @@
  * INVARIANT: a watch is checked only for what the project guarantees (docs/develop/scans-and-watches.md). It need not
  * have received writes before its first recorded change of the key, or after its last.
  */
+import { groupBy } from '#src/common/group-by.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { type InterpretedEvent, interpret } from './interpret.ts';
@@ -23,17 +24,6 @@ interface WatchedChange {
   readonly version: number;
   /** The JSON of the new value. Null if the key was removed, and undefined if only its TTL changed. */
   readonly text: string | null | undefined;
-}
-
-function groupBy<T>(all: readonly T[], nameOf: (one: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const one of all) {
-    const name = nameOf(one);
-    const group = groups.get(name);
-    if (group === undefined) groups.set(name, [one]);
-    else group.push(one);
-  }
-  return groups;
 }
 
 function toWatchedChange(event: HistoryEvent): WatchedChange {

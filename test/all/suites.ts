@@ -59,7 +59,7 @@ export const SUITES: readonly Suite[] = [
   {
     name: 'disk',
     command: () => 'scripts/test-rooted.sh disk',
-    packages: [...FAULTS, 'mount', 'e2fsprogs', 'perl-base'],
+    packages: [...FAULTS, 'mount', 'e2fsprogs', 'perl-base', 'etcd-server'],
     needsRoot: true,
   },
   {

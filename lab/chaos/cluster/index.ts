@@ -4,13 +4,14 @@
  */
 
 export { CertificateRenewer } from './certificate-renewer.ts';
-export { type EtcdMember, makeLeader, waitForLeader } from './etcd.ts';
+export { EtcdMember, type MemberAddresses, makeLeader, waitForLeader } from './etcd.ts';
 export { eventually } from './eventually.ts';
 export { ExternalCluster, ExternalMember } from './external-cluster.ts';
 export { Flow, type FlowShape, sumDeliveredBytes } from './link-proxy.ts';
 export { allDirections, type Direction, Links } from './links.ts';
 export { readProcess, signalIfSame, waitForProcessState } from './local-process.ts';
-export { ClusterProcess, type Launch, STEP_TIMEOUT_MS } from './process.ts';
+export { openPeerListener } from './peer-listener.ts';
+export { ClusterProcess, freePort, HOST, type Launch, STEP_TIMEOUT_MS } from './process.ts';
 export { ProcessCluster, partitionsLedBy, prepareProcesses } from './process-cluster.ts';
 export { ManagedRecovery, restartUntilRunning } from './recovery.ts';
 export type {
@@ -24,5 +25,6 @@ export type {
   RenewalStats,
   Target,
 } from './target.ts';
+export { Watchdog } from './watchdog.ts';
 export { prepareZonedCluster } from './zoned-cluster.ts';
 export type { Zones } from './zones.ts';

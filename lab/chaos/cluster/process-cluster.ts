@@ -62,6 +62,8 @@ export interface ProcessClusterOptions {
   readonly links?: boolean;
   /** Returns the host on which the named process listens. The default is loopback. */
   readonly hosts?: (name: string) => string;
+  /** The directory in which the cluster's own is created. The default is the temporary directory. */
+  readonly parent?: string;
   /** If true, the cluster's directory is kept even if the test runner is killed. */
   readonly keep?: boolean;
   /** If true, every connection uses TLS. This works only on loopback. */
@@ -446,7 +448,7 @@ export async function prepareProcesses(options: ProcessClusterOptions = {}): Pro
     links === null ? [] : names.filter((name) => name !== from && name !== ROUTER);
   const peerFlags = (from: string): string[] =>
     others(from).flatMap((name) => ['--peer', `${name}=${dialAddress(from, name)}`]);
-  const directory = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-'));
+  const directory = await mkdtemp(join(options.parent ?? tmpdir(), 'ringkeep-chaos-'));
   const holders = names.map((name) => ({ role: name === ROUTER ? 'router' : 'node', name }) as const);
   let ca: CertificateAuthority | null = null;
   try {

@@ -4,7 +4,7 @@
  * (scripts/test-rooted.sh), so that the mounts disappear with it.
  * INVARIANT: `close` leaves no mount and no loop device.
  */
-import { mkdir, open, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, open, readFile, rm, stat, statfs, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -55,6 +55,12 @@ export class TmpfsDisk {
     await mkdir(path, { recursive: true });
     await runProgram('mount', ['-t', 'tmpfs', '-o', `size=${bytes},mode=0700`, 'ringkeep', path]);
     return new TmpfsDisk(path);
+  }
+
+  /** Shrinks the file system until only `freeBytes` are free, so that `fill` takes almost no time. */
+  async shrink(freeBytes: number): Promise<void> {
+    const { blocks, bfree, bsize } = await statfs(this.path);
+    await runProgram('mount', ['-o', `remount,size=${(blocks - bfree) * bsize + freeBytes}`, this.path]);
   }
 
   /** Fills all free space of the file system with one large file. Resolves with that file's size in bytes. */

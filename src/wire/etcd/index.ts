@@ -1,6 +1,6 @@
 /** A minimal etcd client, with only the features that the topology store and the controller's lease need. */
 export { EtcdClient, type EtcdCredentials } from './client.ts';
-export type { EtcdTls } from './member.ts';
+export { type EtcdTls, Member } from './member.ts';
 export {
   type Condition,
   deletePrefix,

@@ -1,0 +1,45 @@
+/**
+ * Runs `npm run bench:steady` with real processes, as briefly as possible. It must pass on a healthy cluster, fail
+ * if a node is avoided, and leave nothing behind.
+ */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, describe, expect, it } from 'vitest';
+import type { Report } from '../../bench/study/index.ts';
+import { runProgram } from '../support/command.ts';
+import { processesIn } from '../support/leftovers.ts';
+
+const PROGRAM = fileURLToPath(new URL('../../dist/bench/steady/main.js', import.meta.url));
+const TIMEOUT_MS = 170_000;
+
+const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+async function runQuickly(name: string, flags: readonly string[], variables: NodeJS.ProcessEnv = {}) {
+  const [data, output] = [join(root, name), join(root, `${name}.json`)];
+  const args = [PROGRAM, '--quick', '--data', data, '--output', output, ...flags];
+  const env = { ...process.env, ...variables };
+  const result = await runProgram(process.execPath, args, { env, timeoutMs: TIMEOUT_MS });
+  expect(readdirSync(data)).toEqual([]);
+  expect(processesIn(data)).toEqual([]);
+  return { ...result, output };
+}
+
+describe('the steady-load check', () => {
+  it('runs every load beside a busy core, and passes', async () => {
+    const { status, stdout, stderr, output } = await runQuickly('healthy', ['--busy']);
+    expect(status, stderr + stdout).toBe(0);
+    expect(stdout).toContain('Avoided nodes and moves for sickness: 0');
+    const { name, cases } = (JSON.parse(readFileSync(output, 'utf8')) as Report).sections[0]!;
+    expect([name, cases.length]).toEqual(['busy core', 8]);
+    for (const { name, summary } of cases) expect(summary.diskMib?.median, name).toBeGreaterThan(0);
+  });
+
+  it('refuses to run if the log would hide the events', async () => {
+    const { status, stderr } = await runQuickly('silent', [], { RINGKEEP_LOG: 'error' });
+    expect(status).not.toBe(0);
+    expect(stderr).toContain('unset RINGKEEP_LOG');
+  });
+});
