@@ -168,7 +168,16 @@ export class Rounds<C extends ChaosCluster> {
     const context = { cluster, random, holdMs, partitions: size.partitions, keyspace, tuning };
     const drivers = kinds.map((kind) => this.#options.drivers.find((driver) => driver.kind === kind)!);
     try {
+      const prepared: SupportedFault<C>[] = [];
       for (const driver of drivers) {
+        try {
+          await driver.prepare?.(context);
+          prepared.push(driver);
+        } catch (error) {
+          this.#skip(number, driver, error);
+        }
+      }
+      for (const driver of prepared) {
         if (this.#injected.length > 0) await delay(random.next() * holdMs * 0.5);
         await this.#inject(number, driver, context, check);
       }
@@ -180,27 +189,30 @@ export class Rounds<C extends ChaosCluster> {
     return this.#endRound(number, kinds, check);
   }
 
+  /** Records that a fault could not be injected. Throws `error` again unless it is a RingkeepError. */
+  #skip(number: number, { kind }: FaultKind, error: unknown): void {
+    if (!(error instanceof RingkeepError)) throw error;
+    this.skipped[kind] = (this.skipped[kind] ?? 0) + 1;
+    this.#emit({ event: 'skipped', round: number, kind, reason: error.message });
+  }
+
   async #inject(
     number: number,
     driver: SupportedFault<C>,
     context: FaultContext<C>,
     check: SickNodeCheck,
   ): Promise<void> {
-    let from: number;
+    const from = nowUs();
     let active: ActiveFault;
     try {
-      await driver.prepare?.(context);
-      from = nowUs();
       active = await driver.inject(context);
     } catch (error) {
       // A concurrent fault can make the injection impossible, for example if the target node is down.
-      if (!(error instanceof RingkeepError)) throw error;
+      this.#skip(number, driver, error);
       // The failed injection may already have hit a node, so an exit of any node must not be reported as
       // unexpected. No data is damaged yet, so no node is marked as damaged.
       const { nodes } = this.#target.cluster;
       this.#target.recovery.onFault(nodes.map(({ name }) => name).join(' '), { family: driver.family });
-      this.skipped[driver.kind] = (this.skipped[driver.kind] ?? 0) + 1;
-      this.#emit({ event: 'skipped', round: number, kind: driver.kind, reason: error.message });
       return;
     }
     check.onFault({ kind: driver.kind, family: driver.family, impairment: active.impairment });

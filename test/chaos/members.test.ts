@@ -33,6 +33,12 @@ describe('nodes that come and go', () => {
     expect(totals.operations).toBeGreaterThan(1_000);
   });
 
+  it('after a node was sick, without waiting for its probation', { timeout: TIMEOUT_MS }, async () => {
+    const plan = ['--faults', 'split-peers,drain', '--rounds', '4', '--seconds', '300', '--seed', '1'];
+    const { totals } = await chaos(...plan);
+    expect(totals).toMatchObject({ faults: 4, unconfirmed: 0 });
+  });
+
   it('during other faults', { timeout: TIMEOUT_MS }, async () => {
     const faults = ['--faults', 'join,drain,kill,kill-router,pause,split-one', '--mixed', '100'];
     // It plans join and kill, then drain and kill-router. Of two rounds by chance, neither may have a move.

@@ -2,7 +2,7 @@
  * Deliberate bugs that a run of `ringkeep chaos` must catch. They show that its workloads notice a violation, which test/mutants/
  * does not. G3, G8 and ranges need none: lab/chaos/violations.test.ts and lab/check/watch-check.test.ts test their checks directly.
  */
-import type { GeneralGuarantee } from '../../lab/chaos/verdict.ts';
+import type { Guarantee } from '../../lab/chaos/workload/harness.ts';
 import { expectOne } from '../mutants/edits.ts';
 import { MUTANTS } from '../mutants/list.ts';
 import type { Bug } from '../mutants/mutant.ts';
@@ -24,7 +24,7 @@ function named(name: string): Bug {
 }
 
 /** By the line of the report that has to say `broken`. */
-export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutant>>> = {
+export const CHAOS_MUTANTS: Readonly<Partial<Record<Guarantee, ChaosMutant>>> = {
   G1: {
     bug: named('a write is acknowledged at quorum when its leader has it'),
     faults: 'split-one',
@@ -92,6 +92,15 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<GeneralGuarantee, ChaosMutan
     faults: 'delay',
     rounds: 1,
     key: /^account-\d$/,
+  },
+  G13: {
+    bug: {
+      name: 'the rule for sick nodes is always off',
+      edits: [{ in: 'assessNodes', property: 'isOff', to: 'true' }],
+    },
+    faults: 'split-peers',
+    rounds: 1,
+    key: /^(routed|direct)-\d+-\d+$/,
   },
   session: {
     bug: named('a session read does not wait for the index that the session has seen'),

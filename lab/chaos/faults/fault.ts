@@ -178,8 +178,8 @@ export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = Cluste
   /** Returns the reason why this machine or cluster does not support the fault, or null if it does. */
   unsupportedReason(cluster: S): string | null;
   /**
-   * Waits for the fault's preconditions, such as stable leaders. This wait is not counted in the fault's
-   * measured duration. Rejects with RingkeepError.
+   * Waits for the fault's preconditions, such as stable leaders, before any fault of its round is injected.
+   * This wait is not counted in the fault's measured duration. Rejects with RingkeepError.
    */
   prepare?(context: FaultContext<C>): Promise<void>;
   inject(context: FaultContext<C>): Promise<ActiveFault>;

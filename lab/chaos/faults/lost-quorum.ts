@@ -7,6 +7,7 @@ import { RingkeepError } from '#src/common/errors.ts';
 import { makeHello } from '#src/wire/protocol/index.ts';
 import { type ClusterProcess, eventually, type ProcessCluster, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pick, pickSome } from './fault.ts';
+import { endProbations } from './probation.ts';
 
 const CLIENT = makeHello({ role: 'client' });
 const CALL_TIMEOUT_MS = 10_000;
@@ -117,6 +118,7 @@ export const LOST_QUORUM_FAULT: FaultDriver = {
   unsupportedReason: ({ replicationFactor = 3 }) =>
     replicationFactor === 3 ? null : 'it needs exactly three voters per partition',
   prepare: async ({ cluster }) => {
+    await endProbations({ cluster });
     await cluster.waitForMoves();
     await cluster.whenHealthy();
   },

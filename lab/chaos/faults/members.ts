@@ -10,6 +10,7 @@ import { keepConnected } from '#src/wire/dial/index.ts';
 import { type Move, makeHello } from '#src/wire/protocol/index.ts';
 import { type ClusterProcess, eventually, type ProcessCluster } from '../cluster/index.ts';
 import { type ActiveFault, ALWAYS_SUPPORTED, type FaultDriver, pickNode } from './fault.ts';
+import { endProbations } from './probation.ts';
 
 /** The timeout for replica moves, in ms. It allows for concurrent faults. */
 const MOVES_TIMEOUT_MS = 60_000;
@@ -335,4 +336,4 @@ const killController = killWhileMoving(
 export const MEMBER_FAULTS: readonly FaultDriver[] = [
   ...[join, drain, replace, lose],
   ...[killSource, killTarget, killController],
-];
+].map((driver) => ({ ...driver, prepare: endProbations }));
