@@ -113,8 +113,13 @@ it.each<[string, Script, string[]]>([
   ],
   [
     'writes that are slow only while the test runner is stalled',
-    { faults: [SLOW], latencyMs: () => 400, stalledMs: 160, stallEveryMs: 200 },
+    { faults: [SLOW], latencyMs: () => 150, stalledMs: 100, stallEveryMs: 200 },
     ['undecided'],
+  ],
+  [
+    'a round in which the test runner hardly runs',
+    { faults: [HUNG], latencyMs: () => Infinity, stalledMs: 950, stallEveryMs: 1_000 },
+    ['undecided', 'undecided'],
   ],
   ['a delay within the slack', { faults: [SLOW], latencyMs: slowUntil(15_000), slack: 2 }, ['met']],
 ])('judges %s', async (_, script, results) => {

@@ -18,6 +18,8 @@ import { findNormalSince, STEADY_MS, slowThresholdMs } from './write-latency.ts'
 const RESUME_MS = 3_000;
 const NORMAL_MS = 10_000;
 const POLL_MS = 200;
+/** Stalls of the test runner extend a measurement to at most this many times its planned length. */
+const EXTENSION_MAX = 3;
 
 /** The result of checking G13 in one round. */
 export interface SickNodeResult {
@@ -157,6 +159,7 @@ export class SickNodeCheck {
     const { monitor, slack } = this.#context;
     const from = this.#lastFaultAt;
     const heading = { round: this.#round, kind: this.#faults.map(({ kind }) => kind).join(' + ') };
+    const plannedMs = NORMAL_MS * slack + STEADY_MS + slowAboveMs + POLL_MS;
     for (;;) {
       await delay(POLL_MS);
       const window = { from, to: nowUs() };
@@ -164,15 +167,16 @@ export class SickNodeCheck {
       const findSlowPeriods = (excused: readonly Window[]): Wait[] =>
         writers.map((writer) => findSlowPeriod(writer, window, slowAboveMs, excused));
       const slowPeriods = findSlowPeriods([]);
-      const isOverdue = observedMs(window, stalls) > NORMAL_MS * slack + STEADY_MS + slowAboveMs + POLL_MS;
-      if (!isOverdue && slowPeriods.some(({ to }) => to === Infinity)) continue;
+      const isOverdue = observedMs(window, stalls) > plannedMs;
+      const isAbandoned = !isOverdue && observedMs(window, []) > EXTENSION_MAX * plannedMs;
+      if (!isOverdue && !isAbandoned && slowPeriods.some(({ to }) => to === Infinity)) continue;
       const waits = writers.flatMap((writer) => waitsWithin(writer, window));
       const resume = measureWaits(waits, RESUME_MS * slack, stalls);
       const normal = measureWaits(slowPeriods, NORMAL_MS * slack, stalls);
-      // If the writes were slow only by as much as the test runner was stalled, the cluster may not be to blame.
+      // The cluster may not be to blame if stalls of the test runner made the writes slow, or left it no time.
       const isExcused =
         normal.result === 'missed' &&
-        measureWaits(findSlowPeriods(stalls), NORMAL_MS * slack, stalls).result !== 'missed';
+        (isAbandoned || measureWaits(findSlowPeriods(stalls), NORMAL_MS * slack, stalls).result !== 'missed');
       return [
         ...(stopsWrites ? [{ ...heading, what: 'time until writes resume', ...resume }] : []),
         {

@@ -9,6 +9,7 @@ export const SICK_NODE_COLUMNS = [
   'round',
   'fault',
   'healthy quorum',
+  'slow above',
   'bound',
   'measured',
   'required',
@@ -24,12 +25,12 @@ export interface SickNodeRow {
 
 /** Returns a row for each bound of the rounds that were judged. */
 export function formatSickNodeRows(results: readonly SickNodeResult[]): SickNodeRow[] {
-  return results.flatMap(({ round, covered, bounds }) => {
+  return results.flatMap(({ round, covered, slowAboveMs, bounds }) => {
     const hit = covered.filter(({ isLeaderHit }) => isLeaderHit).length;
     const partitions = `${covered.length} partitions, leader hit in ${hit}`;
     return bounds.map((bound) => ({
       verdict: VERDICT_OF_RESULT[bound.result],
-      cells: [`${round}`, bound.kind, partitions, ...formatBoundCells(bound)],
+      cells: [`${round}`, bound.kind, partitions, `${slowAboveMs} ms`, ...formatBoundCells(bound)],
     }));
   });
 }
