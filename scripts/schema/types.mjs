@@ -76,9 +76,9 @@ const OPTIONAL = {
   Changes: ['more', 'archive', 'time', 'clock', 'stamp'],
   SnapshotPartition: ['time'],
   PeerMessage: ['relayed'],
-  Append: ['traces', 'archivedIndex'],
+  Append: ['traces', 'archivedIndex', 'reserveIndex'],
   ReplicaReport: ['lacksArchiveLog'],
-  AppendReply: ['readsStale'],
+  AppendReply: ['readsStale', 'diskState'],
   BackupsRequest: ['startFailure'],
   BackupTargetReport: ['state'],
 };

@@ -32,7 +32,7 @@ export const ERROR_CODES = {
    * If other voters have space, one of them takes over, and the client waits for that for up to 3 s before it
    * reports this error. See docs/reference/client.md#retries.
    */
-  DISK_FULL: 'The node cannot write to its disk; reads still work.',
+  DISK_FULL: 'A disk is full. Reads still work, and so do deletes while the disk reserve lasts.',
   /** Treat the error as the write's result: its outcome is `applied`, and it has the new `version`. */
   ACK_NOT_REACHED: 'The write is applied, but the acknowledgement level was not reached in time.',
   /**

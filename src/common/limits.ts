@@ -307,10 +307,15 @@ export const REPLICATION_FACTOR_MAX = 7;
  */
 export const ACK_KEYSPACES_MAX = 256;
 /**
- * The disk reserve. A node refuses writes when its free disk space falls below this, so that neither the WAL nor
- * the store runs into a full disk unexpectedly.
+ * The disk reserve. A node refuses writes other than deletes when its free disk space falls below this, so that
+ * neither the WAL nor the store runs into a full disk unexpectedly.
  */
 export const DISK_RESERVE_BYTES = 192 * 1024 * 1024;
+/**
+ * The smallest part of the disk reserve that deletes and expiry leave free. They leave more if a compaction of the store
+ * needs more.
+ */
+export const DISK_FLOOR_BYTES_MIN = 64 * 1024 * 1024;
 /**
  * After a leader's disk has become full, the SDK retries refused writes for at most this long, provided that
  * other voters have the space to take over.

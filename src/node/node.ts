@@ -61,6 +61,8 @@ import {
 export type { RunningNode };
 
 const SPACE_CHECK_MS = 500;
+/** Deletes and expiry never have to leave more than this share of the disk reserve free. */
+const FLOOR_SHARE_MAX = 2 / 3;
 /** The interval between samples of the replicas' sizes. */
 const STATS_SAMPLE_MS = 5_000;
 /**
@@ -483,11 +485,17 @@ class NodeShell {
   /** Reports the free disk space to the core, and returns it. */
   #measureSpace(): number {
     const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
-    const free = this.options.hooks?.isDiskFull() ? 0 : this.#directory.disk.freeBytesSync();
-    this.#runner.setSpaceLow(free < reserve);
+    const { disk, store } = this.#directory;
+    const free = this.options.hooks?.fakeFreeBytes(reserve) ?? disk.freeBytesSync();
+    const floor = Math.min(
+      Math.max(store.workingBytes, limits.DISK_FLOOR_BYTES_MIN),
+      reserve * FLOOR_SHARE_MAX,
+    );
+    // Space that a compaction is about to give back delays writes, but does not make them fail.
+    this.#runner.setSpaceLow(free + store.borrowedBytes < reserve, free < floor);
     this.#runner.run((core) => {
       core.onDiskSpace(free);
-      core.onDiskRoom(free - reserve - this.#directory.store.heldBytes);
+      core.onDiskRoom(free - reserve - store.heldBytes, reserve - floor);
     });
     return free;
   }

@@ -76,8 +76,11 @@ export interface TestNode {
   pause(): Promise<void>;
   /** Ends a pause. Messages that were sent during the pause are then delivered. */
   resume(): Promise<void>;
-  /** Simulates a full disk: the node accepts no writes, but still serves reads. */
-  fillDisk(): Promise<void>;
+  /**
+   * Simulates a full disk: the node accepts no new values, but reads, deletes and expiry go on. With `includingReserve`,
+   * the disk has no free byte, and only reads go on.
+   */
+  fillDisk(options?: { readonly includingReserve?: boolean }): Promise<void>;
   /** Ends the simulated full disk, so that the node accepts writes again. */
   freeDisk(): Promise<void>;
   /**

@@ -47,6 +47,8 @@ function pageOf(all: Rows, range: PageRange): Page {
 export class MemoryStore implements NodeStore {
   readonly checked = { tables: 0, ms: 0, fileRepairs: [], lost: [], repair: null };
   readonly heldBytes = 0;
+  readonly workingBytes = 0;
+  readonly borrowedBytes = 0;
   readonly #clearing = new Set<RowRange>();
   readonly #sorted: Rows;
   /**

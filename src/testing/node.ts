@@ -33,6 +33,9 @@ const SIZES = {
   walRetentionBytes: 32 * MIB,
 };
 
+/** A disk that writes have filled has almost all of its reserve left. */
+const FULL_DISK_FREE_SHARE = 63 / 64;
+
 /** The settings and services that a test cluster provides to each of its nodes. */
 export interface NodeContext {
   readonly router: string;
@@ -68,7 +71,8 @@ export class LocalNode implements TestNode {
   readonly #hooks: NodeTestHooks;
   #running: RunningNode | null = null;
   #internals: NodeInternals | undefined;
-  #isDiskFull = false;
+  /** The share of the disk reserve that is free on the simulated full disk, or null if the disk is not full. */
+  #freeShare: number | null = null;
   readonly #syncDelay = new SyncDelay();
 
   constructor(id: string, seed: number, context: NodeContext) {
@@ -81,7 +85,7 @@ export class LocalNode implements TestNode {
       wallClock: context.clock.wall,
       seed: () => random.integer(2 ** 32),
       isPaused: () => context.network.isPaused(id),
-      isDiskFull: () => this.#isDiskFull,
+      fakeFreeBytes: (reserveBytes) => (this.#freeShare === null ? null : this.#freeShare * reserveBytes),
       intercept: (services) => context.intercept(id, services),
       onOpen: (internals) => {
         this.#internals = internals;
@@ -118,12 +122,12 @@ export class LocalNode implements TestNode {
     return this.#recover(() => this.#context.network.setPaused(this.id, false));
   }
 
-  fillDisk(): Promise<void> {
-    return this.#context.enqueue(() => this.#setDiskFull(true));
+  fillDisk({ includingReserve = false }: { readonly includingReserve?: boolean } = {}): Promise<void> {
+    return this.#context.enqueue(() => this.#setFreeShare(includingReserve ? 0 : FULL_DISK_FREE_SHARE));
   }
 
   freeDisk(): Promise<void> {
-    return this.#recover(() => this.#setDiskFull(false));
+    return this.#recover(() => this.#setFreeShare(null));
   }
 
   slowDisk(ms: number): Promise<void> {
@@ -168,7 +172,7 @@ export class LocalNode implements TestNode {
 
   async clearFaults(): Promise<void> {
     this.#context.network.setPaused(this.id, false);
-    if (this.#isDiskFull) this.#setDiskFull(false);
+    if (this.#freeShare !== null) this.#setFreeShare(null);
     this.#syncDelay.set(0);
     if (this.#running === null) await this.start();
   }
@@ -184,8 +188,8 @@ export class LocalNode implements TestNode {
     }
   }
 
-  #setDiskFull(isFull: boolean): void {
-    this.#isDiskFull = isFull;
+  #setFreeShare(share: number | null): void {
+    this.#freeShare = share;
     this.#internals?.checkSpace();
   }
 

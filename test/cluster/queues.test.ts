@@ -408,7 +408,7 @@ describe('a worker', () => {
     const errors: unknown[] = [];
     const handler = async ({ attempt, complete }: Message): Promise<void> => {
       if (attempts.push(attempt) === 1 && phase !== 'claim')
-        for (const node of cluster.nodes) await node.fillDisk();
+        for (const node of cluster.nodes) await node.fillDisk({ includingReserve: true });
       if (phase === 'complete') await complete();
     };
     queue.consume(handler, { attemptsMax: 1, backoffMs: 0, onError: (error) => errors.push(error) });

@@ -1,52 +1,33 @@
 /** No kind of write takes a slow disk past its reserve, and nodes and `ringkeep up` start on a disk without a free byte. */
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { closeSync, openSync, readFileSync, statfsSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished } from 'vitest';
-import { missingTmpfsDisk, TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
+import { expect, onTestFinished } from 'vitest';
+import { missingTmpfsDisk, type TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { TamperedCalls } from '../../lab/chaos/os/system-calls.ts';
 import { missingTracing } from '../../lab/chaos/os/tools.ts';
-import { connect } from '../../src/client/index.ts';
 import { DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { temporaryDirectory } from '../contract/callbacks.ts';
 import { faultTest } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
-import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
+import { startUp } from '../support/up-cluster.ts';
 import { eventually } from '../support/wait.ts';
+import {
+  type Client,
+  connectTo,
+  freeBytesOf,
+  MIB,
+  mount,
+  PARTITIONS,
+  startOnDisks,
+  watchFreeBytes,
+  whenWritable,
+} from './small-disks.ts';
 
-const MIB = 1024 * 1024;
-const PARTITIONS = 6;
 const VALUE = randomBytes(MIB);
 const WRITERS = 32;
 const STORED_KEYS = Array.from({ length: 64 }, (_, at) => `stored:${String(at).padStart(2, '0')}`);
-
-const open: TmpfsDisk[] = [];
-// Before the cluster is stopped: its directory is removed then.
-afterEach(async () => {
-  for (const disk of open.splice(0)) await disk.close();
-});
-
-cleanUpAfterEach();
-
-async function mount(path: string, bytes: number): Promise<TmpfsDisk> {
-  open.push(await TmpfsDisk.mount(path, bytes));
-  return open.at(-1)!;
-}
-
-function freeBytesOf({ path }: TmpfsDisk): number {
-  const { bavail, bsize } = statfsSync(path);
-  return bavail * bsize;
-}
-
-function connectTo(url: string) {
-  const client = connect(url, { requestTimeoutMs: 60_000 });
-  onTestFinished(() => client.destroy());
-  return { client, values: client.keyspace<Uint8Array>('values', { codec: 'bytes' }) };
-}
-
-type Client = ReturnType<typeof connectTo>;
 
 async function store(db: Client): Promise<void> {
   for (const key of STORED_KEYS) await db.values.put(key, VALUE);
@@ -59,41 +40,10 @@ async function expectStored(db: Client): Promise<void> {
   expect(scanned.sort()).toEqual(STORED_KEYS);
 }
 
-async function whenWritable(db: Client): Promise<void> {
-  await eventually('writes to all partitions', (say) =>
-    Promise.all(STORED_KEYS.map((key) => db.values.put(`small ${key}`, Buffer.of(1)))).then(
-      () => true,
-      (error: Error) => say(error.message),
-    ),
-  );
-}
-
-async function startOnDisks(
-  nodes: number,
-  bytes: (at: number) => number,
-  flags: readonly string[] = [],
-): Promise<{ cluster: ProcessCluster; disks: TmpfsDisk[]; db: Client }> {
-  const shape = { nodes, replicationFactor: nodes, partitions: PARTITIONS };
-  const cluster = await prepareCluster({ ...shape, nodeFlags: flags, routerFlags: flags });
-  const disks: TmpfsDisk[] = [];
-  for (const [at, { data }] of cluster.nodes.entries()) disks.push(await mount(data, bytes(at)));
-  await cluster.start();
-  await cluster.whenHealthy();
-  return { cluster, disks, db: connectTo(cluster.url) };
-}
-
 /** Makes the fsyncs of a process slow while `work` runs. Resolves with the least free space that its disk had. */
 async function leastFreeBytes(pid: number, disk: TmpfsDisk, work: () => Promise<void>): Promise<number> {
   const slow = await TamperedCalls.attach(pid, { calls: ['fsync', 'fdatasync'], how: 'delay_enter=30000' });
-  let least = freeBytesOf(disk);
-  const timer = setInterval(() => (least = Math.min(least, freeBytesOf(disk))), 5);
-  try {
-    await work();
-    return least;
-  } finally {
-    clearInterval(timer);
-    await slow.detach();
-  }
+  return watchFreeBytes(disk, work).finally(() => slow.detach());
 }
 
 /** Calls `write` from many writers until each has failed, and resolves with the codes of their errors. */

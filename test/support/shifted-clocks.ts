@@ -14,7 +14,7 @@ export class ShiftedClocks {
           wallClock: () => Date.now() + (this.#aheadMs.get(id) ?? 0),
           seed: () => Math.floor(Math.random() * 2 ** 32),
           isPaused: () => false,
-          isDiskFull: () => false,
+          fakeFreeBytes: () => null,
           intercept: (services) => services,
           onOpen: () => {},
         },

@@ -44,10 +44,11 @@ import { createHandle, OpenRequests } from './open-requests.ts';
 import { ReadLimiter, ReadViews, scanView, toWallTimes, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
-import { ArchiveRetention, Checkpoints, relayTargetOfReply } from './replication/index.ts';
+import { ArchiveRetention, Checkpoints, relayTargetOfReply, WalRelease } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import {
   DiskLedger,
+  DiskReserve,
   readClientId,
   type StoreEffect,
   type StoreRead,
@@ -92,6 +93,7 @@ export class NodeCore implements Host {
   /** The total key and value bytes of client writes that took effect on this node since process start. */
   clientBytes = 0;
   diskFull = false;
+  readonly diskReserve = new DiskReserve();
   /** The time at which `diskFull` last became true. */
   #diskFullAt = 0;
   overloaded = false;
@@ -140,6 +142,7 @@ export class NodeCore implements Host {
   readonly valueBudget = new ValueBudget();
   readonly #cache = new TopologyCache();
   readonly #checkpoints: Checkpoints;
+  readonly #walRelease: WalRelease;
 
   constructor(options: NodeCoreOptions) {
     assert(options.boot >= 1, 'the boot number is at least 1');
@@ -167,6 +170,7 @@ export class NodeCore implements Host {
     );
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
     this.archiveRetention = new ArchiveRetention(this, this.replicas.byPartition, this.#checkpoints);
+    this.#walRelease = new WalRelease(this, this.replicas.byPartition, this.#checkpoints);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
       this.#requests.oldestAgeMs(this.now),
     );
@@ -447,11 +451,14 @@ export class NodeCore implements Host {
     }
   }
 
-  setDiskFull(full: boolean): void {
+  /** Records whether the disk is too full for new values, and if so, whether it has room for deletes and expiry. */
+  setDiskFull(full: boolean, hasRoomForRemovals = false): void {
     if (full !== this.diskFull)
       this.event({ level: full ? 'error' : 'info', event: full ? 'disk_full' : 'disk_ok' });
     if (full && !this.diskFull) this.#diskFullAt = this.now;
     this.diskFull = full;
+    if (this.diskReserve.update(full, hasRoomForRemovals))
+      for (const { follower } of this.replicas.drivers.values()) follower.repeatReply();
   }
 
   /**
@@ -462,6 +469,7 @@ export class NodeCore implements Host {
   onWalSize(bytes: number, writtenBytes: number, firstIndex: (partition: number) => number): void {
     this.walHolds.setWrittenBytes(writtenBytes);
     this.#checkpoints.onWalSize(bytes, firstIndex);
+    this.#walRelease.onWalSize(bytes);
   }
 
   /**
@@ -477,10 +485,18 @@ export class NodeCore implements Host {
     });
   }
 
-  /** Handles a measurement of the free disk space above the disk reserve, which limits the writes in progress. */
-  onDiskRoom(roomBytes: number): void {
+  /**
+   * Handles a measurement of the free disk space above the disk reserve, which limits the writes in progress. Deletes may
+   * also use `usableReserveBytes` of the reserve.
+   */
+  onDiskRoom(roomBytes: number, usableReserveBytes: number): void {
     const { rewrittenBytes, snapshotBytes } = this.valueBudget;
-    this.diskLedger.measure(roomBytes, this.replicas.byPartition, rewrittenBytes + snapshotBytes);
+    this.diskLedger.measure(
+      roomBytes,
+      this.replicas.byPartition,
+      rewrittenBytes + snapshotBytes,
+      usableReserveBytes,
+    );
   }
 
   /**
@@ -677,7 +693,8 @@ export class NodeCore implements Host {
   dropWalBelow(floors: Map<number, number>): void {
     const heldBytes = this.diskFull || this.diskHeadroom.isBelowReserve ? 0 : this.walHolds.bytes;
     const keepBytes = this.options.walRetentionBytes + heldBytes;
-    this.#effects.walFloors = { floors, keepBytes, wanted: this.archiveRetention.onCheckpoint() };
+    const wanted = this.archiveRetention.onCheckpoint();
+    this.#effects.walFloors = { floors, keepBytes, wanted, ...this.#walRelease.onCheckpoint(wanted) };
   }
 
   releaseWalHold(replica: string): void {

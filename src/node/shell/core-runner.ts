@@ -67,6 +67,7 @@ export class CoreRunner {
   #nextStreamId = 1;
   #isWalFull = false;
   #isSpaceLow = false;
+  #isBelowFloor = false;
   #scheduled = false;
   #stopped = false;
   #ticker: Ticker | null = null;
@@ -189,19 +190,20 @@ export class CoreRunner {
     },
     full: (isFull) => {
       this.#isWalFull = isFull;
-      this.setSpaceLow(this.#isSpaceLow);
+      this.setSpaceLow(this.#isSpaceLow, this.#isBelowFloor);
     },
     failed: (error) => this.fail(new FailStop(`the WAL cannot be made durable: ${error.message}`, error)),
     damaged: (problem) => this.#outputs.walDamaged(problem),
   };
 
   /**
-   * Records whether free disk space is low. The core treats the disk as full if space is low or if the WAL
-   * has run out of space.
+   * Records whether free disk space is below the reserve, and below the floor down to which deletes go on. The
+   * core treats both as true if the WAL has run out of space.
    */
-  setSpaceLow(isLow: boolean): void {
+  setSpaceLow(isLow: boolean, isBelowFloor: boolean): void {
+    this.#isBelowFloor = isBelowFloor;
     this.#isSpaceLow = isLow;
-    this.run((core) => core.setDiskFull(this.#isWalFull || isLow));
+    this.run((core) => core.setDiskFull(this.#isWalFull || isLow, !this.#isWalFull && !isBelowFloor));
   }
 
   /**

@@ -29,7 +29,8 @@ export interface NodeTestHooks {
   seed(): number;
   /** Returns true while the node is paused. Its ticks and periodic tasks are then skipped. */
   isPaused(): boolean;
-  isDiskFull(): boolean;
+  /** Returns the free disk space that the node should see, given its disk reserve, or null for the real one. */
+  fakeFreeBytes(reserveBytes: number): number | null;
   /** Wraps the node's services, so that a test can put a simulated network in front of them. */
   intercept(services: Services): Services;
   onOpen(internals: NodeInternals): void;

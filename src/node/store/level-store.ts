@@ -40,6 +40,7 @@ import { asDamage, bytesOfBatches, LevelWriter } from './level-writer.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
 import { closedError, RangeRemoval } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
+import { Reclaimer } from './reclaimer.ts';
 import { Collector, openValueLog, type ValueHost, withoutFileRows } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View } from './views.ts';
@@ -149,7 +150,18 @@ export interface StartupCheck extends Pick<InspectionResult, 'fileRepairs' | 'lo
 
 /** The `Store` interface that the core uses, plus the members that the rest of the node needs. */
 export type NodeStore = Store &
-  Pick<LevelStore, 'checked' | 'clearing' | 'forgetLost' | 'heldBytes' | 'page' | 'sizeOf' | 'stats'>;
+  Pick<
+    LevelStore,
+    | 'borrowedBytes'
+    | 'checked'
+    | 'clearing'
+    | 'forgetLost'
+    | 'heldBytes'
+    | 'page'
+    | 'sizeOf'
+    | 'stats'
+    | 'workingBytes'
+  >;
 
 /**
  * A `Store` on LevelDB, created by `openLevelStore`. Buffers passed to `write` must not be modified until its
@@ -180,6 +192,7 @@ export class LevelStore implements Store {
   checked: StartupCheck;
   readonly #valueHost: ValueHost;
   readonly #collector: Collector;
+  readonly #reclaimer: Reclaimer;
 
   /** Takes ownership of the writer and the reader. Called only by `openLevelStore`. */
   constructor(writer: LevelWriter, reader: StoreReader, options: LevelStoreOptions, checked: StartupCheck) {
@@ -201,9 +214,11 @@ export class LevelStore implements Store {
       recordLost: (ranges) => reader.tables.recordLost(ranges),
     };
     this.#collector = new Collector(reader.values, this.#valueHost, options);
+    const compact = (from: Uint8Array, to: Uint8Array): Promise<void> => this.#compact(from, to);
+    this.#reclaimer = new Reclaimer(reader, { ...this.#valueHost, compact }, options);
   }
 
-  /** Verifies and repairs the value log, and starts its garbage collection. Called only by `openLevelStore`. */
+  /** Verifies and repairs the value log, and starts collecting garbage. Called only by `openLevelStore`. */
   async openValueLog(knownDamage: StoreDamage | null): Promise<void> {
     const reader = this.#reader;
     const { fileRepairs, lost } = this.checked;
@@ -218,6 +233,10 @@ export class LevelStore implements Store {
       // A store that cannot write takes no steps, so the collector's last one must not set the pace.
       () => (this.#isWritable() ? this.#collector.pauseMs() : this.#options.collectPauseMs),
       () => this.#collect(),
+    );
+    void reader.repeat(
+      () => this.#options.reclaimPauseMs,
+      async () => (this.#isWritable() && !this.#writer.isBehind ? this.#reclaimer.step() : undefined),
     );
   }
 
@@ -384,6 +403,16 @@ export class LevelStore implements Store {
     return this.#writer.heldBytes;
   }
 
+  /** The free disk space that the store needs in order to give the space of deleted rows back. */
+  get workingBytes(): number {
+    return this.#reclaimer.workingBytes;
+  }
+
+  /** The disk space that the store is using for that at present. */
+  get borrowedBytes(): number {
+    return this.#reclaimer.borrowedBytes;
+  }
+
   /** Returns the number of key ranges that are being deleted or are waiting to be deleted. */
   get clearing(): number {
     return this.#clearing.size;
@@ -500,12 +529,16 @@ export class LevelStore implements Store {
         await this.#waitForRoom();
         await this.#runQueued('step', () => this.#remove(keys));
       },
-      compact: async (from, to) => {
-        await this.#waitForRoom();
-        await this.#runQueued('step', () => this.#writer.compactRange(from, to));
-        await this.#reader.refresh();
-      },
+      compact: (from, to) => this.#compact(from, to),
     }).run(range.from, range.to);
+  }
+
+  async #compact(from: Uint8Array, to: Uint8Array): Promise<void> {
+    await this.#waitForRoom();
+    await this.#runQueued('step', () =>
+      this.#closing ? Promise.reject(closedError()) : this.#writer.compactRange(from, to),
+    );
+    await this.#reader.refresh();
   }
 
   #remove(keys: readonly Uint8Array[]): Promise<void> {

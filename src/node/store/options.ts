@@ -66,6 +66,8 @@ export const LEVEL_STORE_DEFAULTS = {
   valueFileBytesMax: 32 * 1024 * 1024,
   /** The pause between two steps of the value log's garbage collection, unless it has more work. */
   collectPauseMs: 250,
+  /** The pause between two searches for garbage in the tables while the disk is full (reclaimer.ts). */
+  reclaimPauseMs: 1_000,
 } as const;
 
 type Numbers<T> = { readonly [name in keyof T]: number };

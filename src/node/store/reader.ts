@@ -105,7 +105,7 @@ export class StoreReader {
     try {
       const found = this.tables.set.find(key, hash, blocking);
       return found instanceof Promise
-        ? this.#withTables(() => found).then((value) => value ?? undefined)
+        ? this.withTables(() => found).then((value) => value ?? undefined)
         : (found ?? undefined);
     } catch (error) {
       return this.fail(error);
@@ -136,12 +136,12 @@ export class StoreReader {
   pageStored(range: PageRange, { tables, slabs, sequence }: StoreState): Promise<Page> {
     const wanted = { from: range.from, to: range.to, reverse: range.reverse === true };
     const recent = slabs.map((slab) => slab.sortedRun(wanted, sequence));
-    return this.#withTables(() => readPage([...recent, ...tables.sortedRuns(wanted)], range), tables);
+    return this.withTables(() => readPage([...recent, ...tables.sortedRuns(wanted)], range), tables);
   }
 
   /** Returns the approximate number of bytes that the tables hold for a key range. */
   sizeOf(range: RowRange): Promise<number> {
-    return this.#withTables((set) => set.sizeOf(range));
+    return this.withTables((set) => set.sizeOf(range));
   }
 
   /**
@@ -192,7 +192,8 @@ export class StoreReader {
     return this.tables.close(isCaughtUp);
   }
 
-  #withTables<T>(read: (set: TableSet) => Promise<T>, set = this.tables.set): Promise<T> {
+  /** Runs a read of the tables, which stay open until it ends, and reports the damage that it finds. */
+  withTables<T>(read: (set: TableSet) => Promise<T>, set = this.tables.set): Promise<T> {
     if (this.#closed.signal.aborted) return Promise.reject(closedError());
     return set.refs.retainDuring(read(set)).catch((error: unknown) => this.fail(error));
   }
@@ -234,11 +235,11 @@ export class StoreReader {
   }
 
   async #checkAll(): Promise<void> {
-    await this.#withTables(() => this.tables.checkLists());
+    await this.withTables(() => this.tables.checkLists());
     for (const { number, bytes } of this.tables.set.list.tables) {
       const table = this.tables.set.byNumber.get(number);
       if (table === undefined) continue;
-      await this.#withTables(() => this.tables.checkTable(table));
+      await this.withTables(() => this.tables.checkTable(table));
       if (!(await this.#pause((1_000 * bytes) / this.#options.checkBytesPerSecond))) return;
     }
     for (const file of this.values.set.files) {

@@ -119,6 +119,23 @@ export class Table {
     }
   }
 
+  /** Returns one random row version from each of up to `count` evenly spread blocks. A deletion has the value null. */
+  async sample(count: number): Promise<{ key: Buffer; value: Buffer | null }[]> {
+    const index = await this.#loadIndex();
+    const stride = Math.max(1, index.restarts / count);
+    const samples = [];
+    for (let at = Math.random() * stride; at < index.restarts; at += stride) {
+      const entries = new BlockReader(
+        await this.#loadBlock(this.#blockAt(index, Math.floor(at)), null, false),
+      );
+      let chosen = null;
+      for (let seen = 1; entries.next(); seen++)
+        if (Math.random() * seen < 1) chosen = { key: entries.key(), value: entries.value() };
+      if (chosen !== null) samples.push(chosen);
+    }
+    return samples;
+  }
+
   /** Returns the approximate number of bytes in this table that precede `key`. */
   async bytesBefore(key: Uint8Array): Promise<number> {
     if (compareTagged(this.entry.smallest, key) >= 0) return 0;

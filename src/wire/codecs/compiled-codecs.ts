@@ -844,9 +844,10 @@ function writeAppend(writer: ProtoWriter, message: wire.Append, bytesMax: number
   writer.uint(10, message.echoBoot);
   for (const item of message.traces ?? []) { const max = bytesMax, mark = writer.begin(11, max); writeEntryTrace(writer, item); writer.end(mark); }
   if (message.archivedIndex) writer.uint(12, message.archivedIndex);
+  if (message.reserveIndex) writer.uint(13, message.reserveIndex);
 }
 function readAppend(reader: ProtoReader, outer: number): wire.Append {
-  const message: Writable<wire.Append> = { configuration: 0, prevIndex: 0, prevEpoch: 0, entries: [], commitIndex: 0, voters: [], sentAt: 0, previousVoters: [], echo: 0, echoBoot: 0, traces: [], archivedIndex: 0 };
+  const message: Writable<wire.Append> = { configuration: 0, prevIndex: 0, prevEpoch: 0, entries: [], commitIndex: 0, voters: [], sentAt: 0, previousVoters: [], echo: 0, echoBoot: 0, traces: [], archivedIndex: 0, reserveIndex: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.configuration = reader.uint();
     else if (field === 2) message.prevIndex = reader.uint();
@@ -860,6 +861,7 @@ function readAppend(reader: ProtoReader, outer: number): wire.Append {
     else if (field === 10) message.echoBoot = reader.uint();
     else if (field === 11) (message.traces as unknown[]).push(readEntryTrace(reader, reader.enter()));
     else if (field === 12) message.archivedIndex = reader.uint();
+    else if (field === 13) message.reserveIndex = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -876,9 +878,10 @@ function writeAppendReply(writer: ProtoWriter, message: wire.AppendReply): void 
   writer.uint(8, message.clock);
   writer.uint(9, message.boot);
   if (message.readsStale) writer.bool(10, message.readsStale);
+  if (message.diskState) writer.uint(11, DiskState.indexOf(message.diskState));
 }
 function readAppendReply(reader: ProtoReader, outer: number): wire.AppendReply {
-  const message: Writable<wire.AppendReply> = { success: false, matchIndex: 0, promiseEpoch: 0, hintIndex: 0, sentAt: 0, appliedIndex: 0, diskFull: false, clock: 0, boot: 0, readsStale: false };
+  const message: Writable<wire.AppendReply> = { success: false, matchIndex: 0, promiseEpoch: 0, hintIndex: 0, sentAt: 0, appliedIndex: 0, diskFull: false, clock: 0, boot: 0, readsStale: false, diskState: 'DISK_UNREPORTED' };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.success = reader.bool();
     else if (field === 2) message.matchIndex = reader.uint();
@@ -890,6 +893,7 @@ function readAppendReply(reader: ProtoReader, outer: number): wire.AppendReply {
     else if (field === 8) message.clock = reader.uint();
     else if (field === 9) message.boot = reader.uint();
     else if (field === 10) message.readsStale = reader.bool();
+    else if (field === 11) message.diskState = reader.named(DiskState, 'DiskState');
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1489,6 +1493,7 @@ function readEntryTrace(reader: ProtoReader, outer: number): wire.EntryTrace {
   reader.leave(outer);
   return message;
 }
+const DiskState = ['DISK_UNREPORTED', 'DISK_WRITABLE', 'DISK_IN_RESERVE', 'DISK_EXHAUSTED'] as const;
 const CopyOrderKind = ['COPY_DROP', 'COPY_INSTALL', 'COPY_LOOK'] as const;
 const CounterOrderKind = ['COUNTER_LOOK', 'COUNTER_OPEN', 'COUNTER_CLOSE', 'COUNTER_FORGET', 'COUNTER_ASK'] as const;
 const TransactionStep = ['TRANSACTION_PREPARE', 'TRANSACTION_COMMIT', 'TRANSACTION_ABORT', 'TRANSACTION_ASK'] as const;

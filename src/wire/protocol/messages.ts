@@ -699,6 +699,7 @@ export interface Append {
   echoBoot: number; // The receiver's process start number (AppendReply.boot) that came with the clock value in `echo`.
   traces?: EntryTrace[]; // The trace context of those entries that come from sampled requests. It is not stored in the log. Since protocol 6; older nodes ignore it.
   archivedIndex?: number; // Every backup service has archived the log up to this index. 0 if that is unknown or there is no service. Since protocol 7; older nodes ignore it.
+  reserveIndex?: number; // A follower with a full disk may use its disk reserve for all entries up to this index, because deletes wait for them. Older nodes ignore it.
 }
 export interface EntryTrace {
   index: number;
@@ -711,11 +712,13 @@ export interface AppendReply {
   hintIndex: number; // After a log mismatch: the leader should retry with prev_index at most this index.
   sentAt: number;
   appliedIndex: number;
-  diskFull: boolean;
+  diskFull: boolean; // True if the follower takes no further entries for now, for lack of disk space or memory.
   clock: number; // The follower's monotonic clock in microseconds.
   boot: number; // The number of the follower's current process start, needed because `clock` restarts with the process.
   readsStale?: boolean; // True if the follower serves stale reads, and so needs frequent appends to bound its staleness. Since protocol 5.
+  diskState?: DiskState;
 }
+export type DiskState = 'DISK_UNREPORTED' | 'DISK_WRITABLE' | 'DISK_IN_RESERVE' | 'DISK_EXHAUSTED';
 /** Sent by one voter of a partition to another for quorum reads. Asks for the index of the newest log entry that touches each of the keys. */
 export interface Probe {
   round: number;

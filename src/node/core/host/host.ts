@@ -6,7 +6,7 @@ import type { RingkeepError } from '../../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
-import type { DiskLedger, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
+import type { DiskLedger, DiskReserve, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
 import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
@@ -34,8 +34,10 @@ export interface Host {
   readonly durableLsn: number;
   /** The total size of the log entries that all replicas have appended to the WAL since process start. */
   readonly appendedBytes: number;
-  /** True if the disk is too full for further log entries. Epoch promises are still written to the WAL. */
+  /** True if the disk is too full for further values. Epoch promises are still written to the WAL. */
   readonly diskFull: boolean;
+  /** Tells whether a full disk still has room for deletes and expiry. */
+  readonly diskReserve: DiskReserve;
   /**
    * True if the unapplied entries of the partitions that this node leads exceed their memory limit. The node
    * then rejects client writes.

@@ -14,6 +14,7 @@ import type { RequestHandle } from '../host/index.ts';
 import type { Leader, Proposal, ReadIndex, Replica, WriteGate, WritePath } from '../replication/index.ts';
 import {
   type Command,
+  describeFullDisk,
   type Entry,
   isSubCounterSet,
   type SaltSet,
@@ -89,8 +90,10 @@ export class Salting implements WriteGate {
 
   /** Handles a client's request to salt or unsalt a key, and replies once the change is decided. */
   request(handle: RequestHandle, key: Uint8Array, salt: SaltOperation): void {
-    if (this.#replica.host.diskFull)
-      this.#replica.refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
+    const { diskReserve, diskFull } = this.#replica.host;
+    // A salted counter must be unsalted before it can be deleted.
+    if (diskReserve.isExhausted || (diskFull && salt.copies > 0))
+      this.#replica.refuse(handle, 'DISK_FULL', describeFullDisk(diskReserve.isExhausted), 1_000);
     else if (salt.counter === true || this.counters.has(key)) this.counters.request(handle, key, salt);
     else this.keyCopies.request(handle, key, salt.copies);
   }

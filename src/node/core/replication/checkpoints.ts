@@ -99,6 +99,13 @@ export class Checkpoints {
     if (hasReplayed || growthBytes >= this.#host.options.checkpointBytes * EARLY_FRACTION) this.#begin();
   }
 
+  /** Starts a checkpoint, however little the WAL has grown. Returns false if one is already in progress. */
+  beginNow(): boolean {
+    if (this.isInProgress) return false;
+    this.#begin();
+    return true;
+  }
+
   #begin(): Map<number, SubmittedTable> {
     this.#partitionsToSubmit = [...this.#replicas.keys()];
     this.#hasMissedReplay = false;

@@ -24,10 +24,12 @@ import {
   type Entry,
   entryOf,
   isDeferrable,
+  isRemoval,
   keyCommands,
   type LogItem,
   type MachineState,
   peekEntry,
+  storesNoValue,
   UnknownEntryError,
 } from '../state/index.ts';
 import type { Replica } from './replica.ts';
@@ -61,6 +63,8 @@ export class Follower {
   #verifiedIndex = 0;
   /** True while the follower owes the leader a successful append reply. */
   #ackPending = false;
+  /** True if the follower has rejected the last new entry that it was sent. */
+  #hasRejected = false;
   /** The match index in the last successful append reply to the current leader. */
   #acknowledgedIndex = 0;
   /** The send time of the last append, in microseconds on the leader's clock. Replies echo it. */
@@ -251,15 +255,16 @@ export class Follower {
         this.#logLostWrites(log.truncate(index - 1), () => false);
         machine.clearFetched();
       }
+      // Decode before appending, so that an entry that this build cannot decode never enters the log.
+      const entry = decodeEntry(bytes);
       // A follower that is short of disk space or memory rejects only client writes and key expiries. A
       // leader's other entries are few and small, and a failover cannot complete without the first entry of
       // the new epoch.
-      if (this.#rejectsWrites && isDeferrable(bytes)) {
+      this.#hasRejected = this.#rejectsWrites && isDeferrable(bytes) && !this.#admitToReserve(entry, append);
+      if (this.#hasRejected) {
         this.#replica.countReceivedLogBytes(appendedBytes);
         return index - 1 - append.prevIndex;
       }
-      // Decode before appending, so that an entry that this build cannot decode never enters the log.
-      const entry = decodeEntry(bytes);
       log.append(head.epoch, bytes, entry);
       host.diskLedger.onAppended(log.partition, entry, bytes.length);
       machine.prefetch(entry);
@@ -269,9 +274,28 @@ export class Follower {
     return append.entries.length;
   }
 
-  get #rejectsWrites(): boolean {
+  /** True if the follower takes no client write of any kind. */
+  get #isBlocked(): boolean {
     const { host, hasTransferHeadroom } = this.#replica;
-    return host.diskFull || host.applyBehind || !hasTransferHeadroom || !host.diskLedger.admitsEntry();
+    return host.diskReserve.isExhausted || host.applyBehind || !hasTransferHeadroom;
+  }
+
+  /** True if the follower takes at most the writes that may use the disk reserve. */
+  get #rejectsWrites(): boolean {
+    const { host } = this.#replica;
+    return host.diskFull || this.#isBlocked || !host.diskLedger.admitsEntry();
+  }
+
+  /**
+   * Returns true if an entry may use the disk reserve. A value may only if the leader says that deletes wait behind it,
+   * because the log cannot skip an entry.
+   */
+  #admitToReserve({ command, index }: Entry, { reserveIndex = 0 }: Append): boolean {
+    const { diskReserve, diskLedger, now } = this.#replica.host;
+    const isValue = !storesNoValue(command);
+    if (this.#isBlocked || (isValue && index > reserveIndex)) return false;
+    if (isValue || isRemoval(command)) diskReserve.onRemoval(now);
+    return diskLedger.admitsEntryInReserve(isValue);
   }
 
   /**
@@ -399,7 +423,7 @@ export class Follower {
   }
 
   #buildReply(sentAt: number, matchIndex = 0): AppendReply {
-    const { meta, machine } = this.#replica;
+    const { meta, machine, host } = this.#replica;
     return {
       success: true,
       matchIndex,
@@ -407,7 +431,8 @@ export class Follower {
       hintIndex: 0,
       sentAt,
       appliedIndex: machine.appliedIndex,
-      diskFull: this.#rejectsWrites,
+      diskFull: this.#isBlocked || (this.#hasRejected && this.#rejectsWrites),
+      diskState: host.diskReserve.stateAt(host.now),
       clock: Math.floor(this.#replica.host.now * 1_000),
       boot: this.#replica.host.options.boot,
       readsStale: this.#replica.freshness.hasRecentStaleRead(this.#replica.host.now),
@@ -424,7 +449,11 @@ export class Follower {
    * keep the reported staleness low.
    */
   onStaleRead(): void {
-    if (!this.#replica.freshness.recordStaleRead(this.#replica.host.now)) return;
+    if (this.#replica.freshness.recordStaleRead(this.#replica.host.now)) this.repeatReply();
+  }
+
+  /** Sends the last append reply again, to tell the leader of a change before its next heartbeat. */
+  repeatReply(): void {
     this.#ackPending ||= this.#leaderSentAt > 0;
     this.#replica.markDirty();
   }

@@ -26,11 +26,13 @@ import {
   type Entry,
   encodeEntry,
   involvesExpiry,
+  isRemoval,
   mayLeaveExpiryRows,
   type RequestId,
   setsExpiry,
 } from '../state/index.ts';
 import { isMove } from '../transfers/index.ts';
+import { diskStateOf, findFullQuorum } from './disk-admission.ts';
 import { EntryTraces } from './entry-traces.ts';
 import { APPEND_IN_FLIGHT_BYTES_MAX, Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
@@ -97,6 +99,8 @@ export class Leader {
   readonly traces = new EntryTraces();
   /** Index of the first entry of this epoch. */
   readonly #establishIndex: number;
+  /** No entry after this index is a removal. Those of earlier epochs may all be. */
+  #removalIndex: number;
   readonly #startedAt: number;
   /** Caches the result of `quorumContactAt` (`at`) and the time at which it was computed (`countedAt`). */
   #quorumContactCache = { computedAt: Number.NEGATIVE_INFINITY, at: Number.NEGATIVE_INFINITY };
@@ -146,6 +150,7 @@ export class Leader {
     this.isSelfVoter = record.voters.some((voter) => voter.id === replica.meta.replica);
     this.#startedAt = this.#host.now;
     this.#establishIndex = replica.log.lastIndex + 1;
+    this.#removalIndex = this.#establishIndex;
     this.updateMembers(record);
   }
 
@@ -159,11 +164,11 @@ export class Leader {
   }
 
   /**
-   * True if client writes and other entries that can wait may be appended now: the leader is not paused for a
-   * planned change, and the disk is not full.
+   * True if the leader's own entries, such as those of expiry, may be appended now: the leader is not paused
+   * for a planned change, and the disk reserve is not used up.
    */
   get mayAppend(): boolean {
-    return !this.isPaused && !this.#host.diskFull;
+    return !this.isPaused && !this.#host.diskReserve.isExhausted;
   }
 
   /** The timestamp for an entry appended now (log-time.ts). */
@@ -213,6 +218,10 @@ export class Leader {
     };
     const { bytes } = replica.log.append(epoch, encodeEntry(entry), entry);
     this.#host.diskLedger.onAppended(replica.partition, entry, bytes.length);
+    if (isRemoval(command)) {
+      this.#removalIndex = index;
+      this.#host.diskReserve.onRemoval(this.#host.now);
+    }
     this.writeGate?.onAppended(command, index);
     this.lockGate?.onAppended(command, index);
     replica.machine.prefetch(entry);
@@ -419,7 +428,8 @@ export class Leader {
     progress.appliedIndex = reply.appliedIndex;
     progress.clock.recordReply(this.#host.now, reply.clock, reply.boot);
     progress.rejectsWrites = reply.diskFull;
-    if (progress.isSnapshotPostponed && !reply.diskFull) {
+    progress.diskState = diskStateOf(reply, this.#host.diskFull);
+    if (progress.isSnapshotPostponed && !reply.diskFull && progress.diskState === 'DISK_WRITABLE') {
       progress.isSnapshotPostponed = false;
       progress.probe();
       this.replica.markDirty();
@@ -595,6 +605,7 @@ export class Leader {
         echoBoot,
         traces: this.traces.of(prevIndex, entries.length),
         archivedIndex: this.#host.archiveTargets.length > 0 ? this.replica.archivedIndex : 0,
+        reserveIndex: progress.diskState === 'DISK_WRITABLE' ? 0 : this.#reserveIndex(),
       },
     });
     progress.lastSentAt = this.#host.now;
@@ -607,6 +618,12 @@ export class Leader {
     progress.reservedBytes = 0;
     if (!progress.isVoter) this.#host.transfers.sentLogBytes += bytes;
     progress.recordSent(prevIndex + entries.length, bytes);
+  }
+
+  /** Returns the index up to which a follower with a full disk should take entries all the same. */
+  #reserveIndex(): number {
+    // Without a quorum that has room, no further values are appended, and the last ones could never commit.
+    return findFullQuorum(this, true) === null ? this.#removalIndex : this.replica.log.lastIndex;
   }
 
   #readWalFor(progress: Progress): void {

@@ -5,6 +5,7 @@
  */
 
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
+import type { DiskState } from '../../../wire/protocol/index.ts';
 import { FollowerClock } from './freshness.ts';
 import type { SnapshotSender } from './snapshot-sender.ts';
 
@@ -124,6 +125,12 @@ export class Progress {
    * it is behind with applying entries. The leader then offers it one entry per heartbeat.
    */
   rejectsWrites = false;
+
+  /**
+   * The follower's disk was in this state when it sent its last reply. The leader refuses the writes for which
+   * no quorum has room.
+   */
+  diskState: DiskState = 'DISK_WRITABLE';
 
   /**
    * The follower had applied the log up to this index when it sent its last reply. A scrub uses it to find

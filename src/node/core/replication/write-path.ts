@@ -24,6 +24,7 @@ import {
   type Ack,
   type Command,
   dependsOnLostKey,
+  describeFullDisk,
   type Entry,
   type ItemResult,
   isBlind,
@@ -34,6 +35,7 @@ import {
 } from '../state/index.ts';
 import type { WriteThrottle } from '../transfers/index.ts';
 import { buildCommand, resolveAck } from './commands.ts';
+import { checkDiskSpace, hasRoomNow } from './disk-admission.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 import { SessionArchiver } from './session-archiver.ts';
@@ -256,13 +258,14 @@ export class WritePath {
 
   /** Returns true if the leader can append entries for this write now. Otherwise rejects the write. */
   #checkCapacity({ handle, id, command }: Proposal): boolean {
+    const noSpace = checkDiskSpace(this.#leader, command);
     if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
     else if (this.#archiver.isNearlyFull(id.client, this.#undecided.size)) this.#refuseTableFull(handle);
-    else if (this.#host.diskFull) this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
+    else if (noSpace !== null) this.#refuse(handle, 'DISK_FULL', noSpace, 1_000);
     else if (this.#host.overloaded) {
       const text = 'too many writes are waiting to be applied; retry later';
       this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
-    } else if (!this.#host.diskLedger.admitsWrite(command)) {
+    } else if (!hasRoomNow(this.#leader, command)) {
       const text = "the leader's disk is nearly full, and earlier writes may need the rest; retry later";
       this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
     } else if (!this.#leader.hasQuorumContact())
@@ -323,7 +326,8 @@ export class WritePath {
     if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     }
-    if (this.#host.diskFull) return this.#refuse(handle, 'DISK_FULL', 'the leader has no disk space', 1_000);
+    if (this.#host.diskReserve.isExhausted)
+      return this.#refuse(handle, 'DISK_FULL', describeFullDisk(true), 1_000);
     this.#sessionTimeWaiters.push(handle);
     if (this.#leader.serving && !this.#tickPending) {
       this.#tickPending = true;

@@ -4,12 +4,15 @@
  * The counts are upper bounds. So they only delay writes, and the measured free space alone decides that the disk is full.
  * INVARIANT: every appended entry counts, until a measurement finds that the store has written it.
  */
+import { storesNoValue } from './disk-reserve.ts';
 import { type Command, type Entry, isTransactionCommand } from './entry.ts';
 import type { ReplicaLog } from './log.ts';
 import type { Machine } from './machine.ts';
 
 /** A leader's debts may take this share of the room, because several nodes can have one disk, as those of `ringkeep up` do. */
 const LEADER_SHARE = 1 / 4;
+/** The values that a follower needs in order to reach a delete may take this share of what deletes may take of the reserve. */
+const CATCH_UP_SHARE = 3 / 4;
 /** The free space is measured again after this many bytes at the latest. */
 const CHECK_BYTES = 4 * 1024 * 1024;
 /** What an entry adds besides its keys and values: a WAL record's header, and rows for its result and its outcome. */
@@ -38,6 +41,8 @@ export class DiskLedger {
   readonly #copies = new Map<number, Copies>();
   /** The free space above the disk reserve at the last measurement. */
   #roomBytes = Number.POSITIVE_INFINITY;
+  /** The part of the reserve that removals may use (disk-reserve.ts). */
+  #usableReserveBytes = 0;
   /** What was still unwritten then, and what has been accepted since, without renewals. */
   #owedBytes = 0;
   #addedBytes = 0;
@@ -90,10 +95,11 @@ export class DiskLedger {
   admitsWrite(command: Command): boolean {
     const debtBytes = this.#debtBytes(this.#renewals);
     if (debtBytes <= this.#roomBytes * LEADER_SHARE) return true;
+    const reserveBytes = storesNoValue(command) ? this.#usableReserveBytes : 0;
     // A transaction that waited for its own parts would never commit.
     const ownBytes =
       isTransactionCommand(command) && 'id' in command ? this.#bytesOfTransaction(command.id) : 0;
-    return this.#fits(Math.max(0, debtBytes - ownBytes) / LEADER_SHARE);
+    return this.#fits(Math.max(0, debtBytes - ownBytes) / LEADER_SHARE - reserveBytes);
   }
 
   /** Returns the most that the prepared parts of a transaction can contribute to the debts. */
@@ -112,6 +118,12 @@ export class DiskLedger {
     return this.#fits(this.#debtBytes(this.#committedRenewals));
   }
 
+  /** Returns whether a follower may append an entry within the reserve: a value on the way to a delete, or else a removal. */
+  admitsEntryInReserve(isValue: boolean): boolean {
+    const reserveBytes = this.#usableReserveBytes * (isValue ? CATCH_UP_SHARE : 1);
+    return this.#fits(this.#debtBytes(this.#committedRenewals) - reserveBytes);
+  }
+
   #fits(bytes: number): boolean {
     if (bytes <= this.#roomBytes) return true;
     this.isCheckDue = true;
@@ -120,9 +132,15 @@ export class DiskLedger {
 
   /**
    * Starts counting anew. `roomBytes` is the free space above the disk reserve, which is negative on a full disk.
-   * `otherBytes` waits for the store without being in an entry.
+   * `otherBytes` waits for the store without being in an entry. Removals may take `usableReserveBytes` more than the room.
    */
-  measure(roomBytes: number, replicas: ReadonlyMap<number, MeasuredReplica>, otherBytes: number): void {
+  measure(
+    roomBytes: number,
+    replicas: ReadonlyMap<number, MeasuredReplica>,
+    otherBytes: number,
+    usableReserveBytes = 0,
+  ): void {
+    this.#usableReserveBytes = usableReserveBytes;
     this.#roomBytes = roomBytes;
     this.#owedBytes = otherBytes;
     this.#addedBytes = 0;

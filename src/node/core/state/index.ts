@@ -18,6 +18,7 @@ export { endsLock, footprintOfPrepare } from './apply-transactions.ts';
 export { readClientId } from './client-ids.ts';
 export { type DedupLimits, DedupTable, dedupLimits, requestCount } from './dedup-table.ts';
 export { DiskLedger } from './disk-ledger.ts';
+export { DiskReserve, describeFullDisk, isRemoval, storesNoValue } from './disk-reserve.ts';
 export {
   type Ack,
   type Command,

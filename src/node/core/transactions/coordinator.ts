@@ -66,7 +66,7 @@ export const PART_REFUSALS: Readonly<Partial<Record<ErrorCode, string>>> = {
   VERSION_MISMATCH: `transactions need protocol ${TRANSACTION_PROTOCOL} on all nodes and routers; finish the upgrade first`,
   COUNTER_SALTED: 'a transaction cannot read or write a salted counter; unsalt it first',
   DAMAGED: 'the only replica has lost keys that the transaction needs; run `ringkeep damage` to list them',
-  DISK_FULL: 'the leader has no disk space',
+  DISK_FULL: 'a disk has no space for the transaction; delete keys, or enlarge the volume',
   NO_QUORUM: 'no quorum of voters is responding',
   OVERLOADED: 'too many transactions or writes are in progress; retry later',
 };

@@ -11,7 +11,7 @@
 import type { ErrorCode } from '../../../common/errors.ts';
 import { NODE_LOCK_BYTES_MAX, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
-import { toReceiptItem } from '../replication/index.ts';
+import { checkDiskSpace, hasRoomNow, toReceiptItem } from '../replication/index.ts';
 import {
   type Conflict,
   dependsOnLostKey,
@@ -131,11 +131,11 @@ export class Participant {
     if (host.protocolGate < TRANSACTION_PROTOCOL) return 'VERSION_MISMATCH';
     if (this.#control.coversSaltedCounter(footprint)) return 'COUNTER_SALTED';
     if (lost !== undefined && dependsOnLostKey(lost, command)) return 'DAMAGED';
-    if (host.diskFull) return 'DISK_FULL';
+    if (checkDiskSpace(leader, command) !== null) return 'DISK_FULL';
     if (!leader.hasQuorumContact()) return 'NO_QUORUM';
     const isFull =
       this.#control.locks.bytes >= PARTITION_LOCK_BYTES_MAX || usage.lockBytes >= NODE_LOCK_BYTES_MAX;
-    return isFull || host.overloaded || !host.diskLedger.admitsWrite(command) ? 'OVERLOADED' : null;
+    return isFull || host.overloaded || !hasRoomNow(leader, command) ? 'OVERLOADED' : null;
   }
 
   #wait(id: string, part: Part, { blocker, conflict }: Obstacle, deadline: number): void {

@@ -1,0 +1,151 @@
+/** Tests which entries leaders and followers accept on full disks, and what their checkpoints then keep. */
+import { describe, expect, it } from 'vitest';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
+import { diskStateOf } from './disk-admission.ts';
+
+const MIB = 1024 * 1024;
+
+class Bench extends CoreBench {
+  #sequence = 0;
+
+  constructor() {
+    super(['a', 'b', 'c']);
+    this.lead('a', 1);
+    this.advance(200);
+  }
+
+  /** Fills disks down to the reserve, of which removals may use `usableBytes`. */
+  fill(ids: string, usableBytes = MIB): void {
+    for (const id of ids) {
+      this.node(id).core.setDiskFull(true, usableBytes > 0);
+      this.node(id).core.onDiskRoom(-1, usableBytes);
+    }
+  }
+
+  send(operation: 'put' | 'delete', valueBytes = 1): number {
+    const fields = operation === 'put' ? {} : ({ operation, put: null, delete: {} } as const);
+    return this.put('a', { sequence: ++this.#sequence, ...fields }, Buffer.alloc(valueBytes));
+  }
+
+  /** Sends a write to the leader, and returns its outcome. */
+  write(operation: 'put' | 'delete', valueBytes = 1): string {
+    const request = this.send(operation, valueBytes);
+    this.advance(500);
+    return this.outcome('a', request);
+  }
+
+  lagOf(id: string): number {
+    return this.node('a').replica.log.lastIndex - this.node(id).replica.log.lastIndex;
+  }
+}
+
+describe('a partition with full disks', () => {
+  it.each(['a', 'bc', 'abc'])('refuses puts and commits deletes if the disks of "%s" are full', (ids) => {
+    const bench = new Bench();
+    bench.fill(ids);
+    bench.pump();
+    expect([bench.write('put'), bench.write('delete')]).toEqual(['DISK_FULL', 'quorum']);
+    expect([bench.lagOf('b'), bench.lagOf('c')]).toEqual([0, 0]);
+  });
+
+  it('sends deletes to full followers without waiting for heartbeats', () => {
+    const bench = new Bench();
+    bench.fill('abc');
+    const requests = Array.from({ length: 50 }, () => bench.send('delete'));
+    bench.pump();
+    expect(new Set(requests.map((request) => bench.outcome('a', request)))).toEqual(new Set(['quorum']));
+  });
+
+  it('commits a put that was on its way when the followers became full, and the delete behind it', () => {
+    const bench = new Bench();
+    const put = bench.send('put');
+    bench.fill('bc');
+    expect([bench.write('delete'), bench.outcome('a', put)]).toEqual(['quorum', 'quorum']);
+  });
+
+  it('refuses puts while one follower is full and the other is down', () => {
+    const bench = new Bench();
+    bench.cut.add('c');
+    bench.fill('b');
+    bench.advance(5_000);
+    expect([bench.write('put'), bench.write('delete')]).toEqual(['DISK_FULL', 'quorum']);
+  });
+
+  it('lets a full follower take puts only when a delete waits behind them, and only as far as they fit', () => {
+    const bench = new Bench();
+    bench.fill('b');
+    expect([bench.write('put'), bench.write('put'), bench.lagOf('b')]).toEqual(['quorum', 'quorum', 2]);
+    expect([bench.write('delete'), bench.lagOf('b')]).toEqual(['quorum', 0]);
+    for (let count = 0; count < 10; count++) bench.write('put', MIB / 8);
+    expect([bench.write('delete'), bench.lagOf('b')]).toEqual(['quorum', 8]);
+  });
+
+  it('delays a flood of deletes before it uses up the reserve, and refuses them if no space comes back', () => {
+    const bench = new Bench();
+    bench.fill('a', 16 * 1024);
+    const requests = Array.from({ length: 100 }, () => bench.send('delete'));
+    bench.pump();
+    const outcomes = requests.map((request) => bench.outcome('a', request));
+    expect(outcomes.filter((outcome) => outcome === 'quorum').length).toBeLessThan(16);
+    expect(new Set(outcomes)).toEqual(new Set(['quorum', 'OVERLOADED']));
+    bench.fill('a', 0);
+    expect(bench.write('delete')).toBe('OVERLOADED');
+    bench.advance(10_000);
+    expect(bench.write('delete')).toBe('DISK_FULL');
+  });
+
+  it('refuses deletes for which the followers have no room, and accepts writes as soon as one has space', () => {
+    const bench = new Bench();
+    bench.fill('bc', 0);
+    bench.pump();
+    expect(bench.write('delete')).toBe('DISK_FULL');
+    expect(bench.node('a').replies.at(-1)!.failure!.message).toContain(
+      'the disks of b and c, not even for deletes',
+    );
+    bench.node('b').core.setDiskFull(false);
+    bench.node('b').core.onDiskRoom(MIB, MIB);
+    bench.pump();
+    expect(bench.write('put')).toBe('quorum');
+  });
+
+  it('takes an older follower that rejects entries for full only if the leader is', () => {
+    const reply = {
+      success: true,
+      matchIndex: 0,
+      promiseEpoch: 0,
+      hintIndex: 0,
+      sentAt: 0,
+      appliedIndex: 0,
+      clock: 0,
+      boot: 1,
+    };
+    const stateOf = (diskFull: boolean, isLeaderFull: boolean) =>
+      diskStateOf({ ...reply, diskFull }, isLeaderFull);
+    expect([stateOf(true, true), stateOf(true, false), stateOf(false, true)]).toEqual([
+      'DISK_EXHAUSTED',
+      'DISK_WRITABLE',
+      'DISK_WRITABLE',
+    ]);
+  });
+
+  it('shortens the WAL after a delete, except for what a responding voter lacks', () => {
+    const bench = new Bench();
+    const a = bench.node('a');
+    const checkpoint = () => {
+      for (let round = 0; round < 6; round++) {
+        a.core.onWalSize(MIB / 2, 0, () => 1);
+        bench.advance(500);
+      }
+      return a.walFloors;
+    };
+    bench.fill('b', 0);
+    bench.write('put');
+    bench.fill('a');
+    expect(checkpoint()).toBeNull();
+    bench.write('delete');
+    const floors = new Map([[0, bench.node('b').replica.log.lastIndex + 1]]);
+    expect(checkpoint()).toMatchObject({ keepBytes: MIB / 8, wanted: { floors, bytesMax: MIB / 2 } });
+    bench.fill('b');
+    expect(checkpoint()!.wanted!.floors.size).toBe(0);
+  });
+});

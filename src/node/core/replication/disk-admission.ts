@@ -1,0 +1,70 @@
+/**
+ * Decides whether the disks of a partition's voters have room for a write, on its leader.
+ * INVARIANT: a leader appends no value while a quorum is known to have no room for it. Such an entry could not commit, and
+ * would block the deletes behind it.
+ */
+import { QUORUM_LOST_MS } from '../../../common/limits.ts';
+import type { AppendReply, DiskState } from '../../../wire/protocol/index.ts';
+import { type Command, describeFullDisk, storesNoValue } from '../state/index.ts';
+import type { Progress } from './progress.ts';
+import type { Replica } from './replica.ts';
+
+/** The parts of a `Leader` that tell who votes. */
+interface Leader {
+  readonly replica: Pick<Replica, 'host'>;
+  readonly progress: ReadonlyMap<string, Progress>;
+  readonly isSelfVoter: boolean;
+  readonly quorum: number;
+}
+
+/**
+ * Returns the state of a follower's disk. An older node does not say why it rejects entries. If the leader's disk is full,
+ * the follower's probably is too.
+ */
+export function diskStateOf(
+  { diskState = 'DISK_UNREPORTED', diskFull }: AppendReply,
+  isLeaderFull: boolean,
+): DiskState {
+  if (diskState !== 'DISK_UNREPORTED') return diskState;
+  return diskFull && isLeaderFull ? 'DISK_EXHAUSTED' : 'DISK_WRITABLE';
+}
+
+function refuses(state: DiskState, isValue: boolean): boolean {
+  return state === 'DISK_EXHAUSTED' || (isValue && state === 'DISK_IN_RESERVE');
+}
+
+/**
+ * Returns the nodes of the followers whose full disks keep a quorum from accepting a value, or with `isValue` false even
+ * a delete. Returns null if there are none.
+ */
+export function findFullQuorum(leader: Leader, isValue: boolean): string[] | null {
+  const since = leader.replica.host.now - QUORUM_LOST_MS;
+  let accepting = leader.isSelfVoter ? 1 : 0;
+  let full: string[] | null = null;
+  for (const { isVoter, lastSeenAt, diskState, replica } of leader.progress.values()) {
+    if (!isVoter || lastSeenAt < since) continue;
+    if (refuses(diskState, isValue)) full = [...(full ?? []), replica.node];
+    else accepting++;
+  }
+  return accepting < leader.quorum ? full : null;
+}
+
+/** Returns the message with which a leader refuses a command as `DISK_FULL`, or null if the disks have room for it. */
+export function checkDiskSpace(leader: Leader, command: Command): string | null {
+  const { diskReserve, now } = leader.replica.host;
+  const state = diskReserve.stateAt(now);
+  const isValue = !storesNoValue(command);
+  if (refuses(state, isValue)) return describeFullDisk(state === 'DISK_EXHAUSTED');
+  const full = findFullQuorum(leader, isValue);
+  if (full === null) return null;
+  const isExhausted = findFullQuorum(leader, false) !== null;
+  return describeFullDisk(
+    isExhausted,
+    `the ${full.length === 1 ? 'disk' : 'disks'} of ${full.join(' and ')}`,
+  );
+}
+
+/** Returns true if the leader's disk has room for a command besides the writes that are in progress. */
+export function hasRoomNow({ replica: { host } }: Leader, command: Command): boolean {
+  return !host.diskReserve.isExhausted && host.diskLedger.admitsWrite(command);
+}

@@ -1,0 +1,157 @@
+/**
+ * Gives the space of deleted and overwritten rows back once the disk is full. LevelDB compacts only when new writes fill a
+ * level, and a full disk gets none. So the reclaimer samples every table, and compacts those that hold garbage. It keeps no
+ * record of deletes, and therefore also finds the garbage from before a restart.
+ * INVARIANT: a compaction starts only if the disk has room for its output.
+ * INVARIANT: each compaction is for a single key, so that it takes one table of each level, and those that overlap it.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { keyAfter } from '../../common/bytes.ts';
+import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
+import type { StoreReader } from './reader.ts';
+import type { Table } from './table.ts';
+import type { TableSet } from './table-set.ts';
+import type { ValueHost } from './values/index.ts';
+
+const SAMPLES_PER_TABLE = 32;
+/** A table is not compacted for less garbage than this. */
+const GARBAGE_BYTES_MIN = 64 * 1024;
+/** Once the disk has room again, a table is compacted only if this share of it is garbage. */
+const GARBAGE_SHARE_WITH_ROOM = 1 / 4;
+/** Passes go on for this long after the disk was last full, or a pass last freed space, because deletes may go on too. */
+const ACTIVE_MS = 60_000;
+/**
+ * LevelDB ends a table once it overlaps ten tables of the next level (`MaxGrandParentOverlapBytes`), and a table at each
+ * end can add to that.
+ */
+const OVERLAPPED_TABLES_MAX = 12;
+
+/** What the reclaimer needs from the store. Every method rejects with DiskError. */
+export interface ReclaimerHost extends Pick<ValueHost, 'getStored' | 'hasSnapshot' | 'rewrite' | 'sync'> {
+  /** Compacts the tables that overlap two keys or those between them, and switches reads to the new tables. */
+  compact(from: Uint8Array, to: Uint8Array): Promise<void>;
+}
+
+/** Returns about the most that one step of a compaction writes before it can delete its input. */
+function compactionBytes({ list }: TableSet, tableBytesMax: number): number {
+  const levels: number[] = [];
+  for (const { level, bytes } of list.tables) levels[level] = (levels[level] ?? 0) + bytes;
+  const [first = 0, second = 0, ...deeper] = Array.from(levels, (bytes = 0) => bytes);
+  const deepBytes = Math.min(Math.max(0, ...deeper), OVERLAPPED_TABLES_MAX * tableBytesMax);
+  return Math.max(first + second, deepBytes + tableBytesMax);
+}
+
+/** Compacts the garbage out of one store's tables while its disk is full. */
+export class Reclaimer {
+  readonly #reader: StoreReader;
+  readonly #host: ReclaimerHost;
+  readonly #options: LevelStoreOptions;
+  /** The time on the monotonic clock until which passes run. */
+  #activeUntil = 0;
+  /** The sequence number of the last write that a pass has taken into account. */
+  #checkedSequence = -1;
+  /** The free space when the current compaction began, or 0 if there is none. */
+  #freeBytesBefore = 0;
+  #working: { readonly set: TableSet; readonly bytes: number } | null = null;
+
+  constructor(reader: StoreReader, host: ReclaimerHost, options: LevelStoreOptions) {
+    this.#reader = reader;
+    this.#host = host;
+    this.#options = options;
+  }
+
+  #diskSpace(): { freeBytes: number; reserveBytes: number } {
+    return this.#options.diskSpace?.() ?? { freeBytes: Number.POSITIVE_INFINITY, reserveBytes: 0 };
+  }
+
+  /** The free space that a flush and a compaction of the current tables need. */
+  get workingBytes(): number {
+    const { set } = this.#reader.tables;
+    if (this.#working?.set !== set) {
+      const flushBytes = flushRoomBytes(this.#options, this.#diskSpace().reserveBytes);
+      this.#working = { set, bytes: flushBytes + compactionBytes(set, this.#options.tableBytesMax) };
+    }
+    return this.#working.bytes;
+  }
+
+  /** The disk space that the current compaction has taken, and will give back. */
+  get borrowedBytes(): number {
+    if (this.#freeBytesBefore === 0) return 0;
+    return Math.min(this.workingBytes, Math.max(0, this.#freeBytesBefore - this.#diskSpace().freeBytes));
+  }
+
+  get #isDiskFull(): boolean {
+    const { freeBytes, reserveBytes } = this.#diskSpace();
+    return freeBytes < reserveBytes;
+  }
+
+  get #hasRoom(): boolean {
+    const { freeBytes, reserveBytes } = this.#diskSpace();
+    // An outgoing snapshot keeps the old tables, so a compaction would only use space.
+    return freeBytes - this.workingBytes >= (this.#host.hasSnapshot() ? reserveBytes : 0);
+  }
+
+  /** Makes a pass over all tables, if the disk is or has just been full, and there may be new garbage. */
+  async step(): Promise<void> {
+    const { recent, tables } = this.#reader;
+    if (this.#isDiskFull) this.#activeUntil = performance.now() + ACTIVE_MS;
+    if (performance.now() >= this.#activeUntil || recent.sequence === this.#checkedSequence || !this.#hasRoom)
+      return;
+    let { sequence } = recent;
+    await this.#host.sync();
+    const { bytes, list } = tables.set;
+    // The deepest tables come first. Compacting one also takes the deletions above it along.
+    for (const { number } of list.tables.toReversed()) {
+      const startedAt = performance.now();
+      const key = await this.#findGarbage(number);
+      if (!this.#hasRoom) return;
+      if (key !== null) sequence += await this.#compactAt(key);
+      // Once the node accepts writes again, they get half of the time.
+      if (!this.#isDiskFull) await delay(performance.now() - startedAt, null, { ref: false });
+    }
+    const hasFreed = tables.set.bytes <= bytes - GARBAGE_BYTES_MIN;
+    if (hasFreed) this.#activeUntil = performance.now() + ACTIVE_MS;
+    else this.#checkedSequence = sequence;
+  }
+
+  /** Resolves with the key of an obsolete row of a table, or with null if the table is gone or not worth a compaction. */
+  async #findGarbage(number: number): Promise<Buffer | null> {
+    const table = this.#reader.tables.set.byNumber.get(number);
+    if (table === undefined || table.entry.bytes < GARBAGE_BYTES_MIN) return null;
+    const { keys, share } = await this.#reader.withTables(() => this.#sampleGarbage(table));
+    if (share * table.entry.bytes < GARBAGE_BYTES_MIN) return null;
+    return this.#isDiskFull || share >= GARBAGE_SHARE_WITH_ROOM ? keys[keys.length >> 1]! : null;
+  }
+
+  async #sampleGarbage(table: Table): Promise<{ keys: Buffer[]; share: number }> {
+    const samples = await table.sample(SAMPLES_PER_TABLE);
+    const keys: Buffer[] = [];
+    for (const { key, value } of samples) {
+      const current = await this.#host.getStored(key);
+      if (value === null || current === undefined || !value.equals(current)) keys.push(key);
+    }
+    return { keys, share: keys.length / samples.length };
+  }
+
+  /**
+   * Compacts the tables that hold a key. LevelDB rewrites a table of the deepest level only together with one above it, so
+   * this first deletes a key there that does not exist. Resolves with the number of rows that it has written.
+   */
+  async #compactAt(key: Buffer): Promise<number> {
+    const next = keyAfter(key);
+    let rows = 0;
+    await this.#host.rewrite(async () => {
+      const stored = await Promise.all([key, next].map(async (each) => this.#host.getStored(each)));
+      const absent = [key, next].filter((_, at) => stored[at] === undefined);
+      rows = absent.length;
+      return absent.map((each) => ({ key: each, value: null }));
+    });
+    this.#freeBytesBefore = this.#diskSpace().freeBytes;
+    try {
+      await this.#host.compact(key, next);
+    } finally {
+      this.#freeBytesBefore = 0;
+    }
+    return rows;
+  }
+}

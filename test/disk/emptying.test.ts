@@ -1,0 +1,135 @@
+/** Deletes and expiry empty a real file system that writes have filled, until the nodes accept writes again by themselves. */
+import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { missingTmpfsDisk } from '../../lab/chaos/os/mounts.ts';
+import { DISK_FLOOR_BYTES_MIN, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
+import { faultTest } from '../support/faults.ts';
+import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { eventually } from '../support/wait.ts';
+import {
+  type Client,
+  freeBytesOf,
+  MIB,
+  PARTITIONS,
+  startOnDisks,
+  watchFreeBytes,
+  whenWritable,
+} from './small-disks.ts';
+
+const TEST_MS = 480_000;
+
+/** Puts incompressible values until one is refused. Resolves with the number of bytes that were sent. */
+async function fill(
+  { values }: Client,
+  valueBytes: number,
+  options: () => { ttlMs?: number } = () => ({}),
+): Promise<number> {
+  const count = Math.ceil(MIB / valueBytes);
+  for (let round = 0; ; round++) {
+    const puts = Array.from({ length: count }, (_, at) =>
+      values.put(`data:${round}:${at}`, randomBytes(valueBytes), options()),
+    );
+    const errors = (await Promise.allSettled(puts)).flatMap((put) =>
+      put.status === 'rejected' ? [put.reason.code] : [],
+    );
+    if (errors.length === 0) continue;
+    expect(new Set(errors)).toEqual(new Set(['DISK_FULL']));
+    return round * MIB;
+  }
+}
+
+/** Waits until each disk has at least this much free space above its reserve. */
+async function whenFreed(disks: Parameters<typeof freeBytesOf>[0][], bytes: number): Promise<void> {
+  const roomOf = (): number[] => disks.map((disk) => freeBytesOf(disk) - DISK_RESERVE_BYTES);
+  await eventually(
+    `${bytes} free bytes`,
+    (say) => Math.min(...roomOf()) >= bytes || say(`there are ${roomOf()}`),
+    120_000,
+  );
+}
+
+const SHAPES: [name: string, valueBytes: number, diskMib: number[]][] = [
+  ['small values on one node', 1_000, [480]],
+  ['large values on three nodes', MIB / 4, [400, 400, 400]],
+  ['small values on three nodes, of which two are full', 2_000, [380, 400, 1_024]],
+];
+
+for (const [name, valueBytes, diskMib] of SHAPES)
+  faultTest(
+    missingTmpfsDisk(),
+    `gets the space of ${name} back with clear, after a restart`,
+    async () => {
+      const { cluster, disks, db } = await startOnDisks(diskMib.length, (at) => diskMib[at]! * MIB);
+      const bytes = await fill(db, valueBytes);
+      await Promise.all(cluster.nodes.map((node) => node.kill()));
+      await Promise.all(cluster.nodes.map((node) => node.start()));
+      const pids = cluster.nodes.map(({ pid }) => pid);
+      const least = await watchFreeBytes(disks[0]!, async () => {
+        await db.values.clear('data:');
+        // The values took as much again in the WAL, which keeps 40 MiB.
+        await whenFreed(disks, bytes);
+      });
+      expect(least).toBeGreaterThan(DISK_FLOOR_BYTES_MIN);
+      await whenWritable(db);
+      await expectEqualReplicas(cluster, PARTITIONS);
+      expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids);
+    },
+    TEST_MS,
+  );
+
+for (const valueBytes of [1_000, MIB / 4])
+  faultTest(
+    missingTmpfsDisk(),
+    `gets the space of values of ${valueBytes} bytes back when they expire`,
+    async () => {
+      const { disks, db } = await startOnDisks(1, () => 400 * MIB);
+      const expiresAt = Date.now() + 45_000;
+      const bytes = await fill(db, valueBytes, () => ({ ttlMs: Math.max(1, expiresAt - Date.now()) }));
+      await eventually(
+        'the expiry',
+        async (say) => (await db.values.count('data:')) === 0 || say('values remain'),
+        120_000,
+      );
+      await whenFreed(disks, bytes);
+      await whenWritable(db);
+    },
+    TEST_MS,
+  );
+
+faultTest(
+  missingTmpfsDisk(),
+  'stops a flood of deletes that free nothing at the floor, and goes on when there is space',
+  async () => {
+    const { cluster, disks, db } = await startOnDisks(1, () => 400 * MIB);
+    const [disk] = disks;
+    const { pid } = cluster.nodes[0]!;
+    await db.values.put('kept', Buffer.of(1));
+    await eventually("the WAL's reserve", (say) => freeBytesOf(disk!) < 361 * MIB || say('it is incomplete'));
+    writeFileSync(
+      join(disk!.path, 'ballast'),
+      Buffer.alloc(freeBytesOf(disk!) - DISK_FLOOR_BYTES_MIN - 4 * MIB),
+    );
+    // Each of these deletes leaves a record of its idempotency key.
+    const flood = async (): Promise<never> => {
+      for (;;) await db.values.delete(randomBytes(900), { idempotencyKey: randomBytes(64).toString('hex') });
+    };
+    const least = await watchFreeBytes(disk!, async () => {
+      const errors = await Promise.all(
+        Array.from({ length: 64 }, () => flood().catch((error: Error) => error)),
+      );
+      for (const error of errors)
+        expect(error).toMatchObject({
+          code: 'DISK_FULL',
+          message: expect.stringContaining('not even for deletes'),
+        });
+    });
+    expect(least).toBeGreaterThan(DISK_FLOOR_BYTES_MIN - 16 * MIB);
+    expect(await db.values.get('kept')).toEqual(Buffer.of(1));
+    await disk!.release();
+    await whenWritable(db);
+    expect(cluster.nodes[0]).toMatchObject({ pid, running: true });
+  },
+  TEST_MS,
+);

@@ -1,0 +1,57 @@
+/** The real store gives the space of deleted rows back when its disk is full, although no write makes LevelDB compact. */
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { describe, expect, it, vi } from 'vitest';
+import { soon } from '../support/wait.ts';
+import { span, ValueLogFixture } from './value-log-fixture.ts';
+
+const KIB = 1024;
+const RESERVE_BYTES = 192 * KIB * KIB;
+const KEYS = span(0, 4_000);
+const smallValue = (): Buffer => randomBytes(500);
+
+const tableBytes = (fixture: ValueLogFixture): number =>
+  fixture
+    .paths('.ldb')
+    .reduce((sum, path) => sum + (fs.statSync(path, { throwIfNoEntry: false })?.size ?? 0), 0);
+
+/** Opens a store whose disk has this much free space, and returns a function that waits for several passes. */
+async function reopen(fixture: ValueLogFixture, freeBytes: number): Promise<() => Promise<void>> {
+  const diskSpace = vi.fn(() => ({ freeBytes, reserveBytes: RESERVE_BYTES }));
+  await fixture.open({ diskSpace, reclaimPauseMs: 2 });
+  return async () => {
+    diskSpace.mockClear();
+    await soon(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(40));
+  };
+}
+
+describe('the tables of a store on a full disk', () => {
+  it.each([
+    ['all rows, in the table that has their values', false, KEYS],
+    ['all rows, in a later table', true, KEYS],
+    ['every third row', true, KEYS.filter((index) => index % 3 === 0)],
+  ])('shrink after a restart that follows the deletion of %s', async (_, isFlushed, deleted) => {
+    const fixture = await new ValueLogFixture().open();
+    await fixture.put(KEYS, smallValue);
+    if (isFlushed) await fixture.sync();
+    await fixture.delete(deleted);
+    await reopen(fixture, RESERVE_BYTES - 1);
+    const liveBytes = 530 * (KEYS.length - deleted.length);
+    await soon(() => expect(tableBytes(fixture)).toBeLessThan(liveBytes + 128 * KIB));
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it.each([
+    ['the disk has room', RESERVE_BYTES, KEYS],
+    ['a compaction would not fit', 24 * KIB * KIB, KEYS],
+    ['they hold no garbage', RESERVE_BYTES - 1, []],
+  ])('stay as they are if %s', async (_, freeBytes, deleted) => {
+    const fixture = await new ValueLogFixture().open();
+    await fixture.put(KEYS, smallValue);
+    await fixture.delete(deleted);
+    const awaitPasses = await reopen(fixture, freeBytes);
+    const tables = fixture.paths('.ldb');
+    await awaitPasses();
+    expect(fixture.paths('.ldb')).toEqual(tables);
+  });
+});
