@@ -172,6 +172,7 @@ export class Nemesis implements InjectionHost {
     cluster.recordListeners.clear();
     for (const node of nodes) {
       node.disk.limitFreeBytes(Number.POSITIVE_INFINITY);
+      node.isInReserve = false;
       node.disk.slowSyncs(0);
       node.store.slowDown(0);
       // Bad blocks that no read has met become detectable now.

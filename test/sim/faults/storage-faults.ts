@@ -127,15 +127,17 @@ function restoreOldCopy(injection: Injection, node: SimNode, copy: DirectoryCopy
   injection.restart(node, 'process', 300);
 }
 
-/** Leaves a node little room on its disk for a while. */
+/** Leaves a node little room on its disk for a while. Half of the time the node notices that before its WAL runs out of space. */
 export function diskFull(injection: Injection): boolean {
   const node = injection.pickVictim();
   const bytes = Math.floor(injection.between(0, 4_000));
   injection.trace(`${node.id} has ${bytes} bytes left on its disk`);
   const { disk, diskFullCount } = node;
   disk.limitFreeBytes(bytes);
+  node.isInReserve = bytes >= 2_000;
   injection.later(injection.between(50, 1_500), () => {
     disk.limitFreeBytes(Number.POSITIVE_INFINITY);
+    node.isInReserve = false;
     if (node.diskFullCount > diskFullCount) injection.markEffective();
   });
   return false;

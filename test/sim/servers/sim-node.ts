@@ -67,6 +67,9 @@ export class SimNode {
   core: NodeCore | null = null;
   /** How often its disk was found full. */
   diskFullCount = 0;
+  /** True while its free space counts as below the disk reserve, so that only deletes and expiry go on. */
+  isInReserve = false;
+  private isWalFull = false;
   readonly directory: SimDirectory;
   private wal: Wal | null = null;
   private readonly deps: NodeDeps;
@@ -137,6 +140,7 @@ export class SimNode {
     this.startId += 1;
     this.startedAt = world.now;
     this.protocol = this.deps.versions.startNode(this.id, this.place.joins);
+    this.isWalFull = false;
     this.heartbeats = 0;
     this.reportedLsns = [];
     this.runGuarded(() => this.recover());
@@ -152,6 +156,7 @@ export class SimNode {
         core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
         core.archiveRetention.check((floors) => wal.tailBytes(floors));
         core.onDiskSpace(this.disk.freeBytesSync());
+        this.reportDiskFull(core);
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });
     });
@@ -375,6 +380,11 @@ export class SimNode {
     });
   }
 
+  private reportDiskFull(core: NodeCore): void {
+    if (this.isInReserve && !core.diskFull) this.diskFullCount += 1;
+    core.setDiskFull(this.isWalFull || this.isInReserve, !this.isWalFull);
+  }
+
   private openWal(): OpenedWal {
     const world: World = this.deps.world;
     const { invariants, segmentBytes } = this.deps;
@@ -403,8 +413,10 @@ export class SimNode {
           this.dispatch((core) => core.onDurable(lsn));
         },
         full: (full) => {
+          if (startId !== this.startId) return;
           if (full) this.diskFullCount += 1;
-          this.dispatch((core) => core.setDiskFull(full));
+          this.isWalFull = full;
+          this.dispatch((core) => this.reportDiskFull(core));
         },
         failed: (error) => this.walFailed(startId, error),
         damaged: (problem) => {
