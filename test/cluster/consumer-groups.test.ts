@@ -136,7 +136,7 @@ describe('a consumer group', () => {
     await soon(() => expect(partitions.size).toBe(3));
     connect().consume('a:', { group }, () => {});
     await soon(async () => expect((await db.group(group).stats())!.members.length).toBe(2));
-    for (const node of cluster.nodes) await node.fillDisk();
+    for (const node of cluster.nodes) await node.fillDisk({ includingReserve: true });
     open();
     await soon(() => expect(errors).toBeGreaterThan(2));
     for (const node of cluster.nodes) await node.freeDisk();
