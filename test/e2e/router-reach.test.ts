@@ -5,7 +5,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { HTTP_FLAGS } from '../../lab/chaos/cluster/process-cluster.ts';
 import { type ConnectOptions, connect, type RingkeepClient } from '../../src/client/index.ts';
-import { UNREACHABLE_AFTER_MS } from '../../src/router/proxy/node-reach.ts';
 import {
   ClusterProcess,
   freePort,
@@ -69,7 +68,7 @@ it.each(['controller', 'standby'] as const)(
     setCut(true);
     const cutAt = performance.now();
     await writeAll(db);
-    console.log('RESUMED', role, performance.now() - cutAt, UNREACHABLE_AFTER_MS);
+    console.log('RESUMED', role, performance.now() - cutAt);
     const n1 = async () => (await cluster.topology()).nodes.find(({ id }) => id === 'n1')!;
     expect(await n1()).toMatchObject({ alive: true, avoided: { reason: 'unreachable_from_router' } });
     expect(partitionsLedBy(await cluster.topology(), 'n1')).toEqual([]);

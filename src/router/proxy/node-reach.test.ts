@@ -1,6 +1,12 @@
 import { expect, it } from 'vitest';
 import { SLOW_TICK_MS } from '../../common/ticks.ts';
-import { type NodeObservation, NodeReach, STRANDED_AFTER_MS, UNREACHABLE_AFTER_MS } from './node-reach.ts';
+import {
+  type NodeObservation,
+  NodeReach,
+  RECONNECTED_WITHIN_MS,
+  STRANDED_AFTER_MS,
+  UNREACHABLE_AFTER_MS,
+} from './node-reach.ts';
 
 const heard = (id: string): NodeObservation => ({
   node: { id, alive: true, run: 'a' },
@@ -46,4 +52,36 @@ it('counts only living nodes toward the majority that a router misses', () => {
   expect(reach.missesMostNodes).toBe(false);
   pass(reach, STRANDED_AFTER_MS, silent('n1'), silent('n2'), heard('n3'), ...dead);
   expect(reach.missesMostNodes).toBe(true);
+});
+
+it('blames no single node when all connections are cut between their keepalives', () => {
+  const reach = new NodeReach();
+  reach.tick([silent('n1'), heard('n2'), heard('n3')]);
+  reach.tick([silent('n1'), silent('n2'), heard('n3')]);
+  const reports = new Set<string>();
+  for (let passed = 0; passed < STRANDED_AFTER_MS; passed += SLOW_TICK_MS) {
+    reach.tick([silent('n1'), silent('n2'), silent('n3')]);
+    reports.add(reach.report.join());
+  }
+  expect([...reports]).toEqual(['', 'n1,n2,n3']);
+});
+
+it('reports a node within half a second although another one is always late', () => {
+  const reach = new NodeReach();
+  const others = ['n4', 'n5'].map(heard);
+  pass(reach, 500, silent('n1'), heard('n2'), heard('n3'), ...others);
+  pass(reach, 500, silent('n1'), silent('n2'), heard('n3'), ...others);
+  pass(reach, 500, silent('n1'), silent('n2'), silent('n3'), ...others);
+  expect(reach.report).toEqual([]);
+  reach.tick([silent('n1'), heard('n2'), silent('n3'), ...others]);
+  expect(reach.report).toEqual(['n1']);
+});
+
+it('blames the last node to reconnect only after it has had the time to', () => {
+  const reach = new NodeReach();
+  pass(reach, STRANDED_AFTER_MS, silent('n1'), silent('n2'), silent('n3'));
+  pass(reach, RECONNECTED_WITHIN_MS - SLOW_TICK_MS, silent('n1'), heard('n2'), heard('n3'));
+  expect(reach.report).toEqual(['n1', 'n2', 'n3']);
+  reach.tick([silent('n1'), heard('n2'), heard('n3')]);
+  expect(reach.report).toEqual(['n1']);
 });

@@ -109,8 +109,6 @@ export class RequestProxy implements KeyValueHandler {
   readonly #options: ProxySettings;
   readonly #dispatcher: Dispatcher;
   readonly #reach = new NodeReach();
-  /** True if the last report of `checkReach` named a node. */
-  #hasReportedUnreachable = false;
   readonly #routerList: RouterListPublisher;
   readonly #spans: ProxySpans | null;
   readonly #streams = new Set<ClientStream>();
@@ -181,14 +179,15 @@ export class RequestProxy implements KeyValueHandler {
    */
   checkReach(report: (unreachableNodes: readonly string[]) => void): void {
     if (this.#stopped) return;
+    const previous = this.#reach.report;
     this.#reach.tick(this.#dispatcher.observeNodes());
     const { unreachable, longUnreachable } = this.#reach;
     this.#routerList.setMissesLeader(longUnreachable.some((node) => this.#dispatcher.leadsAny(node)));
-    if (unreachable.length === 0 && !this.#hasReportedUnreachable) return;
-    this.#hasReportedUnreachable = unreachable.length > 0;
-    this.#dispatcher.divertReads();
-    this.#dispatcher.flush(this.#options.clock.now());
-    report(unreachable);
+    if (unreachable.length > 0) {
+      this.#dispatcher.divertReads();
+      this.#dispatcher.flush(this.#options.clock.now());
+    }
+    if (previous.length + this.#reach.report.length > 0) report(this.#reach.report);
   }
 
   /**

@@ -21,7 +21,7 @@ export {
   writeFrame,
 } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
-export { KEEPALIVE_MS, SERVER_KEEPALIVE_MS } from './intervals.ts';
+export { KEEPALIVE_MS, RECONNECT_MS_MAX, SERVER_KEEPALIVE_MS } from './intervals.ts';
 export { Outage } from './outage.ts';
 export { MESSAGE_BYTES_TARGET, Outbox, type OutboxOptions } from './outbox.ts';
 export { connectFailure, presentedIdentity } from './port-probes.ts';
