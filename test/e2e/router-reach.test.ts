@@ -61,14 +61,12 @@ async function clientOf(
 }
 
 it.each(['controller', 'standby'] as const)(
-  'moves the leaderships of a node that the %s cannot reach, and returns them only after the link',
+  'moves the leaderships of a node that the %s cannot reach, and avoids it until the link is back',
   async (role) => {
     const { cluster, standby, setCut } = await start({ [role]: ['n1'] });
     const db = await clientOf(role === 'standby' ? standby : cluster.router, { discover: false });
     setCut(true);
-    const cutAt = performance.now();
     await writeAll(db);
-    console.log('RESUMED', role, performance.now() - cutAt);
     const n1 = async () => (await cluster.topology()).nodes.find(({ id }) => id === 'n1')!;
     expect(await n1()).toMatchObject({ alive: true, avoided: { reason: 'unreachable_from_router' } });
     expect(partitionsLedBy(await cluster.topology(), 'n1')).toEqual([]);
@@ -88,9 +86,7 @@ it('serves through two routers that each miss another node', async () => {
   const { cluster, standby, setCut } = await start({ controller: ['n1'], standby: ['n2'] });
   const clients = await Promise.all([cluster.router, standby].map((at) => clientOf(at, { discover: false })));
   setCut(true);
-  const cutAt = performance.now();
   await Promise.all(clients.map(writeAll));
-  console.log('RESUMED two', performance.now() - cutAt);
   expect(partitionsLedBy(await cluster.topology(), 'n3')).toHaveLength(6);
 });
 
@@ -105,9 +101,7 @@ it.each([
     const db = await clientOf(standby, { zone: 'near' });
     const switched = new Promise((resolve) => db.on('connect', resolve));
     setCut(true);
-    const cutAt = performance.now();
     await writeAll(db);
-    console.log('RESUMED away', missed, performance.now() - cutAt);
     expect(await switched).toMatchObject({ address: cluster.router.address });
     expect((await fetch(`http://${standby.http}/readyz`)).status).toBe(readiness);
     expect(await cluster.router.logged('sick_leader_replaced')).toEqual([]);

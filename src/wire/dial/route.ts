@@ -16,12 +16,13 @@ export interface Route {
 
 /**
  * For certain RPC methods, the role that the server's certificate must have. Only a router may act as a
- * node's controller or store the access policy, and only a node may send replication messages.
+ * controller or store the access policy, and only a node may send replication messages.
  */
 const SERVER_ROLES: Readonly<Record<string, readonly CertificateRole[]>> = {
   attach: ['router'],
   subscribe: ['node'],
   storeAccess: ['router'],
+  reportReach: ['router'],
 };
 
 /** Returns the route for calling `method` at `address`, including the server identity to expect. */
