@@ -22,6 +22,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'exhaustive', command: vitest('--project exhaustive') },
   { name: 'many-clients', command: vitest('--project many-clients') },
   { name: 'simulation', command: (seed) => `npm run --silent sim -- --seeds ${range(seed, 600)}` },
+  { name: 'sick-nodes', command: () => 'RINGKEEP_SICK_TRIALS=all npx vitest run test/sim/sickness/' },
   { name: 'store', command: (seed) => `npm run --silent test:store -- --seeds ${range(seed, 50)}` },
   {
     name: 'model',

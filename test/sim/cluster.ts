@@ -81,6 +81,10 @@ export interface ClusterOverrides {
   readonly clockRate?: number;
   /** Gives the controllers the timeouts of production, for tests of deadlines. */
   readonly hasProductionTimeouts?: boolean;
+  /** Gives every process the current protocol version, whatever the seed. */
+  readonly hasCurrentVersions?: boolean;
+  /** The mean time of a read of the store, in ms. */
+  readonly storeReadMs?: number;
 }
 
 /** The ghost commits an empty entry for each skipped index, so jumps are short. No run writes this many entries. */
@@ -225,7 +229,7 @@ export class Cluster {
       { length: shape.partitions },
       (_, partition) => new GhostPartition(world, partition, () => new DedupTable(limits)),
     );
-    this.versions = new Versions(world, shape.transactions === true);
+    this.versions = new Versions(world, shape.transactions === true, overrides.hasCurrentVersions);
     for (const ghost of this.ghosts)
       ghost.onEntry = (where, entry) => this.versions.onCommitted(where, entry);
     this.invariants = new Invariants(world, this.ghosts);
@@ -438,7 +442,7 @@ export class Cluster {
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
       // Slow reads outlast a round among the voters, so that a read is confirmed before the data for a
       // decision is loaded.
-      storeReadMs: world.pick([0.2, 0.2, 0.2, 0.2, 4, 30]),
+      storeReadMs: this.overrides.storeReadMs ?? world.pick([0.2, 0.2, 0.2, 0.2, 4, 30]),
     };
     const count = shape.nodes + shape.spares;
     const placementOf = (at: number) => ({ zone: `z${at % shape.zones}`, joins: at >= shape.nodes });
@@ -515,7 +519,7 @@ export class Cluster {
 }
 
 /** Returns keys with this prefix, `each` of them in every partition. */
-function keysFor(prefix: string, each: number, partitions: number): string[] {
+export function keysFor(prefix: string, each: number, partitions: number): string[] {
   const keys: string[] = [];
   const counts = new Array<number>(partitions).fill(0);
   for (let at = 0; keys.length < each * partitions; at += 1) {

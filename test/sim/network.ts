@@ -112,7 +112,7 @@ export class Connection<ToRight, ToLeft> {
       this.break();
       return;
     }
-    const delayMs = this.network.delay();
+    const delayMs = this.network.delay(pipe.from, pipe.to);
     const { startAt, endAt } = this.network.transmit(pipe.from, pipe.to, bytes);
     pipe.lastAt = Math.max(pipe.lastAt, endAt + delayMs);
     pipe.queue.push({ at: pipe.lastAt, firstByteAt: startAt + delayMs, deliver });
@@ -157,6 +157,8 @@ export class Network {
   /** Cut directions, and how many cuts each is part of. */
   private readonly cuts = new Map<string, number>();
   private readonly bottlenecks = new Map<string, Bottleneck>();
+  /** The additional delay of slow directions, in ms. */
+  private readonly extraDelays = new Map<string, number>();
 
   constructor(world: World, profile: NetworkProfile) {
     this.world = world;
@@ -164,10 +166,17 @@ export class Network {
   }
 
   /** Draws one message's delay in ms: mostly short, now and then ten times as long. */
-  delay(): number {
+  delay(from: string, to: string): number {
     const { delayMsMin, delayMsMax } = this.profile;
     const base = this.world.between(delayMsMin, delayMsMax);
-    return this.world.chance(0.01) ? base * 10 : base;
+    const extraMs = this.extraDelays.size === 0 ? 0 : (this.extraDelays.get(`${from}>${to}`) ?? 0);
+    return extraMs + (this.world.chance(0.01) ? base * 10 : base);
+  }
+
+  /** Adds `extraMs` to the delay of every later message from one place to another. 0 ends that. */
+  slowDown(from: string, to: string, extraMs: number): void {
+    if (extraMs > 0) this.extraDelays.set(`${from}>${to}`, extraMs);
+    else this.extraDelays.delete(`${from}>${to}`);
   }
 
   /** Limits the bandwidth from one place to another from now on. */
@@ -218,9 +227,10 @@ export class Network {
     else this.cuts.delete(name);
   }
 
-  /** Ends all cuts. */
+  /** Ends all cuts and additional delays. */
   heal(): void {
     this.cuts.clear();
+    this.extraDelays.clear();
   }
 
   /** True when neither direction is cut: a connection can be opened. */
@@ -243,7 +253,7 @@ export class Network {
     const { world, profile } = this;
     const copies = world.chance(profile.dropChance) ? 0 : world.chance(profile.duplicateChance) ? 2 : 1;
     for (let copy = 0; copy < copies; copy += 1) {
-      world.schedule(this.delay(), () => {
+      world.schedule(this.delay(from, to), () => {
         if (!this.isCut(from, to)) deliver();
       });
     }

@@ -1,7 +1,7 @@
 /**
  * Runs one seed: forms a cluster, lets clients work while the nemesis injects faults, heals, and then requires that
  * every partition takes writes again, that every replica catches up, that all rows are equal and that the history of the
- * clients is linearizable.
+ * clients is linearizable. Some seeds end with a calm phase, which checks the deadlines of G13 for one sick node.
  * A failure is thrown as a `SimulationFailure` that names the seed and the command that repeats it.
  */
 import { partitionOf } from '../../src/common/hash.ts';
@@ -23,7 +23,15 @@ import {
   hasTransactions,
   isLeased,
 } from './cluster.ts';
-import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
+import {
+  type FaultWeights,
+  hasSickness,
+  Nemesis,
+  type PlannedFault,
+  planFaults,
+  weightsOf,
+} from './faults/nemesis.ts';
+import { runCalmPhase } from './sickness/calm-phase.ts';
 import { SimulationFailure, World } from './world.ts';
 
 /** The options of a run, which all have defaults. Times are in virtual ms. */
@@ -158,6 +166,7 @@ function run(
   requireProgress(cluster);
   requireTransactionProgress(cluster);
   settle(cluster);
+  if (hasSickness(world.seed)) runCalmPhase(cluster);
   cluster.transactionClients?.check();
   cluster.checks.counterChecks.finish();
   cluster.checks.checkPutsOnce();

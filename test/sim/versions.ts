@@ -35,15 +35,17 @@ export class Versions {
   private readonly joined = new Set<string>();
   private highestGate = UNGATED_PROTOCOL;
   private readonly hasTransactions: boolean;
+  private readonly isMixed: boolean;
 
-  constructor(world: World, hasTransactions: boolean) {
+  constructor(world: World, hasTransactions: boolean, areAllCurrent = false) {
+    this.isMixed = !areAllCurrent && hasMixedVersions(world.seed);
     this.world = world;
     this.hasTransactions = hasTransactions;
     this.random = createRandom(world.seed * 7 + 6);
   }
 
   private draw(): number {
-    if (!hasMixedVersions(this.world.seed) || this.random.next() >= OLD_CHANCE) return PROTOCOL_MAX;
+    if (!this.isMixed || this.random.next() >= OLD_CHANCE) return PROTOCOL_MAX;
     if (!this.hasTransactions) return UNGATED_PROTOCOL;
     const roll = this.random.next();
     if (roll >= 0.5) return UNGATED_PROTOCOL;
@@ -110,7 +112,7 @@ export class Versions {
       );
     } else if (!isPlain) {
       this.world.check(
-        hasMixedVersions(this.world.seed),
+        this.isMixed,
         () => `protocol gate: ${where} does not check expiry, though all processes are current`,
       );
       if (this.highestGate > UNGATED_PROTOCOL) this.world.count('write without the gate after it was raised');

@@ -15,6 +15,7 @@ import * as members from './member-faults.ts';
 import * as network from './network-faults.ts';
 import * as process from './process-faults.ts';
 import * as routers from './router-faults.ts';
+import * as sickness from './sickness-faults.ts';
 import * as storage from './storage-faults.ts';
 
 /** The kinds that need a lease. */
@@ -27,6 +28,14 @@ const ELECTION_FAULTS = {
   noQuorum: { weight: 1.5, inject: seats.noQuorum },
   staleEtcd: { weight: 4, inject: seats.staleEtcd },
   zone: { weight: 2, inject: seats.zone },
+} as const;
+
+/** The kinds that make a node sick for long enough that the controller avoids it. */
+const SICKNESS_FAULTS = {
+  hungDisk: { weight: 4, inject: sickness.hungDisk },
+  slowLinks: { weight: 3, inject: sickness.slowLinks },
+  starve: { weight: 3, inject: sickness.starve },
+  cutPeers: { weight: 4, inject: sickness.cutPeers },
 } as const;
 
 /** Every kind of fault, with its weight among the others. */
@@ -65,6 +74,7 @@ const FAULTS = {
   cleanStop: { weight: 8, inject: storage.cleanStop },
   revokeViews: { weight: 10, inject: storage.revokeViews },
   ...ELECTION_FAULTS,
+  ...SICKNESS_FAULTS,
 } as const satisfies Record<string, { readonly weight: number; readonly inject: Fault }>;
 
 /** Name of a kind of fault. */
@@ -84,6 +94,14 @@ export const FAULT_WEIGHTS = Object.fromEntries(
 /** The first so many seeds have no `rot`, `cleanStop` or `revokeViews`: tests rely on the paths that some of them take. */
 const PLAIN_SEEDS = 500;
 
+/**
+ * Returns true if a seed has sick nodes, among its faults and in a calm phase at its end. Eight of nineteen do. The remainders are
+ * chosen so that no seed that a test names for its plan of faults is among them.
+ */
+export function hasSickness(seed: number): boolean {
+  return [1, 3, 7, 9, 11, 13, 15, 17].includes(seed % 19);
+}
+
 /** The weights of a seed for which no others are asked. */
 export function weightsOf(seed: number, leased = isLeased(seed)): FaultWeights {
   const disabled = [
@@ -91,6 +109,7 @@ export function weightsOf(seed: number, leased = isLeased(seed)): FaultWeights {
     // These seeds are among those whose clients open read views.
     ...(seed > PLAIN_SEEDS && seed % 16 === 12 ? [] : ['revokeViews']),
     ...(leased ? ['restored'] : ELECTION_FAULT_KINDS),
+    ...(hasSickness(seed) ? [] : Object.keys(SICKNESS_FAULTS)),
   ];
   return { ...FAULT_WEIGHTS, ...Object.fromEntries(disabled.map((kind) => [kind, 0])) };
 }
@@ -175,6 +194,7 @@ export class Nemesis implements InjectionHost {
       node.isInReserve = false;
       node.disk.slowSyncs(0);
       node.store.slowDown(0);
+      node.directory.endHang();
       // Bad blocks that no read has met become detectable now.
       node.store.blocks.makeAllDetectable();
       if (node.running && node.store.blocks.bad.length > 0) cluster.stopNode(node, 'process');

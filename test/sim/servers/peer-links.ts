@@ -4,6 +4,7 @@
  * INVARIANT: a stream's sender is told `connected` before anything is delivered through a new connection.
  */
 import type { PeerMessage } from '../../../src/wire/protocol/messages.ts';
+import { sizeOfPeerMessage } from '../../../src/wire/protocol/sizes.ts';
 import type { Connection, Network } from '../network.ts';
 
 /** The node's end of a link. */
@@ -61,7 +62,11 @@ export class PeerLinks {
     if (link === undefined) return;
     const copies = messages.map(copyMessage);
     if (!this.network.profile.datagrams) {
-      link.connection?.sendRight(copies);
+      const sized = this.network.isLimited(from, to) ? copies : [];
+      link.connection?.sendRight(
+        copies,
+        sized.reduce((bytes, message) => bytes + sizeOfPeerMessage(message), 0),
+      );
       return;
     }
     for (const message of copies) {

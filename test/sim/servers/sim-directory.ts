@@ -49,6 +49,8 @@ export class SimDirectory {
   isOldCopy = false;
   /** Only the controllers that know the end of its log can detect the old copy, so they must keep running. */
   needsLiveController = false;
+  /** The calls whose completion a hung disk withholds. Null while the disk works. */
+  private withheld: (() => void)[] | null = null;
   private readonly node: string;
   private readonly deps: DirectoryDeps;
   private readonly later: (delayMs: number, run: () => void) => void;
@@ -75,9 +77,22 @@ export class SimDirectory {
     this.topology = null;
     this.isOldCopy = false;
     this.needsLiveController = false;
-    this.disk = new SimDisk(this.later, random);
-    this.store = new SimStore({ schedule: this.later, random, clearRowsMax: 20, readMs: storeReadMs });
+    const schedule = (delayMs: number, complete: () => void): void =>
+      this.later(delayMs, () => (this.withheld === null ? complete() : this.withheld.push(complete)));
+    this.disk = new SimDisk(schedule, random);
+    this.store = new SimStore({ schedule, random, clearRowsMax: 20, readMs: storeReadMs });
     invariants.onWiped(this.node);
+  }
+
+  /** Makes the disk hang: no asynchronous call of the WAL or the store completes until `endHang`. */
+  hang(): void {
+    this.withheld ??= [];
+  }
+
+  /** Completes the calls that a hung disk has withheld. The disk and the store ignore those of an ended process. */
+  endHang(): void {
+    for (const complete of this.withheld ?? []) this.later(0, complete);
+    this.withheld = null;
   }
 
   /** Copies it in one moment. `lsn` is that of the last record a running process has appended. */
