@@ -12,7 +12,7 @@ import { isEstablished, runUntil } from '../run.ts';
 import { World } from '../world.ts';
 import type { Ailment } from './ailments.ts';
 import { coveredPartitions } from './oracle.ts';
-import { NORMAL_AFTER_MS, RESUME_MS, WriteProbes, type Writer } from './write-probes.ts';
+import { NORMAL_AFTER_MS, WriteProbes, type Writer } from './write-probes.ts';
 
 /** The time between two writes of a client to a partition, in ms. An idle cluster gets its first write some time after the fault. */
 export const LOADS = {
