@@ -68,10 +68,10 @@ describe.each(SEEDS)('seed %i', (seed) => {
   it("nothing moves if one hot partition saturates its leader's links", () => {
     const trial = new Trial({ seed });
     const { network, workload } = trial.cluster;
-    // Eight values of 2,500 bytes keep a queue of 400 ms in front of a link.
-    const links = allLinks(THREE).map(([from, to]) => network.limit(from, to, 0.4));
+    // Eight values of 12,500 bytes keep a queue of 400 ms in front of a link.
+    const links = allLinks(THREE).map(([from, to]) => network.limit(from, to, 2));
     const client = trial.cluster.addClient('hot', 0, true, true, {
-      valueBytes: 2_500,
+      valueBytes: 12_500,
       timeoutMs: REQUEST_TIMEOUT_MS,
     });
     const put = {
