@@ -16,6 +16,7 @@ import { READ_MUTANTS } from './reads.ts';
 import { RECOVERY_MUTANTS } from './recovery.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
 import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
+import { SICKNESS_MUTANTS } from './sickness.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 import { TRANSACTION_MUTANTS } from './transactions.ts';
 
@@ -35,4 +36,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSUMER_MUTANTS,
   ...RECOVERY_MUTANTS,
   ...BACKUP_MUTANTS,
+  ...SICKNESS_MUTANTS,
 ];

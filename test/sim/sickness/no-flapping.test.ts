@@ -92,7 +92,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
 
   it('nothing moves if a far zone is always slower, until its links get slower still', () => {
     const far = peerLinks('n3', [...THREE, CONTROLLER]);
-    const trial = new Trial({ seed, shape: { zones: 3 }, always: [slowLinks(far, 40)] });
+    const trial = new Trial({ seed, shape: { zones: 3 }, always: [slowLinks(far, 100)] });
     expectNoMove(trial, () => {});
     trial.begin(slowLinks(peerLinks('n3', THREE), 400));
     trial.requireGuarantee();
