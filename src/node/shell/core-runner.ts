@@ -188,6 +188,9 @@ export class CoreRunner {
       // append those records, so it is not notified of them.
       if (this.#wal !== null) this.run((core) => core.onDurable(lsn));
     },
+    progressed: () => {
+      if (this.#wal !== null) this.run((core) => core.condition.onDurable(true));
+    },
     full: (isFull) => {
       this.#isWalFull = isFull;
       this.setSpaceLow(this.#isSpaceLow, this.#isBelowFloor);

@@ -117,6 +117,11 @@ export interface WalListener {
   /** Reports that all records up to and including `lsn` are fsynced. */
   durable(lsn: number): void;
   /**
+   * Reports that the disk has completed a step of a change of segments, for which records are waiting.
+   * Such a wait is as long as three fsyncs or more, so it must not be taken for a single one.
+   */
+  progressed?(): void;
+  /**
    * Reports that the disk has become full, or has space again. While it is full, writes of log entries wait,
    * and replica metadata (META records) is written using reserved space.
    */

@@ -77,6 +77,8 @@ export class SegmentFiles {
    * preallocated zeroes and segment headers.
    */
   writtenBytes = 0;
+  /** Called after each step of a change of segments. A step takes at most as long as two fsyncs. */
+  onStep: () => void = () => {};
 
   constructor(
     disk: Disk,
@@ -273,6 +275,7 @@ export class SegmentFiles {
       if (count === 0) return finish(null);
       this.#writeManifest(kept, durableLsn, (error) => {
         if (error !== null) return finish(error);
+        this.onStep();
         const dropped = this.#segments.splice(0, count).map((segment) => segment.number);
         for (const each of dropped) this.#forget(each);
         onUnlisted();
@@ -306,6 +309,7 @@ export class SegmentFiles {
   #enqueue(change: (finish: Callback) => void, done: Callback): void {
     const start = (): void =>
       change((error) => {
+        if (error === null) this.onStep();
         done(error);
         this.#changes.shift();
         this.#changes[0]?.();

@@ -162,6 +162,9 @@ export class WalWriter implements Wal {
     this.#durableLsn = recovered.lastLsn;
     this.#markedLsn = recovered.lastLsn;
     this.#files = new SegmentFiles(disk, directory, recovered.salt, recovered.segments, options);
+    this.#files.onStep = () => {
+      if (this.#writing?.roll) listener.progressed?.();
+    };
     this.#reader = new EntryReader(this.#files, recovered.salt);
     const spareBytes = Math.min(options.segmentBytes, Math.max(options.reserveBytes, 64 * 1024));
     this.#space = new SpaceReserve(disk, directory, options.reserveBytes, spareBytes);

@@ -412,6 +412,7 @@ export class SimNode {
           this.storage.onDurable(lsn);
           this.dispatch((core) => core.onDurable(lsn));
         },
+        progressed: () => this.dispatch((core) => core.condition.onDurable(true)),
         full: (full) => {
           if (startId !== this.startId) return;
           if (full) this.diskFullCount += 1;
@@ -460,7 +461,9 @@ export class SimNode {
     const { world } = this.deps;
     const next = (): void => {
       if (startId !== this.startId) return;
+      // A timer that was due during a pause fires once when the process continues.
       if (!this.paused) run();
+      else if (!this.inbox.includes(run)) this.inbox.push(run);
       world.schedule(periodMs, next);
     };
     world.schedule(world.between(0, periodMs), next);
