@@ -105,6 +105,7 @@ export class Trial {
     this.cluster = cluster;
     this.load = LOADS[load];
     cluster.network.profile = { ...cluster.baseProfile, delayMsMax: 1 };
+    cluster.salter.stop();
     for (const ailment of always) ailment.begin(cluster);
     for (const each of [...cluster.nodes.slice(0, cluster.shape.nodes), ...cluster.controllers]) each.start();
     const wanted = Math.min(cluster.shape.nodes, cluster.shape.partitions);
