@@ -8,17 +8,29 @@ import { quorumSize } from '../../common/topology.ts';
 import type { TopologyCache } from '../../common/topology-cache.ts';
 import type { Failure } from '../../wire/protocol/index.ts';
 
+/** What a node knows about a full leader, besides the topology. */
+export interface FullLeader {
+  /** How long its disk has been full, in ms. 0 if it is another node: a participant of a transaction. */
+  readonly fullForMs: number;
+  /** The state of its followers by replica id. Undefined if it is another node. */
+  readonly followers: ReadonlyMap<string, { readonly rejectsWrites: boolean }> | undefined;
+}
+
 /**
  * Returns a DISK_FULL failure with the short retry delay if its partition is about to get a leader with free
- * space, and otherwise unchanged. `fullForMs` is how long this node's disk has been full, or 0 if it has space
- * and only reports the refusal of a transaction's participant.
+ * space, and otherwise unchanged.
  */
-export function announceHandover(failure: Failure, topology: TopologyCache, fullForMs: number): Failure {
+export function announceHandover(
+  failure: Failure,
+  topology: TopologyCache,
+  { fullForMs, followers }: FullLeader,
+): Failure {
   const record = topology.record(failure.partition);
   // A handover that takes longer is not coming, for example because there is no controller.
   if (record === undefined || topology.moves.ignoreSickNodes || fullForMs >= DISK_FULL_HANDOVER_MS)
     return failure;
-  const writable = record.voters.filter(({ node }) => {
+  const writable = record.voters.filter(({ id, node }) => {
+    if (followers?.get(id)?.rejectsWrites) return false;
     const voter = topology.node(node);
     return node !== record.leader?.node && voter?.alive && voter.avoided?.reason !== 'disk_full';
   });

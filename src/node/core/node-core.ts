@@ -792,7 +792,10 @@ export class NodeCore implements Host {
   fail(handle: RequestHandle, error: RingkeepError): void {
     let failure = toFailure(error);
     if (error.code === 'DISK_FULL')
-      failure = announceHandover(failure, this.#cache, this.diskFull ? this.now - this.#diskFullAt : 0);
+      failure = announceHandover(failure, this.#cache, {
+        fullForMs: this.diskFull ? this.now - this.#diskFullAt : 0,
+        followers: this.leadershipOf(failure.partition)?.leader.progress,
+      });
     this.reply(handle, { result: 'failure', failure });
   }
 }
