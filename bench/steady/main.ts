@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { durationIn, print } from '#src/cli/shared/index.ts';
-import { RingkeepError } from '#src/common/errors.ts';
+import { assert, RingkeepError } from '#src/common/errors.ts';
 import { entryText, type LogEntry } from '#src/tools/up/log-lines.ts';
 import { ClusterLogs } from '#src/tools/up/logs.ts';
 import { readSpace } from '../compare/disk.ts';
@@ -58,12 +58,12 @@ class ControllerLog {
   readonly found: Findings<string> = { sickness: [], otherChanges: [] };
   readonly #logs: ClusterLogs;
 
-  /** Reads the log so far. Throws RingkeepError INVALID_ARGUMENT if the router does not log at level `info`. */
+  /** Reads the log so far from the cluster's data directory. */
   constructor(directory: string) {
     this.#logs = new ClusterLogs(directory, ['router']);
     const entries = this.#logs.read(Number.POSITIVE_INFINITY, false);
-    if (!entries.some(({ fields }) => fields.event === 'cluster_formed'))
-      throw new RingkeepError('INVALID_ARGUMENT', "the router's log has no info events; unset RINGKEEP_LOG");
+    const hasStart = entries.some(({ fields }) => fields.event === 'cluster_formed');
+    assert(hasStart, "the router's log has the controller's events");
     this.#add('start', entries);
   }
 
@@ -158,6 +158,8 @@ await runStudy<Flags>({
   command,
   quick: { minutes: 0.1, seconds: 1 },
   async run(flags, context) {
+    // The servers inherit this variable. A higher level would hide the controller's events.
+    process.env.RINGKEEP_LOG = 'info';
     const options = { seconds: flags.seconds, warmUpSeconds: 0, processes: 1 };
     const records = flags.quick ? 1_000 : 100_000;
     const size: Size = { records, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 256 };

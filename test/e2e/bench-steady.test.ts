@@ -2,7 +2,7 @@
  * Runs `npm run bench:steady` with real processes, as briefly as possible. It must pass on a healthy cluster, fail
  * if a node is avoided, and leave nothing behind.
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +12,7 @@ import { runProgram } from '../support/command.ts';
 import { processesIn } from '../support/leftovers.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bench/steady/main.js', import.meta.url));
+const SLOW_DISK = fileURLToPath(new URL('../support/slow-disk.cjs', import.meta.url));
 const TIMEOUT_MS = 170_000;
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
@@ -37,9 +38,15 @@ describe('the steady-load check', () => {
     for (const { name, summary } of cases) expect(summary.diskMib?.median, name).toBeGreaterThan(0);
   });
 
-  it('refuses to run if the log would hide the events', async () => {
-    const { status, stderr } = await runQuickly('silent', [], { RINGKEEP_LOG: 'error' });
-    expect(status).not.toBe(0);
-    expect(stderr).toContain('unset RINGKEEP_LOG');
+  it('fails, and gives the evidence, if a node is avoided', async () => {
+    const preload = join(root, 'slow-n1.cjs');
+    const slowDown = `process.env.SLOW_DISK_MS = 1000; require(${JSON.stringify(SLOW_DISK)});`;
+    writeFileSync(preload, `if (process.argv.includes('n1')) { ${slowDown} }`);
+    // The user's log level must not hide the events.
+    const variables = { NODE_OPTIONS: `--require ${JSON.stringify(preload)}`, RINGKEEP_LOG: 'error' };
+    const { status, stdout, stderr } = await runQuickly('sick', ['--seconds', '2'], variables);
+    expect(status, stderr + stdout).toBe(1);
+    expect(stdout).toMatch(/node_avoided node=n1 .*fsync/);
+    expect(stderr).toContain('the controller took a healthy node for sick');
   });
 });
