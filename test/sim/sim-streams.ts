@@ -37,6 +37,8 @@ export interface SessionServer {
   readonly running: boolean;
   /** It is there and takes nothing at present: a handshake gets no answer. */
   readonly paused: boolean;
+  /** How often it has continued after a pause. Absent if it never pauses. */
+  readonly resumeCount?: number;
   /** Requests without an end mark that a session may have. */
   readonly inFlightMax: number;
   readonly handler: KeyValueHandler;
@@ -124,6 +126,7 @@ class CallerEnd implements RequestStream {
   private closing = false;
   private hasReceived = false;
   private keepalives = 0;
+  private seenResumeCount = 0;
   private ended = false;
 
   constructor(
@@ -160,7 +163,10 @@ class CallerEnd implements RequestStream {
   /** Keepalives are not simulated as messages. This grows with every look at it while they would be answered. */
   get receivedBytes(): number {
     const { sessions, host, address } = this;
-    if (sessions.network.reachable(host, address) && !sessions.server(address).paused) this.keepalives += 1;
+    const { paused, resumeCount = 0 } = sessions.server(address);
+    const hasRun = !paused || resumeCount !== this.seenResumeCount;
+    this.seenResumeCount = resumeCount;
+    if (hasRun && sessions.network.reachable(host, address)) this.keepalives += 1;
     return this.keepalives;
   }
 
@@ -409,6 +415,9 @@ export function nodeServer(
     },
     get paused() {
       return node.paused;
+    },
+    get resumeCount() {
+      return node.resumeCount;
     },
     inFlightMax,
     identity: () => ({

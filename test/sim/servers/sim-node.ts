@@ -61,6 +61,8 @@ export class SimNode {
   readonly place: NodePlacement;
   running = false;
   paused = false;
+  /** How often it has continued after a pause. */
+  resumeCount = 0;
   draining = false;
   /** The reason why the process has exited. Nothing runs in it any more. */
   failure: DiskError | null = null;
@@ -191,6 +193,7 @@ export class SimNode {
   resume(): void {
     if (this.failure !== null) return;
     this.paused = false;
+    this.resumeCount += 1;
     this.drainInbox();
   }
 

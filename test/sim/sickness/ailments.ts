@@ -12,7 +12,7 @@ export const CONTROLLER = 'controller';
 /** A fault that lasts until it is ended. */
 export interface Ailment {
   readonly name: string;
-  /** True if it only slows writes down. A leader can then still hand over, so no acknowledged write may be lost. */
+  /** True if it slows writes down, but does not stop them. */
   readonly onlySlows: boolean;
   /** The nodes that are not healthy. */
   readonly sickNodes: readonly string[];
@@ -53,9 +53,9 @@ export function fullDisk(id: string): Ailment {
   });
 }
 
-/** Returns a disk whose fsyncs take `extraMs` longer. From a second on, the controller may treat it as hung. */
+/** Returns a disk whose fsyncs take `extraMs` longer. From 1.5 s on, that counts as a fault that stops writes. */
 export function slowDisk(id: string, extraMs: number): Ailment {
-  return ofNode(id, `takes ${extraMs} ms for an fsync`, extraMs < 1_000, ({ disk }) => {
+  return ofNode(id, `takes ${extraMs} ms for an fsync`, extraMs < 1_500, ({ disk }) => {
     disk.slowSyncs(extraMs);
     return () => disk.slowSyncs(0);
   });

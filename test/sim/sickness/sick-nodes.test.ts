@@ -72,7 +72,8 @@ describe.each(SEEDS)('seed %i', (seed) => {
       expect(trial.requireGuarantee(load === 'busy' ? 3_000 : STEADY_MS)).toHaveLength(3);
       expect(trial.avoided).toEqual({ n1: kind.reason });
       const lostWrites = trial.finish();
-      if (ailment.onlySlows) expect(lostWrites).toBe(0);
+      // A slow leader hands over, which loses nothing.
+      if (ailment.onlySlows) expect([lostWrites, trial.countEvents('failover_started')]).toEqual([0, 0]);
     });
   });
 

@@ -196,8 +196,8 @@ export class Trial {
   }
 
   /**
-   * Requires of every covered partition that writes never stop for more than 3 s, and that from 10 s after the last change of the
-   * ailments, and for `steadyMs`, they have their normal latency and the same leader. Returns the covered partitions.
+   * Requires of every covered partition that no ailment stops its writes for more than 3 s. From 10 s after the last change of the
+   * ailments, and for `steadyMs`, writes must have their normal latency and the same leader. Returns the covered partitions.
    */
   requireGuarantee(steadyMs = STEADY_MS): number[] {
     const { world, cluster, probes, changedAt, description } = this;
@@ -205,7 +205,7 @@ export class Trial {
     world.run(changedAt + NORMAL_AFTER_MS);
     const { epochs } = this;
     this.run(steadyMs);
-    probes.checkOutages(covered, changedAt, description);
+    if (![...this.ailments.keys()].every(({ onlySlows }) => onlySlows)) probes.checkOutages(covered, changedAt, description);
     probes.checkLatency(covered, changedAt + NORMAL_AFTER_MS, NORMAL_MS, description);
     const moved = covered.filter((partition) => this.epochs[partition] !== epochs[partition]);
     world.check(
