@@ -1208,12 +1208,14 @@ function readClockProbe(reader: ProtoReader, outer: number): wire.ClockProbe {
 function writePing(writer: ProtoWriter, message: wire.Ping): void {
   writer.uint(1, message.boot);
   writer.uint(2, message.sentAt);
+  writer.bool(3, message.probeDisk);
 }
 function readPing(reader: ProtoReader, outer: number): wire.Ping {
-  const message: Writable<wire.Ping> = { boot: 0, sentAt: 0 };
+  const message: Writable<wire.Ping> = { boot: 0, sentAt: 0, probeDisk: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.boot = reader.uint();
     else if (field === 2) message.sentAt = reader.uint();
+    else if (field === 3) message.probeDisk = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

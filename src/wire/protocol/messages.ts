@@ -628,6 +628,7 @@ export interface ClockProbe {
 export interface Ping {
   boot: number; // The number of the asking node's process start.
   sentAt: number; // The time for which the asking node has run, in microseconds.
+  probeDisk: boolean; // In the ping: the asking node's disk is slow, so the other node should time its own.
 }
 /** The messages of two-phase commit, between the leader of a transaction's home and those of its participants. They are addressed like a CopyOrder, and may be lost, delayed or duplicated. Since protocol 7. */
 export type TransactionStep = 'TRANSACTION_PREPARE' | 'TRANSACTION_COMMIT' | 'TRANSACTION_ABORT' | 'TRANSACTION_ASK';

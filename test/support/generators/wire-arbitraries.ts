@@ -361,7 +361,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
   }),
 );
 
-const ping = fc.record({ boot: uint64, sentAt: uint64 });
+const ping = fc.record({ boot: uint64, sentAt: uint64, probeDisk: fc.boolean() });
 
 const clockProbe = fc.record({
   boot: uint64,

@@ -41,15 +41,16 @@ export class DiskMeter {
     if (this.#waitingSince !== null) this.#waitingSince = time;
   }
 
-  /**
-   * Returns whether the node should now write a record only to time it. Without probes, a node that gets few writes
-   * could show neither that its disk stays slow nor that it has recovered.
-   */
-  takeProbe(time: number, isAvoided: boolean): boolean {
+  /** Returns whether the disk has been slow with real writes, so recently that a verdict may still be open. */
+  wasSlow(time: number): boolean {
+    return this.#fsyncMs >= SLOW_FSYNC_MS && time - this.#lastWriteAt < PROBE_FOR_MS;
+  }
+
+  /** Returns whether the disk has been idle long enough for a probe. If so, the caller must write one. */
+  takeProbe(time: number): boolean {
     if (this.#waitingSince !== null || time - this.#idleSince < PROBE_AFTER_MS) return false;
-    const wasSlow = this.#fsyncMs >= SLOW_FSYNC_MS && time - this.#lastWriteAt < PROBE_FOR_MS;
-    this.#isProbing = isAvoided || wasSlow;
-    return this.#isProbing;
+    this.#isProbing = true;
+    return true;
   }
 
   sample(

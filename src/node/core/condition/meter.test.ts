@@ -83,10 +83,20 @@ describe('the disk', () => {
     expect(node.probes).toBeLessThan(10);
   });
 
-  it('is probed while the node is avoided for it', () => {
+  it('is probed when a ping asks for that, without asking others', () => {
+    const node = new Node();
+    node.run(1_000);
+    node.meter.onPing('n2', { boot: 1, sentAt: 0, probeDisk: true });
+    node.run(1_000);
+    expect(node.probes).toBe(1);
+    expect(node.sent.filter(({ message }) => message.ping?.probeDisk)).toEqual([]);
+  });
+
+  it('is probed while the node is avoided for it, and the node asks the others to probe theirs', () => {
     const node = new Node({ reason: 'disk_slow', evidence: '' });
     node.run(1_000);
     expect(node.probes).toBe(1);
+    expect(node.sent[0]!.message.ping!.probeDisk).toBe(true);
   });
 });
 

@@ -41,6 +41,8 @@ export class ConditionMeter {
   readonly #cpu = new Rate();
   #links = new Map<string, LinkMeter>();
   #isDiskAvoided = false;
+  /** True if another node has asked for a disk probe since the last sample. */
+  #isProbeAsked = false;
   #isQuiescent = false;
   #hasTicked = false;
   #sampledAt: number | null = null;
@@ -79,6 +81,7 @@ export class ConditionMeter {
   }
 
   onPing(peer: string, ping: Ping): void {
+    this.#isProbeAsked ||= ping.probeDisk;
     this.#node.relay(peer, { ...NO_ADDRESS, body: 'pong', pong: ping });
   }
 
@@ -95,8 +98,7 @@ export class ConditionMeter {
     const isSampleDue = this.#sampledAt === null || now - this.#sampledAt >= SAMPLE_MS;
     if (isSampleDue) this.#sample();
     if (this.#isQuiescent ? isIdleHeartbeatTick : isSampleDue) this.#pingAll();
-    if (isSampleDue && !diskFull && this.#disk.takeProbe(this.#time, this.#isDiskAvoided))
-      this.#node.probeDisk();
+    if (isSampleDue) this.#probeIfWanted();
   }
 
   /** Call it at the end of each turn. After a turn with a tick, the shell slows a quiescent node's ticks down. */
@@ -129,9 +131,27 @@ export class ConditionMeter {
     };
   }
 
+  get #isDiskInQuestion(): boolean {
+    return this.#isDiskAvoided || this.#disk.wasSlow(this.#time);
+  }
+
+  /**
+   * Writes a record only to time it. Without probes, a node that gets few writes could show neither that its disk stays
+   * slow nor that it has recovered. The other nodes probe too, so that it is not compared with their old figures.
+   */
+  #probeIfWanted(): void {
+    const isWanted = this.#isProbeAsked || this.#isDiskInQuestion;
+    this.#isProbeAsked = false;
+    if (isWanted && !this.#node.diskFull && this.#disk.takeProbe(this.#time)) this.#node.probeDisk();
+  }
+
   #pingAll(): void {
     const { options, protocols } = this.#node;
-    const ping = { boot: options.boot, sentAt: Math.floor(this.#time * 1_000) };
+    const ping = {
+      boot: options.boot,
+      sentAt: Math.floor(this.#time * 1_000),
+      probeDisk: this.#isDiskInQuestion,
+    };
     for (const peer of this.#links.keys())
       if (protocols.supports(peer, CONDITION_PROTOCOL))
         this.#node.relay(peer, { ...NO_ADDRESS, body: 'ping', ping });

@@ -10,7 +10,12 @@ const HEARTBEAT_GAP_MS_MAX = 500;
 const RECONNECT_MS = 2_000;
 /** A router's report counts for this long. */
 const ROUTER_REPORT_MS = 2_000;
-/** The longest fsync of a node is remembered for this long, since reports of one common stall end at different times. */
+/** A node is taken to be unreachable once a router has reported that for this long. */
+const ROUTER_CONFIRM_MS = 400;
+/**
+ * A node's longest fsync and pause are remembered for this long. An overloaded machine or disk delays its nodes in
+ * turns, and their reports of one common stall end at different times.
+ */
 const PEAK_MS = 3_000;
 /** A node's lapses, the times that it was declared dead and came back without a restart, count for this long. */
 const LAPSE_MS = 300_000;
@@ -22,18 +27,35 @@ export interface NodeView {
   readonly condition: NodeCondition;
   /** For how long the node has certainly run, and could be reached by a working link. */
   readonly steadyMs: number;
-  /** The longest fsync of the last seconds, finished or not. */
+  /** The longest fsync of the last seconds, finished or not, and the highest figure for pauses. */
   readonly fsyncPeakMs: number;
+  readonly pausePeakMs: number;
   /** The number of its recent lapses, and whether one has ended since the last view was taken. */
   readonly lapses: number;
   readonly hasJustLapsed: boolean;
+}
+
+interface Peak {
+  readonly ms: number;
+  readonly at: number;
+}
+
+function nextPeak(peak: Peak, ms: number, now: number): Peak {
+  return ms >= peak.ms || now - peak.at > PEAK_MS ? { ms, at: now } : peak;
+}
+
+/** A router's latest report: when it came, and since when the router has named each node. */
+interface RouterReport {
+  readonly at: number;
+  readonly since: ReadonlyMap<string, number>;
 }
 
 interface Observed {
   condition: NodeCondition | null;
   heartbeatAt: number;
   steadySince: number;
-  peak: { readonly ms: number; readonly at: number };
+  fsyncPeak: Peak;
+  pausePeak: Peak;
   lapsesAt: number[];
   hasJustLapsed: boolean;
 }
@@ -41,7 +63,7 @@ interface Observed {
 /** The latest reports of all nodes and routers. Times are in ms on the controller's monotonic clock. */
 export class Observations {
   readonly #nodes = new Map<string, Observed>();
-  readonly #routers = new Map<string, { readonly at: number; readonly unreachable: readonly string[] }>();
+  readonly #routers = new Map<string, RouterReport>();
 
   /** Notes the first contact with a node's process. What an earlier process has reported no longer holds. */
   onStarted(now: number, id: string): void {
@@ -49,7 +71,8 @@ export class Observations {
       condition: null,
       heartbeatAt: now,
       steadySince: now + RECONNECT_MS,
-      peak: { ms: 0, at: now },
+      fsyncPeak: { ms: 0, at: now },
+      pausePeak: { ms: 0, at: now },
       lapsesAt: [],
       hasJustLapsed: false,
     });
@@ -67,17 +90,24 @@ export class Observations {
   onHeartbeat(now: number, id: string, condition: NodeCondition | null): void {
     const node = this.#nodes.get(id);
     if (node === undefined) return;
-    if (now - node.heartbeatAt > HEARTBEAT_GAP_MS_MAX) node.steadySince = Math.max(node.steadySince, now);
+    const gapMs = now - node.heartbeatAt;
+    // The longer the interruption, the more of the node's other connections have timed out.
+    if (gapMs > HEARTBEAT_GAP_MS_MAX)
+      node.steadySince = Math.max(
+        node.steadySince,
+        now + Math.min(gapMs - HEARTBEAT_GAP_MS_MAX, RECONNECT_MS),
+      );
     node.heartbeatAt = now;
     if (condition === null) return;
     node.condition = condition;
-    const ms = Math.max(condition.fsyncMs, condition.stalledMs);
-    if (ms >= node.peak.ms || now - node.peak.at > PEAK_MS) node.peak = { ms, at: now };
+    node.fsyncPeak = nextPeak(node.fsyncPeak, Math.max(condition.fsyncMs, condition.stalledMs), now);
+    node.pausePeak = nextPeak(node.pausePeak, condition.pauseMs, now);
   }
 
   onRouterReport(now: number, router: string, unreachable: readonly string[]): void {
-    if (unreachable.length === 0) this.#routers.delete(router);
-    else this.#routers.set(router, { at: now, unreachable });
+    const before = this.#routers.get(router)?.since;
+    const since = new Map(unreachable.map((node) => [node, before?.get(node) ?? now]));
+    this.#routers.set(router, { at: now, since });
   }
 
   /** Returns the views of those of the live nodes that report their condition. Older builds do not. */
@@ -89,16 +119,29 @@ export class Observations {
       node.hasJustLapsed = false;
       const steadyMs = node.heartbeatAt - node.steadySince;
       const lapses = node.lapsesAt.filter((at) => now - at < LAPSE_MS).length;
-      return { id, zone, condition, steadyMs, fsyncPeakMs: node.peak.ms, lapses, hasJustLapsed };
+      return {
+        id,
+        zone,
+        condition,
+        steadyMs,
+        fsyncPeakMs: node.fsyncPeak.ms,
+        pausePeakMs: node.pausePeak.ms,
+        lapses,
+        hasJustLapsed,
+      };
     });
   }
 
   /** Returns the nodes that each router cannot reach, for the `running` routers and those that have just reported. */
   routerReports(now: number, running: readonly string[]): Map<string, readonly string[]> {
     const reports = new Map<string, readonly string[]>(running.map((router) => [router, []]));
-    for (const [router, { at, unreachable }] of this.#routers) {
+    for (const [router, { at, since }] of this.#routers) {
       if (now - at > ROUTER_REPORT_MS) this.#routers.delete(router);
-      else reports.set(router, unreachable);
+      else
+        reports.set(
+          router,
+          [...since.keys()].filter((node) => now - since.get(node)! >= ROUTER_CONFIRM_MS),
+        );
     }
     return reports;
   }

@@ -132,6 +132,23 @@ describe('a node', () => {
     },
   );
 
+  it('is not avoided while an overloaded disk delays the nodes in turns, and this one most often', () => {
+    const scene = new Scene();
+    for (let round = 0; round < 20; round++) {
+      scene.conditions.set('n1', { fsyncMs: 300 }).set('n2', { fsyncMs: 200 });
+      scene.run(500);
+      scene.conditions.delete('n2');
+      scene.run(2_000);
+    }
+    expect(scene.run(0)).toEqual({});
+  });
+
+  it('is avoided for the longer of two delays', () => {
+    const scene = new Scene();
+    scene.conditions.set('n1', { fsyncMs: 400, pauseMs: 30 });
+    expect(scene.run(LONG_MS)).toEqual({ n1: 'disk_slow' });
+  });
+
   it('is avoided beside a second sick node of five', () => {
     const scene = new Scene(5);
     scene.conditions.set('n1', { fsyncMs: 400 }).set('n2', { fsyncMs: 300 });
@@ -205,6 +222,7 @@ describe('a router that cannot reach nodes', () => {
     const scene = new Scene();
     scene.routers = routers;
     scene.unreachable.set('r1', missed);
+    expect(scene.run(4 * STEP_MS)).toEqual({});
     expect(Object.keys(scene.run(STEP_MS))).toEqual(avoided);
   });
 });

@@ -16,7 +16,7 @@ import {
   SLOW_ZONE_LINK_MS,
 } from '../../../common/limits.ts';
 import type { Avoidance } from '../../../common/topology.ts';
-import type { LinkCondition, NodeCondition } from '../../../wire/protocol/index.ts';
+import type { LinkCondition } from '../../../wire/protocol/index.ts';
 import type { NodeView } from './observations.ts';
 
 /** Work explains a delay if it is this many times the work of the others, and more than the minimum for its kind. */
@@ -39,15 +39,8 @@ function quantile(values: readonly number[], rank: number): number {
   return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) * rank)] ?? 0;
 }
 
-function medianOf(views: readonly NodeView[], figure: (condition: NodeCondition) => number): number {
-  return quantile(
-    views.map(({ condition }) => figure(condition)),
-    0.5,
-  );
-}
-
-function fsyncMsOf({ fsyncMs, stalledMs }: NodeCondition): number {
-  return Math.max(fsyncMs, stalledMs);
+function medianOf(views: readonly NodeView[], figure: (view: NodeView) => number): number {
+  return quantile(views.map(figure), 0.5);
 }
 
 function isSlow(ms: number, usualMs: number, floorMs: number): boolean {
@@ -60,7 +53,7 @@ function isBusy(work: number, usualWork: number, floor: number): boolean {
 
 /** Returns the nodes whose event loop has so much more to do than the others' that it delays all that they do. */
 function busyNodes(views: readonly NodeView[]): Set<string> {
-  const usual = medianOf(views, ({ cpuPercent }) => cpuPercent);
+  const usual = medianOf(views, ({ condition }) => condition.cpuPercent);
   const busy = views.filter(({ condition }) => isBusy(condition.cpuPercent, usual, BUSY_CPU_PERCENT));
   return new Set(busy.map(({ id }) => id));
 }
@@ -83,24 +76,24 @@ export function findBlockedDisks(views: readonly NodeView[]): Map<string, Avoida
   return found;
 }
 
-/** Returns the nodes whose event loop or disk is much slower than that of the median node. */
+/** Returns the nodes whose event loop or disk is much slower than that of the median node has recently been. */
 export function findSlowNodes(views: readonly NodeView[]): Map<string, Avoidance> {
   const found = new Map<string, Avoidance>();
   const busy = busyNodes(views);
-  const usualPauseMs = medianOf(views, ({ pauseMs }) => pauseMs);
-  const usualFsyncMs = medianOf(views, fsyncMsOf);
-  const usualBytes = medianOf(views, ({ walBytesPerSecond }) => walBytesPerSecond);
+  const usualPauseMs = medianOf(views, ({ pausePeakMs }) => pausePeakMs);
+  const usualFsyncMs = medianOf(views, ({ fsyncPeakMs }) => fsyncPeakMs);
+  const usualBytes = medianOf(views, ({ condition }) => condition.walBytesPerSecond);
   for (const { id, condition } of views) {
     const { pauseMs, cpuPercent, walBytesPerSecond } = condition;
-    const fsyncMs = fsyncMsOf(condition);
+    const fsyncMs = Math.max(condition.fsyncMs, condition.stalledMs);
     if (busy.has(id)) continue;
-    if (isSlow(pauseMs, usualPauseMs, SLOW_PAUSE_MS)) {
+    const isDiskSlow =
+      isSlow(fsyncMs, usualFsyncMs, SLOW_FSYNC_MS) &&
+      !isBusy(walBytesPerSecond, usualBytes, BUSY_DISK_BYTES_PER_SECOND);
+    if (isSlow(pauseMs, usualPauseMs, SLOW_PAUSE_MS) && !(isDiskSlow && fsyncMs > pauseMs)) {
       const evidence = `its process pauses for about ${pauseMs} ms at a time and uses ${cpuPercent} % of a core, while other nodes pause for ${usualPauseMs} ms`;
       found.set(id, { reason: 'paused', evidence });
-    } else if (
-      isSlow(fsyncMs, usualFsyncMs, SLOW_FSYNC_MS) &&
-      !isBusy(walBytesPerSecond, usualBytes, BUSY_DISK_BYTES_PER_SECOND)
-    ) {
+    } else if (isDiskSlow) {
       const evidence = `its fsyncs take ${fsyncMs} ms, while those of other nodes take ${usualFsyncMs} ms`;
       found.set(id, { reason: 'disk_slow', evidence });
     }
@@ -110,11 +103,7 @@ export function findSlowNodes(views: readonly NodeView[]): Map<string, Avoidance
 
 /** Returns the nodes that have just come back from a repeated lapse, while most nodes have had none. */
 export function findRelapses(views: readonly NodeView[]): Map<string, Avoidance> {
-  const isCommon =
-    quantile(
-      views.map(({ lapses }) => lapses),
-      0.5,
-    ) > 0;
+  const isCommon = medianOf(views, ({ lapses }) => lapses) > 0;
   const relapsed = views.filter(({ lapses, hasJustLapsed }) => hasJustLapsed && lapses > 1 && !isCommon);
   return new Map(
     relapsed.map(({ id, lapses }) => [
@@ -142,7 +131,7 @@ export function findUnreachable(
   const hasGoodRouter = [...reports.values()].some((unreachable) => 2 * missed(unreachable) < live.size);
   for (const [router, unreachable] of reports) {
     if (missed(unreachable) >= (hasGoodRouter ? live.size / 2 : live.size)) continue;
-    const evidence = `router ${router} cannot reach it, but reaches other nodes`;
+    const evidence = `a router (${router}) cannot reach it, but reaches other nodes`;
     for (const { id, steadyMs } of views)
       if (unreachable.includes(id) && steadyMs >= LINK_SILENCE_MS)
         found.set(id, { reason: 'unreachable_from_router', evidence });
@@ -169,7 +158,10 @@ function linksOf(views: readonly NodeView[]): Link[] {
   return links;
 }
 
-/** Returns the delay of a link beyond what its zones and the pauses of its nodes explain, and the work that it does. */
+/**
+ * Returns the work of a link, and its delay beyond what its zones and the pauses of its nodes explain. The gross delay
+ * includes those pauses, so that a link is never compared with a figure that is too low.
+ */
 function measure({ ends: [a, b], reports: [ofA, ofB] }: Link) {
   // A node's own pauses are not in its measurement, but those of the other end are.
   const fromA = ofA.roundTripMs - 2 * b.condition.pauseMs;
@@ -180,6 +172,7 @@ function measure({ ends: [a, b], reports: [ofA, ofB] }: Link) {
     roundTripMs,
     normalMs,
     delayMs: Math.max(0, roundTripMs - normalMs),
+    grossDelayMs: Math.max(0, Math.min(ofA.roundTripMs, ofB.roundTripMs) - normalMs),
     floorMs: a.zone === b.zone ? SLOW_LINK_MS : Math.max(SLOW_ZONE_LINK_MS, normalMs),
     work: Math.max(ofA.receivedBytesPerSecond, ofB.receivedBytesPerSecond),
   };
@@ -191,7 +184,7 @@ export function findLinkSymptoms(views: readonly NodeView[]): LinkSymptom[] {
   const busy = busyNodes(views);
   // One sick node of three spoils two thirds of the links, so the median link is no standard.
   const usualMs = quantile(
-    links.map(({ delayMs }) => delayMs),
+    links.map(({ grossDelayMs }) => grossDelayMs),
     0.25,
   );
   const usualWork = quantile(
