@@ -110,6 +110,8 @@ faultTest(
   'refuses writes on a full file system, reads on, and recovers by itself',
   async () => {
     const { cluster, disks } = await startOn((path) => TmpfsDisk.mount(path, 256 * MIB));
+    // A full node would otherwise hand its leaderships over, and refuse nothing.
+    await cluster.moves({ order: 'MOVES_CONFIGURE', settings: { ignoreSickNodes: true } });
     const client = connect(cluster.url, { requestTimeoutMs: 10_000 });
     try {
       const keys = Array.from({ length: PARTITIONS }, (_, at) => keysOf(at, PARTITIONS, 1, 'read')[0]!);

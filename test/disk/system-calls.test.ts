@@ -81,6 +81,8 @@ faultTest(
   'disk-full: writes are refused with DISK_FULL, reads go on, and it recovers by itself',
   async () => {
     const cluster = await startCluster({ partitions: PARTITIONS });
+    // A full node would otherwise hand its leaderships over, and refuse nothing.
+    await cluster.moves({ order: 'MOVES_CONFIGURE', settings: { ignoreSickNodes: true } });
     const client = connect(cluster.url, { requestTimeoutMs: 10_000 });
     try {
       const keys = Array.from({ length: PARTITIONS }, (_, at) => keysOf(at, PARTITIONS, 1, 'read')[0]!);
