@@ -50,14 +50,14 @@ describe('among three nodes and the controller', () => {
     trial.finish();
   });
 
-  it.each(sample(COVERED, 45))('writes resume and leaders stay put with $name', ({ number, ailment }) => {
+  it.each(sample(COVERED, 60))('writes resume and leaders stay put with $name', ({ number, ailment }) => {
     const trial = new Trial({ seed: number });
     trial.begin(ailment);
     expect(trial.requireGuarantee(STEADY_MS)).toHaveLength(3);
     trial.finish();
   });
 
-  it.each(sample(UNCOVERED, 650))(
+  it.each(sample(UNCOVERED, 1_300))(
     'all is safe, and writes resume after the repair of $name',
     ({ number, ailment }) => {
       const trial = new Trial({ seed: number, writers: [{ mode: 'routed', ack: 'quorum' }] });

@@ -5,7 +5,6 @@ import { DEFAULT_READ, SINGLE_KEY } from '../clients/workload.ts';
 import { bothWays } from '../faults/network-faults.ts';
 import {
   allLinks,
-  CONTROLLER,
   cutLinks,
   hungDisk,
   peerLinks,
@@ -91,10 +90,10 @@ describe.each(SEEDS)('seed %i', (seed) => {
   });
 
   it('nothing moves if a far zone is always slower, until its links get slower still', () => {
-    const far = peerLinks('n3', [...THREE, CONTROLLER]);
+    const far = peerLinks('n3', THREE);
     const trial = new Trial({ seed, shape: { zones: 3 }, always: [slowLinks(far, 100)] });
     expectNoMove(trial, () => {});
-    trial.begin(slowLinks(peerLinks('n3', THREE), 400));
+    trial.begin(slowLinks(far, 400));
     trial.requireGuarantee();
     expect(trial.avoided).toEqual({ n3: 'links_slow' });
   });

@@ -54,10 +54,9 @@ const CORE = {
   residentSessionsMax: limits.SESSIONS_MAX,
   snapshotBytesPerSecond: 200_000,
 };
-const WRITERS: readonly Writer[] = [
-  { mode: 'routed', ack: 'quorum' },
-  { mode: 'direct', ack: 'quorum' },
-];
+const ROUTED: Writer = { mode: 'routed', ack: 'quorum' };
+/** Writes are most of a trial's cost, so in CI only some tests add a direct client. */
+const WRITERS: readonly Writer[] = IS_EXHAUSTIVE ? [ROUTED, { mode: 'direct', ack: 'quorum' }] : [ROUTED];
 
 /** The setup of a trial. By default, each of three nodes leads one of three partitions, and the cluster is lightly used. */
 export interface TrialOptions {
