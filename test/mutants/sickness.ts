@@ -39,7 +39,7 @@ export const SICKNESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a node is called slow without a comparison with the others',
     breaks: ['G13'],
-    edits: [{ in: 'isSlow', first: 'usualMs = 0' }],
+    edits: [{ in: 'findSlowNodes', variable: 'usualFsyncMs', to: '0' }],
     test: 'nothing moves if all nodes become equally slow',
   },
   {

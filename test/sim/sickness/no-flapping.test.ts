@@ -3,15 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { REQUEST_TIMEOUT_MS } from '../../../src/common/limits.ts';
 import { DEFAULT_READ, SINGLE_KEY } from '../clients/workload.ts';
 import { bothWays } from '../faults/network-faults.ts';
-import {
-  allLinks,
-  cutLinks,
-  hungDisk,
-  peerLinks,
-  slowDisk,
-  slowLinks,
-  starvedCpu,
-} from './ailments.ts';
+import { allLinks, cutLinks, hungDisk, peerLinks, slowDisk, slowLinks, starvedCpu } from './ailments.ts';
 import { IS_EXHAUSTIVE, THREE, Trial } from './trial.ts';
 
 const SEEDS = IS_EXHAUSTIVE ? [1, 2, 3, 4, 5] : [1];

@@ -187,11 +187,18 @@ export class Trial {
     this.changedAt = this.world.now;
   }
 
-  /** Runs for `durationMs`, and requires of every covered partition that writes never stop for more than 3 s. */
+  /** Runs for `durationMs`, and requires of every covered partition that no ailment stops its writes for more than 3 s. */
   requireWrites(durationMs: number): void {
     const covered = coveredPartitions(this.cluster, [...this.ailments.keys()]);
     this.run(durationMs);
-    this.probes.checkOutages(covered, this.changedAt, this.description);
+    this.checkOutages(covered);
+  }
+
+  /** Ailments that only slow writes down may delay them for longer than 3 s, until latency has to be normal. */
+  private checkOutages(covered: readonly number[]): void {
+    const ailments = [...this.ailments.keys()];
+    const areSlowing = ailments.length > 0 && ailments.every(({ onlySlows }) => onlySlows);
+    this.probes.checkOutages(covered, this.changedAt + (areSlowing ? NORMAL_AFTER_MS : 0), this.description);
   }
 
   /**
@@ -204,7 +211,7 @@ export class Trial {
     world.run(changedAt + NORMAL_AFTER_MS);
     const { epochs } = this;
     this.run(steadyMs);
-    if (![...this.ailments.keys()].every(({ onlySlows }) => onlySlows)) probes.checkOutages(covered, changedAt, description);
+    this.checkOutages(covered);
     probes.checkLatency(covered, changedAt + NORMAL_AFTER_MS, NORMAL_MS, description);
     const moved = covered.filter((partition) => this.epochs[partition] !== epochs[partition]);
     world.check(
