@@ -4,6 +4,7 @@
  */
 import { PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
 import type { Cluster } from '../cluster.ts';
+import type { World } from '../world.ts';
 import { CONTROLLER, cutLinks, hungDisk, peerLinks } from './ailments.ts';
 import { coveredPartitions } from './oracle.ts';
 import { RESUME_MS, WriteProbes } from './write-probes.ts';
@@ -16,7 +17,8 @@ const FINISH_MS = 20_000;
 
 /** Runs the phase, unless some process has a version that does not know sick nodes. */
 export function runCalmPhase(cluster: Cluster): void {
-  const { world, nodes, invariants, ghosts } = cluster;
+  const world: World = cluster.world;
+  const { nodes, invariants, ghosts } = cluster;
   if (cluster.controller?.topology()?.protocolGate !== PROTOCOL_MAX) return;
   const probes = new WriteProbes(cluster, [{ mode: 'routed', ack: 'quorum' }]);
   const victim = invariants.record(world.pick(ghosts).partition)?.leader?.node ?? world.pick(nodes).id;

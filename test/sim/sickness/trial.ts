@@ -206,7 +206,8 @@ export class Trial {
    * ailments, and for `steadyMs`, writes must have their normal latency and the same leader. Returns the covered partitions.
    */
   requireGuarantee(steadyMs = STEADY_MS): number[] {
-    const { world, cluster, probes, changedAt, description } = this;
+    const world: World = this.world;
+    const { cluster, probes, changedAt, description } = this;
     const covered = coveredPartitions(cluster, [...this.ailments.keys()]);
     world.run(changedAt + NORMAL_AFTER_MS);
     const { epochs } = this;
@@ -223,7 +224,8 @@ export class Trial {
 
   /** Ends all ailments, requires that writes resume within 3 s, and checks the history. Returns the number of lost `leader` writes. */
   finish(): number {
-    const { world, cluster, probes } = this;
+    const world: World = this.world;
+    const { cluster, probes } = this;
     const fault = `after ${this.description}`;
     this.cure();
     this.run(this.load.everyMs);

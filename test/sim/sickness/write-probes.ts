@@ -6,6 +6,7 @@ import { partitionOf } from '../../../src/common/hash.ts';
 import { REQUEST_TIMEOUT_MS } from '../../../src/common/limits.ts';
 import { DEFAULT_READ, SINGLE_KEY, type WorkloadClient } from '../clients/workload.ts';
 import { type Cluster, keysFor } from '../cluster.ts';
+import type { World } from '../world.ts';
 
 /** Writes resume within this time of a fault that stops them. */
 export const RESUME_MS = 3_000;
@@ -71,7 +72,7 @@ export class WriteProbes {
 
   /** Fails unless, for each write since `since`, that write or a later one of its client was acknowledged within RESUME_MS. */
   checkOutages(partitions: readonly number[], since: number, fault: string): void {
-    const { world } = this.cluster;
+    const world: World = this.cluster.world;
     const nextAcks = new Map<string, number>();
     for (const { writer, partition, startedAt, endedAt } of this.select(partitions, since).reverse()) {
       const name = `${writer} in p${partition}`;
@@ -89,7 +90,7 @@ export class WriteProbes {
 
   /** Fails if a write since `since` has taken longer than `limitMs`. */
   checkLatency(partitions: readonly number[], since: number, limitMs: number, fault: string): void {
-    const { world } = this.cluster;
+    const world: World = this.cluster.world;
     for (const { writer, partition, startedAt, endedAt } of this.select(partitions, since)) {
       const tookMs = Math.min(endedAt, world.now) - startedAt;
       world.check(
