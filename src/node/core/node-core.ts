@@ -660,10 +660,15 @@ export class NodeCore implements Host {
     return this.#lastLsn;
   }
 
-  /** Writes one replica's metadata again, unchanged, so that the disk can be timed. */
-  probeDisk(): void {
+  /**
+   * Writes one replica's metadata again, unchanged, so that the disk can be timed. Returns false if it cannot. The
+   * WAL must not grow before the node is admitted, because its length shows whether the directory is an old copy.
+   */
+  probeDisk(): boolean {
     const replica = [...this.replicas.byPartition.values()].find(({ isDropped }) => !isDropped);
-    if (replica) this.appendWal({ type: 'meta', partition: replica.partition, meta: replica.meta });
+    if (replica === undefined || !this.#admitted) return false;
+    this.appendWal({ type: 'meta', partition: replica.partition, meta: replica.meta });
+    return true;
   }
 
   readWal(effect: WalReadEffect): void {

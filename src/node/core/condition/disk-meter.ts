@@ -10,7 +10,7 @@ const PROBE_FOR_MS = 8_000;
 
 /** Measures one node's disk. */
 export class DiskMeter {
-  readonly #fsyncs = new Window();
+  #fsyncs = new Window();
   readonly #bytes = new Rate();
   /** When the fsync in progress began. Null while everything is durable. */
   #waitingSince: number | null = null;
@@ -51,6 +51,12 @@ export class DiskMeter {
     if (this.#waitingSince !== null || time - this.#idleSince < PROBE_AFTER_MS) return false;
     this.#isProbing = true;
     return true;
+  }
+
+  /** Forgets the last figure, which would otherwise keep the node avoided, and so without replicas, for good. */
+  onProbeImpossible(): void {
+    this.#isProbing = false;
+    this.#fsyncs = new Window();
   }
 
   sample(

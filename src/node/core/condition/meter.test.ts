@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { PROTOCOL_MAX } from '../../../common/protocol-versions.ts';
 import { SLOW_TICK_MS, TICK_MS } from '../../../common/ticks.ts';
 import type { NodeRecord } from '../../../common/topology.ts';
@@ -15,6 +16,7 @@ class Node {
   isQuiescent = false;
   diskFull = false;
   appendedBytes = 0;
+  hasReplica = true;
   probes = 0;
   readonly sent: { node: string; message: PeerMessage }[] = [];
   readonly meter = new ConditionMeter(this);
@@ -30,9 +32,11 @@ class Node {
     this.sent.push({ node, message });
   }
 
-  probeDisk(): void {
+  probeDisk(): boolean {
+    if (!this.hasReplica) return false;
     this.probes++;
     this.meter.onDiskBusy();
+    return true;
   }
 
   /** Ticks at intervals of `gapMs`, and returns the latest sample. */
@@ -81,6 +85,26 @@ describe('the disk', () => {
     }
     expect(node.probes).toBeGreaterThan(4);
     expect(node.probes).toBeLessThan(10);
+  });
+
+  it('does not stay slow on a node that has dropped its last replica', () => {
+    const node = new Node();
+    node.fsync(400);
+    node.hasReplica = false;
+    expect(node.run(240).fsyncMs).toBe(400);
+    expect(node.run(2_000).fsyncMs).toBe(0);
+  });
+
+  it('is not probed before the controller has compared the length of the WAL with what it knows', () => {
+    const bench = new CoreBench(['a', 'b', 'c']);
+    bench.lead('a', 1);
+    bench.avoid('a');
+    const [, restarted, running] = bench.trio;
+    restarted.restart();
+    const before = [restarted.core.durableLsn, running.core.durableLsn];
+    bench.advance(3_000);
+    expect(restarted.core.durableLsn).toBe(before[0]);
+    expect(running.core.durableLsn).toBeGreaterThan(before[1]!);
   });
 
   it('is probed when a ping asks for that, without asking others', () => {

@@ -25,8 +25,8 @@ export interface MeteredNode {
   readonly diskFull: boolean;
   readonly appendedBytes: number;
   relay(node: string, message: PeerMessage): void;
-  /** Appends a WAL record that changes nothing. */
-  probeDisk(): void;
+  /** Appends a WAL record that changes nothing. Returns false if that is not possible, as on a node without replicas. */
+  probeDisk(): boolean;
 }
 
 /** Measures the condition of one node. */
@@ -142,7 +142,8 @@ export class ConditionMeter {
   #probeIfWanted(): void {
     const isWanted = this.#isProbeAsked || this.#isDiskInQuestion;
     this.#isProbeAsked = false;
-    if (isWanted && !this.#node.diskFull && this.#disk.takeProbe(this.#time)) this.#node.probeDisk();
+    if (!isWanted || this.#node.diskFull || !this.#disk.takeProbe(this.#time)) return;
+    if (!this.#node.probeDisk()) this.#disk.onProbeImpossible();
   }
 
   #pingAll(): void {
