@@ -149,6 +149,15 @@ describe('a node', () => {
     expect(scene.run(LONG_MS)).toEqual({ n1: 'disk_slow' });
   });
 
+  it('is no longer said to hang once its disk has long been merely slow', () => {
+    const scene = new Scene();
+    scene.conditions.set('n1', { stalledMs: 2_000 });
+    scene.run(LONG_MS);
+    scene.conditions.set('n1', { fsyncMs: 400 });
+    expect(scene.run(PROBATION_MS - STEP_MS)).toEqual({ n1: 'disk_stalled' });
+    expect(scene.run(STEP_MS)).toEqual({ n1: 'disk_slow' });
+  });
+
   it('is avoided beside a second sick node of five', () => {
     const scene = new Scene(5);
     scene.conditions.set('n1', { fsyncMs: 400 }).set('n2', { fsyncMs: 300 });

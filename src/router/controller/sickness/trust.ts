@@ -20,6 +20,8 @@ interface History {
   avoidance: Avoidance | null;
   /** When the node was last avoided or trusted. */
   changedAt: number;
+  /** When the node last had the symptom that `avoidance` names. */
+  confirmedAt: number;
   wellSince: number | null;
   relapses: number;
 }
@@ -43,7 +45,7 @@ export class Trust {
 
   /** Continues to avoid a node that an earlier controller has avoided. */
   adopt(now: number, node: string, avoidance: Avoidance): void {
-    this.#histories.set(node, { avoidance, changedAt: now, wellSince: null, relapses: 0 });
+    this.#histories.set(node, { avoidance, changedAt: now, confirmedAt: now, wellSince: null, relapses: 0 });
   }
 
   /** Gives a node the shortest probation again. */
@@ -58,12 +60,13 @@ export class Trust {
     for (const [node, avoidance] of sick) {
       const before = this.#histories.get(node);
       if (before?.avoidance) {
-        if (isNews(before, avoidance)) before.avoidance = avoidance;
+        if (isNews(now, before, avoidance)) before.avoidance = avoidance;
+        if (before.avoidance.reason === avoidance.reason) before.confirmedAt = now;
         before.wellSince = null;
         continue;
       }
       const relapses = before === undefined ? 0 : before.relapses + 1;
-      this.#histories.set(node, { avoidance, changedAt: now, wellSince: null, relapses });
+      this.#histories.set(node, { avoidance, changedAt: now, confirmedAt: now, wellSince: null, relapses });
       changed.push(node);
     }
     for (const [node, history] of this.#histories) {
@@ -94,9 +97,10 @@ function trustedAtOf({ wellSince, relapses }: History): number | null {
 
 /**
  * Returns whether a finding replaces the published one. Each change is a write to the topology store, so findings
- * that alternate while the node stays sick replace each other only if they get worse.
+ * that alternate while the node stays sick replace each other only if they get worse, or if the worse one has
+ * long ended.
  */
-function isNews({ avoidance, wellSince }: History, { reason }: Avoidance): boolean {
+function isNews(now: number, { avoidance, confirmedAt, wellSince }: History, { reason }: Avoidance): boolean {
   const order = AVOIDANCE_REASONS.indexOf(reason) - AVOIDANCE_REASONS.indexOf(avoidance!.reason);
-  return order < 0 || (order > 0 && wellSince !== null);
+  return order < 0 || (order > 0 && (wellSince !== null || now - confirmedAt >= PROBATION_MS));
 }
