@@ -27,7 +27,7 @@ export const SICKNESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'a link counts as cut only if it is silent in both directions',
     breaks: ['G13'],
-    edits: [{ in: 'findLinkSymptoms', variable: 'silentMs', to: 'Math.min(ofA.silentMs, ofB.silentMs)' }],
+    edits: [{ in: 'measure', variable: 'silentMs', to: 'Math.min(ofA.silentMs, ofB.silentMs)' }],
     test: CUT_OFF,
   },
   {

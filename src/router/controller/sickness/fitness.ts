@@ -89,7 +89,6 @@ export function blameLinks(
   voterSets: Iterable<readonly string[]>,
 ): Map<string, Avoidance> {
   const blamed = new Map<string, Avoidance>();
-  if (diagnosis.links.size === 0) return blamed;
   for (const voters of voterSets) {
     const best = Math.min(...voters.map((voter) => leaderFitness(diagnosis, voter, voters)));
     for (const node of voters) {

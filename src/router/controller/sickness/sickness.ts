@@ -82,7 +82,8 @@ export class Sickness {
     const links = this.#assessLinks(now, elapsedMs, findLinkSymptoms(views));
     const diagnosis = { live, nodes, links };
     this.#diagnosis = cluster.isOff || nodes.size + links.size === 0 ? null : diagnosis;
-    this.#sick = worstOf(nodes, blameLinks(diagnosis, cluster.voterSets()), findRelapses(views));
+    const blamed = blameLinks(diagnosis, links.size === 0 ? [] : cluster.voterSets());
+    this.#sick = worstOf(nodes, blamed, findRelapses(views));
     return cluster.isOff ? this.trust.clear() : this.trust.update(now, live, this.#sick);
   }
 

@@ -36,7 +36,7 @@ export interface LinkSymptom {
 
 /** Returns the value that the fraction `rank` of the values is below, rounding towards the lower one. */
 function quantile(values: readonly number[], rank: number): number {
-  return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) * rank)] ?? 0;
+  return Float64Array.from(values).sort()[Math.floor((values.length - 1) * rank)] ?? 0;
 }
 
 function medianOf(views: readonly NodeView[], figure: (view: NodeView) => number): number {
@@ -139,36 +139,37 @@ export function findUnreachable(
   return found;
 }
 
-/** A link as its two nodes report it. */
-interface Link {
-  readonly ends: readonly [NodeView, NodeView];
-  /** What each of `ends` has measured. */
-  readonly reports: readonly [LinkCondition, LinkCondition];
-}
-
-function linksOf(views: readonly NodeView[]): Link[] {
+/** Measures each link that both of its nodes report. A hundred nodes have 5,000, so this allocates little. */
+function linksOf(views: readonly NodeView[]): ReturnType<typeof measure>[] {
   const reported = views.map(({ condition }) => new Map(condition.links.map((link) => [link.node, link])));
-  const links: Link[] = [];
+  const links = [];
   for (const [at, a] of views.entries()) {
-    for (const [before, b] of views.slice(0, at).entries()) {
-      const [ofA, ofB] = [reported[at]!.get(b.id), reported[before]!.get(a.id)];
-      if (ofA !== undefined && ofB !== undefined) links.push({ ends: [a, b], reports: [ofA, ofB] });
+    for (let before = 0; before < at; before++) {
+      const b = views[before]!;
+      const ofA = reported[at]!.get(b.id);
+      const ofB = reported[before]!.get(a.id);
+      if (ofA !== undefined && ofB !== undefined) links.push(measure(a, b, ofA, ofB));
     }
   }
   return links;
 }
 
 /**
- * Returns the work of a link, and its delay beyond what its zones and the pauses of its nodes explain. The gross delay
- * includes those pauses, so that a link is never compared with a figure that is too low.
+ * Returns the silence and the work of the link between `a` and `b`, and its delay beyond what its zones and the pauses
+ * of its nodes explain. The gross delay includes those pauses, so that a link is never compared with a figure that is
+ * too low.
  */
-function measure({ ends: [a, b], reports: [ofA, ofB] }: Link) {
+function measure(a: NodeView, b: NodeView, ofA: LinkCondition, ofB: LinkCondition) {
+  const silentMs = Math.max(ofA.silentMs, ofB.silentMs);
   // A node's own pauses are not in its measurement, but those of the other end are.
   const fromA = ofA.roundTripMs - 2 * b.condition.pauseMs;
   const fromB = ofB.roundTripMs - 2 * a.condition.pauseMs;
   const roundTripMs = Math.max(0, Math.min(fromA, fromB));
   const normalMs = a.zone === b.zone ? 0 : Math.min(ofA.normalRoundTripMs, ofB.normalRoundTripMs);
   return {
+    a,
+    b,
+    silentMs,
     roundTripMs,
     normalMs,
     delayMs: Math.max(0, roundTripMs - normalMs),
@@ -180,7 +181,11 @@ function measure({ ends: [a, b], reports: [ofA, ofB] }: Link) {
 
 /** Returns the links between live nodes that are silent in either direction, or much slower than the better links. */
 export function findLinkSymptoms(views: readonly NodeView[]): LinkSymptom[] {
-  const links = linksOf(views).map((link) => ({ ...link, ...measure(link) }));
+  const links = linksOf(views);
+  const suspects = links.filter(
+    ({ silentMs, delayMs, floorMs }) => silentMs >= LINK_SILENCE_MS || delayMs >= floorMs,
+  );
+  if (suspects.length === 0) return [];
   const busy = busyNodes(views);
   // One sick node of three spoils two thirds of the links, so the median link is no standard.
   const usualMs = quantile(
@@ -191,17 +196,13 @@ export function findLinkSymptoms(views: readonly NodeView[]): LinkSymptom[] {
     links.map(({ work }) => work),
     0.25,
   );
-  return links.flatMap(
-    ({ ends: [a, b], reports: [ofA, ofB], roundTripMs, normalMs, delayMs, floorMs, work }) => {
-      const symptom = { nodes: [a.id, b.id] as const, roundTripMs, expectedMs: normalMs + usualMs };
-      const silentMs = Math.max(ofA.silentMs, ofB.silentMs);
-      if (silentMs >= LINK_SILENCE_MS) {
-        const isCut = Math.min(a.steadyMs, b.steadyMs) >= LINK_SILENCE_MS;
-        return { ...symptom, kind: isCut ? 'cut' : 'late' };
-      }
-      const isExcused =
-        busy.has(a.id) || busy.has(b.id) || isBusy(work, usualWork, BUSY_LINK_BYTES_PER_SECOND);
-      return isSlow(delayMs, usualMs, floorMs) && !isExcused ? { ...symptom, kind: 'slow' } : [];
-    },
-  );
+  return suspects.flatMap(({ a, b, silentMs, roundTripMs, normalMs, delayMs, floorMs, work }) => {
+    const symptom = { nodes: [a.id, b.id] as const, roundTripMs, expectedMs: normalMs + usualMs };
+    if (silentMs >= LINK_SILENCE_MS) {
+      const isCut = Math.min(a.steadyMs, b.steadyMs) >= LINK_SILENCE_MS;
+      return { ...symptom, kind: isCut ? 'cut' : 'late' };
+    }
+    const isExcused = busy.has(a.id) || busy.has(b.id) || isBusy(work, usualWork, BUSY_LINK_BYTES_PER_SECOND);
+    return isSlow(delayMs, usualMs, floorMs) && !isExcused ? { ...symptom, kind: 'slow' } : [];
+  });
 }
