@@ -210,6 +210,7 @@ export class ScriptedCluster {
         diskBytes: 0,
         diskFull: node.diskFull,
         durableLsn: 0,
+        ...(node.condition && { condition: node.condition }),
         figures: [...node.replicas.values()].map(({ partition, ledEpoch }) => ({
           partition,
           bytes: 0,

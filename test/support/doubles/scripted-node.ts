@@ -8,6 +8,7 @@ import { mayCreateReplica } from '../../../src/common/replica-id.ts';
 import type { PartitionRecord, Replica, Topology } from '../../../src/common/topology.ts';
 import { neverHadLeader } from '../../../src/router/controller/state/record-rules.ts';
 import type {
+  NodeCondition,
   Prepare,
   ReplicaReport,
   ReplicaState,
@@ -50,6 +51,8 @@ export class ScriptedNode {
   up = true;
   draining = false;
   diskFull = false;
+  /** What its heartbeats say about its disk, process and links. Null for a node that reports none. */
+  condition: NodeCondition | null = null;
   /** Started to join a cluster that exists. */
   joins = false;
   /** Requests per second of the partitions that it leads. */

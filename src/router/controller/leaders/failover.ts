@@ -372,8 +372,12 @@ function awaitsFitterVoter(context: Context, state: PartitionState, now: number,
 function awaitsOldLeader(context: Context, state: PartitionState, now: number, replies: Replies): boolean {
   const change = state.change;
   if (change === null || change.unplanned) return false;
-  // A sick leader answers slowly. It has acknowledged nothing that the level target lacks, so its reply is not needed.
-  if (change.reason === 'avoid' && change.isTargetLevel && replies.has(change.target)) return false;
+  // A sick leader answers slowly. It has acknowledged nothing that the level target lacks, so its reply is not
+  // needed, unless the target has got stuck and its reply may be left out.
+  if (change.reason === 'avoid' && change.isTargetLevel && replies.has(change.target)) {
+    const target = state.record!.voters.find(({ id }) => id === change.target);
+    if (target !== undefined && !isStuck(context, state, target.node)) return false;
+  }
   const isLeaderStuck = isStuck(context, state, change.leader.node);
   if (replies.has(change.leader.replica) && !isLeaderStuck) return false;
   const since = change.reservedAt ?? now;

@@ -23,11 +23,12 @@ export function assessNodes(context: Context, now: number): void {
   const changed = sickness.assess(now, {
     isOff: store.moveSettings().ignoreSickNodes === true,
     routers: context.runningRouters.map(({ id }) => id),
+    // A node whose control stream is about to open or reopen counts, or its leaders would seem stuck when it does.
     liveNodes: () =>
       nodes
-        .attached()
-        .filter(({ id }) => nodes.isAlive(id))
-        .map(({ id, register }) => ({ id, zone: register.zone })),
+        .watchedIds()
+        .filter((id) => nodes.isAlive(id))
+        .map((id) => ({ id, zone: nodes.get(id)?.register.zone ?? '' })),
     voterSets: () => {
       const sets = [...partitions.values()].flatMap((state) =>
         state.record ? [voterNodes(context, state).sort()] : [],

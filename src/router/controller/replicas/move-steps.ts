@@ -9,7 +9,9 @@
 
 import { backoff } from '../../../common/backoff.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
+import { FITNESS } from '../sickness/index.ts';
 import { type Context, emit, type MovePlan, type PartitionState, type VoterMove } from '../state/index.ts';
+import { isLost } from './lost-nodes.ts';
 import { isMovePossible, lostVoter, unhealthyVoter } from './reconfiguration.ts';
 
 /**
@@ -86,11 +88,26 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
       return `the disk of ${move.to} was full; retrying in ${Math.ceil((until - now) / 1_000)} s`;
     if (context.nodes.isDraining(move.to)) return `${move.to} is being stopped`;
     const avoidance = context.sickness.trust.avoidanceOf(move.to);
-    if (avoidance !== null) return `${move.to} is avoided as sick: ${avoidance.evidence}`;
+    if (avoidance !== null && !mayRestoreOnAvoided(context, record.leader.node, move, now))
+      return `${move.to} is avoided as sick: ${avoidance.evidence}`;
   }
   if (now < state.changeNotBefore)
     return 'the new replica did not catch up in time; the move will be retried';
   return '';
+}
+
+/**
+ * Returns whether a move may go to a node although that is avoided. The node may stay slow for good, and a slow
+ * replica is better than a lost one.
+ */
+function mayRestoreOnAvoided(
+  context: Context,
+  leader: string,
+  { from, to }: VoterMove,
+  now: number,
+): boolean {
+  if (from === null || !isLost(context, now, from)) return false;
+  return context.sickness.transferFitness(leader, to!) <= FITNESS.slow;
 }
 
 function isDiskFull({ nodes }: Context, node: string | null): boolean {
