@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { missingTmpfsDisk } from '../../lab/chaos/os/mounts.ts';
+import { missingTmpfsDisk, type TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { DISK_FLOOR_BYTES_MIN, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { faultTest } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
@@ -20,28 +20,48 @@ import {
 
 const TEST_MS = 480_000;
 
-/** Puts incompressible values until one is refused. Resolves with the number of bytes that were sent. */
-async function fill(
+/** Puts a mebibyte of incompressible values, and resolves with the codes of the errors. */
+async function putRound(
   { values }: Client,
+  round: number,
   valueBytes: number,
-  options: () => { ttlMs?: number } = () => ({}),
-): Promise<number> {
-  const count = Math.ceil(MIB / valueBytes);
+  options = {},
+): Promise<unknown[]> {
+  const puts = Array.from({ length: Math.ceil(MIB / valueBytes) }, (_, at) =>
+    values.put(`data:${round}:${at}`, randomBytes(valueBytes), options),
+  );
+  return (await Promise.allSettled(puts)).flatMap((put) =>
+    put.status === 'rejected' ? [put.reason.code] : [],
+  );
+}
+
+/** Puts values until one is refused. Resolves with the number of bytes that were stored. */
+async function fill(db: Client, valueBytes: number): Promise<number> {
   for (let round = 0; ; round++) {
-    const puts = Array.from({ length: count }, (_, at) =>
-      values.put(`data:${round}:${at}`, randomBytes(valueBytes), options()),
-    );
-    const errors = (await Promise.allSettled(puts)).flatMap((put) =>
-      put.status === 'rejected' ? [put.reason.code] : [],
-    );
+    const errors = await putRound(db, round, valueBytes);
     if (errors.length === 0) continue;
     expect(new Set(errors)).toEqual(new Set(['DISK_FULL']));
     return round * MIB;
   }
 }
 
+/** Starts one node on a disk of 400 MiB, and waits until its WAL has taken its own reserve. */
+async function startAlone(): ReturnType<typeof startOnDisks> {
+  const started = await startOnDisks(1, () => 400 * MIB);
+  await eventually(
+    "the WAL's reserve",
+    (say) => freeBytesOf(started.disks[0]!) < 360 * MIB || say('it is incomplete'),
+  );
+  return started;
+}
+
+/** Fills a disk as another program would, until `bytes` are free. */
+function leaveFree(disk: TmpfsDisk, bytes: number): void {
+  writeFileSync(join(disk.path, 'ballast'), Buffer.alloc(freeBytesOf(disk) - bytes));
+}
+
 /** Waits until each disk has at least this much free space above its reserve. */
-async function whenFreed(disks: Parameters<typeof freeBytesOf>[0][], bytes: number): Promise<void> {
+async function whenFreed(disks: TmpfsDisk[], bytes: number): Promise<void> {
   const roomOf = (): number[] => disks.map((disk) => freeBytesOf(disk) - DISK_RESERVE_BYTES);
   await eventually(
     `${bytes} free bytes`,
@@ -51,9 +71,9 @@ async function whenFreed(disks: Parameters<typeof freeBytesOf>[0][], bytes: numb
 }
 
 const SHAPES: [name: string, valueBytes: number, diskMib: number[]][] = [
-  ['small values on one node', 1_000, [480]],
+  ['small values on one node', 900, [480]],
   ['large values on three nodes', MIB / 4, [400, 400, 400]],
-  ['small values on three nodes, of which two are full', 2_000, [380, 400, 1_024]],
+  ['small values on three nodes, of which two are full', 900, [360, 376, 1_024]],
 ];
 
 for (const [name, valueBytes, diskMib] of SHAPES)
@@ -79,20 +99,24 @@ for (const [name, valueBytes, diskMib] of SHAPES)
     TEST_MS,
   );
 
-for (const valueBytes of [1_000, MIB / 4])
+for (const valueBytes of [900, MIB / 4])
   faultTest(
     missingTmpfsDisk(),
     `gets the space of values of ${valueBytes} bytes back when they expire`,
     async () => {
-      const { disks, db } = await startOnDisks(1, () => 400 * MIB);
-      const expiresAt = Date.now() + 45_000;
-      const bytes = await fill(db, valueBytes, () => ({ ttlMs: Math.max(1, expiresAt - Date.now()) }));
+      const { cluster, disks, db } = await startAlone();
+      for (let round = 0; round < 48; round++)
+        expect(await putRound(db, round, valueBytes, { ttlMs: 30_000 })).toEqual([]);
+      // The node is down while its disk fills, so that it cannot expire the last values before.
+      await cluster.nodes[0]!.kill('SIGTERM');
+      leaveFree(disks[0]!, DISK_RESERVE_BYTES - 16 * MIB);
+      await cluster.nodes[0]!.start();
       await eventually(
         'the expiry',
         async (say) => (await db.values.count('data:')) === 0 || say('values remain'),
         120_000,
       );
-      await whenFreed(disks, bytes);
+      await whenFreed(disks, 16 * MIB);
       await whenWritable(db);
     },
     TEST_MS,
@@ -102,18 +126,14 @@ faultTest(
   missingTmpfsDisk(),
   'stops a flood of deletes that free nothing at the floor, and goes on when there is space',
   async () => {
-    const { cluster, disks, db } = await startOnDisks(1, () => 400 * MIB);
+    const { cluster, disks, db } = await startAlone();
     const [disk] = disks;
     const { pid } = cluster.nodes[0]!;
     await db.values.put('kept', Buffer.of(1));
-    await eventually("the WAL's reserve", (say) => freeBytesOf(disk!) < 361 * MIB || say('it is incomplete'));
-    writeFileSync(
-      join(disk!.path, 'ballast'),
-      Buffer.alloc(freeBytesOf(disk!) - DISK_FLOOR_BYTES_MIN - 4 * MIB),
-    );
+    leaveFree(disk!, DISK_FLOOR_BYTES_MIN + 4 * MIB);
     // Each of these deletes leaves a record of its idempotency key.
     const flood = async (): Promise<never> => {
-      for (;;) await db.values.delete(randomBytes(900), { idempotencyKey: randomBytes(64).toString('hex') });
+      for (;;) await db.values.delete(randomBytes(900), { idempotencyKey: randomBytes(16).toString('hex') });
     };
     const least = await watchFreeBytes(disk!, async () => {
       const errors = await Promise.all(

@@ -16,8 +16,8 @@ const tableBytes = (fixture: ValueLogFixture): number =>
     .reduce((sum, path) => sum + (fs.statSync(path, { throwIfNoEntry: false })?.size ?? 0), 0);
 
 /** Opens a store whose disk has this much free space, and returns a function that waits for several passes. */
-async function reopen(fixture: ValueLogFixture, freeBytes: number): Promise<() => Promise<void>> {
-  const diskSpace = vi.fn(() => ({ freeBytes, reserveBytes: RESERVE_BYTES }));
+async function reopen(fixture: ValueLogFixture, disk: { freeBytes: number }): Promise<() => Promise<void>> {
+  const diskSpace = vi.fn(() => ({ ...disk, reserveBytes: RESERVE_BYTES }));
   await fixture.open({ diskSpace, reclaimPauseMs: 2 });
   return async () => {
     diskSpace.mockClear();
@@ -35,10 +35,23 @@ describe('the tables of a store on a full disk', () => {
     await fixture.put(KEYS, smallValue);
     if (isFlushed) await fixture.sync();
     await fixture.delete(deleted);
-    await reopen(fixture, RESERVE_BYTES - 1);
+    await reopen(fixture, { freeBytes: RESERVE_BYTES - 1 });
     const liveBytes = 530 * (KEYS.length - deleted.length);
     await soon(() => expect(tableBytes(fixture)).toBeLessThan(liveBytes + 128 * KIB));
     expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it('shrink after deletes that come long after the disk has got a little room', async () => {
+    const fixture = await new ValueLogFixture().open();
+    await fixture.put(KEYS, smallValue);
+    const disk = { freeBytes: RESERVE_BYTES - 1 };
+    const awaitPasses = await reopen(fixture, disk);
+    await awaitPasses();
+    disk.freeBytes = RESERVE_BYTES + KIB;
+    const now = performance.now.bind(performance);
+    vi.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000);
+    await fixture.delete(KEYS);
+    await soon(() => expect(tableBytes(fixture)).toBeLessThan(600 * KIB));
   });
 
   it.each([
@@ -49,7 +62,7 @@ describe('the tables of a store on a full disk', () => {
     const fixture = await new ValueLogFixture().open();
     await fixture.put(KEYS, smallValue);
     await fixture.delete(deleted);
-    const awaitPasses = await reopen(fixture, freeBytes);
+    const awaitPasses = await reopen(fixture, { freeBytes });
     const tables = fixture.paths('.ldb');
     await awaitPasses();
     expect(fixture.paths('.ldb')).toEqual(tables);

@@ -235,7 +235,7 @@ export class LevelStore implements Store {
       () => this.#collect(),
     );
     void reader.repeat(
-      () => this.#options.reclaimPauseMs,
+      () => this.#reclaimer.pauseMs(),
       async () => (this.#isWritable() && !this.#writer.isBehind ? this.#reclaimer.step() : undefined),
     );
   }

@@ -18,8 +18,12 @@ const SAMPLES_PER_TABLE = 32;
 const GARBAGE_BYTES_MIN = 64 * 1024;
 /** Once the disk has room again, a table is compacted only if this share of it is garbage. */
 const GARBAGE_SHARE_WITH_ROOM = 1 / 4;
-/** Passes go on for this long after the disk was last full, or a pass last freed space, because deletes may go on too. */
+/**
+ * Deletes may go on after the disk has room again. So passes do too: until twice the reserve has been free for this long, and
+ * none has freed space for this long.
+ */
 const ACTIVE_MS = 60_000;
+const PAUSE_FACTOR_WITH_ROOM = 5;
 /**
  * LevelDB ends a table once it overlaps ten tables of the next level (`MaxGrandParentOverlapBytes`), and a table at each
  * end can add to that.
@@ -91,12 +95,20 @@ export class Reclaimer {
     return freeBytes - this.workingBytes >= (this.#host.hasSnapshot() ? reserveBytes : 0);
   }
 
-  /** Makes a pass over all tables, if the disk is or has just been full, and there may be new garbage. */
+  /** Returns the time until `step` should be called again. Each pass flushes the memtable, so they are rarer during writes. */
+  pauseMs(): number {
+    const isRelaxed = performance.now() < this.#activeUntil && !this.#isDiskFull;
+    return this.#options.reclaimPauseMs * (isRelaxed ? PAUSE_FACTOR_WITH_ROOM : 1);
+  }
+
+  /** Makes a pass over all tables, if the disk is or has been full, and there may be new garbage. */
   async step(): Promise<void> {
     const { recent, tables } = this.#reader;
-    if (this.#isDiskFull) this.#activeUntil = performance.now() + ACTIVE_MS;
-    if (performance.now() >= this.#activeUntil || recent.sequence === this.#checkedSequence || !this.#hasRoom)
-      return;
+    const { freeBytes, reserveBytes } = this.#diskSpace();
+    const now = performance.now();
+    const hasBeenFull = this.#activeUntil > 0;
+    if (freeBytes < reserveBytes * (hasBeenFull ? 2 : 1)) this.#activeUntil = now + ACTIVE_MS;
+    if (now >= this.#activeUntil || recent.sequence === this.#checkedSequence || !this.#hasRoom) return;
     let { sequence } = recent;
     await this.#host.sync();
     const { bytes, list } = tables.set;
