@@ -170,7 +170,7 @@ export class NodeCore implements Host {
     );
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
     this.archiveRetention = new ArchiveRetention(this, this.replicas.byPartition, this.#checkpoints);
-    this.#walRelease = new WalRelease(this, this.replicas.byPartition, this.#checkpoints);
+    this.#walRelease = new WalRelease(this, this.#checkpoints);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
       this.#requests.oldestAgeMs(this.now),
     );

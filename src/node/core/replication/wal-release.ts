@@ -7,10 +7,11 @@
 import type { WantedEntries } from '../../wal/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Checkpoints } from './checkpoints.ts';
-import { RECENTLY_SEEN_MS } from './leader.ts';
-import type { Replica } from './replica.ts';
+import { type Leader, RECENTLY_SEEN_MS } from './leader.ts';
 
-type ReleaseHost = Pick<Host, 'now' | 'options' | 'diskReserve'>;
+interface ReleaseHost extends Pick<Host, 'now' | 'options' | 'diskReserve'> {
+  leaderships(): readonly { readonly leader: Leader }[];
+}
 
 /** The part of `walRetentionBytes` that is kept in any case. */
 const KEPT_FRACTION = 1 / 8;
@@ -20,7 +21,6 @@ const CHECKPOINT_INTERVAL_MS = 2_000;
 /** Decides how much of one node's WAL survives the checkpoints on a full disk. */
 export class WalRelease {
   readonly #host: ReleaseHost;
-  readonly #replicas: ReadonlyMap<number, Replica>;
   readonly #checkpoints: Checkpoints;
   /** The size of the WAL before the first removal on the full disk. Null unless there has been such a removal. */
   #bytesBefore: number | null = null;
@@ -28,9 +28,8 @@ export class WalRelease {
   /** True if the last checkpoint has kept entries for a voter, which a later one may be able to drop. */
   #hasKeptForVoter = false;
 
-  constructor(host: ReleaseHost, replicas: ReadonlyMap<number, Replica>, checkpoints: Checkpoints) {
+  constructor(host: ReleaseHost, checkpoints: Checkpoints) {
     this.#host = host;
-    this.#replicas = replicas;
     this.#checkpoints = checkpoints;
   }
 
@@ -53,8 +52,9 @@ export class WalRelease {
     const { now, options } = this.#host;
     const floors = new Map(archived?.floors);
     this.#hasKeptForVoter = false;
-    for (const [partition, { leaderRole, log }] of this.#replicas) {
-      for (const { isVoter, match, lastSeenAt } of leaderRole?.progress.values() ?? []) {
+    for (const { leader } of this.#host.leaderships()) {
+      const { partition, log } = leader.replica;
+      for (const { isVoter, match, lastSeenAt } of leader.progress.values()) {
         if (!isVoter || match >= log.lastIndex || now - lastSeenAt > RECENTLY_SEEN_MS) continue;
         floors.set(partition, Math.min(match + 1, floors.get(partition) ?? Number.POSITIVE_INFINITY));
         this.#hasKeptForVoter = true;
