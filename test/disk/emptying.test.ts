@@ -55,9 +55,9 @@ async function startAlone(): ReturnType<typeof startOnDisks> {
   return started;
 }
 
-/** Fills a disk as another program would, until `bytes` are free. */
+/** Fills a disk as another program would, until at most `bytes` are free. */
 function leaveFree(disk: TmpfsDisk, bytes: number): void {
-  writeFileSync(join(disk.path, 'ballast'), Buffer.alloc(freeBytesOf(disk) - bytes));
+  writeFileSync(join(disk.path, 'ballast'), Buffer.alloc(Math.max(0, freeBytesOf(disk) - bytes)));
 }
 
 /** Waits until each disk has at least this much free space above its reserve. */
@@ -86,10 +86,12 @@ for (const [name, valueBytes, diskMib] of SHAPES)
       await Promise.all(cluster.nodes.map((node) => node.kill()));
       await Promise.all(cluster.nodes.map((node) => node.start()));
       const pids = cluster.nodes.map(({ pid }) => pid);
+      // A compaction that has ended since may have borrowed the last space, so keep the small disks full.
+      for (const disk of disks.slice(0, 2)) leaveFree(disk, DISK_RESERVE_BYTES - 4 * MIB);
       const least = await watchFreeBytes(disks[0]!, async () => {
         await db.values.clear('data:');
-        // The values took as much again in the WAL, which keeps 40 MiB.
-        await whenFreed(disks, bytes);
+        // The margin is for the WAL of the deletes, and for tables with too little garbage to be compacted.
+        await whenFreed(disks, 0.75 * bytes - 4 * MIB);
       });
       expect(least).toBeGreaterThan(DISK_FLOOR_BYTES_MIN);
       await whenWritable(db);
