@@ -457,7 +457,7 @@ export class NodeCore implements Host {
       this.event({ level: full ? 'error' : 'info', event: full ? 'disk_full' : 'disk_ok' });
     if (full && !this.diskFull) this.#diskFullAt = this.now;
     this.diskFull = full;
-    if (this.diskReserve.update(full, hasRoomForRemovals))
+    if (this.diskReserve.update(full, hasRoomForRemovals, this.now))
       for (const { follower } of this.replicas.drivers.values()) follower.repeatReply();
   }
 

@@ -90,7 +90,7 @@ describe('a partition with full disks', () => {
     expect(new Set(outcomes)).toEqual(new Set(['quorum', 'OVERLOADED']));
     bench.fill('a', 0);
     expect(bench.write('delete')).toBe('OVERLOADED');
-    bench.advance(10_000);
+    bench.advance(30_000);
     expect(bench.write('delete')).toBe('DISK_FULL');
   });
 

@@ -6,8 +6,11 @@
 import type { DiskState } from '../../../wire/protocol/index.ts';
 import { type Command, keyCommands } from './entry.ts';
 
-/** After a removal, a lack of space counts as temporary for this long, because the removal is still freeing space. */
-const FREEING_MS = 10_000;
+/**
+ * When a full disk falls below the floor, that counts as temporary for this long. A compaction may have borrowed the space,
+ * or removals may be about to free it.
+ */
+const TEMPORARY_MS = 30_000;
 
 /** Returns the message of `DISK_FULL`. `subject` names the disk or the disks. */
 export function describeFullDisk(isExhausted: boolean, subject = "the leader's disk"): string {
@@ -36,11 +39,13 @@ export class DiskReserve {
   isExhausted = false;
   /** The time of the last removal since the disk became full. */
   removedAt = Number.NEGATIVE_INFINITY;
+  #temporaryUntil = Number.NEGATIVE_INFINITY;
 
   /** Records a measurement. `hasRoom` says whether a full disk still has room for removals. Returns true after a change. */
-  update(isFull: boolean, hasRoom: boolean): boolean {
+  update(isFull: boolean, hasRoom: boolean, now: number): boolean {
     const isExhausted = isFull && !hasRoom;
     const hasChanged = isFull !== this.isInUse || isExhausted !== this.isExhausted;
+    if (hasChanged) this.#temporaryUntil = this.isInUse ? now + TEMPORARY_MS : Number.NEGATIVE_INFINITY;
     this.isInUse = isFull;
     this.isExhausted = isExhausted;
     if (!isFull) this.removedAt = Number.NEGATIVE_INFINITY;
@@ -52,9 +57,9 @@ export class DiskReserve {
     if (this.isInUse) this.removedAt = now;
   }
 
-  /** Returns the state that clients and leaders are told. While removals are freeing space, further ones should retry. */
+  /** Returns the state that clients and leaders are told. While a lack of space is temporary, removals should retry. */
   stateAt(now: number): DiskState {
     if (!this.isInUse) return 'DISK_WRITABLE';
-    return this.isExhausted && now - this.removedAt > FREEING_MS ? 'DISK_EXHAUSTED' : 'DISK_IN_RESERVE';
+    return this.isExhausted && now > this.#temporaryUntil ? 'DISK_EXHAUSTED' : 'DISK_IN_RESERVE';
   }
 }
