@@ -146,6 +146,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
       replaceController(trial);
       trial.requireGuarantee();
       expect([trial.epochs, Object.keys(trial.avoided)]).toEqual([epochs, ['n1']]);
+      expect(trial.countEvents('node_avoided'), 'the new controller need not find it again').toBe(1);
       trial.cure();
       trial.until('n1 leads again', 40_000, () => trial.leaders.includes('n1'));
       expect(trial.avoided).toEqual({});
