@@ -42,6 +42,7 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     run: 'r2',
     formerRuns: [{ incarnation: 'h', boot: 4, run: 'r1' }],
     membership: 'NODE_LEAVING' as const,
+    avoided: { reason: 'disk_slow' as const, evidence: 'its fsyncs take 400 ms' },
     protocol: 6,
   };
   return {
@@ -52,7 +53,14 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     archives: { targets: ['0123abcd'] },
     replicationFactor: 3,
     acks: { cluster: 'ACK_LEADER', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] },
-    moves: { bytesPerSecond: 2 ** 40, perNode: 3, lostAfterSeconds: 60, automatic: true, leaderZone: 'a' },
+    moves: {
+      bytesPerSecond: 2 ** 40,
+      perNode: 3,
+      lostAfterSeconds: 60,
+      automatic: true,
+      leaderZone: 'a',
+      ignoreSickNodes: true,
+    },
     routers: [],
     access: null,
     full,

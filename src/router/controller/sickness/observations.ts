@@ -6,7 +6,7 @@ import type { NodeCondition } from '../../../wire/protocol/index.ts';
 
 /** A longer gap between two heartbeats means that the node, or its stream to the controller, was interrupted. */
 const HEARTBEAT_GAP_MS_MAX = 500;
-/** The time that the other processes get to reconnect to a node that has started, or was declared dead. */
+/** The time that the other processes get to reconnect to a node that has started, or was long interrupted. */
 const RECONNECT_MS = 2_000;
 /** A router's report counts for this long. */
 const ROUTER_REPORT_MS = 2_000;
@@ -82,7 +82,6 @@ export class Observations {
   onRevived(now: number, id: string): void {
     const node = this.#nodes.get(id);
     if (node === undefined) return;
-    node.steadySince = now + RECONNECT_MS;
     node.lapsesAt = [...node.lapsesAt.filter((at) => now - at < LAPSE_MS), now];
     node.hasJustLapsed = true;
   }

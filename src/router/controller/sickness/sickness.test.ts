@@ -175,6 +175,16 @@ describe('a node', () => {
     scene.run(LONG_MS);
     expect(lapse('n1', 'n2')).toEqual({});
   });
+
+  it('is not avoided for its lapses on a machine that makes the other nodes pause too', () => {
+    const scene = new Scene();
+    for (const id of scene.ids) scene.conditions.set(id, { pauseMs: 100 });
+    for (let lapse = 0; lapse < 3; lapse++) {
+      scene.run(1_000);
+      scene.sickness.observations.onRevived(scene.now, 'n1');
+    }
+    expect(scene.run(STEP_MS)).toEqual({});
+  });
 });
 
 describe('links', () => {
@@ -191,6 +201,13 @@ describe('links', () => {
     expect(scene.run(LONG_MS)).toEqual({});
     expect(scene.fitness()).toEqual([FITNESS.well, FITNESS.well, FITNESS.well]);
     expect(scene.sickness.transferFitness('n2', 'n1')).toBe(FITNESS.stuck);
+  });
+
+  it('stay cut although a node at their end is briefly taken for dead', () => {
+    const scene = new Scene();
+    scene.setLinks('n1', ['n2', 'n3'], { silentMs: 1_100 });
+    scene.sickness.observations.onRevived(scene.now, 'n2');
+    expect(scene.run(STEP_MS)).toEqual({ n1: 'links_cut' });
   });
 
   it('are not cut by the silence of a node that is itself paused', () => {

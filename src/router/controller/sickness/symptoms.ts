@@ -101,9 +101,11 @@ export function findSlowNodes(views: readonly NodeView[]): Map<string, Avoidance
   return found;
 }
 
-/** Returns the nodes that have just come back from a repeated lapse, while most nodes have had none. */
+/** Returns the nodes that have just come back from a repeated lapse, while most nodes neither lapse nor pause. */
 export function findRelapses(views: readonly NodeView[]): Map<string, Avoidance> {
-  const isCommon = medianOf(views, ({ lapses }) => lapses) > 0;
+  const isCommon =
+    medianOf(views, ({ lapses }) => lapses) > 0 ||
+    medianOf(views, ({ pausePeakMs }) => pausePeakMs) >= SLOW_PAUSE_MS;
   const relapsed = views.filter(({ lapses, hasJustLapsed }) => hasJustLapsed && lapses > 1 && !isCommon);
   return new Map(
     relapsed.map(({ id, lapses }) => [
