@@ -75,6 +75,7 @@ const OPTIONAL = {
   Rows: ['index', 'count', 'view', 'packed', 'backup'],
   Changes: ['more', 'archive', 'time', 'clock', 'stamp'],
   SnapshotPartition: ['time'],
+  MovesReply: ['avoidsSickNodes'],
   PeerMessage: ['relayed'],
   Append: ['traces', 'archivedIndex', 'reserveIndex'],
   ReplicaReport: ['lacksArchiveLog'],

@@ -4,7 +4,7 @@
 
 import type { MovesSummary } from '../../admin/reports/index.ts';
 import { formatBytes, formatSeconds } from '../../common/format.ts';
-import type { Move } from '../../wire/protocol/index.ts';
+import type { Move, MovesReply } from '../../wire/protocol/index.ts';
 import { formatBar, plural } from '../shared/index.ts';
 
 function moveText({ partition, from, to, bytes }: Move): string {
@@ -122,16 +122,12 @@ export function planOutcomeText(summary: MovesSummary, emptyText: string): strin
   );
 }
 
-/** Formats the move settings for `rebalance --show`. A router that omits `ignoreSickNodes` is too old to avoid any. */
-export function settingsText({ settings, replicationFactor }: MovesSummary): string {
-  const {
-    bytesPerSecond,
-    perNode,
-    lostAfterSeconds,
-    automatic,
-    leaderZone,
-    ignoreSickNodes = true,
-  } = settings;
+/** Formats the move settings for `rebalance --show`. */
+export function settingsText(
+  { settings, replicationFactor }: MovesSummary,
+  { avoidsSickNodes }: MovesReply,
+): string {
+  const { bytesPerSecond, perNode, lostAfterSeconds, automatic, leaderZone } = settings;
   const lost = lostAfterSeconds === 0 ? 'never' : `after ${formatSeconds(lostAfterSeconds)}`;
   return [
     `Each partition is on ${replicationFactor} nodes.`,
@@ -141,6 +137,6 @@ export function settingsText({ settings, replicationFactor }: MovesSummary): str
     leaderZone
       ? `Leaders are in zone ${leaderZone} wherever a voter there is healthy.`
       : 'Leaders are in any zone.',
-    `Sick nodes are ${ignoreSickNodes ? 'not ' : ''}avoided.`,
+    `Sick nodes are ${avoidsSickNodes ? '' : 'not '}avoided.`,
   ].join('\n');
 }

@@ -176,7 +176,7 @@ async function configure(flags: RebalanceFlags): Promise<MovesReply> {
   const reply = await requestMoves(flags, { order: 'MOVES_CONFIGURE', settings, replicationFactor });
   // An older router silently ignores the settings that it does not know, so check that the reply includes them.
   if (leaderZone && !reply.settings?.leaderZone) throw unsupportedSetting('a leader zone');
-  if (avoidSickNodes !== undefined && reply.settings?.ignoreSickNodes === undefined)
+  if (avoidSickNodes !== undefined && !reply.avoidsSickNodes && !reply.settings?.ignoreSickNodes)
     throw unsupportedSetting('avoiding sick nodes');
   return reply;
 }
@@ -215,12 +215,16 @@ async function startOrAbort(flags: RebalanceFlags): Promise<number> {
 }
 
 async function rebalance(flags: RebalanceFlags): Promise<number> {
-  const printReply = async (reply: Promise<MovesReply>, text: (summary: MovesSummary) => string) => {
+  const printReply = async (
+    reply: Promise<MovesReply>,
+    text: (summary: MovesSummary, reply: MovesReply) => string,
+  ) => {
     const summary = summarizeMoves(await reply);
-    await printResult(flags, summary, text(summary));
+    await printResult(flags, summary, text(summary, await reply));
     return EXIT.OK;
   };
-  const overview = (summary: MovesSummary) => [settingsText(summary), ...movesLines(summary)].join('\n');
+  const overview = (summary: MovesSummary, reply: MovesReply) =>
+    [settingsText(summary, reply), ...movesLines(summary)].join('\n');
   if (isChange(flags)) return printReply(configure(flags), settingsText);
   if (flags.show) return printReply(requestMoves(flags, { order: 'MOVES_TELL' }), overview);
   if (flags.plan) return printReply(requestMoves(flags, { order: 'MOVES_PREVIEW' }), planText);

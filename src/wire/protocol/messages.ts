@@ -1154,6 +1154,7 @@ export interface MovesReply {
   bytesPerSecond: number; // Rate at which row data was copied in the last few seconds, summed over all nodes.
   plan: string; // Id of the plan that this reply describes. For MOVES_RUN and MOVES_ABORT, the plan that the command created, joined or ended. Empty if there is no plan, and then `moves` is empty too.
   overfull: readonly OverfullNode[]; // The nodes that hold more voters than their share allows, now or, for a preview, after the planned moves.
+  avoidsSickNodes?: boolean; // False if the rule for sick nodes is off, or the router is older than protocol 8.
 }
 /** A node that holds more voters than its share allows. This happens when partitions need a voter in its zone and the zone has no other node to take them. */
 export interface OverfullNode {

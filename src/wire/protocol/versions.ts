@@ -34,7 +34,8 @@
  *         which earlier versions ignore
  *         Also BackupTargetReport.state and BackupsRequest.start_failure, which earlier versions ignore
  *         Also PeerMessage.ping and pong, which nodes send only to peers of this version; and Heartbeat.condition,
- *         NodeRecord.avoided and MoveSettings.ignore_sick_nodes, which earlier versions ignore
+ *         NodeRecord.avoided, MoveSettings.ignore_sick_nodes and MovesReply.avoids_sick_nodes,
+ *         which earlier versions ignore
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`

@@ -230,8 +230,8 @@ export class MoveCommands {
     return {
       ...status,
       moves: status.moves.map((move) => this.#toWireMove(move, sizes)),
-      // Callers take a reply without `ignoreSickNodes` for that of an older router.
-      settings: { ignoreSickNodes: false, ...store.moveSettings() },
+      settings: store.moveSettings(),
+      avoidsSickNodes: !store.moveSettings().ignoreSickNodes,
       replicationFactor: store.cluster()!.replicationFactor,
       choices: [],
       bytesPerSecond: Math.round(this.#meter.rate),
