@@ -92,6 +92,11 @@ function unconfirmedPartitions({ partitions }: Context): Set<number> {
   return unconfirmed;
 }
 
+/** Returns the ids of the nodes in `goal` that are avoided as sick. */
+function avoidedNodes({ sickness }: Context, goal: PlacementGoal): string[] {
+  return goal.nodes.map(({ id }) => id).filter((id) => sickness.isAvoided(id));
+}
+
 /** Returns a cache key that changes whenever planning for `goal` could give a different result. */
 export function planningKey(context: Context, goal: PlacementGoal): string {
   return `${context.moves.configurationChanges} ${unconfirmedPartitions(context).size} ${JSON.stringify(goal)}`;
@@ -130,16 +135,24 @@ export function knownVoters(context: Context, moves: readonly VoterMove[] = []):
 function planFor(context: Context, goal: PlacementGoal, kept: readonly VoterMove[] = []): PlacementPlan {
   if (goal.nodes.length === 0) return { moves: [], stuck: [] };
   const current = knownVoters(context, kept);
-  const { moves, stuck } = planMoves(current, { ...goal, partitions: current.length });
+  const avoided = new Set(avoidedNodes(context, goal));
+  const { moves, stuck } = planMoves(current, { ...goal, partitions: current.length, avoided });
   const unconfirmed = unconfirmedPartitions(context);
-  if (unconfirmed.size === 0) return { moves: composeMoves([...kept, ...moves]), stuck };
+  if (unconfirmed.size === 0) return { moves: composeMoves([...kept, ...moves], avoided), stuck };
   const goalNodes = new Set(goal.nodes.map(({ id }) => id));
   const isNeeded = ({ partition, from, to }: VoterMove): boolean =>
     !unconfirmed.has(partition) && (to === null || from === null || !goalNodes.has(from));
   return {
-    moves: composeMoves([...kept, ...moves.filter(isNeeded)]),
+    moves: composeMoves([...kept, ...moves.filter(isNeeded)], avoided),
     stuck: stuck.filter(({ partition }) => !unconfirmed.has(partition)),
   };
+}
+
+/** Returns whether a move adds a missing voter or vacates a node, and waits for a target that is avoided as sick. */
+function isHeldUp(context: Context, goal: PlacementGoal, { partition, from, to }: VoterMove): boolean {
+  if (to === null || !context.sickness.isAvoided(to) || goal.nodes.some(({ id }) => id === from))
+    return false;
+  return context.partitions.get(partition)!.change?.reason !== 'move';
 }
 
 /** Returns the moves of a plan that are in progress and are still useful for the new `goal`. */
@@ -149,6 +162,7 @@ function movesToKeep(context: Context, plan: MovePlan, goal: PlacementGoal): Vot
     const state = context.partitions.get(move.partition)!;
     if (state.record === null || state.rebuilding) return false;
     if (!isInProgress(state, move) || !isMovePossible(state.record, move)) return false;
+    if (isHeldUp(context, goal, move)) return false;
     // A target node that has not yet connected to a new controller still counts as alive, so a change of
     // controller does not discard the transfer to that node.
     return move.to === null || (ids.has(move.to) && context.nodes.isAlive(move.to));
@@ -196,9 +210,26 @@ function planIfNeeded(context: Context, now: number, last: MovePlan | null): voi
   writePlan(context, { id: context.random.id(), state: 'running', reason, goal, moves });
 }
 
+/** Returns whether sick nodes hold up fewer moves of a new plan than of the running one. */
+function hasHealthierTargets(context: Context, now: number, plan: MovePlan): boolean {
+  const { moves: planner, options } = context;
+  const { goal } = plan;
+  const avoided = avoidedNodes(context, goal);
+  if (avoided.length === 0 || now - planner.checkedAt < options.planEveryMs) return false;
+  const key = `${planningKey(context, goal)} ${avoided.join(' ')}`;
+  if (key === planner.targetsKey) return false;
+  const countHeldUp = (moves: readonly VoterMove[]): number =>
+    moves.filter((move) => isHeldUp(context, goal, move)).length;
+  const heldUp = countHeldUp(pendingMoves(context, plan));
+  if (heldUp > 0 && countHeldUp(previewMoves(context, now).moves) < heldUp) return true;
+  planner.checkedAt = now;
+  planner.targetsKey = key;
+  return false;
+}
+
 /**
  * Recomputes a running plan of replica moves after the eligible nodes, the replication factor or the voters
- * have changed. Moves in progress are kept.
+ * have changed, or a target has fallen sick. Moves in progress are kept.
  */
 function replan(context: Context, now: number, last: MovePlan, goal: PlacementGoal): void {
   if (now - context.moves.checkedAt < context.options.planEveryMs) return;
@@ -209,7 +240,8 @@ function replan(context: Context, now: number, last: MovePlan, goal: PlacementGo
   const found = planFor(context, goal, movesToKeep(context, last, goal));
   const moves = found.moves.slice(0, context.options.planMovesMax);
   const state = moves.length === 0 ? 'done' : 'running';
-  writePlan(context, { ...last, state, reason: describeGoalChange(last.goal, goal), goal, moves });
+  const reason = sameGoal(last.goal, goal) ? last.reason : describeGoalChange(last.goal, goal);
+  writePlan(context, { ...last, state, reason, goal, moves });
 }
 
 /**
@@ -246,7 +278,8 @@ export function stepMovePlan(context: Context, now: number): void {
   }
   if (pending.abortRequested) return writePlan(context, { ...last, state: 'aborting' });
   const goal = currentGoal(context, now);
-  if (!sameGoal(goal, last.goal) || isOutdated(context, last)) return replan(context, now, last, goal);
+  if (!sameGoal(goal, last.goal) || isOutdated(context, last) || hasHealthierTargets(context, now, last))
+    return replan(context, now, last, goal);
   pending.planRequested = false;
   if (pendingMoves(context, last).length === 0) {
     for (const state of context.partitions.values()) state.move = null;

@@ -178,20 +178,21 @@ export function planMoves(current: readonly (readonly string[])[], input: Placem
     spreadOverZones(layout, partition, onMove);
   }
   balanceLoad(layout, onMove);
-  return { moves: composeMoves(moves), stuck };
+  return { moves: composeMoves(moves, input.avoided), stuck };
 }
 
 /**
  * Merges chained moves of a partition: A to B followed by B to C becomes A to C, and a chain that returns to
- * its start is dropped. Otherwise a move and its reverse would alternate forever.
+ * its start is dropped. Otherwise a move and its reverse would alternate forever. The moves stay separate if C is
+ * `avoided`, so that leaving A does not wait for C.
  */
-export function composeMoves(moves: readonly VoterMove[]): VoterMove[] {
+export function composeMoves(moves: readonly VoterMove[], avoided?: ReadonlySet<string>): VoterMove[] {
   const composed: VoterMove[] = [];
   const ends = new Map<string, number>();
   for (const move of moves) {
     const { partition, from, to } = move;
     const at = from === null ? undefined : ends.get(`${partition} ${from}`);
-    if (at === undefined) {
+    if (at === undefined || (to !== null && avoided?.has(to) && to !== composed[at]!.from)) {
       if (to !== null) ends.set(`${partition} ${to}`, composed.length);
       composed.push(move);
       continue;

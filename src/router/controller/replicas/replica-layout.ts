@@ -18,6 +18,8 @@ export interface PlacementInput {
   readonly nodes: readonly RingNode[];
   readonly loadBound?: number;
   readonly vnodes?: number;
+  /** The ids of the nodes that are avoided as sick. A move to one of them has to wait. */
+  readonly avoided?: ReadonlySet<string>;
 }
 
 /**
@@ -35,6 +37,7 @@ export class ReplicaLayout {
   readonly loadMin: readonly number[];
   /** For each node, the partitions of which it holds a voter. */
   readonly #held: readonly Set<number>[];
+  readonly #isAvoided: readonly boolean[];
   readonly #ring: Ring;
   readonly #orders: (Uint16Array | undefined)[];
   readonly #ranks: (Uint16Array | undefined)[];
@@ -51,6 +54,7 @@ export class ReplicaLayout {
       'placement needs a node, a partition and a replica',
     );
     this.nodes = nodes;
+    this.#isAvoided = nodes.map(({ id }) => input.avoided?.has(id) === true);
     const indexById = new Map(nodes.map(({ id }, index) => [id, index]));
     this.voters = current.map((ids) => ids.map((id) => indexById.get(id)).filter((at) => at !== undefined));
     this.votersPerPartition = Math.min(replicationFactor, nodes.length);
@@ -156,8 +160,8 @@ export class ReplicaLayout {
 
   /**
    * Returns the best node for a partition's next voter, given the nodes already `chosen`, or -1 if no node is
-   * left. Prefers the zone with the fewest chosen nodes, then nodes with spare capacity, then the order of
-   * the consistent-hashing ring.
+   * left. Prefers the zone with the fewest chosen nodes, then nodes that are not avoided, then those with spare
+   * capacity, then the order of the consistent-hashing ring.
    */
   nextVoter(partition: number, chosen: readonly number[]): number {
     const use = new Map<string, number>();
@@ -177,10 +181,11 @@ export class ReplicaLayout {
 
   /**
    * Returns whether `node` is a better place for a new voter than `other`, which comes earlier on the ring
-   * and whose zone has equally many of the partition's voters. The first node on the ring with spare capacity
-   * wins. If neither has any, the less utilized one wins.
+   * and whose zone has equally many of the partition's voters. A node that is avoided loses. Otherwise the
+   * first node on the ring with spare capacity wins. If neither has any, the less utilized one wins.
    */
   #isBetter(node: number, other: number): boolean {
+    if (this.#isAvoided[node] !== this.#isAvoided[other]) return this.#isAvoided[other]!;
     if (this.hasCapacity(other)) return false;
     return this.hasCapacity(node) || this.utilization(node) < this.utilization(other);
   }

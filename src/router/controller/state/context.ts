@@ -205,6 +205,8 @@ class MovePlannerState {
    */
   checkedAt = Number.NEGATIVE_INFINITY;
   checkedKey = '';
+  /** Identifies the voters, the goal and the avoided nodes at the last check that found no healthier targets. */
+  targetsKey = '';
   /**
    * The current placement goal (the replication factor and the nodes that should hold replicas), serialized
    * for comparison. `goalSince` is when the goal last changed.
