@@ -29,8 +29,15 @@ function controllerProblems({ noControllerReason, isFormed, routers }: ClusterFa
       kind: 'store_unreachable',
       severity: 'warning',
       subject: id,
-      message: `Router ${id} cannot reach ${store}: ${storeTrouble}.`,
-      action: `Check the network between them, and the --topology option and the credentials of ${id}.`,
+      ...(store === 'embedded'
+        ? {
+            message: `Router ${id} cannot write to its embedded topology store, so no leader can be replaced: ${storeTrouble}.`,
+            action: `Check the disk and the kernel log of ${id}.`,
+          }
+        : {
+            message: `Router ${id} cannot reach ${store}: ${storeTrouble}.`,
+            action: `Check the network between them, and the --topology option and the credentials of ${id}.`,
+          }),
     }));
 }
 

@@ -286,6 +286,17 @@ describe('locks of transactions', () => {
 describe('the control plane', () => {
   const router = { id: 'r2', store: 'etcd://e:1', storeTrouble: 'refused', certificateExpiresAt: null };
 
+  it('blames the disk, and not the network, if the embedded store takes no writes', () => {
+    const routers = [{ ...router, store: 'embedded', storeTrouble: 'a write waits' }];
+    expect(judge({ routers }).problems).toMatchObject([
+      {
+        kind: 'store_unreachable',
+        message: expect.stringContaining('no leader can be replaced: a write waits.'),
+        action: 'Check the disk and the kernel log of r2.',
+      },
+    ]);
+  });
+
   it('is degraded by a missing router, a dead etcd member or an unreachable store', () => {
     const etcdMembers = ['', 'refused', ''].map((trouble, at) => ({ address: `e${at}:1`, trouble }));
     expect(outline({ routers: [router], etcdMembers, missingRouters: [{ id: 'r3', address: '' }] })).toEqual([

@@ -55,7 +55,7 @@ export type ProblemKind =
    * within about 15 s. Behind a load balancer, the notice is normal.
    */
   | 'router_not_answering'
-  /** Warning. A router cannot reach etcd, or the router that it follows. */
+  /** Warning. A router cannot reach etcd, or the router that it follows. Or the disk of its embedded store is stalled. */
   | 'store_unreachable'
   /** Warning. A member of etcd serves no read within 2 s (`ETCD_PROBE_TIMEOUT_MS`). */
   | 'etcd_member_down'

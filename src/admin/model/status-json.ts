@@ -20,7 +20,7 @@ export interface OwnRouterJson {
   readonly protocol: number;
   /**
    * Where the router gets the topology, in the format of `--topology`. `storeTrouble` says why etcd or the
-   * router named there is unreachable, and is empty if it is reachable.
+   * router named there is unreachable, or that the embedded store is stalled. It is empty if the store works.
    */
   readonly store: string;
   readonly storeTrouble: string;

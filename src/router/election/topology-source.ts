@@ -111,9 +111,9 @@ export class TopologySource {
     return this.#election?.memberChecks.stats() ?? NO_ETCD_MEMBERS;
   }
 
-  /** The error that prevents this router from using etcd, or null. */
+  /** The error that prevents this router from using etcd or its embedded store, or null. */
   get lastError(): RingkeepError | null {
-    return this.#election?.lastError ?? null;
+    return this.#election?.lastError ?? this.#embedded?.stall ?? null;
   }
 
   /**

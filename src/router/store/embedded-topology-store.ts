@@ -18,6 +18,7 @@ import { Packr } from 'msgpackr';
 import { readU64, writeU64 } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { WRITE_STALL_WARNING_MS } from '../../common/limits.ts';
 import { hashBytes } from '../../common/native-hash.ts';
 import type { DiskErrorCode } from '../../disk/disk.ts';
 import { withPath } from '../../disk/error-path.ts';
@@ -247,6 +248,8 @@ export class EmbeddedTopologyStore extends QueuedStore {
   readonly #hashes: Map<StoreKey, bigint>;
   #digest = 0n;
   #failure: RingkeepError | null = null;
+  /** When the write in progress began, on the `performance.now()` clock. Null if there is none. */
+  #writingSince: number | null = null;
 
   constructor(database: RowWriter, restored: LoadedRows, options: EmbeddedTopologyStoreOptions) {
     super();
@@ -261,16 +264,26 @@ export class EmbeddedTopologyStore extends QueuedStore {
     return this.#table.storeId;
   }
 
+  /** An error that describes the write in progress, if it has waited so long that the disk counts as stalled. */
+  get stall(): RingkeepError | null {
+    const waitedMs = this.#writingSince === null ? 0 : performance.now() - this.#writingSince;
+    if (waitedMs < WRITE_STALL_WARNING_MS) return null;
+    return new RingkeepError('TIMEOUT', `a write has waited ${Math.floor(waitedMs / 1_000)} seconds for the disk`);
+  }
+
   /** Evaluates a group of queued calls, and writes their changes to LevelDB as one fsynced batch. */
   protected async commitGroup(group: readonly QueuedCall[]): Promise<readonly StoreCommit[]> {
     if (this.#failure !== null) throw this.#failure;
     const commits = evaluateAll(group, this.#table);
     if (commits.length === 0) return commits;
+    this.#writingSince = performance.now();
     await this.#database.write(this.#encode(commits)).catch((error: unknown) => {
+      this.#writingSince = null;
       this.#failure = toWriteError(error, 'write');
       this.#options.onFailed?.(this.#failure);
       throw this.#failure;
     });
+    this.#writingSince = null;
     return commits;
   }
 
