@@ -42,7 +42,8 @@ function downProblem(facts: ClusterFacts, { id, zone, downReason, isLeaving }: N
   };
 }
 
-function avoidanceProblems({ records }: ClusterFacts, { id, avoided }: NodeFacts): HealthProblem[] {
+function avoidanceProblems({ records }: ClusterFacts, node: NodeFacts): HealthProblem[] {
+  const { id, avoided, vitals } = node;
   if (avoided === null) return [];
   const { reason, evidence, trustedInMs } = avoided;
   // A newer controller may know more reasons.
@@ -50,6 +51,8 @@ function avoidanceProblems({ records }: ClusterFacts, { id, avoided }: NodeFacts
   const base = { kind: 'node_avoided', subject: id } as const;
   // A node that has recovered leaves the cluster healthy, so that scripts do not wait until it is trusted.
   if (trustedInMs !== null) {
+    // It is not well, but the other disks have become as bad. The disk's own problem describes that.
+    if (vitals?.refusesWrites || isDiskStalled(node)) return [];
     const message = `Node ${id} is well again, and will be trusted in ${durationText(trustedInMs, Math.ceil)}. It was avoided on this evidence: ${evidence}.`;
     const action = `${advice} Each relapse makes the wait longer.`;
     return [{ ...base, severity: 'notice', message, action }];
