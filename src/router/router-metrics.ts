@@ -152,8 +152,10 @@ function defineController(
     () => sources.moves()?.stuck.length ?? 0,
   );
   single('is_controller', '1 while this router is the controller.', () => Number(sources.isController()));
-  single('store_reached', '1 while this router can use etcd, its embedded store, or the router that it follows.', () =>
-    Number(sources.reachesStore()),
+  single(
+    'store_reached',
+    '1 while this router can use etcd, its embedded store, or the router that it follows.',
+    () => Number(sources.reachesStore()),
   );
   single('formed', '1 once the cluster exists.', () => (controller().mode === 'active' ? 1 : 0));
 }

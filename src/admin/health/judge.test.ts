@@ -113,12 +113,15 @@ describe('an avoided node', () => {
     );
   });
 
-  it.each([{ refusesWrites: true }, { unsyncedMs: 60_000 }])('is not called well while its disk has %o', (disk) => {
-    const avoided = { reason: 'disk_full', evidence: '', forMs: 1, trustedInMs: 9_000 } as const;
-    const { problems } = judge({}, { n1: { avoided, vitals: { ...VITALS, ...disk } } });
-    const kinds = problems.filter(({ subject }) => subject === 'n1').map(({ kind }) => kind);
-    expect(kinds).toEqual([disk.refusesWrites ? 'disk_full' : 'disk_stalled']);
-  });
+  it.each([{ refusesWrites: true }, { unsyncedMs: 60_000 }])(
+    'is not called well while its disk has %o',
+    (disk) => {
+      const avoided = { reason: 'disk_full', evidence: '', forMs: 1, trustedInMs: 9_000 } as const;
+      const { problems } = judge({}, { n1: { avoided, vitals: { ...VITALS, ...disk } } });
+      const kinds = problems.filter(({ subject }) => subject === 'n1').map(({ kind }) => kind);
+      expect(kinds).toEqual([disk.refusesWrites ? 'disk_full' : 'disk_stalled']);
+    },
+  );
 
   it('leaves the cluster healthy once it is well again', () => {
     expect(judge({}, { n1: { avoided: { ...SLOW, trustedInMs: 19_200 } } })).toMatchObject({

@@ -268,7 +268,10 @@ export class EmbeddedTopologyStore extends QueuedStore {
   get stall(): RingkeepError | null {
     const waitedMs = this.#writingSince === null ? 0 : performance.now() - this.#writingSince;
     if (waitedMs < WRITE_STALL_WARNING_MS) return null;
-    return new RingkeepError('TIMEOUT', `a write has waited ${Math.floor(waitedMs / 1_000)} seconds for the disk`);
+    return new RingkeepError(
+      'TIMEOUT',
+      `a write has waited ${Math.floor(waitedMs / 1_000)} seconds for the disk`,
+    );
   }
 
   /** Evaluates a group of queued calls, and writes their changes to LevelDB as one fsynced batch. */

@@ -9,7 +9,10 @@ afterEach(() => vi.useRealTimers());
 it('reports a write that the disk does not finish, until it does', async () => {
   vi.useFakeTimers({ toFake: ['performance'] });
   let finishWrite: (() => void) | undefined;
-  const disk = { write: () => new Promise<void>((resolve) => (finishWrite = resolve)), close: async () => {} };
+  const disk = {
+    write: () => new Promise<void>((resolve) => (finishWrite = resolve)),
+    close: async () => {},
+  };
   const state = { storeId: 'store', revision: 0, entries: new Map() };
   const store = new EmbeddedTopologyStore(disk, { state, hashes: new Map() }, {});
   const written = cas(store, cluster);
