@@ -269,7 +269,7 @@ export class EmbeddedTopologyStore extends QueuedStore {
     const waitedMs = this.#writingSince === null ? 0 : performance.now() - this.#writingSince;
     if (waitedMs < WRITE_STALL_WARNING_MS) return null;
     return new RingkeepError(
-      'TIMEOUT',
+      'DEADLINE_EXCEEDED',
       `a write has waited ${Math.floor(waitedMs / 1_000)} seconds for the disk`,
     );
   }
