@@ -86,7 +86,8 @@ const SALT_NAMES: ReadonlySet<string> = new Set([...UNSALT_NAMES, 'copies']);
 const SALT_COUNTER_NAMES: ReadonlySet<string> = new Set([...SALT_NAMES, 'delta']);
 
 /** The methods with which `ClientAdmin` calls the servers' admin service. The client calls `close` when it closes. */
-export type AdminTransport = Omit<PollingCaller, 'close' | 'reportReach'> & Partial<Pick<PollingCaller, 'close'>>;
+export type AdminTransport = Omit<PollingCaller, 'close' | 'reportReach'> &
+  Partial<Pick<PollingCaller, 'close'>>;
 
 /** The dependencies that the client passes to `ClientAdmin`. */
 export interface AdminContext {
