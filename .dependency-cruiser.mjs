@@ -147,7 +147,7 @@ const DIRECTIONS = {
     sickness: [],
     state: ['sickness'],
     leaders: ['state', 'sickness'],
-    replicas: ['leaders', 'state'],
+    replicas: ['leaders', 'state', 'sickness'],
     formation: ['replicas', 'leaders', 'state'],
   },
 
@@ -185,7 +185,7 @@ export const PURE = [
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
   '^lab/check/transactions/',
-  '^lab/chaos/(plan|stats|bounds|violations|verdict|summary|text-report|cluster/health)\\.ts$',
+  '^lab/chaos/(plan|stats|bounds|violations|verdict|sick-node-verdict|summary|text-report|cluster/health)\\.ts$',
   '^bench/(load/(arrivals|gaps|histogram|recorder|tail)|profile/cpu-shares|servers/sample)\\.ts$',
   '^bench/compare/(etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
   '^bench/growth/(checks|dimensions|figures|memory)\\.ts$',

@@ -81,7 +81,8 @@ export class Observations {
   /** Notes that a node that was declared dead is back, with the same process. */
   onRevived(now: number, id: string): void {
     const node = this.#nodes.get(id);
-    if (node === undefined) return;
+    // After one long pause, a node may be heard on its old stream, lose that, and come back on a new one.
+    if (node === undefined || now - (node.lapsesAt.at(-1) ?? Number.NEGATIVE_INFINITY) < RECONNECT_MS) return;
     node.lapsesAt = [...node.lapsesAt.filter((at) => now - at < LAPSE_MS), now];
     node.hasJustLapsed = true;
   }

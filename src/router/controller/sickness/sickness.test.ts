@@ -171,6 +171,8 @@ describe('a node', () => {
       return scene.run(STEP_MS);
     };
     expect(lapse('n1')).toEqual({});
+    expect(lapse('n1'), 'the same lapse, which has ended a stream too').toEqual({});
+    scene.run(2_000);
     expect(lapse('n1')).toEqual({ n1: 'paused' });
     scene.run(LONG_MS);
     expect(lapse('n1', 'n2')).toEqual({});
@@ -180,7 +182,7 @@ describe('a node', () => {
     const scene = new Scene();
     for (const id of scene.ids) scene.conditions.set(id, { pauseMs: 100 });
     for (let lapse = 0; lapse < 3; lapse++) {
-      scene.run(1_000);
+      scene.run(3_000);
       scene.sickness.observations.onRevived(scene.now, 'n1');
     }
     expect(scene.run(STEP_MS)).toEqual({});
@@ -269,6 +271,19 @@ describe('trust', () => {
     expect(Array.from({ length: 8 }, () => probationOf(scene))).toEqual([10, 20, 40, 80, 160, 320, 600, 600]);
     scene.sickness.onStarted(scene.now, 'n1');
     expect(probationOf(scene)).toBe(20);
+  });
+
+  it('does not begin to return while the links of a node stay silent during gaps in its heartbeats', () => {
+    const scene = new Scene();
+    scene.setLinks('n1', ['n2', 'n3'], { silentMs: 1_100 });
+    scene.run(STEP_MS);
+    for (let gap = 0; gap < 20; gap++) {
+      scene.silent.add('n1');
+      scene.run(600);
+      scene.silent.clear();
+      scene.run(500);
+    }
+    expect(scene.sickness.statusOf('n1')).toMatchObject({ reason: 'links_cut', trustedInMs: null });
   });
 
   it('does not return while the node is down', () => {

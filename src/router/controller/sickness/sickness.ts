@@ -79,12 +79,16 @@ export class Sickness {
       findUnreachable(views, live, this.observations.routerReports(now, cluster.routers)),
       this.#slowNodes.update(now, elapsedMs, findSlowNodes(views)),
     );
-    const links = this.#assessLinks(now, elapsedMs, findLinkSymptoms(views));
+    const linkSymptoms = findLinkSymptoms(views);
+    const links = this.#assessLinks(now, elapsedMs, linkSymptoms);
     const diagnosis = { live, nodes, links };
     this.#diagnosis = cluster.isOff || nodes.size + links.size === 0 ? null : diagnosis;
     const blamed = blameLinks(diagnosis, links.size === 0 ? [] : cluster.voterSets());
     this.#sick = worstOf(nodes, blamed, findRelapses(views));
-    return cluster.isOff ? this.trust.clear() : this.trust.update(now, live, this.#sick);
+    const isSuspect = (node: string): boolean =>
+      this.#slowNodes.isRecent(now, node) ||
+      linkSymptoms.some(({ kind, nodes }) => kind === 'late' && nodes.includes(node));
+    return cluster.isOff ? this.trust.clear() : this.trust.update(now, live, this.#sick, isSuspect);
   }
 
   #assessLinks(now: number, elapsedMs: number, symptoms: readonly LinkSymptom[]): Map<string, LinkSymptom> {

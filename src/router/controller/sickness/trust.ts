@@ -54,8 +54,16 @@ export class Trust {
     if (history !== undefined) history.relapses = 0;
   }
 
-  /** Takes the nodes that are sick now. Returns the nodes that have become avoided or trusted. */
-  update(now: number, live: ReadonlySet<string>, sick: ReadonlyMap<string, Avoidance>): string[] {
+  /**
+   * Takes the nodes that are sick now. Returns the nodes that have become avoided or trusted. A symptom that is not
+   * confirmed (`isSuspect`) keeps a probation from starting, but does not end one, or no long one would ever pass.
+   */
+  update(
+    now: number,
+    live: ReadonlySet<string>,
+    sick: ReadonlyMap<string, Avoidance>,
+    isSuspect: (node: string) => boolean,
+  ): string[] {
     const changed: string[] = [];
     for (const [node, avoidance] of sick) {
       const before = this.#histories.get(node);
@@ -74,7 +82,8 @@ export class Trust {
         if (now - history.changedAt >= RELAPSE_MEMORY_MS) this.#histories.delete(node);
         continue;
       }
-      history.wellSince = sick.has(node) || !live.has(node) ? null : (history.wellSince ?? now);
+      if (sick.has(node) || !live.has(node)) history.wellSince = null;
+      else if (!isSuspect(node)) history.wellSince ??= now;
       if (now < (trustedAtOf(history) ?? Number.POSITIVE_INFINITY)) continue;
       history.avoidance = null;
       history.changedAt = now;
