@@ -108,6 +108,8 @@ describe('a node', () => {
 
   it.each([
     { pauseMs: 300, cpuPercent: 95 },
+    { pauseMs: 56, cpuPercent: 17 },
+    { fsyncMs: 80, cpuPercent: 95 },
     { fsyncMs: 400, walBytesPerSecond: 50_000_000 },
   ])('is not avoided while its work explains its delay: %o', (condition) => {
     const scene = new Scene();
@@ -141,6 +143,12 @@ describe('a node', () => {
       scene.run(2_000);
     }
     expect(scene.run(0)).toEqual({});
+  });
+
+  it('is avoided for a slow disk although it does most of the work, as in a leader zone', () => {
+    const scene = new Scene();
+    scene.conditions.set('n1', { fsyncMs: 400, cpuPercent: 60 });
+    expect(scene.run(LONG_MS)).toEqual({ n1: 'disk_slow' });
   });
 
   it('is avoided for the longer of two delays', () => {

@@ -3,7 +3,7 @@
  * functions have no memory: `sickness.ts` decides whether a symptom has lasted long enough.
  * INVARIANT: a figure is never a symptom by itself, only beside the figures of the other nodes. What all nodes
  * share is therefore no symptom.
- * INVARIANT: a node or link that does much more work than the others is not called slow, because its load would
+ * INVARIANT: a process, disk or link that does much more work than the others is not called slow, because its load would
  * follow its leaderships to the next node.
  */
 import {
@@ -21,9 +21,17 @@ import type { NodeView } from './observations.ts';
 
 /** Work explains a delay if it is this many times the work of the others, and more than the minimum for its kind. */
 const BUSY_RATIO = 2;
-const BUSY_CPU_PERCENT = 25;
 const BUSY_DISK_BYTES_PER_SECOND = 1024 * 1024;
 const BUSY_LINK_BYTES_PER_SECOND = 128 * 1024;
+
+/**
+ * The same for CPU time. A starved node uses no more of it than the others. One that has more to do uses more, but on a
+ * crowded machine not much more, and little in all.
+ */
+const BUSY_CPU_RATIO = 1.5;
+const BUSY_CPU_PERCENT = 12;
+/** A busy event loop adds to the times of fsyncs and pings, so their thresholds are this many times higher for it. */
+const BUSY_THRESHOLD_FACTOR = 3;
 
 /** The symptom of the link between two nodes. `late` is a silence that is not yet known to be a cut. */
 export interface LinkSymptom {
@@ -47,14 +55,16 @@ function isSlow(ms: number, usualMs: number, floorMs: number): boolean {
   return ms >= floorMs && ms >= SLOW_RATIO * usualMs;
 }
 
-function isBusy(work: number, usualWork: number, floor: number): boolean {
-  return work > floor && work > BUSY_RATIO * usualWork;
+function isBusy(work: number, usualWork: number, floor: number, ratio = BUSY_RATIO): boolean {
+  return work > floor && work > ratio * usualWork;
 }
 
 /** Returns the nodes whose event loop has so much more to do than the others' that it delays all that they do. */
 function busyNodes(views: readonly NodeView[]): Set<string> {
   const usual = medianOf(views, ({ condition }) => condition.cpuPercent);
-  const busy = views.filter(({ condition }) => isBusy(condition.cpuPercent, usual, BUSY_CPU_PERCENT));
+  const busy = views.filter(({ condition }) =>
+    isBusy(condition.cpuPercent, usual, BUSY_CPU_PERCENT, BUSY_CPU_RATIO),
+  );
   return new Set(busy.map(({ id }) => id));
 }
 
@@ -86,11 +96,12 @@ export function findSlowNodes(views: readonly NodeView[]): Map<string, Avoidance
   for (const { id, condition } of views) {
     const { pauseMs, cpuPercent, walBytesPerSecond } = condition;
     const fsyncMs = Math.max(condition.fsyncMs, condition.stalledMs);
-    if (busy.has(id)) continue;
+    const factor = busy.has(id) ? BUSY_THRESHOLD_FACTOR : 1;
+    const isStarved = !busy.has(id) && isSlow(pauseMs, usualPauseMs, SLOW_PAUSE_MS);
     const isDiskSlow =
-      isSlow(fsyncMs, usualFsyncMs, SLOW_FSYNC_MS) &&
+      isSlow(fsyncMs, usualFsyncMs, factor * SLOW_FSYNC_MS) &&
       !isBusy(walBytesPerSecond, usualBytes, BUSY_DISK_BYTES_PER_SECOND);
-    if (isSlow(pauseMs, usualPauseMs, SLOW_PAUSE_MS) && !(isDiskSlow && fsyncMs > pauseMs)) {
+    if (isStarved && !(isDiskSlow && fsyncMs > pauseMs)) {
       const evidence = `its process pauses for about ${pauseMs} ms at a time and uses ${cpuPercent} % of a core, while other nodes pause for ${usualPauseMs} ms`;
       found.set(id, { reason: 'paused', evidence });
     } else if (isDiskSlow) {
@@ -204,7 +215,8 @@ export function findLinkSymptoms(views: readonly NodeView[]): LinkSymptom[] {
       const isCut = Math.min(a.steadyMs, b.steadyMs) >= LINK_SILENCE_MS;
       return { ...symptom, kind: isCut ? 'cut' : 'late' };
     }
-    const isExcused = busy.has(a.id) || busy.has(b.id) || isBusy(work, usualWork, BUSY_LINK_BYTES_PER_SECOND);
-    return isSlow(delayMs, usualMs, floorMs) && !isExcused ? { ...symptom, kind: 'slow' } : [];
+    const factor = busy.has(a.id) || busy.has(b.id) ? BUSY_THRESHOLD_FACTOR : 1;
+    const isExcused = isBusy(work, usualWork, BUSY_LINK_BYTES_PER_SECOND);
+    return isSlow(delayMs, usualMs, factor * floorMs) && !isExcused ? { ...symptom, kind: 'slow' } : [];
   });
 }
