@@ -145,6 +145,21 @@ describe('a node', () => {
     expect(scene.run(0)).toEqual({});
   });
 
+  it.each([
+    { cpuPercent: 100, others: 85, avoided: {} },
+    { cpuPercent: 18, others: 14, avoided: {} },
+    { cpuPercent: 20, others: 40, avoided: { n1: 'paused' } },
+    { cpuPercent: 10, others: 4, avoided: { n1: 'paused' } },
+  ])(
+    'that pauses at $cpuPercent % of a core beside others at $others % leaves $avoided avoided',
+    ({ cpuPercent, others, avoided }) => {
+      const scene = new Scene();
+      for (const id of scene.ids) scene.conditions.set(id, { cpuPercent: others });
+      scene.conditions.set('n1', { cpuPercent, pauseMs: 90 });
+      expect(scene.run(LONG_MS)).toEqual(avoided);
+    },
+  );
+
   it('is avoided for a slow disk although it does most of the work, as in a leader zone', () => {
     const scene = new Scene();
     scene.conditions.set('n1', { fsyncMs: 400, cpuPercent: 60 });

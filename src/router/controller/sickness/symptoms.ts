@@ -23,13 +23,10 @@ import type { NodeView } from './observations.ts';
 const BUSY_RATIO = 2;
 const BUSY_DISK_BYTES_PER_SECOND = 1024 * 1024;
 const BUSY_LINK_BYTES_PER_SECOND = 128 * 1024;
-
-/**
- * The same for CPU time. A starved node uses no more of it than the others. One that has more to do uses more, but on a
- * crowded machine not much more, and little in all.
- */
-const BUSY_CPU_RATIO = 1.5;
-const BUSY_CPU_PERCENT = 12;
+const BUSY_CPU_PERCENT = 25;
+/** A process that pauses is starved if it gets at most this much of a core, or this many times less than the others. */
+const STARVED_CPU_PERCENT = 12;
+const STARVED_CPU_RATIO = 1.5;
 /** A busy event loop adds to the times of fsyncs and pings, so their thresholds are this many times higher for it. */
 const BUSY_THRESHOLD_FACTOR = 3;
 
@@ -55,16 +52,14 @@ function isSlow(ms: number, usualMs: number, floorMs: number): boolean {
   return ms >= floorMs && ms >= SLOW_RATIO * usualMs;
 }
 
-function isBusy(work: number, usualWork: number, floor: number, ratio = BUSY_RATIO): boolean {
-  return work > floor && work > ratio * usualWork;
+function isBusy(work: number, usualWork: number, floor: number): boolean {
+  return work > floor && work > BUSY_RATIO * usualWork;
 }
 
 /** Returns the nodes whose event loop has so much more to do than the others' that it delays all that they do. */
 function busyNodes(views: readonly NodeView[]): Set<string> {
   const usual = medianOf(views, ({ condition }) => condition.cpuPercent);
-  const busy = views.filter(({ condition }) =>
-    isBusy(condition.cpuPercent, usual, BUSY_CPU_PERCENT, BUSY_CPU_RATIO),
-  );
+  const busy = views.filter(({ condition }) => isBusy(condition.cpuPercent, usual, BUSY_CPU_PERCENT));
   return new Set(busy.map(({ id }) => id));
 }
 
@@ -92,12 +87,15 @@ export function findSlowNodes(views: readonly NodeView[]): Map<string, Avoidance
   const busy = busyNodes(views);
   const usualPauseMs = medianOf(views, ({ pausePeakMs }) => pausePeakMs);
   const usualFsyncMs = medianOf(views, ({ fsyncPeakMs }) => fsyncPeakMs);
+  const usualCpuPercent = medianOf(views, ({ condition }) => condition.cpuPercent);
   const usualBytes = medianOf(views, ({ condition }) => condition.walBytesPerSecond);
   for (const { id, condition } of views) {
     const { pauseMs, cpuPercent, walBytesPerSecond } = condition;
     const fsyncMs = Math.max(condition.fsyncMs, condition.stalledMs);
     const factor = busy.has(id) ? BUSY_THRESHOLD_FACTOR : 1;
-    const isStarved = !busy.has(id) && isSlow(pauseMs, usualPauseMs, SLOW_PAUSE_MS);
+    // At full load, the requests queue at one node, whose turns get long although it runs as much as the others.
+    const lacksCpu = cpuPercent <= Math.max(STARVED_CPU_PERCENT, usualCpuPercent / STARVED_CPU_RATIO);
+    const isStarved = lacksCpu && isSlow(pauseMs, usualPauseMs, SLOW_PAUSE_MS);
     const isDiskSlow =
       isSlow(fsyncMs, usualFsyncMs, factor * SLOW_FSYNC_MS) &&
       !isBusy(walBytesPerSecond, usualBytes, BUSY_DISK_BYTES_PER_SECOND);
