@@ -130,6 +130,7 @@ export const AVOIDANCE_REASONS = [
 
 /** Says why a node is avoided: it gets no leaderships, no new replicas and no reads at the lower levels. */
 export interface Avoidance {
+  /** The kind of fault, such as `disk_slow`. */
   readonly reason: (typeof AVOIDANCE_REASONS)[number];
   /** The measurements that led to the decision, as a clause such as "its disk is full". */
   readonly evidence: string;
