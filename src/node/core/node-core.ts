@@ -671,6 +671,10 @@ export class NodeCore implements Host {
     return true;
   }
 
+  pollStalledReads(): boolean {
+    return this.#reads.pollStalled();
+  }
+
   readWal(effect: WalReadEffect): void {
     const done: WalReadEffect['done'] = (error, result) => {
       this.#walReads.finish();

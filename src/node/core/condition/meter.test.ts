@@ -18,6 +18,7 @@ class Node {
   appendedBytes = 0;
   hasReplica = true;
   probes = 0;
+  areReadsStalled = false;
   readonly sent: { node: string; message: PeerMessage }[] = [];
   readonly meter = new ConditionMeter(this);
 
@@ -30,6 +31,10 @@ class Node {
 
   relay(node: string, message: PeerMessage): void {
     this.sent.push({ node, message });
+  }
+
+  pollStalledReads(): boolean {
+    return this.areReadsStalled;
   }
 
   probeDisk(): boolean {
@@ -105,6 +110,13 @@ describe('the disk', () => {
     bench.advance(3_000);
     expect(restarted.core.durableLsn).toBe(before[0]);
     expect(running.core.durableLsn).toBeGreaterThan(before[1]!);
+  });
+
+  it('is probed while reads of the store do not return', () => {
+    const node = new Node();
+    node.run(1_000);
+    node.areReadsStalled = true;
+    expect(node.run(1_000).stalledMs).toBeGreaterThan(500);
   });
 
   it('is probed when a ping asks for that, without asking others', () => {

@@ -27,6 +27,8 @@ export interface MeteredNode {
   relay(node: string, message: PeerMessage): void;
   /** Appends a WAL record that changes nothing. Returns false if that is not possible, as on a node without replicas. */
   probeDisk(): boolean;
+  /** Returns whether store reads have been running since the previous call, and none of them has completed. */
+  pollStalledReads(): boolean;
 }
 
 /** Measures the condition of one node. */
@@ -138,9 +140,10 @@ export class ConditionMeter {
   /**
    * Writes a record only to time it. Without probes, a node that gets few writes could show neither that its disk stays
    * slow nor that it has recovered. The other nodes probe too, so that it is not compared with their old figures.
+   * If the disk hangs, writes may also wait for a read, and never reach the WAL.
    */
   #probeIfWanted(): void {
-    const isWanted = this.#isProbeAsked || this.#isDiskInQuestion;
+    const isWanted = this.#node.pollStalledReads() || this.#isProbeAsked || this.#isDiskInQuestion;
     this.#isProbeAsked = false;
     if (!isWanted || this.#node.diskFull || !this.#disk.takeProbe(this.#time)) return;
     if (!this.#node.probeDisk()) this.#disk.onProbeImpossible();

@@ -51,6 +51,8 @@ export class StoreReadQueue {
   readonly #concurrencyMax: number;
   readonly #start: (read: StoreRead) => void;
   #running = 0;
+  /** True if reads were running at the last call of `pollStalled`, and none has completed since. */
+  #isUnchanged = false;
   readonly #urgent = new Fifo<QueuedRead>();
   readonly #normal = new Fifo<QueuedRead>();
 
@@ -77,6 +79,13 @@ export class StoreReadQueue {
     else this.#urgent.push({ read, isWanted: () => true });
   }
 
+  /** Returns whether reads have been running since the previous call, and none of them has completed. */
+  pollStalled(): boolean {
+    const isStalled = this.#isUnchanged;
+    this.#isUnchanged = this.#running > 0;
+    return isStalled;
+  }
+
   #begin(read: StoreRead): void {
     this.#running++;
     this.#start({
@@ -84,6 +93,7 @@ export class StoreReadQueue {
       key: read.key,
       done: (error, value) => {
         this.#running--;
+        this.#isUnchanged = false;
         assert(this.#running >= 0, 'a store read completes only once');
         this.#startQueued();
         read.done(error, value);
