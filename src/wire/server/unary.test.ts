@@ -335,6 +335,7 @@ describe('administration', () => {
           choices: [{ node, votes: true, reason: 'first', learns: false }],
           bytesPerSecond: 5e10,
           plan: 'p1',
+          avoidsSickNodes: true,
           overfull: [{ node, voters: 9, bound: 8 }],
         }),
         scrub: async (_peer, { run, partitions }) => ({
@@ -358,7 +359,8 @@ describe('administration', () => {
       state: 'MOVES_CONFIGURE',
       reason: 'n4 NODE_MEMBER',
       replicationFactor: 0,
-      settings: { bytesPerSecond: 5e9, perNode: 3, leaderZone: '', ...settings },
+      settings: { bytesPerSecond: 5e9, perNode: 3, leaderZone: '', ignoreSickNodes: false, ...settings },
+      avoidsSickNodes: true,
       moves: [{ ...MOVE, partition: 8 }],
       stuck: [{ partition: 8, node: 'n4' }],
       choices: [{ node: 'n4', votes: true, reason: 'first', learns: false }],

@@ -6,8 +6,11 @@ import type { NodeCondition } from '../../../wire/protocol/index.ts';
 
 /** A longer gap between two heartbeats means that the node, or its stream to the controller, was interrupted. */
 const HEARTBEAT_GAP_MS_MAX = 500;
-/** The time that the other processes get to reconnect to a node that has started, or was long interrupted. */
-const RECONNECT_MS = 2_000;
+/**
+ * The time that the other processes get to reconnect to a node that has started, or was long interrupted. A link must
+ * then be silent for another second, and a failover must still end within the 3 s of G13.
+ */
+const RECONNECT_MS = 1_000;
 /** A router's report counts for this long. */
 const ROUTER_REPORT_MS = 2_000;
 /** A node is taken to be unreachable once a router has reported that for this long. */
@@ -19,6 +22,8 @@ const ROUTER_CONFIRM_MS = 400;
 const PEAK_MS = 3_000;
 /** A node's lapses, the times that it was declared dead and came back without a restart, count for this long. */
 const LAPSE_MS = 300_000;
+/** Lapses that end within this time count as one. */
+const SAME_LAPSE_MS = 2_000;
 
 /** What is known about a live node that has reported its condition. */
 export interface NodeView {
@@ -82,7 +87,8 @@ export class Observations {
   onRevived(now: number, id: string): void {
     const node = this.#nodes.get(id);
     // After one long pause, a node may be heard on its old stream, lose that, and come back on a new one.
-    if (node === undefined || now - (node.lapsesAt.at(-1) ?? Number.NEGATIVE_INFINITY) < RECONNECT_MS) return;
+    if (node === undefined || now - (node.lapsesAt.at(-1) ?? Number.NEGATIVE_INFINITY) < SAME_LAPSE_MS)
+      return;
     node.lapsesAt = [...node.lapsesAt.filter((at) => now - at < LAPSE_MS), now];
     node.hasJustLapsed = true;
   }
