@@ -213,6 +213,13 @@ describe('a node that has just started', () => {
     expect(node!.clock.isSettled()).toBe(true);
   });
 
+  it('does not wait again at a later failover, if the clocks that answer disagree', () => {
+    const nodes = new Nodes(0, DAY_MS, 0);
+    nodes.all[2]!.isDown = true;
+    nodes.run(2_500);
+    expect(nodes.all[0]!.clock.isSettled()).toBe(true);
+  });
+
   it('neither probes nor waits for nodes of an earlier version', () => {
     const nodes = new Nodes(0, 0, 0);
     const [node] = nodes.all;

@@ -223,7 +223,14 @@ export class ClusterClock {
     if (before !== undefined && min <= before.max && max >= before.min)
       [min, max] = [Math.max(min, before.min), Math.min(max, before.max)];
     this.#measurements.set(peer, { min, max, sentAt, isConfirmed: reply.confirmed });
+    if (this.#waitsUntil === null) this.#beginWaitIfMostAnswered();
     this.#judge();
+  }
+
+  /** Begins the wait for the remaining clocks before the node is to lead, so that it does not delay a failover. */
+  #beginWaitIfMostAnswered(): void {
+    const measured = this.#peers.filter((peer) => this.#isMeasuredSinceStep(peer)).length;
+    if (measured > 0 && this.#isMajority(1 + measured)) this.#waitsUntil = this.#node.now + START_WAIT_MS;
   }
 
   #judge(): void {
