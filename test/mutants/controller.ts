@@ -71,7 +71,7 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     name: 'a planned change neither pauses the old leader nor asks for its log position',
     breaks: ['G7'],
     edits: [
-      { in: 'stepPrepare', read: 'prepareMs', to: '0' },
+      { in: 'isPrepareOverdue', read: 'prepareMs', to: '0' },
       {
         in: 'sendSeals',
         call: 'replicasToSeal',

@@ -79,7 +79,7 @@ export function stepPrepare(
     report.paused &&
     report.levelTarget === change.target &&
     change.lastPrepare !== undefined;
-  if (isCaughtUp || isOverdue(context, state, change, now)) {
+  if (isCaughtUp || isPrepareOverdue(context, state, change, now)) {
     change.isTargetLevel = isCaughtUp;
     const { epoch, target } = change;
     const level = isSuccessorStopping(context, state, change) ? 'info' : 'warn';
@@ -103,7 +103,12 @@ export function stepPrepare(
 }
 
 /** Returns whether a planned change has waited long enough for its target, or the target cannot catch up any more. */
-function isOverdue(context: Context, state: PartitionState, change: PlannedChange, now: number): boolean {
+function isPrepareOverdue(
+  context: Context,
+  state: PartitionState,
+  change: PlannedChange,
+  now: number,
+): boolean {
   const { options, sickness } = context;
   const { voters, learners } = state.record!;
   const from = change.leader.node;
