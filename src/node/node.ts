@@ -401,7 +401,7 @@ class NodeShell {
     );
     this.#controllers.setRouters(topology?.routers ?? []);
     this.#runner.startTicks((isQuiescent) => {
-      this.#controllers?.tick(isQuiescent);
+      this.#controllers?.tick(isQuiescent || this.#runner.core.condition.hasUrgentUpdate);
       return !this.#isPaused;
     });
     this.#runEvery(SLOW_TICK_MS, () => this.#feedCondition());

@@ -227,11 +227,11 @@ export class ControllerLinks {
   }
 
   /**
-   * Sends a heartbeat if one is due. Call it on every tick. A quiescent node ticks slowly, so it sends a
-   * heartbeat on each tick.
+   * Sends a heartbeat if one is due. Call it on every tick. `isForced` sends one in any case, as for a
+   * quiescent node, which ticks slowly.
    */
-  tick(isQuiescent: boolean): void {
-    if (isQuiescent || performance.now() - this.#sentAt >= HEARTBEAT_MS - TICK_MS / 2) this.heartbeat();
+  tick(isForced: boolean): void {
+    if (isForced || performance.now() - this.#sentAt >= HEARTBEAT_MS - TICK_MS / 2) this.heartbeat();
   }
 
   /** Sends a heartbeat now. */

@@ -151,7 +151,8 @@ export class SimNode {
     this.every(this.tickMs, startId, () => {
       if (this.quiescentUntil > this.deps.world.now) return;
       this.dispatch((core) => {
-        if (this.quiescentUntil > 0 || this.deps.world.now - this.heartbeatAt >= HEARTBEAT_MS - TICK_MS / 2)
+        const isForced = this.quiescentUntil > 0 || core.condition.hasUrgentUpdate;
+        if (isForced || this.deps.world.now - this.heartbeatAt >= HEARTBEAT_MS - TICK_MS / 2)
           this.heartbeat();
         this.quiescentUntil = this.deps.world.now + this.deps.slowTickMs;
         const wal = this.wal!;

@@ -1,6 +1,7 @@
-/** Times a node's WAL fsyncs, at no cost per record. All times are those of the node's `RunningClock`, in ms. */
-import { SLOW_FSYNC_MS } from '../../../common/limits.ts';
+/** Times a node's WAL fsyncs, at no cost per record. A `time` is one of the node's `RunningClock`, and `now` is monotonic. */
+import { DISK_STALL_MS, SLOW_FSYNC_MS } from '../../../common/limits.ts';
 import type { NodeCondition } from '../../../wire/protocol/index.ts';
+import type { RunningClock } from './running-clock.ts';
 import { Rate, Window } from './windows.ts';
 
 /** A disk whose speed is in question gets a probe after this long without a write. */
@@ -8,37 +9,50 @@ const PROBE_AFTER_MS = 400;
 /** A disk that was slow is probed until this long after its last real write, which is enough for a verdict. */
 const PROBE_FOR_MS = 8_000;
 
+/** An fsync counts as hung only if it is known to have taken this long. The rest of its age may be the latest pause. */
+const CERTAIN_STALL_MS = 950;
+
 /** Measures one node's disk. */
 export class DiskMeter {
+  readonly #clock: RunningClock;
   #fsyncs = new Window();
   readonly #bytes = new Rate();
   /** When the fsync in progress began. Null while everything is durable. */
   #waitingSince: number | null = null;
+  /** The same moment on the monotonic clock. */
+  #startedAt = 0;
   #idleSince = 0;
   #isProbing = false;
   #lastWriteAt = 0;
   #fsyncMs = 0;
 
+  constructor(clock: RunningClock) {
+    this.#clock = clock;
+  }
+
   /** Notes that a record was appended while all earlier ones were durable. */
-  onBusy(time: number): void {
-    this.#waitingSince = time;
+  onBusy(now: number): void {
+    this.#waitingSince = this.#clock.read(now);
+    this.#startedAt = now;
   }
 
   /** Notes that an fsync has returned. `hasMore` says whether later records wait for the next one. */
-  onDurable(time: number, hasMore: boolean): void {
+  onDurable(now: number, hasMore: boolean): void {
     if (this.#waitingSince === null) return;
+    const time = this.#clock.read(now);
     const tookMs = time - this.#waitingSince;
     // A slow fsync delays more writes than a fast one, in proportion to its duration.
     this.#fsyncs.add(tookMs, Math.max(tookMs, 0.01));
     this.#waitingSince = hasMore ? time : null;
+    this.#startedAt = now;
     this.#idleSince = time;
     if (!this.#isProbing) this.#lastWriteAt = time;
     this.#isProbing = false;
   }
 
   /** Discards the wait so far, because waiting for disk space says nothing about the disk's speed. */
-  onFull(time: number): void {
-    if (this.#waitingSince !== null) this.#waitingSince = time;
+  onFull(now: number): void {
+    if (this.#waitingSince !== null) this.onBusy(now);
   }
 
   /** Returns whether the disk has been slow with real writes, so recently that a verdict may still be open. */
@@ -60,15 +74,23 @@ export class DiskMeter {
   }
 
   sample(
-    time: number,
+    now: number,
     elapsedMs: number,
     appendedBytes: number,
   ): Pick<NodeCondition, 'fsyncMs' | 'stalledMs' | 'walBytesPerSecond'> {
     this.#fsyncMs = Math.round(this.#fsyncs.advance());
     return {
       fsyncMs: this.#fsyncMs,
-      stalledMs: Math.round(time - (this.#waitingSince ?? time)),
+      stalledMs: Math.round(this.#stalledMs(now)),
       walBytesPerSecond: this.#bytes.advance(appendedBytes, elapsedMs),
     };
+  }
+
+  /** Returns the age of the fsync in progress. The node's pauses can make a disk count as hung, but never as slow. */
+  #stalledMs(now: number): number {
+    if (this.#waitingSince === null) return 0;
+    const ageMs = now - this.#startedAt;
+    const isHung = ageMs >= DISK_STALL_MS && this.#clock.waitedSince(this.#startedAt) >= CERTAIN_STALL_MS;
+    return isHung ? ageMs : this.#clock.read(now) - this.#waitingSince;
   }
 }

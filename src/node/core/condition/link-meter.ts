@@ -1,5 +1,6 @@
-/** Measures a node's link to one other node. All times are those of the node's `RunningClock`, in ms. */
+/** Measures a node's link to one other node. A `time` is one of the node's `RunningClock`, and `now` is monotonic. */
 import type { LinkCondition, PeerMessage } from '../../../wire/protocol/index.ts';
+import type { RunningClock } from './running-clock.ts';
 import { Rate, Window } from './windows.ts';
 
 /** The shortest round trip is remembered for one to two such periods, so a lasting change of route becomes normal. */
@@ -16,23 +17,27 @@ function payloadBytes({ append, snapshotChunk }: PeerMessage): number {
 /** Measures the link to the node `node`. */
 export class LinkMeter {
   readonly #node: string;
+  readonly #clock: RunningClock;
   readonly #roundTrips = new Window();
   readonly #rate = new Rate();
-  #heardAt: number;
+  /** When something last arrived, on the running and on the monotonic clock. */
+  readonly #heard = { time: 0, now: 0 };
   #receivedBytes = 0;
   #periodEndsAt: number;
   #shortestMs = Number.POSITIVE_INFINITY;
   #shortestBeforeMs = Number.POSITIVE_INFINITY;
 
-  constructor(node: string, time: number) {
+  constructor(node: string, clock: RunningClock, now: number) {
     this.#node = node;
-    this.#heardAt = time;
-    this.#periodEndsAt = time + NORMAL_PERIOD_MS;
+    this.#clock = clock;
+    this.#periodEndsAt = clock.read(now) + NORMAL_PERIOD_MS;
+    this.onReceived(now, []);
   }
 
   /** Notes that something has arrived: these messages, or a part of a large one. */
-  onReceived(time: number, messages: readonly PeerMessage[]): void {
-    this.#heardAt = time;
+  onReceived(now: number, messages: readonly PeerMessage[]): void {
+    this.#heard.time = this.#clock.read(now);
+    this.#heard.now = now;
     for (const message of messages) this.#receivedBytes += payloadBytes(message);
   }
 
@@ -52,7 +57,7 @@ export class LinkMeter {
     const normalMs = Math.min(this.#shortestMs, this.#shortestBeforeMs);
     return {
       node: this.#node,
-      silentMs: Math.round(time - this.#heardAt),
+      silentMs: Math.round(Math.max(time - this.#heard.time, this.#clock.waitedSince(this.#heard.now))),
       roundTripMs: Math.ceil(this.#roundTrips.advance()),
       normalRoundTripMs: Number.isFinite(normalMs) ? Math.ceil(normalMs) : 0,
       receivedBytesPerSecond: this.#rate.advance(this.#receivedBytes, elapsedMs),

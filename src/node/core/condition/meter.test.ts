@@ -137,12 +137,31 @@ describe('the disk', () => {
 });
 
 describe('pauses of the event loop', () => {
-  it('are reported, and count neither against the disk nor against a link', () => {
+  it('are reported, and do not make a disk slow', () => {
     const node = new Node();
     node.meter.onDiskBusy();
-    const { pauseMs, stalledMs, links } = node.run(2_000, 500);
-    expect(pauseMs).toBe(423);
-    expect([stalledMs, links[0]!.silentMs]).toEqual([160, 160]);
+    expect(node.run(1_000, 500).stalledMs).toBe(80);
+    node.meter.onDurable(false);
+    expect(node.run(500, 500)).toMatchObject({ pauseMs: 423, fsyncMs: 80 });
+  });
+
+  it('do not hide a hung disk or a silent link', () => {
+    const node = new Node();
+    node.meter.onDiskBusy();
+    node.run(1_000, 500);
+    expect(node.meter.hasUrgentUpdate).toBe(false);
+    const { stalledMs, links } = node.run(500, 500);
+    expect([stalledMs, links[0]!.silentMs, node.meter.hasUrgentUpdate]).toEqual([1_500, 1_020, true]);
+    node.run(500, 500);
+    expect(node.meter.hasUrgentUpdate, 'a lasting fault causes no further heartbeats').toBe(false);
+  });
+
+  it('count neither against the disk nor against a link if they are long', () => {
+    const node = new Node();
+    node.meter.onDiskBusy();
+    node.run(5_000, 5_000);
+    const { stalledMs, links } = node.run(240);
+    expect([stalledMs, links[0]!.silentMs]).toEqual([280, 280]);
   });
 
   it('do not include the slow ticks of a quiescent node', () => {

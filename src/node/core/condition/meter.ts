@@ -3,6 +3,7 @@
  * The node only measures. The controller compares the samples of all nodes (src/router/controller/sickness/).
  * INVARIANT: a quiescent node sends its pings together with its idle heartbeats, so they wake no process.
  */
+import { DISK_STALL_MS, LINK_SILENCE_MS } from '../../../common/limits.ts';
 import { CONDITION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { SLOW_TICK_MS, TICK_MS } from '../../../common/ticks.ts';
 import type { NodeRecord } from '../../../common/topology.ts';
@@ -31,6 +32,13 @@ export interface MeteredNode {
   pollStalledReads(): boolean;
 }
 
+/** Returns the number of hung disks and silent links in a sample. */
+function countBlockages(sample: NodeCondition | null): number {
+  if (sample === null) return 0;
+  const silent = sample.links.filter(({ silentMs }) => silentMs >= LINK_SILENCE_MS);
+  return silent.length + Number(sample.stalledMs >= DISK_STALL_MS);
+}
+
 /** Measures the condition of one node. */
 export class ConditionMeter {
   /** The latest sample. Null before the first one. */
@@ -39,7 +47,7 @@ export class ConditionMeter {
   cpuMs = 0;
   readonly #node: MeteredNode;
   readonly #clock = new RunningClock();
-  readonly #disk = new DiskMeter();
+  readonly #disk = new DiskMeter(this.#clock);
   readonly #cpu = new Rate();
   #links = new Map<string, LinkMeter>();
   #isDiskAvoided = false;
@@ -49,6 +57,7 @@ export class ConditionMeter {
   #hasTicked = false;
   #sampledAt: number | null = null;
   #isReported = true;
+  #isUrgent = false;
 
   constructor(node: MeteredNode) {
     this.#node = node;
@@ -61,25 +70,28 @@ export class ConditionMeter {
   /** Sets the nodes of the cluster, which include this one. */
   setMembers(members: readonly NodeRecord[]): void {
     const { nodeId } = this.#node.options;
+    const { now } = this.#node;
     const peers = members.filter(({ id }) => id !== nodeId);
-    this.#links = new Map(peers.map(({ id }) => [id, this.#links.get(id) ?? new LinkMeter(id, this.#time)]));
+    this.#links = new Map(
+      peers.map(({ id }) => [id, this.#links.get(id) ?? new LinkMeter(id, this.#clock, now)]),
+    );
     const reason = members.find(({ id }) => id === nodeId)?.avoided?.reason;
     this.#isDiskAvoided = reason === 'disk_slow' || reason === 'disk_stalled';
   }
 
   /** Notes that a WAL record was appended while all earlier ones were durable. */
   onDiskBusy(): void {
-    this.#disk.onBusy(this.#time);
+    this.#disk.onBusy(this.#node.now);
   }
 
   /** Notes that an fsync of the WAL has returned. `hasMore` says whether later records wait for the next one. */
   onDurable(hasMore: boolean): void {
-    this.#disk.onDurable(this.#time, hasMore);
+    this.#disk.onDurable(this.#node.now, hasMore);
   }
 
   /** Notes that messages have arrived from `peer`. The list is empty if only a part of a large one has. */
   onReceived(peer: string, messages: readonly PeerMessage[]): void {
-    this.#links.get(peer)?.onReceived(this.#time, messages);
+    this.#links.get(peer)?.onReceived(this.#node.now, messages);
   }
 
   onPing(peer: string, ping: Ping): void {
@@ -96,7 +108,7 @@ export class ConditionMeter {
     const { now, isIdleHeartbeatTick, diskFull } = this.#node;
     this.#clock.tick(now);
     this.#hasTicked = true;
-    if (diskFull) this.#disk.onFull(this.#time);
+    if (diskFull) this.#disk.onFull(now);
     const isSampleDue = this.#sampledAt === null || now - this.#sampledAt >= SAMPLE_MS;
     if (isSampleDue) this.#sample();
     if (this.#isQuiescent ? isIdleHeartbeatTick : isSampleDue) this.#pingAll();
@@ -111,6 +123,14 @@ export class ConditionMeter {
     if (this.#isQuiescent) this.#clock.expectSlowTick();
   }
 
+  /**
+   * True if the next tick should send a heartbeat, because the latest sample has begun to show a fault that stops writes.
+   * A starved node would otherwise pause once more before it reports that.
+   */
+  get hasUrgentUpdate(): boolean {
+    return !this.#isReported && this.#isUrgent;
+  }
+
   /** Returns the latest sample for a heartbeat, or null if an earlier heartbeat has carried it. */
   takeUpdate(): NodeCondition | null {
     if (this.#isReported) return null;
@@ -122,15 +142,17 @@ export class ConditionMeter {
     const { now, appendedBytes, diskFull } = this.#node;
     const elapsedMs = now - (this.#sampledAt ?? now);
     const time = this.#time;
+    const before = this.latest;
     this.#sampledAt = now;
     this.#isReported = false;
     this.latest = {
-      ...this.#disk.sample(time, elapsedMs, appendedBytes),
+      ...this.#disk.sample(now, elapsedMs, appendedBytes),
       refusesWrites: diskFull,
       pauseMs: Math.round(this.#clock.pauses.advance()),
       cpuPercent: Math.round(this.#cpu.advance(this.cpuMs, elapsedMs) / 10),
       links: [...this.#links.values()].map((link) => link.sample(time, elapsedMs)),
     };
+    this.#isUrgent = countBlockages(this.latest) > countBlockages(before);
   }
 
   get #isDiskInQuestion(): boolean {

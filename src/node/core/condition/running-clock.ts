@@ -1,6 +1,7 @@
 /**
  * Separates the time in which a node's event loop runs from its pauses, by the gaps between its ticks. Disks and
- * links are timed with this clock, so that a node that is starved or busy does not blame them.
+ * links are timed with this clock, so that a node that is starved or busy does not blame them. A wait that outlasts
+ * its pauses counts in full (`waitedSince`), or such a node would notice a hung disk or a cut link many times later.
  * INVARIANT: the clock never runs backwards, and never faster than the monotonic clock.
  */
 import { SLOW_TICK_MS, TICK_MS } from '../../../common/ticks.ts';
@@ -9,11 +10,18 @@ import { Window } from './windows.ts';
 /** Timers fire a little late on any machine. A tick counts as delayed by a pause only beyond this. */
 const TICK_SLACK_MS = TICK_MS;
 
+/** After a longer pause, the other processes and the connections may need time too, so waits start again. */
+const SHORT_PAUSE_MS_MAX = 750;
+
 /** The time for which one node has run, in ms. */
 export class RunningClock {
   /** The length of the pause in which a random moment falls, which is 0 for a moment outside any pause. */
   readonly pauses = new Window();
   #tickedAt: number | null = null;
+  /** The monotonic time of the tick before the last one, since which the event loop has polled for I/O. */
+  #polledSince = 0;
+  /** The monotonic time at which the last long pause ended. */
+  #resumedAt = 0;
   #runningAtTick = 0;
   /** The longest time until the next tick that is not a pause. */
   #gapMsMax = TICK_MS + TICK_SLACK_MS;
@@ -23,12 +31,22 @@ export class RunningClock {
     return this.#runningAtTick + Math.min(now - (this.#tickedAt ?? now), this.#gapMsMax);
   }
 
+  /**
+   * Returns how long an event that is awaited since the monotonic time `startedAt` has certainly not happened. That includes
+   * short pauses, once the event loop has looked for the event after them.
+   */
+  waitedSince(startedAt: number): number {
+    return Math.max(0, this.#polledSince - Math.max(startedAt, this.#resumedAt));
+  }
+
   tick(now: number): void {
     const gapMs = now - (this.#tickedAt ?? now);
     const pauseMs = Math.max(0, gapMs - this.#gapMsMax);
     this.pauses.add(pauseMs, pauseMs);
     this.pauses.add(0, gapMs - pauseMs);
     this.#runningAtTick = this.read(now);
+    if (pauseMs > SHORT_PAUSE_MS_MAX) this.#resumedAt = now;
+    this.#polledSince = now - gapMs;
     this.#tickedAt = now;
     this.#gapMsMax = TICK_MS + TICK_SLACK_MS;
   }

@@ -383,13 +383,15 @@ export class Leader {
 
   /**
    * While the leader is paused for a planned change, returns the id of the replica that must catch up, once
-   * the whole log is durable on that replica. Returns an empty string otherwise.
+   * the whole log is durable on that replica. Returns an empty string otherwise. The leader also waits for its own
+   * fsync, so that it can still answer its last writes, unless its node is sick.
    */
   caughtUpTarget(): string {
     if (this.pauseTarget === '') return '';
     const { log, meta } = this.replica;
-    if (log.durableIndex < log.lastIndex) return '';
-    if (this.pauseTarget === meta.replica) return this.pauseTarget;
+    const isDurable = log.durableIndex >= log.lastIndex;
+    if (this.pauseTarget === meta.replica) return isDurable ? this.pauseTarget : '';
+    if (!isDurable && !this.#host.isAvoided(this.#host.options.nodeId)) return '';
     const progress = this.progress.get(this.pauseTarget);
     return progress !== undefined && progress.match === log.lastIndex ? this.pauseTarget : '';
   }

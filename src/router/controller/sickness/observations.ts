@@ -2,10 +2,14 @@
  * Keeps what nodes and routers have reported, and when. It also knows since when each node has run without
  * interruption, because a node that was paused or restarted is silent through no fault of its links.
  */
+import { SLOW_TICK_MS } from '../../../common/ticks.ts';
 import type { NodeCondition } from '../../../wire/protocol/index.ts';
 
-/** A longer gap between two heartbeats means that the node, or its stream to the controller, was interrupted. */
-const HEARTBEAT_GAP_MS_MAX = 500;
+/**
+ * A longer gap between two heartbeats means that the node, or its stream to the controller, was interrupted. A starved
+ * node has shorter gaps all the time, and its links must still be judged.
+ */
+const HEARTBEAT_GAP_MS_MAX = 750;
 /**
  * The time that the other processes get to reconnect to a node that has started, or was long interrupted. A link must
  * then be silent for another second, and a failover must still end within the 3 s of G13.
@@ -32,6 +36,8 @@ export interface NodeView {
   readonly condition: NodeCondition;
   /** For how long the node has certainly run, and could be reached by a working link. */
   readonly steadyMs: number;
+  /** How late its heartbeats have recently been at worst. Its messages to other nodes may have been as late. */
+  readonly lateMs: number;
   /** The longest fsync of the last seconds, finished or not, and the highest figure for pauses. */
   readonly fsyncPeakMs: number;
   readonly pausePeakMs: number;
@@ -59,6 +65,7 @@ interface Observed {
   condition: NodeCondition | null;
   heartbeatAt: number;
   steadySince: number;
+  latePeak: Peak;
   fsyncPeak: Peak;
   pausePeak: Peak;
   lapsesAt: number[];
@@ -76,6 +83,7 @@ export class Observations {
       condition: null,
       heartbeatAt: now,
       steadySince: now + RECONNECT_MS,
+      latePeak: { ms: 0, at: now },
       fsyncPeak: { ms: 0, at: now },
       pausePeak: { ms: 0, at: now },
       lapsesAt: [],
@@ -103,6 +111,7 @@ export class Observations {
         node.steadySince,
         now + Math.min(gapMs - HEARTBEAT_GAP_MS_MAX, RECONNECT_MS),
       );
+    else node.latePeak = nextPeak(node.latePeak, Math.max(0, gapMs - SLOW_TICK_MS), now);
     node.heartbeatAt = now;
     if (condition === null) return;
     node.condition = condition;
@@ -130,6 +139,7 @@ export class Observations {
         zone,
         condition,
         steadyMs,
+        lateMs: node.latePeak.ms,
         fsyncPeakMs: node.fsyncPeak.ms,
         pausePeakMs: node.pausePeak.ms,
         lapses,

@@ -181,6 +181,7 @@ function measure(a: NodeView, b: NodeView, ofA: LinkCondition, ofB: LinkConditio
     a,
     b,
     silentMs,
+    unexplainedSilenceMs: silentMs - Math.max(a.lateMs, b.lateMs),
     roundTripMs,
     normalMs,
     delayMs: Math.max(0, roundTripMs - normalMs),
@@ -207,10 +208,11 @@ export function findLinkSymptoms(views: readonly NodeView[]): LinkSymptom[] {
     links.map(({ work }) => work),
     0.25,
   );
-  return suspects.flatMap(({ a, b, silentMs, roundTripMs, normalMs, delayMs, floorMs, work }) => {
+  return suspects.flatMap((link) => {
+    const { a, b, silentMs, unexplainedSilenceMs, roundTripMs, normalMs, delayMs, floorMs, work } = link;
     const symptom = { nodes: [a.id, b.id] as const, roundTripMs, expectedMs: normalMs + usualMs };
     if (silentMs >= LINK_SILENCE_MS) {
-      const isCut = Math.min(a.steadyMs, b.steadyMs) >= LINK_SILENCE_MS;
+      const isCut = Math.min(a.steadyMs, b.steadyMs, unexplainedSilenceMs) >= LINK_SILENCE_MS;
       return { ...symptom, kind: isCut ? 'cut' : 'late' };
     }
     const factor = busy.has(a.id) || busy.has(b.id) ? BUSY_THRESHOLD_FACTOR : 1;
