@@ -2,13 +2,15 @@
  * Checks G13 at the end of an ordinary seed: one node falls sick in a cluster that has settled, with whatever voters, timeouts and
  * distrust the earlier faults have left. Latency is judged only by the directed tests, because these clusters may have slow stores.
  */
+import { CLIENT_IN_FLIGHT_MAX } from '../../../src/common/limits.ts';
 import { PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
 import type { Cluster } from '../cluster.ts';
 import type { World } from '../world.ts';
 import { CONTROLLER, cutLinks, hungDisk, peerLinks } from './ailments.ts';
 import { coveredPartitions } from './oracle.ts';
-import { RESUME_MS, WriteProbes } from './write-probes.ts';
+import { RESUME_MS, WriteProbes, type Writer } from './write-probes.ts';
 
+const WRITERS: readonly Writer[] = [{ mode: 'routed', ack: 'quorum' }];
 const WRITE_EVERY_MS = 200;
 /** The node is sick for this long, so that writes must both resume and go on. */
 const SICK_MS = RESUME_MS + 1_500;
@@ -20,7 +22,7 @@ export function runCalmPhase(cluster: Cluster): void {
   const world: World = cluster.world;
   const { nodes, invariants, ghosts } = cluster;
   if (cluster.controller?.topology()?.protocolGate !== PROTOCOL_MAX) return;
-  const probes = new WriteProbes(cluster, [{ mode: 'routed', ack: 'quorum' }]);
+  const probes = new WriteProbes(cluster, WRITERS);
   const victim = invariants.record(world.pick(ghosts).partition)?.leader?.node ?? world.pick(nodes).id;
   const links = peerLinks(
     victim,
@@ -40,11 +42,18 @@ export function runCalmPhase(cluster: Cluster): void {
   world.count('calm phase with a sick node');
   const since = world.now;
   const end = ailment.begin(cluster);
-  probes.start(WRITE_EVERY_MS);
+  // A real stream has room for more requests than a client sends. Some seeds allow only four, which the client's own
+  // writes to partitions without a quorum would take. A second client then sends those.
+  const isNarrow = cluster.routers[0]!.inFlightMax <= CLIENT_IN_FLIGHT_MAX;
+  const others = isNarrow ? new WriteProbes(cluster, WRITERS, '-uncovered') : null;
+  probes.start(WRITE_EVERY_MS, (partition) => !isNarrow || covered.includes(partition));
+  others?.start(WRITE_EVERY_MS, (partition) => !covered.includes(partition));
   world.run(since + SICK_MS);
   probes.checkOutages(covered, since, ailment.name);
   probes.stop();
+  others?.stop();
   end();
-  world.run(world.now + FINISH_MS, () => probes.isDone);
-  world.check(probes.isDone, () => `invariant 13: writes do not end after the calm phase (${ailment.name})`);
+  const isDone = (): boolean => probes.isDone && (others?.isDone ?? true);
+  world.run(world.now + FINISH_MS, isDone);
+  world.check(isDone(), () => `invariant 13: writes do not end after the calm phase (${ailment.name})`);
 }

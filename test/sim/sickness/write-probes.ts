@@ -38,12 +38,13 @@ export class WriteProbes {
   /** Identifies the current series of writes. */
   private series = 0;
 
-  constructor(cluster: Cluster, writers: readonly Writer[]) {
+  /** `suffix` tells the clients from those of other probes. */
+  constructor(cluster: Cluster, writers: readonly Writer[], suffix = '') {
     this.cluster = cluster;
     this.keys = keysFor('probe', 1, cluster.shape.partitions);
     this.clients = writers.map(({ mode, ack }) => ({
       ack,
-      client: cluster.addClient(`${mode}-${ack}`, 0, mode === 'routed', true, {
+      client: cluster.addClient(`${mode}-${ack}${suffix}`, 0, mode === 'routed', true, {
         timeoutMs: REQUEST_TIMEOUT_MS,
       }),
     }));
@@ -54,12 +55,13 @@ export class WriteProbes {
     return this.writes.every(({ endedAt }) => Number.isFinite(endedAt));
   }
 
-  /** Lets each client write to each partition now, and then every `periodMs`. */
-  start(periodMs: number): void {
+  /** Lets each client write to each wanted partition now, and then every `periodMs`. */
+  start(periodMs: number, isWanted: (partition: number) => boolean = () => true): void {
     const series = ++this.series;
+    const keys = this.keys.filter((key) => isWanted(this.partitionOf(key)));
     const round = (): void => {
       if (series !== this.series) return;
-      for (const { client, ack } of this.clients) for (const key of this.keys) this.write(client, ack, key);
+      for (const { client, ack } of this.clients) for (const key of keys) this.write(client, ack, key);
       this.cluster.world.schedule(periodMs, round);
     };
     round();
@@ -107,9 +109,13 @@ export class WriteProbes {
     );
   }
 
+  private partitionOf(key: string): number {
+    return partitionOf(Buffer.from(key), this.cluster.shape.partitions);
+  }
+
   private write(client: WorkloadClient, ack: Writer['ack'], key: string): void {
-    const { world, shape } = this.cluster;
-    const partition = partitionOf(Buffer.from(key), shape.partitions);
+    const { world } = this.cluster;
+    const partition = this.partitionOf(key);
     const write = { writer: client.id, partition, startedAt: world.now, endedAt: Number.POSITIVE_INFINITY };
     this.writes.push(write);
     const attempt = (): void =>
