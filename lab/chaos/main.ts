@@ -256,7 +256,7 @@ async function runFaults<C extends ChaosCluster>(
       mixed: flags.mixed === undefined ? mixed : flags.mixed / 100,
       ...(flags.together === undefined ? {} : { together: flags.together }),
       clients: flags.clients,
-      paceMs: flags.etcd ? zonesPaceMs(flags.clients) : PACE_MS,
+      paceMs: flags.etcd ? zonesPaceMs(flags.clients) : (scenario.paceMs ?? PACE_MS),
       zones: flags.etcd,
       tuning: {
         slack: flags.slack ?? 1,

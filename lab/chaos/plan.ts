@@ -36,6 +36,8 @@ export interface Scenario {
   readonly faults: readonly string[];
   /** The fraction of rounds that have several concurrent faults. */
   readonly mixed: number;
+  /** The mean pause between two operations of a workload loop, in ms, if the scenario needs a lighter load than others. */
+  readonly paceMs?: number;
 }
 
 /** All scenarios. The first is the default. */
@@ -75,6 +77,8 @@ export const SCENARIOS: readonly Scenario[] = [
       ...['split-peers', 'split-peers-one-way', 'split-router', 'split-bridge', 'split-one-way'],
     ],
     mixed: 0.3,
+    // On two cores, the usual load makes normal writes as slow as a slow node does, and such rounds cannot be judged.
+    paceMs: 100,
   },
   {
     name: 'recovery',
