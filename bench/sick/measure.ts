@@ -64,6 +64,15 @@ async function sendPuts(
   return ended;
 }
 
+/** Runs the steps in order, also those after one that has failed. */
+async function runAll([first, ...rest]: readonly (() => unknown)[]): Promise<void> {
+  try {
+    await first?.();
+  } finally {
+    if (rest.length > 0) await runAll(rest);
+  }
+}
+
 /**
  * Starts a cluster with `prepare`, warms it up, and measures it under the fault. `name` labels the case's curve.
  * Rejects if the cluster does not start, the fault cannot be injected, or the study is interrupted.
@@ -97,6 +106,6 @@ export async function measureCase(
       curves: [{ name, points: slowestBySecond(puts) }],
     };
   } finally {
-    for (const cleanup of cleanups.reverse()) await cleanup();
+    await runAll(cleanups.reverse());
   }
 }
