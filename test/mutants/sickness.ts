@@ -13,6 +13,12 @@ export const SICKNESS_MUTANTS: readonly Mutant[] = [
     test: EACH_KIND,
   },
   {
+    name: 'the pauses of a starved node hide its hung disk',
+    breaks: ['G13'],
+    edits: [{ in: 'RunningClock.waited', returns: '0' }],
+    test: 'ms later, writes resume in time',
+  },
+  {
     name: 'a slow leader keeps its partitions',
     breaks: ['G13'],
     edits: [{ in: 'handOverIfSick', returns: 'false' }],

@@ -460,7 +460,7 @@ export interface Heartbeat {
   vitals?: NodeVitals | null; // Included about once a second, and absent in other heartbeats.
   condition?: NodeCondition | null; // Included about four times a second. Since protocol 8.
 }
-/** How well a node can write, run and reach the other nodes. The controller compares these figures to find sick nodes. Times exclude the pauses of the node's own event loop. */
+/** How well a node can write, run and reach the other nodes. The controller compares these figures to find sick nodes. The times of fsyncs and round trips exclude the pauses of the node's own event loop. */
 export interface NodeCondition {
   fsyncMs: number; // Duration of the recent WAL fsyncs, weighted by duration.
   stalledMs: number; // How long the WAL has waited for the fsync in progress.
@@ -469,6 +469,7 @@ export interface NodeCondition {
   pauseMs: number; // Length of the pause of the event loop in which a moment of the last second fell, on average.
   cpuPercent: number; // CPU time that the process has used recently, in percent of one core.
   links: LinkCondition[];
+  stallPausesMs: number; // The short pauses during the wait of `stalled_ms`, which are not part of it.
 }
 /** How well a node reaches another node. */
 export interface LinkCondition {

@@ -1,5 +1,5 @@
 /** Times a node's WAL fsyncs, at no cost per record. A `time` is one of the node's `RunningClock`, and `now` is monotonic. */
-import { DISK_STALL_MS, SLOW_FSYNC_MS } from '../../../common/limits.ts';
+import { SLOW_FSYNC_MS } from '../../../common/limits.ts';
 import type { NodeCondition } from '../../../wire/protocol/index.ts';
 import type { RunningClock } from './running-clock.ts';
 import { Rate, Window } from './windows.ts';
@@ -8,9 +8,6 @@ import { Rate, Window } from './windows.ts';
 const PROBE_AFTER_MS = 400;
 /** A disk that was slow is probed until this long after its last real write, which is enough for a verdict. */
 const PROBE_FOR_MS = 8_000;
-
-/** An fsync counts as hung only if it is known to have taken this long. The rest of its age may be the latest pause. */
-const CERTAIN_STALL_MS = 950;
 
 /** Measures one node's disk. */
 export class DiskMeter {
@@ -77,20 +74,16 @@ export class DiskMeter {
     now: number,
     elapsedMs: number,
     appendedBytes: number,
-  ): Pick<NodeCondition, 'fsyncMs' | 'stalledMs' | 'walBytesPerSecond'> {
+  ): Pick<NodeCondition, 'fsyncMs' | 'stalledMs' | 'stallPausesMs' | 'walBytesPerSecond'> {
     this.#fsyncMs = Math.round(this.#fsyncs.advance());
+    const time = this.#clock.read(now);
+    const stalledMs = time - (this.#waitingSince ?? time);
+    const waitedMs = this.#waitingSince === null ? 0 : this.#clock.waited(this.#startedAt, now);
     return {
       fsyncMs: this.#fsyncMs,
-      stalledMs: Math.round(this.#stalledMs(now)),
+      stalledMs: Math.round(stalledMs),
+      stallPausesMs: Math.round(Math.max(0, waitedMs - stalledMs)),
       walBytesPerSecond: this.#bytes.advance(appendedBytes, elapsedMs),
     };
-  }
-
-  /** Returns the age of the fsync in progress. The node's pauses can make a disk count as hung, but never as slow. */
-  #stalledMs(now: number): number {
-    if (this.#waitingSince === null) return 0;
-    const ageMs = now - this.#startedAt;
-    const isHung = ageMs >= DISK_STALL_MS && this.#clock.waitedSince(this.#startedAt) >= CERTAIN_STALL_MS;
-    return isHung ? ageMs : this.#clock.read(now) - this.#waitingSince;
   }
 }

@@ -54,10 +54,12 @@ export class LinkMeter {
       this.#shortestBeforeMs = this.#shortestMs;
       this.#shortestMs = Number.POSITIVE_INFINITY;
     }
+    // Messages that have arrived during the latest pause may still be unread.
+    const certainSilenceMs = this.#clock.waited(this.#heard.now, this.#clock.polledSince);
     const normalMs = Math.min(this.#shortestMs, this.#shortestBeforeMs);
     return {
       node: this.#node,
-      silentMs: Math.round(Math.max(time - this.#heard.time, this.#clock.waitedSince(this.#heard.now))),
+      silentMs: Math.round(Math.max(time - this.#heard.time, certainSilenceMs)),
       roundTripMs: Math.ceil(this.#roundTrips.advance()),
       normalRoundTripMs: Number.isFinite(normalMs) ? Math.ceil(normalMs) : 0,
       receivedBytesPerSecond: this.#rate.advance(this.#receivedBytes, elapsedMs),

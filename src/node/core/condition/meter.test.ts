@@ -150,9 +150,13 @@ describe('pauses of the event loop', () => {
     node.meter.onDiskBusy();
     node.run(1_000, 500);
     expect(node.meter.hasUrgentUpdate).toBe(false);
-    const { stalledMs, links } = node.run(500, 500);
-    expect([stalledMs, links[0]!.silentMs, node.meter.hasUrgentUpdate]).toEqual([1_500, 1_020, true]);
-    node.run(500, 500);
+    expect(node.run(500, 500)).toMatchObject({
+      stalledMs: 120,
+      stallPausesMs: 1_380,
+      links: [{ silentMs: 1_000 }, { silentMs: 1_000 }],
+    });
+    expect(node.meter.hasUrgentUpdate).toBe(true);
+    node.run(1_500, 500);
     expect(node.meter.hasUrgentUpdate, 'a lasting fault causes no further heartbeats').toBe(false);
   });
 
@@ -160,8 +164,8 @@ describe('pauses of the event loop', () => {
     const node = new Node();
     node.meter.onDiskBusy();
     node.run(5_000, 5_000);
-    const { stalledMs, links } = node.run(240);
-    expect([stalledMs, links[0]!.silentMs]).toEqual([280, 280]);
+    const { stalledMs, stallPausesMs, links } = node.run(240);
+    expect([stalledMs, stallPausesMs, links[0]!.silentMs]).toEqual([280, 0, 280]);
   });
 
   it('do not include the slow ticks of a quiescent node', () => {

@@ -32,11 +32,13 @@ export interface MeteredNode {
   pollStalledReads(): boolean;
 }
 
-/** Returns the number of hung disks and silent links in a sample. */
-function countBlockages(sample: NodeCondition | null): number {
-  if (sample === null) return 0;
-  const silent = sample.links.filter(({ silentMs }) => silentMs >= LINK_SILENCE_MS);
-  return silent.length + Number(sample.stalledMs >= DISK_STALL_MS);
+/** Returns true if a sample shows a hung disk or a silent link so new that the controller may not have acted yet. */
+function showsNewBlockage({ stalledMs, stallPausesMs, links }: NodeCondition): boolean {
+  const isNew = (ms: number, thresholdMs: number): boolean => ms >= thresholdMs && ms < 2 * thresholdMs;
+  return (
+    isNew(stalledMs + stallPausesMs, DISK_STALL_MS) ||
+    links.some(({ silentMs }) => isNew(silentMs, LINK_SILENCE_MS))
+  );
 }
 
 /** Measures the condition of one node. */
@@ -57,7 +59,6 @@ export class ConditionMeter {
   #hasTicked = false;
   #sampledAt: number | null = null;
   #isReported = true;
-  #isUrgent = false;
 
   constructor(node: MeteredNode) {
     this.#node = node;
@@ -124,11 +125,11 @@ export class ConditionMeter {
   }
 
   /**
-   * True if the next tick should send a heartbeat, because the latest sample has begun to show a fault that stops writes.
+   * True if the next tick should send a heartbeat, because the latest sample shows a new fault that stops writes.
    * A starved node would otherwise pause once more before it reports that.
    */
   get hasUrgentUpdate(): boolean {
-    return !this.#isReported && this.#isUrgent;
+    return !this.#isReported && showsNewBlockage(this.latest!);
   }
 
   /** Returns the latest sample for a heartbeat, or null if an earlier heartbeat has carried it. */
@@ -142,7 +143,6 @@ export class ConditionMeter {
     const { now, appendedBytes, diskFull } = this.#node;
     const elapsedMs = now - (this.#sampledAt ?? now);
     const time = this.#time;
-    const before = this.latest;
     this.#sampledAt = now;
     this.#isReported = false;
     this.latest = {
@@ -152,7 +152,6 @@ export class ConditionMeter {
       cpuPercent: Math.round(this.#cpu.advance(this.cpuMs, elapsedMs) / 10),
       links: [...this.#links.values()].map((link) => link.sample(time, elapsedMs)),
     };
-    this.#isUrgent = countBlockages(this.latest) > countBlockages(before);
   }
 
   get #isDiskInQuestion(): boolean {

@@ -1,7 +1,7 @@
 /**
  * Separates the time in which a node's event loop runs from its pauses, by the gaps between its ticks. Disks and
  * links are timed with this clock, so that a node that is starved or busy does not blame them. A wait that outlasts
- * its pauses counts in full (`waitedSince`), or such a node would notice a hung disk or a cut link many times later.
+ * its pauses is also taken in full (`waited`), or such a node would notice a hung disk or a cut link many times later.
  * INVARIANT: the clock never runs backwards, and never faster than the monotonic clock.
  */
 import { SLOW_TICK_MS, TICK_MS } from '../../../common/ticks.ts';
@@ -19,8 +19,8 @@ export class RunningClock {
   readonly pauses = new Window();
   #tickedAt: number | null = null;
   /** The monotonic time of the tick before the last one, since which the event loop has polled for I/O. */
-  #polledSince = 0;
-  /** The monotonic time at which the last long pause ended. */
+  polledSince = 0;
+  /** The monotonic time at which the last long pause, or the node's start, ended. */
   #resumedAt = 0;
   #runningAtTick = 0;
   /** The longest time until the next tick that is not a pause. */
@@ -31,12 +31,9 @@ export class RunningClock {
     return this.#runningAtTick + Math.min(now - (this.#tickedAt ?? now), this.#gapMsMax);
   }
 
-  /**
-   * Returns how long an event that is awaited since the monotonic time `startedAt` has certainly not happened. That includes
-   * short pauses, once the event loop has looked for the event after them.
-   */
-  waitedSince(startedAt: number): number {
-    return Math.max(0, this.#polledSince - Math.max(startedAt, this.#resumedAt));
+  /** Returns the time between two monotonic times, including short pauses. After a long pause, the count starts again. */
+  waited(from: number, to: number): number {
+    return Math.max(0, to - Math.max(from, this.#resumedAt));
   }
 
   tick(now: number): void {
@@ -45,8 +42,8 @@ export class RunningClock {
     this.pauses.add(pauseMs, pauseMs);
     this.pauses.add(0, gapMs - pauseMs);
     this.#runningAtTick = this.read(now);
-    if (pauseMs > SHORT_PAUSE_MS_MAX) this.#resumedAt = now;
-    this.#polledSince = now - gapMs;
+    if (this.#tickedAt === null || pauseMs > SHORT_PAUSE_MS_MAX) this.#resumedAt = now;
+    this.polledSince = now - gapMs;
     this.#tickedAt = now;
     this.#gapMsMax = TICK_MS + TICK_SLACK_MS;
   }

@@ -15,6 +15,7 @@ import type { NodeCondition } from '../../../wire/protocol/index.ts';
 const WELL: NodeCondition = {
   fsyncMs: 2,
   stalledMs: 0,
+  stallPausesMs: 0,
   walBytesPerSecond: 0,
   refusesWrites: false,
   pauseMs: 0,

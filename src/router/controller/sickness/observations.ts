@@ -41,6 +41,8 @@ export interface NodeView {
   /** The longest fsync of the last seconds, finished or not, and the highest figure for pauses. */
   readonly fsyncPeakMs: number;
   readonly pausePeakMs: number;
+  /** Like `fsyncPeakMs`, but an unfinished fsync counts with the node's pauses. */
+  readonly waitPeakMs: number;
   /** The number of its recent lapses, and whether one has ended since the last view was taken. */
   readonly lapses: number;
   readonly hasJustLapsed: boolean;
@@ -67,6 +69,7 @@ interface Observed {
   steadySince: number;
   latePeak: Peak;
   fsyncPeak: Peak;
+  waitPeak: Peak;
   pausePeak: Peak;
   lapsesAt: number[];
   hasJustLapsed: boolean;
@@ -85,6 +88,7 @@ export class Observations {
       steadySince: now + RECONNECT_MS,
       latePeak: { ms: 0, at: now },
       fsyncPeak: { ms: 0, at: now },
+      waitPeak: { ms: 0, at: now },
       pausePeak: { ms: 0, at: now },
       lapsesAt: [],
       hasJustLapsed: false,
@@ -115,7 +119,9 @@ export class Observations {
     node.heartbeatAt = now;
     if (condition === null) return;
     node.condition = condition;
-    node.fsyncPeak = nextPeak(node.fsyncPeak, Math.max(condition.fsyncMs, condition.stalledMs), now);
+    const { fsyncMs, stalledMs, stallPausesMs } = condition;
+    node.fsyncPeak = nextPeak(node.fsyncPeak, Math.max(fsyncMs, stalledMs), now);
+    node.waitPeak = nextPeak(node.waitPeak, Math.max(fsyncMs, stalledMs + stallPausesMs), now);
     node.pausePeak = nextPeak(node.pausePeak, condition.pauseMs, now);
   }
 
@@ -142,6 +148,7 @@ export class Observations {
         lateMs: node.latePeak.ms,
         fsyncPeakMs: node.fsyncPeak.ms,
         pausePeakMs: node.pausePeak.ms,
+        waitPeakMs: node.waitPeak.ms,
         lapses,
         hasJustLapsed,
       };

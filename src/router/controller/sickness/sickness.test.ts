@@ -9,6 +9,7 @@ const STEP_MS = 100;
 const WELL = {
   fsyncMs: 2,
   stalledMs: 0,
+  stallPausesMs: 0,
   walBytesPerSecond: 0,
   refusesWrites: false,
   pauseMs: 0,
@@ -95,6 +96,21 @@ describe('a node', () => {
     const scene = new Scene();
     for (const id of scene.ids) scene.conditions.set(id, condition);
     expect(scene.run(LONG_MS)).toEqual({});
+  });
+
+  it('has a hung disk in spite of its pauses, once it has run long enough to finish an fsync', () => {
+    const scene = new Scene();
+    scene.conditions.set('n1', { stalledMs: 120, stallPausesMs: 1_500 });
+    expect(scene.run(500)).toEqual({});
+    scene.conditions.set('n1', { stalledMs: 300, stallPausesMs: 1_500 });
+    expect(scene.run(STEP_MS)).toEqual({ n1: 'disk_stalled' });
+  });
+
+  it('is not avoided for being the first of several busy nodes to report a stall of all disks', () => {
+    const scene = new Scene();
+    for (const id of scene.ids) scene.conditions.set(id, { stalledMs: 240, stallPausesMs: 960 });
+    scene.conditions.set('n1', { stalledMs: 320, stallPausesMs: 1_280 });
+    expect(scene.run(500)).toEqual({});
   });
 
   it('is not avoided for being the last to report the end of a stall of all disks', () => {

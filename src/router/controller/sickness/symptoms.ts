@@ -30,6 +30,12 @@ const STARVED_CPU_RATIO = 1.5;
 /** A busy event loop adds to the times of fsyncs and pings, so their thresholds are this many times higher for it. */
 const BUSY_THRESHOLD_FACTOR = 3;
 
+/**
+ * A disk counts as hung only if its node has run for this long during the wait. That is at least seven turns of a busy
+ * event loop, and a write with its fsync needs up to five.
+ */
+const STALL_RUNNING_MS_MIN = 280;
+
 /** The symptom of the link between two nodes. `late` is a silence that is not yet known to be a cut. */
 export interface LinkSymptom {
   readonly nodes: readonly [string, string];
@@ -68,11 +74,12 @@ export function findBlockedDisks(views: readonly NodeView[]): Map<string, Avoida
   const found = new Map<string, Avoidance>();
   const hasRoom = views.some(({ condition }) => !condition.refusesWrites);
   // Two working disks can form a quorum, however many others hang.
-  const peaks = views.map(({ fsyncPeakMs }) => fsyncPeakMs).sort((a, b) => a - b);
+  const peaks = views.map(({ waitPeakMs }) => waitPeakMs).sort((a, b) => a - b);
   const workingMs = peaks[peaks.length > 2 ? 1 : 0] ?? 0;
   for (const { id, condition } of views) {
-    if (isSlow(condition.stalledMs, workingMs, DISK_STALL_MS)) {
-      const evidence = `an fsync has not returned for ${condition.stalledMs} ms, while those of other nodes take ${workingMs} ms`;
+    const waitedMs = condition.stalledMs + condition.stallPausesMs;
+    if (condition.stalledMs >= STALL_RUNNING_MS_MIN && isSlow(waitedMs, workingMs, DISK_STALL_MS)) {
+      const evidence = `an fsync has not returned for ${waitedMs} ms, while those of other nodes take ${workingMs} ms`;
       found.set(id, { reason: 'disk_stalled', evidence });
     } else if (condition.refusesWrites && hasRoom) {
       found.set(id, { reason: 'disk_full', evidence: 'its disk is full, while other nodes have space' });
