@@ -4,7 +4,12 @@
  */
 
 import { partitionOf } from '../../src/common/hash.ts';
-import { SESSION_ARCHIVE_THRESHOLD, SESSION_SEQUENCES_MAX, SESSIONS_MAX } from '../../src/common/limits.ts';
+import {
+  SESSION_ARCHIVE_THRESHOLD,
+  SESSION_SEQUENCES_MAX,
+  SESSIONS_MAX,
+  STREAM_IN_FLIGHT_MAX,
+} from '../../src/common/limits.ts';
 import { COALESCING_PROTOCOL, PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { HEARTBEAT_MS, SLOW_TICK_MS } from '../../src/common/ticks.ts';
 import {
@@ -81,6 +86,8 @@ export interface ClusterOverrides {
   readonly clockRate?: number;
   /** Gives the controllers the timeouts of production, for tests of deadlines. */
   readonly hasProductionTimeouts?: boolean;
+  /** Streams and routers take as many requests as in production, instead of sometimes only a few. */
+  readonly hasProductionWindows?: boolean;
   /** Gives every process the current protocol version, whatever the seed. */
   readonly hasCurrentVersions?: boolean;
   /** The mean time of a read of the store, in ms. */
@@ -451,15 +458,18 @@ export class Cluster {
 
   private makeRouters(): SimRouter[] {
     const { world, sessions, shape } = this;
-    const inFlightMax = world.pick([3, 20, 2_048]);
+    const isWide = this.overrides.hasProductionWindows === true;
+    const pickWindow = (sizes: number[]): number =>
+      Math.max(world.pick(sizes), isWide ? STREAM_IN_FLIGHT_MAX : 0);
+    const inFlightMax = pickWindow([3, 20, 2_048]);
     for (const [at, node] of this.nodes.entries()) {
       const protocolMax = this.hasOldSessions && at % 2 === 1 ? COALESCING_PROTOCOL - 1 : PROTOCOL_MAX;
       sessions.add(nodeServer(world, node, inFlightMax, shape.partitions, protocolMax));
     }
     // Sometimes so tight that requests are refused.
-    const limits = world.chance(0.2) ? { requestsMax: 12, nodeRequestsMax: 6 } : {};
+    const limits = world.chance(0.2) && !isWide ? { requestsMax: 12, nodeRequestsMax: 6 } : {};
     const sources = { nodes: this.nodes, routers: () => this.routers };
-    const deps = { world, sessions, limits, inFlightMax: world.pick([4, 2_048]), ...sources };
+    const deps = { world, sessions, limits, inFlightMax: pickWindow([4, 2_048]), ...sources };
     return this.controllers.map((controller, at) => {
       const router = new SimRouter(`r${at + 1}`, controller, deps);
       controller.router = router;

@@ -81,13 +81,19 @@ describe('among five nodes and the controller', () => {
     );
   }
 
+  /** For this long after latency must be normal, no leader moves. From 20 s after a fault, balancing may even out the healthy nodes. */
+  const UNBALANCED_MS = 10_000;
   const seeds = Array.from({ length: IS_EXHAUSTIVE ? 120 : 2 }, (_, at) => at + 1);
 
   it.each(seeds)('writes resume and leaders stay put with random pattern %i', (seed) => {
     const replicationFactor = seed % 2 === 0 ? 3 : 5;
-    const trial = new Trial({ seed, shape: { nodes: 5, partitions: 5, replicationFactor } });
+    const shape = { nodes: 5, partitions: 5, replicationFactor };
+    const trial = new Trial({ seed, shape, hasProductionWindows: replicationFactor < shape.nodes });
     trial.begin(cutLinks(drawPattern(seed)));
-    const covered = trial.requireGuarantee(STEADY_MS);
+    const covered = trial.requireGuarantee(Math.min(STEADY_MS, UNBALANCED_MS));
+    const replacements = trial.countEvents('sick_leader_replaced');
+    trial.requireWrites(Math.max(0, STEADY_MS - UNBALANCED_MS));
+    expect(trial.countEvents('sick_leader_replaced')).toBe(replacements);
     expect(covered.length).toBeGreaterThanOrEqual(replicationFactor === 5 ? 5 : 1);
     trial.finish();
   });

@@ -67,6 +67,8 @@ export interface TrialOptions {
   readonly writers?: readonly Writer[];
   /** Conditions that the cluster has from its start. */
   readonly always?: readonly Ailment[];
+  /** Set it if some partitions lose their quorum, whose writes would fill a stream that takes only a few requests. */
+  readonly hasProductionWindows?: boolean;
   /** Sees every trace line. */
   readonly print?: (line: string) => void;
 }
@@ -89,11 +91,13 @@ export class Trial {
     load = 'lightly used',
     writers = WRITERS,
     always = [],
+    hasProductionWindows = false,
     print,
   }: TrialOptions = {}) {
     const world = new World(seed, print);
     const cluster = new Cluster(world, drawShape(world, { ...SHAPE, ...shape }), {
       hasProductionTimeouts: true,
+      hasProductionWindows,
       hasCurrentVersions: true,
       core: CORE,
       segmentBytes: 4_096,
