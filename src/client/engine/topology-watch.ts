@@ -15,10 +15,18 @@ import { Rotation } from './rotation.ts';
 import { FatalErrorDetector, type RoutesHost, type RoutesOptions } from './routes.ts';
 
 /**
- * The minimum interval between moves of the watch to another server, in ms. It is also the time for which the
+ * The usual interval between moves of the watch to another server, in ms. It is also the time for which the
  * current server may stay silent after a sign that the topology is outdated.
  */
 const WATCH_SWITCH_INTERVAL_MS = 1_000;
+/**
+ * If a move has not helped, this many further moves use the shorter interval. Two nodes of five can be cut off from the
+ * controller while the others serve, and writes must resume within the 3 s of G13.
+ */
+const QUICK_MOVES_MAX = 2;
+const QUICK_SWITCH_INTERVAL_MS = 200;
+/** A move counts as following the previous one if it comes within this many ms. */
+const MOVES_IN_A_ROW_MS = 3_000;
 
 /** Receives the results of a `TopologyWatch`. */
 export interface TopologyListener {
@@ -55,6 +63,8 @@ export class TopologyWatch {
   #doubtedAt = Number.POSITIVE_INFINITY;
   /** True if the client closed the watch itself in order to move it to another server. */
   #isSwitching = false;
+  /** The number of moves in a row that have led to the current watch. */
+  #moves = 0;
   #refusal: RingkeepError | null = null;
   /** The known addresses that have not been tried since the latest topology. */
   #untried = new Set<string>();
@@ -93,9 +103,21 @@ export class TopologyWatch {
    * topology changes. Moves are rate-limited, because each new watch transfers the full topology.
    */
   switchServer(now: number): void {
-    if (this.#watch === null || now - this.#openedAt < WATCH_SWITCH_INTERVAL_MS) return;
+    if (this.#watch === null || now - this.#openedAt < this.#switchIntervalMs(now)) return;
+    if (!this.#isSwitching) this.#moves = this.#movesInARow(now) + 1;
     this.#isSwitching = true;
     this.#watch.close();
+  }
+
+  #movesInARow(now: number): number {
+    return now - this.#openedAt < MOVES_IN_A_ROW_MS ? this.#moves : 0;
+  }
+
+  /** Returns the time between moves. It is short only at a node that has answered, because routers are well informed. */
+  #switchIntervalMs(now: number): number {
+    const moves = this.#movesInARow(now);
+    const isQuick = moves > 0 && moves <= QUICK_MOVES_MAX && this.isAtNode && this.#silentWatches === 0;
+    return isQuick ? QUICK_SWITCH_INTERVAL_MS : WATCH_SWITCH_INTERVAL_MS;
   }
 
   close(): void {
@@ -111,7 +133,7 @@ export class TopologyWatch {
   #isSilent(now: number): boolean {
     return this.#silentWatches > 0
       ? now - this.#openedAt >= WATCH_SWITCH_INTERVAL_MS * this.#silentWatches
-      : now - this.#doubtedAt >= WATCH_SWITCH_INTERVAL_MS;
+      : now - this.#doubtedAt >= this.#switchIntervalMs(now);
   }
 
   #open(now: number): void {
