@@ -28,11 +28,25 @@ export function hashKey(key: Uint8Array): bigint {
 
 /** Returns the partition of a key, in [0, partitions). `partitions` is in [1, PARTITIONS_MAX]. */
 export function partitionOf(key: Uint8Array, partitions: number): number {
+  return partitionBetween(key, 0, key.length, partitions);
+}
+
+/** Returns the partition of the key in `[start, end)` of `bytes`, without allocating memory. */
+export function partitionBetween(bytes: Uint8Array, start: number, end: number, partitions: number): number {
   assert(
     Number.isInteger(partitions) && partitions >= 1 && partitions <= PARTITIONS_MAX,
     'partitions in range',
   );
-  return Number(hashKey(key) % BigInt(partitions));
+  let open = start;
+  while (open < end && bytes[open] !== OPEN) open++;
+  let close = open + 1;
+  while (close < end && bytes[close] !== CLOSE) close++;
+  if (close < end && close > open + 1) computeSum(bytes, open + 1, close);
+  else computeSum(bytes, start, end);
+  let remainder = 0;
+  for (let index = 7; index >= 0; index--)
+    remainder = (remainder * 256 + sumBytes[index ^ LOW_BYTE_OFFSET]!) % partitions;
+  return remainder;
 }
 
 /*
@@ -56,6 +70,7 @@ const primes = BigUint64Array.of(0n, PRIME_1, PRIME_2, PRIME_3, PRIME_4, PRIME_5
 const LANES_AT_START = BigUint64Array.of(PRIME_1 + PRIME_2, PRIME_2, 0n, -PRIME_1);
 const lanes = new BigUint64Array(4);
 const sum = new BigUint64Array(1);
+const sumBytes = new Uint8Array(sum.buffer);
 const word = new BigUint64Array(1);
 const wordBytes = new Uint8Array(word.buffer);
 /**
@@ -77,10 +92,10 @@ function round(lane: bigint, input: bigint): bigint {
   return BigInt.asUintN(64, ((x << 31n) | (x >> 33n)) * primes[1]!);
 }
 
-function sumStripes(bytes: Uint8Array, end: number): void {
+function sumStripes(bytes: Uint8Array, start: number, length: number): void {
   lanes.set(LANES_AT_START);
-  for (let at = 0; at < end; at += 8) {
-    read(bytes, at, 8);
+  for (let at = 0; at < length; at += 8) {
+    read(bytes, start + at, 8);
     lanes[(at >> 3) & 3] = round(lanes[(at >> 3) & 3]!, word[0]!);
   }
   sum[0] =
@@ -93,27 +108,35 @@ function sumStripes(bytes: Uint8Array, end: number): void {
 
 /** Returns the hash of `bytes`, in [0, 2^64). */
 export function xxh64(bytes: Uint8Array): bigint {
-  const { length } = bytes;
-  let at = length - (length % STRIPE_BYTES);
-  if (at > 0) sumStripes(bytes, at);
+  computeSum(bytes, 0, bytes.length);
+  return sum[0]!;
+}
+
+/** Stores the hash of the bytes in `[start, end)` in the shared scratch array `sum`. */
+function computeSum(bytes: Uint8Array, start: number, end: number): void {
+  const length = end - start;
+  let at = end - (length % STRIPE_BYTES);
+  if (at > start) sumStripes(bytes, start, at - start);
   else sum[0] = primes[5]!;
-  sum[0] = sum[0]! + BigInt(length);
-  for (; at + 8 <= length; at += 8) {
+  word[0] = 0n;
+  for (let index = 0; index < 4; index++) wordBytes[index ^ LOW_BYTE_OFFSET] = length >>> (8 * index);
+  sum[0] = sum[0]! + word[0];
+  for (; at + 8 <= end; at += 8) {
     read(bytes, at, 8);
     sum[0] ^= round(0n, word[0]!);
     sum[0] = ((sum[0] << 27n) | (sum[0] >> 37n)) * primes[1]! + primes[4]!;
   }
-  for (; at + 4 <= length; at += 4) {
+  for (; at + 4 <= end; at += 4) {
     read(bytes, at, 4);
     sum[0] ^= word[0]! * primes[1]!;
     sum[0] = ((sum[0] << 23n) | (sum[0] >> 41n)) * primes[2]! + primes[3]!;
   }
-  for (; at < length; at++) {
+  for (; at < end; at++) {
     read(bytes, at, 1);
     sum[0] ^= word[0]! * primes[5]!;
     sum[0] = ((sum[0] << 11n) | (sum[0] >> 53n)) * primes[1]!;
   }
   sum[0] = (sum[0] ^ (sum[0] >> 33n)) * primes[2]!;
   sum[0] = (sum[0] ^ (sum[0] >> 29n)) * primes[3]!;
-  return BigInt.asUintN(64, sum[0] ^ (sum[0] >> 32n));
+  sum[0] = sum[0] ^ (sum[0] >> 32n);
 }

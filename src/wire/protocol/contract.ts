@@ -24,6 +24,8 @@ import type {
   Request,
   Welcome,
 } from './messages.ts';
+import type { PlainReplies } from './plain-replies.ts';
+import type { PlainRequests } from './plain-requests.ts';
 
 /**
  * Maximum unsent bytes on one stream before further sends are refused: for request streams, for replication
@@ -62,6 +64,11 @@ export interface RequestStreamHandlers extends EndHandler {
   onWelcome(welcome: Welcome): void;
   /** Receives the replies of one message, in the order in which they were sent. */
   onReplies(replies: Reply[]): void;
+  /**
+   * Receives plain replies, to requests of either form. The cursor and its bytes are valid only during the call. If
+   * the handler is absent, they are converted and passed to `onReplies`.
+   */
+  onPlainReplies?(replies: PlainReplies): void;
   /** Receives the cluster's list of routers from a router. The list is never empty. */
   onRouters?(routers: readonly RouterRecord[]): void;
   /**
@@ -101,6 +108,12 @@ export interface RequestStream {
    * @throws RingkeepError MESSAGE_TOO_LARGE
    */
   send(request: Request): boolean;
+  /**
+   * Like `send`, for the one plain request (plain-requests.ts) in `[start, end)` of `bytes`, which is copied before
+   * the call returns. It keeps its place among the other requests, and may get a reply of either form. If the
+   * server cannot receive plain requests, the stream converts it.
+   */
+  sendPlain?(bytes: Buffer, start: number, end: number): boolean;
   /**
    * Notifies the server that replies to this request are no longer wanted. The request still gets a final
    * reply, which has the flag `end`.
@@ -297,6 +310,11 @@ export interface ReplyStream extends StreamHandle {
    */
   reply(replies: Reply[]): void;
   /**
+   * Like `reply`, for the plain replies (plain-replies.ts) in `[start, end)` of `bytes`, which are copied before the
+   * call returns. If the client cannot receive plain replies, the stream converts them.
+   */
+  replyPlain?(bytes: Buffer, start: number, end: number): void;
+  /**
    * Sends the list of routers to the client, replacing any list that is still queued. Absent if the caller
    * has no use for the list.
    */
@@ -318,6 +336,12 @@ export interface RequestSink {
    * requests have waited for admission; one that is not listed has not waited.
    */
   onRequests(requests: Request[], queuedMs?: ReadonlyMap<Request, number>): void;
+  /**
+   * Receives new plain requests that have not waited for admission. The cursor and its bytes are valid only during
+   * the call, in which the sink may modify the bytes. If the method is absent, they are converted and passed to
+   * `onRequests`.
+   */
+  onPlainRequests?(requests: PlainRequests): void;
   onCancels(ids: number[]): void;
   onCredits(credits: Credit[]): void;
   onEnd(): void;
