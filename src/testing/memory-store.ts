@@ -18,6 +18,7 @@ import {
   type StoreRow,
   type StoreView,
   type StoreWrite,
+  type Writes,
 } from '../node/store/index.ts';
 
 // Load sorted-btree with `require`, because module loaders disagree about its default export.
@@ -71,7 +72,7 @@ export class MemoryStore implements NodeStore {
     return this.#clearing.size;
   }
 
-  write(batch: readonly StoreWrite[], done: Callback): void {
+  write(batch: Writes, done: Callback): void {
     for (const range of this.#clearing) assertOutside(batch, range);
     this.#complete(done, () => {
       let bytes = 0;

@@ -61,7 +61,7 @@ export async function redo(
     budget,
     store: (effect) => {
       if (effect.kind === 'write')
-        written = writeBatch(store, effect.batch.filter(shouldWrite)).then(() => effect.done(null));
+        written = writeBatch(store, [...effect.batch].filter(shouldWrite)).then(() => effect.done(null));
     },
     read: ({ key, done }) => done(null, store.getSync(key)),
     onApplied: (index) => machine.outcomes.evict(index),

@@ -13,21 +13,13 @@
  */
 import { compareAt } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
+import type { StoreWrite, Writes } from '../../common/row-batch.ts';
 import { type Callback, DiskError } from '../../disk/disk.ts';
+
+export type { StoreWrite, Writes };
 
 /** The length of a value's head, the first bytes of the value, which a renewal may change (`StoreWrite.isRenewal`). */
 export const HEAD_BYTES = 32;
-
-/** One write in a batch. A null `value` deletes the key. */
-export interface StoreWrite {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array | null;
-  /**
-   * A hint that `value` differs from the key's current value only in its head, so that the rest need not be written
-   * again. A wrong hint costs a read, and changes no result.
-   */
-  readonly isRenewal?: boolean;
-}
 
 /** Batches that are written together, in order. */
 export type Batches = readonly (readonly StoreWrite[])[];
@@ -63,7 +55,7 @@ export function rangeContains(outer: RowRange, inner: RowRange): boolean {
 }
 
 /** Asserts that a batch writes no key in a range that is being cleared. */
-export function assertOutside(batch: readonly StoreWrite[], { from, to }: RowRange): void {
+export function assertOutside(batch: Writes, { from, to }: RowRange): void {
   for (const { key } of batch)
     assert(
       compareAt(key, 0, key.length, from) < 0 || compareAt(key, 0, key.length, to) >= 0,
@@ -128,8 +120,11 @@ export function revokedError(): DiskError {
 }
 
 export interface Store {
-  /** Applies one batch atomically. It is not durable until a later `sync` has finished. */
-  write(batch: readonly StoreWrite[], done: Callback): void;
+  /**
+   * Applies one batch atomically. It is not durable until a later `sync` has finished. The caller may read a `RowBatch`
+   * meanwhile, and may release it once `done` is called.
+   */
+  write(batch: Writes, done: Callback): void;
   /**
    * Reads a key's value, reflecting all finished writes. The result is undefined if the key does not exist.
    */

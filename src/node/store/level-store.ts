@@ -34,6 +34,7 @@ import {
   type StoreView,
   type StoreWrite,
   type ViewScope,
+  type Writes,
 } from './contract.ts';
 import { type InspectionResult, inspectStore } from './inspection.ts';
 import { asDamage, bytesOfBatches, LevelWriter } from './level-writer.ts';
@@ -267,7 +268,8 @@ export class LevelStore implements Store {
     });
   }
 
-  write(batch: readonly StoreWrite[], done: Callback): void {
+  write(writes: Writes, done: Callback): void {
+    const batch = [...writes];
     for (const range of this.#clearing) assertOutside(batch, range);
     this.#enqueueWrite(batch, done, true);
   }

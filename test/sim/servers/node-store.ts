@@ -78,7 +78,7 @@ export class NodeStore {
     const { event } = this.process;
     switch (effect.kind) {
       case 'write':
-        this.deps.rows.batch(this.node, effect.batch);
+        this.deps.rows.batch(this.node, [...effect.batch]);
         store.write(effect.batch, (error) => event(() => effect.done(error)));
         break;
       case 'get':

@@ -9,7 +9,14 @@
 
 import { assert } from '../../../src/common/errors.ts';
 import { type Callback, DiskError, type DiskErrorCode } from '../../../src/disk/disk.ts';
-import type { Store, StoreRow, StoreView, StoreWrite, ViewScope } from '../../../src/node/store/contract.ts';
+import type {
+  Store,
+  StoreRow,
+  StoreView,
+  StoreWrite,
+  ViewScope,
+  Writes,
+} from '../../../src/node/store/contract.ts';
 import { rangeContains, revokedError } from '../../../src/node/store/contract.ts';
 import { BadBlocks, spanOf } from '../faults/bad-blocks.ts';
 import { Rows } from './rows.ts';
@@ -67,7 +74,8 @@ export class SimStore implements Store {
     this.#options = { readMs: 0.2, writeMs: 0.5, syncMs: 5, clearRowsMax: 100, ...options };
   }
 
-  write(batch: readonly StoreWrite[], done: Callback): void {
+  write(writes: Writes, done: Callback): void {
+    const batch = [...writes];
     for (const { from, to } of this.#clearing) {
       const clash = batch.some(({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0);
       assert(!clash, 'nothing writes into a range being cleared');

@@ -10,13 +10,13 @@
 import { assert } from '../../../common/errors.ts';
 import { Fifo } from '../../../common/fifo.ts';
 import type { DiskError } from '../../../disk/disk.ts';
-import type { Page, PageRange, StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
+import type { Page, PageRange, StoreView, ViewScope, Writes } from '../../store/index.ts';
 
 /** One operation in the ordered store queue. */
 export type StoreEffect =
   | {
       readonly kind: 'write';
-      readonly batch: readonly StoreWrite[];
+      readonly batch: Writes;
       readonly done: (error: DiskError | null) => void;
     }
   | {
