@@ -90,6 +90,15 @@ export class RowBatch implements Iterable<StoreWrite> {
     return row;
   }
 
+  /** Adds a copy of a row of another batch. */
+  addFrom(source: RowBatch, row: number): void {
+    const start = source.keyAt(row);
+    const valueAt = source.valueAt(row);
+    const end = source.endAt(row);
+    const added = this.#addRow(valueAt - start, end - valueAt, source.#flags[row]! & ~SUPERSEDED);
+    copyBytes(source.bytes, start, end, this.bytes, this.keyAt(added));
+  }
+
   /** Takes a row out of the batch, usually because a later row has the same key. Its bytes stay readable. */
   supersede(row: number): void {
     assert(row < this.rows && !this.isSuperseded(row), 'only a live row is superseded');
@@ -134,6 +143,16 @@ export class RowBatch implements Iterable<StoreWrite> {
   /** Returns a view of a row's value, which is valid until `release`, or null for a deletion. */
   value(row: number): Buffer | null {
     return this.isDeletion(row) ? null : this.bytes.subarray(this.valueAt(row), this.endAt(row));
+  }
+
+  /** Returns a batch with the rows that are not superseded, in no more memory than they need. */
+  copy(): RowBatch {
+    const copy = new RowBatch();
+    const { liveRows, liveBytes } = this;
+    const bytes = Buffer.allocUnsafeSlow(liveBytes);
+    copy.#use({ bytes, offsets: new Int32Array(2 * liveRows + 1), flags: new Uint8Array(liveRows) });
+    for (let row = 0; row < this.rows; row++) if (!this.isSuperseded(row)) copy.addFrom(this, row);
+    return copy;
   }
 
   /** Yields copies of the rows that are not superseded. */

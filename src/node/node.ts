@@ -127,7 +127,7 @@ class NodeShell {
         shouldDeferClear: () => this.#shouldDeferRemovals(),
         onDamage: (damage) => this.#onDamage(damage),
         // The repairs at startup come before the rules, and use no newer format.
-        maySeparate: (row) => this.#formatRules?.maySeparate(row) ?? false,
+        maySeparate: (batch, row) => this.#formatRules?.maySeparate(batch, row) ?? false,
         mayStoreHeads: () => this.#formatRules?.mayStoreHeads() ?? false,
         inlinesValues: this.#protocolMax < VALUE_LOG_PROTOCOL,
       });

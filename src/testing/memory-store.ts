@@ -4,6 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import { toLatin1 } from '../common/bytes.ts';
+import { RowBatch } from '../common/row-batch.ts';
 import type { Callback } from '../disk/disk.ts';
 import {
   assertOutside,
@@ -73,7 +74,7 @@ export class MemoryStore implements NodeStore {
   }
 
   write(batch: Writes, done: Callback): void {
-    for (const range of this.#clearing) assertOutside(batch, range);
+    for (const range of this.#clearing) assertOutside(RowBatch.of(batch), range);
     this.#complete(done, () => {
       let bytes = 0;
       for (const write of batch) {

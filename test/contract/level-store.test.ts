@@ -255,19 +255,17 @@ describe('LevelStore on disk', () => {
   });
 
   it('attempts no write after a failed one, fails syncs, and keeps serving reads', async () => {
+    const batch = vi.spyOn(Level.prototype, 'batch');
     const store = await open(directory.path);
     await write(store, put('a', '1'));
-    const batch = vi.spyOn(Level.prototype, 'batch');
-    const failed = {
-      put: () => {},
-      write: () => Promise.reject(new Error('IO error: 000003.log: No space left on device')),
-    };
-    batch.mockReturnValueOnce(failed as unknown as ReturnType<typeof batch>);
+    const nativeWrite = vi
+      .spyOn(Object.getPrototypeOf(batch.mock.results[0]!.value), '_write')
+      .mockRejectedValueOnce(new Error('IO error: 000003.log: No space left on device'));
     const outcomes = await Promise.allSettled([write(store, put('a', '2')), write(store, put('b', '2'))]);
     outcomes.push(...(await Promise.allSettled([write(store, put('c', '3')), sync(store)])));
     expect(text(store.getSync(bytes('a')))).toBe('1');
     outcomes.push(...(await Promise.allSettled([close(store)])));
-    expect(batch).toHaveBeenCalledTimes(1);
+    expect(nativeWrite).toHaveBeenCalledTimes(1);
     vi.restoreAllMocks();
     for (const outcome of outcomes)
       expect(outcome).toMatchObject({ status: 'rejected', reason: { code: 'ENOSPC' } });

@@ -8,6 +8,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createRandom, type Random } from '../../src/common/random.ts';
+import { RowBatch } from '../../src/common/row-batch.ts';
 import type * as StoreModule from '../../src/node/store/index.ts';
 import { call } from '../contract/callbacks.ts';
 import { type DriverConfig, usesValueLog } from './run.ts';
@@ -166,7 +167,7 @@ class Driver {
       await cleared;
     }
     const { changes, renewals } = step.kind === 'batch' ? step : { changes: [], renewals: [] };
-    const batch: StoreModule.StoreWrite[] = [
+    const writes: StoreModule.StoreWrite[] = [
       // Half of these carry a wrong hint.
       ...changes.map((change) => ({
         key: keyOf(change.index),
@@ -175,8 +176,16 @@ class Driver {
       })),
       ...renewals.map(({ index }) => ({ key: keyOf(index), value: this.#model.get(index), isRenewal: true })),
     ];
-    batch.push({ key: STEP_KEY, value: Buffer.from(`${this.#model.step}`) });
-    this.#pending.push(call((done) => store.write(batch, done)));
+    writes.push({ key: STEP_KEY, value: Buffer.from(`${this.#model.step}`) });
+    const batch = new RowBatch();
+    for (const write of writes) {
+      batch.add(write);
+      // A superseded row must have no effect, wherever it lies.
+      if (this.#random.integer(8) === 0) batch.supersede(batch.add({ key: write.key, value: write.key }));
+    }
+    // Older builds take only arrays. After the release, later batches overwrite the memory of this one.
+    const given = config.storeModule.endsWith('.ts') ? batch : [...batch];
+    this.#pending.push(call<void>((done) => store.write(given, done)).then(() => batch.release()));
     if (this.#views.length === 0 || this.#happens('view')) this.#openView();
     const isFirstCrashDue = config.life === 0 && this.#model.writtenBytes > 0.75 * config.bytes;
     if (this.#happens('crash') || isFirstCrashDue) await this.#crashSoon();

@@ -5,7 +5,6 @@ import * as fs from 'node:fs';
 import { Level } from 'level';
 import { describe, expect, it, vi } from 'vitest';
 import { HEAD_BYTES, type Page, type StoreView } from '../../src/node/store/index.ts';
-import { putRecord } from '../../src/node/store/values/format.ts';
 import { renewedPointer } from '../../src/node/store/values/heads.ts';
 import { decodePointer, type ValueFileSet } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
@@ -15,6 +14,7 @@ import {
   expectRows,
   keyOf,
   NEVER_MS,
+  pointerTo,
   RECORD_BYTES,
   span,
   VALUE_BYTES,
@@ -85,7 +85,7 @@ describe('a renewal', () => {
 
   it('reads its record from the files that are current after the lookup of its key', async () => {
     const row = { key: keyOf(0), value: Buffer.alloc(VALUE_BYTES) };
-    const stored = putRecord(Buffer.alloc(RECORD_BYTES), 0, row, { file: 1, offset: 0 });
+    const stored = pointerTo(row);
     const setOf = (read: () => Buffer) => ({ read }) as unknown as ValueFileSet;
     const log = { set: setOf(() => expect.fail('a released set is read')) };
     const getStored = async (): Promise<Buffer> => {

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
+import { RowBatch } from '../../src/common/row-batch.ts';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { StoreFiles } from '../../src/disk/tables/index.ts';
 import {
@@ -12,7 +13,9 @@ import {
   openLevelStore,
   type Page,
   type RowRange,
+  type StoreRow,
 } from '../../src/node/store/index.ts';
+import { RecordWriter } from '../../src/node/store/values/format.ts';
 import { call, temporaryDirectory } from '../contract/callbacks.ts';
 
 /** The size at which a file ends. */
@@ -29,6 +32,13 @@ export const keyOf = (index: number): Buffer => Buffer.from(`k${`${index}`.padSt
 /** Returns the indexes in `[from, to)`. */
 export const span = (from: number, to: number): number[] =>
   Array.from({ length: to - from }, (_, at) => from + at);
+
+/** Returns the pointer to a value in the first record of file 1. */
+export function pointerTo(row: StoreRow): Buffer {
+  const pointers = new RowBatch();
+  new RecordWriter(Buffer.alloc(RECORD_BYTES), 1, 0).add(RowBatch.of([row]), 0, pointers);
+  return pointers.value(0)!;
+}
 
 /** The values by the index of their key. */
 export type Values = Map<number, Buffer>;

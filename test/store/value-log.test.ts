@@ -4,10 +4,10 @@ import * as fs from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LARGE_READ_BYTES_MAX } from '../../src/common/limits.ts';
 import { createRandom } from '../../src/common/random.ts';
+import { RowBatch } from '../../src/common/row-batch.ts';
 import { DiskError } from '../../src/disk/disk.ts';
 import { OpenFile, StoreFiles } from '../../src/disk/tables/index.ts';
 import type { Page, StoreView } from '../../src/node/store/index.ts';
-import { putRecord } from '../../src/node/store/values/format.ts';
 import { Collector, ValueLog } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
 import { collectGarbage } from '../support/garbage.ts';
@@ -18,6 +18,7 @@ import {
   FILE_BYTES,
   keyOf,
   NEVER_MS,
+  pointerTo,
   RECORD_BYTES,
   span,
   VALUE_BYTES,
@@ -164,9 +165,9 @@ describe('the write queue', () => {
   it('does not keep finished batches while later ones wait', async () => {
     const { store } = await open();
     const write = (index: number, done: () => void): WeakRef<Buffer> => {
-      const value = Buffer.alloc(1024 * 1024, index);
-      store.write([{ key: keyOf(index), value }], done);
-      return new WeakRef(value);
+      const batch = RowBatch.of([{ key: keyOf(index), value: Buffer.alloc(1024 * 1024, index) }]);
+      store.write(batch, done);
+      return new WeakRef(batch.bytes);
     };
     const values: WeakRef<Buffer>[] = [];
     const kept = await new Promise<number[]>((resolve) => {
@@ -260,7 +261,7 @@ describe('a value in the value log', () => {
     await fixture.put([0]);
     await fixture.open({ valueLogBytesMin, maySeparate: () => false });
     const row = { key: keyOf(0), value: fixture.model.get(0)! };
-    await fixture.put([1], () => putRecord(Buffer.alloc(RECORD_BYTES), 0, row, { file: 1, offset: 0 }));
+    await fixture.put([1], () => pointerTo(row));
     expect(await fixture.expectIntact()).toEqual([]);
     await fixture.open();
     expect(await fixture.expectIntact()).toEqual([]);

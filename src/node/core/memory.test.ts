@@ -11,6 +11,7 @@ import {
   WAL_READS_MAX,
 } from '../../common/limits.ts';
 import { createRandom } from '../../common/random.ts';
+import { RowBatch } from '../../common/row-batch.ts';
 import type { Request, WatchOperation } from '../../wire/protocol/index.ts';
 import { TABLE_OUTCOMES, tableOf } from './state/layout.ts';
 import { holdsLargeValue } from './state/outcomes.ts';
@@ -189,7 +190,7 @@ describe('the outcome of a transaction’s part', () => {
     const rows = [...finished(valueBytes).node('b').rows]
       .map(([name, value]) => ({ key: Buffer.from(name, 'latin1'), value }))
       .filter(({ key, value }) => tableOf(key) === TABLE_OUTCOMES && value.length > valueBytes);
-    expect(rows.map(holdsLargeValue)).toEqual(keysOf(1).map(() => expected));
+    expect(rows.map((row) => holdsLargeValue(RowBatch.of([row]), 0))).toEqual(keysOf(1).map(() => expected));
   });
 
   it('leaves the memory although its small entry is kept for a follower', () => {

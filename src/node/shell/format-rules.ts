@@ -5,13 +5,13 @@
 import type { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import { RENEWAL_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/protocol-versions.ts';
+import type { RowBatch } from '../../common/row-batch.ts';
 import type { Topology } from '../../common/topology.ts';
 import { DiskError } from '../../disk/disk.ts';
 import type { Welcome } from '../../wire/protocol/index.ts';
 import { holdsLargeValue } from '../core/index.ts';
 import { decideRollback } from '../damage/index.ts';
 import { type Format, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
-import type { StoreRow } from '../store/index.ts';
 import type { WalAppend } from '../wal/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 import type { DamageService } from './damage-service.ts';
@@ -39,8 +39,8 @@ export class FormatRules {
   // ---------------------------------------------------------------- data formats
 
   /** Returns whether the store may keep this row's value in the value log. */
-  maySeparate(row: StoreRow): boolean {
-    return holdsLargeValue(row) && this.#mayStoreUse(VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT);
+  maySeparate(batch: RowBatch, row: number): boolean {
+    return holdsLargeValue(batch, row) && this.#mayStoreUse(VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT);
   }
 
   /** Returns whether a renewal may leave its large value where it is (store/values/heads.ts). */

@@ -13,7 +13,7 @@
  */
 import { compareAt } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
-import type { StoreWrite, Writes } from '../../common/row-batch.ts';
+import type { RowBatch, StoreWrite, Writes } from '../../common/row-batch.ts';
 import { type Callback, DiskError } from '../../disk/disk.ts';
 
 export type { StoreWrite, Writes };
@@ -22,7 +22,7 @@ export type { StoreWrite, Writes };
 export const HEAD_BYTES = 32;
 
 /** Batches that are written together, in order. */
-export type Batches = readonly (readonly StoreWrite[])[];
+export type Batches = readonly RowBatch[];
 
 /** A row returned by the store. Its buffers may be shared with the store and must not be modified. */
 export interface StoreRow {
@@ -55,12 +55,15 @@ export function rangeContains(outer: RowRange, inner: RowRange): boolean {
 }
 
 /** Asserts that a batch writes no key in a range that is being cleared. */
-export function assertOutside(batch: Writes, { from, to }: RowRange): void {
-  for (const { key } of batch)
+export function assertOutside(batch: RowBatch, { from, to }: RowRange): void {
+  for (let row = 0; row < batch.rows; row++) {
+    const at = batch.keyAt(row);
+    const length = batch.valueAt(row) - at;
     assert(
-      compareAt(key, 0, key.length, from) < 0 || compareAt(key, 0, key.length, to) >= 0,
+      compareAt(batch.bytes, at, length, from) < 0 || compareAt(batch.bytes, at, length, to) >= 0,
       'nothing writes into a range being cleared',
     );
+  }
 }
 
 /**

@@ -18,6 +18,7 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../common/errors.ts';
+import { RowBatch } from '../../common/row-batch.ts';
 import { type Callback, DiskError } from '../../disk/disk.ts';
 import { type LevelStats, toDiskError } from '../../disk/leveldb.ts';
 import type { BatchStats, ViewStats } from '../../disk/storage-stats.ts';
@@ -262,14 +263,16 @@ export class LevelStore implements Store {
   async #rewrite(prepare: () => Promise<readonly StoreWrite[]>): Promise<void> {
     if (this.#closing) throw closedError();
     if (this.#failure !== null) throw this.#failure;
-    await this.#writeBatches([await prepare()]).catch((error: unknown) => {
+    const batch = RowBatch.of(await prepare());
+    await this.#writeBatches([batch]).catch((error: unknown) => {
       this.#failure ??= toDiskError(error, 'write');
       throw this.#failure;
     });
+    batch.release();
   }
 
   write(writes: Writes, done: Callback): void {
-    const batch = [...writes];
+    const batch = writes instanceof RowBatch ? writes : RowBatch.of(writes);
     for (const range of this.#clearing) assertOutside(batch, range);
     this.#enqueueWrite(batch, done, true);
   }
@@ -433,7 +436,7 @@ export class LevelStore implements Store {
     return this.#reader.sizeOf({ from, to });
   }
 
-  #enqueueWrite(batch: readonly StoreWrite[], done: Callback, mayPause: boolean): void {
+  #enqueueWrite(batch: RowBatch, done: Callback, mayPause: boolean): void {
     if (this.#closing) {
       queueMicrotask(() => done(closedError()));
       return;
@@ -544,7 +547,7 @@ export class LevelStore implements Store {
   }
 
   #remove(keys: readonly Uint8Array[]): Promise<void> {
-    const batch = keys.map((key) => ({ key, value: null }));
+    const batch = RowBatch.of(keys.map((key) => ({ key, value: null })));
     return new Promise((resolve, reject) => {
       this.#enqueueWrite(batch, (error) => (error === null ? resolve() : reject(error)), false);
     });

@@ -10,6 +10,7 @@
 
 import { assert } from '../../common/errors.ts';
 import { Fifo } from '../../common/fifo.ts';
+import { LevelBatchWriter } from '../../disk/level-batch.ts';
 import {
   isCorruption,
   type LevelDatabase,
@@ -25,7 +26,7 @@ import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
 import type { StoreReader } from './reader.ts';
 
 /** The subset of LevelDB's methods that take no snapshot. */
-type WriteOnlyLevel = Pick<LevelDatabase, 'batch' | 'close' | 'compactRange' | 'getProperty'>;
+type WriteOnlyLevel = Pick<LevelDatabase, 'close' | 'compactRange' | 'getProperty'>;
 
 /**
  * Converts a LevelDB corruption error to StoreDamage, with an empty file name because LevelDB does not
@@ -38,7 +39,7 @@ export function asDamage(error: unknown): unknown {
 /** Returns the bytes of the keys and values of batches. */
 export function bytesOfBatches(batches: Batches): number {
   let bytes = 0;
-  for (const batch of batches) for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0);
+  for (const batch of batches) bytes += batch.liveBytes;
   return bytes;
 }
 
@@ -51,6 +52,7 @@ export class LevelWriter {
   readonly #options: LevelStoreOptions;
   /** Null until the disk has had room to open it. */
   #database: WriteOnlyLevel | null = null;
+  #batchWriter: LevelBatchWriter | null = null;
   readonly #held = new Fifo<Batches>();
 
   constructor(directory: string, reader: StoreReader, options: LevelStoreOptions) {
@@ -82,10 +84,10 @@ export class LevelWriter {
     for (const batch of batches) this.#reader.recent.add(batch);
   }
 
-  /** Makes the batches readable, and leaves it to `catchUp` to write them. */
+  /** Makes the batches readable, and leaves it to `catchUp` to write copies of them. */
   hold(batches: Batches): void {
     if (this.#held.first === undefined) this.#options.onHolding?.(true);
-    this.#held.push(batches);
+    this.#held.push(batches.map((batch) => batch.copy()));
     this.heldBytes += bytesOfBatches(batches);
     for (const batch of batches) this.#reader.recent.add(batch);
   }
@@ -95,7 +97,9 @@ export class LevelWriter {
     if (this.#database === null) {
       if (!this.#hasRoomFor(0)) return;
       await this.#reader.tables.pinAll();
-      this.#database = await openLevel(this.directory, { ...this.#options, cacheBytes: 0 });
+      const database = await openLevel(this.directory, { ...this.#options, cacheBytes: 0 });
+      this.#database = database;
+      this.#batchWriter = new LevelBatchWriter(database);
       await this.#reader.tables.start();
     }
     for (let batches = this.#held.first; batches !== undefined; batches = this.#held.first) {
@@ -108,16 +112,9 @@ export class LevelWriter {
     }
   }
 
-  /** Uses a chained batch, which needs a third less CPU per row than an array of operations. */
   async #writeToLevel(batches: Batches): Promise<void> {
-    const chained = this.#open.batch();
-    for (const batch of batches) {
-      for (const { key, value } of batch) {
-        if (value === null) chained.del(key);
-        else chained.put(key, value);
-      }
-    }
-    await chained.write().catch((error: unknown) => this.#reader.fail(asDamage(error)));
+    assert(this.#batchWriter !== null, 'LevelDB is open');
+    await this.#batchWriter.write(batches).catch((error: unknown) => this.#reader.fail(asDamage(error)));
   }
 
   get #open(): WriteOnlyLevel {

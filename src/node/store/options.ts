@@ -1,9 +1,9 @@
 /** Defines the options for opening a LevelDB store, with their defaults and the reasons for them. */
 
 import { VALUE_LOG_BYTES_MIN, VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
+import type { RowBatch } from '../../common/row-batch.ts';
 import type { Disk } from '../../disk/disk.ts';
 import type { StoreDamage } from '../../disk/tables/index.ts';
-import type { StoreRow } from './contract.ts';
 
 /** The default store options, sized for a node with two cores and a few GiB of data. */
 export const LEVEL_STORE_DEFAULTS = {
@@ -86,7 +86,7 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
    * Returns whether the large value of this row may go to the value log now. Without it, none does. Older builds cannot
    * read the value log, so it must first make them refuse the directory.
    */
-  readonly maySeparate?: (row: StoreRow) => boolean;
+  readonly maySeparate?: (batch: RowBatch, row: number) => boolean;
   /**
    * Returns whether a renewal may be stored as a pointer with a head now. Without it, renewals are written in full.
    * Older builds cannot read such a pointer, so it must first make them refuse the directory.

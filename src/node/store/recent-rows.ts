@@ -6,7 +6,8 @@
  * INVARIANT: slabs are dropped oldest first, and only once verified tables hold all their writes.
  */
 
-import { compareAt, hashOfKey } from '../../common/bytes.ts';
+import { compareAt, copyBytes, equalAt, hashBetween } from '../../common/bytes.ts';
+import type { RowBatch } from '../../common/row-batch.ts';
 import { lowerBound } from '../../disk/tables/index.ts';
 import type { RowRange, StoreWrite } from './contract.ts';
 import { DELETED, type SortedRunRange, Versions } from './sorted-runs.ts';
@@ -71,20 +72,31 @@ export class Slab {
     return this.#rows < SLAB_ROWS && this.usedBytes + bytes <= this.#bytes.length;
   }
 
-  add({ key, value }: StoreWrite): void {
-    const at = this.usedBytes;
-    const row = this.#rows++;
-    this.#bytes.set(key, at);
-    if (value === null) this.#isDeletion[row] = 1;
-    else this.#bytes.set(value, at + key.length);
-    this.#starts[2 * row + 1] = at + key.length;
-    this.#starts[2 * row + 2] = at + key.length + (value?.length ?? 0);
-    const hash = hashOfKey(key);
-    this.#slots[this.#findSlot(key, hash)] = (hash << 16) | (row + 1);
+  /**
+   * Adds the rows of a batch from `first` on, until one is superseded or does not fit, and returns the number of that
+   * row. They lie together in both buffers, so one copy moves them all.
+   */
+  addRun(batch: RowBatch, first: number): number {
+    const shift = this.usedBytes - batch.keyAt(first);
+    const endMax = Math.min(batch.rows, first + SLAB_ROWS - this.#rows);
+    let end = first;
+    while (end < endMax && !batch.isSuperseded(end) && batch.endAt(end) + shift <= this.#bytes.length) end++;
+    copyBytes(batch.bytes, batch.keyAt(first), batch.keyAt(end), this.#bytes, this.usedBytes);
+    for (let from = first; from < end; from++) {
+      const row = this.#rows++;
+      const keyAt = batch.keyAt(from);
+      const valueAt = batch.valueAt(from);
+      if (batch.isDeletion(from)) this.#isDeletion[row] = 1;
+      this.#starts[2 * row + 1] = valueAt + shift;
+      this.#starts[2 * row + 2] = batch.endAt(from) + shift;
+      const hash = hashBetween(batch.bytes, keyAt, valueAt);
+      this.#slots[this.#findSlot(batch.bytes, keyAt, valueAt, hash)] = (hash << 16) | (row + 1);
+    }
+    return end;
   }
 
   find(key: Uint8Array, hash: number): LookupResult {
-    const row = (this.#slots[this.#findSlot(key, hash)]! & 0xffff) - 1;
+    const row = (this.#slots[this.#findSlot(key, 0, key.length, hash)]! & 0xffff) - 1;
     return row < 0 ? undefined : this.#value(row);
   }
 
@@ -133,12 +145,17 @@ export class Slab {
     return versions;
   }
 
-  #findSlot(key: Uint8Array, hash: number): number {
+  /** Returns the slot of the key in `[start, end)` of `bytes`, or the free slot in which it belongs. */
+  #findSlot(bytes: Uint8Array, start: number, end: number, hash: number): number {
     const slots = this.#slots;
     for (let at = Math.imul(hash, 0x9e3779b1) >>> (32 - SLOT_BITS); ; at = (at + 1) & (slots.length - 1)) {
       const slot = slots[at]!;
       if (slot === 0) return at;
-      if (slot >>> 16 === (hash & 0xffff) && this.#compare((slot & 0xffff) - 1, key) === 0) return at;
+      if (slot >>> 16 !== (hash & 0xffff)) continue;
+      const row = (slot & 0xffff) - 1;
+      const keyAt = this.#starts[2 * row]!;
+      const length = this.#starts[2 * row + 1]! - keyAt;
+      if (length === end - start && equalAt(this.#bytes, keyAt, bytes, start, length)) return at;
     }
   }
 
@@ -201,16 +218,20 @@ export class RecentRows {
     return this.slabs.reduce((sum, slab) => sum + slab.usedBytes, 0);
   }
 
-  /** Adds a batch that LevelDB has finished writing. */
-  add(batch: readonly StoreWrite[]): void {
-    for (const write of batch) {
-      const bytes = write.key.length + (write.value?.length ?? 0);
-      this.sequence++;
+  /** Copies the rows of a batch that LevelDB has finished writing, except the superseded ones. */
+  add(batch: RowBatch): void {
+    for (let row = 0; row < batch.rows; ) {
+      if (batch.isSuperseded(row)) {
+        row++;
+        continue;
+      }
+      const bytes = batch.endAt(row) - batch.keyAt(row);
       if (this.#open === null || !this.#open.hasCapacity(bytes)) {
-        this.#open = new Slab(this.sequence, Math.max(SLAB_BYTES, bytes));
+        this.#open = new Slab(this.sequence + 1, Math.max(SLAB_BYTES, bytes));
         this.slabs = [this.#open, ...this.slabs];
       }
-      this.#open.add(write);
+      row = this.#open.addRun(batch, row);
+      this.sequence = this.#open.lastSequence;
     }
   }
 

@@ -8,6 +8,7 @@
  * no more than the limits on memory and disk space allow.
  */
 
+import { RowBatch } from '../../common/row-batch.ts';
 import { NO_USER } from '../../common/user-shares.ts';
 import type { ViewStats } from '../../disk/storage-stats.ts';
 import type { RowRange, ViewScope } from './contract.ts';
@@ -103,7 +104,7 @@ function replacedTableBytes(views: readonly View[], current: StoreState): number
  */
 function copySlabsInRange({ tables, values, slabs, sequence }: StoreState, range: RowRange): StoreState {
   const copy = new RecentRows(0);
-  for (const slab of slabs.toReversed()) copy.add(slab.writesTo(range, sequence));
+  for (const slab of slabs.toReversed()) copy.add(RowBatch.of(slab.writesTo(range, sequence)));
   return { tables, values, slabs: copy.slabs, sequence: copy.sequence };
 }
 

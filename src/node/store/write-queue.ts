@@ -5,9 +5,9 @@
 import { performance } from 'node:perf_hooks';
 import { Fifo } from '../../common/fifo.ts';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
+import type { RowBatch } from '../../common/row-batch.ts';
 import type { Callback, DiskError } from '../../disk/disk.ts';
-import type { Batches, StoreWrite } from './contract.ts';
-import { bytesOfBatches } from './level-writer.ts';
+import type { Batches } from './contract.ts';
 import { WritePause } from './values/index.ts';
 
 /** Accumulates the number, size and duration of a store's write batches. */
@@ -27,7 +27,7 @@ export class BatchTimes {
 }
 
 interface WriteJob {
-  readonly batch: readonly StoreWrite[];
+  readonly batch: RowBatch;
   readonly bytes: number;
   readonly done: Callback;
   /** False for the store's own writes, which the value log's garbage collection may be waiting for. */
@@ -69,8 +69,8 @@ export class WriteQueue {
   }
 
   /** Queues a batch. If `mayPause` is true, `done` may be delayed to slow the caller down. */
-  addWrite(batch: readonly StoreWrite[], done: Callback, mayPause: boolean): void {
-    const bytes = bytesOfBatches([batch]);
+  addWrite(batch: RowBatch, done: Callback, mayPause: boolean): void {
+    const bytes = batch.liveBytes;
     this.#bytes += bytes;
     this.#queue.push({ batch, bytes, done, mayPause });
     this.#pumpSoon();

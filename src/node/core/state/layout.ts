@@ -110,9 +110,9 @@ export function generationOf(key: Uint8Array): number {
   return asBuffer(key).readUInt32BE(4);
 }
 
-/** Returns the table that a store key belongs to. */
-export function tableOf(key: Uint8Array): number | undefined {
-  return key[8];
+/** Returns the table that a store key belongs to. The key begins at offset `at`. */
+export function tableOf(key: Uint8Array, at = 0): number | undefined {
+  return key[at + 8];
 }
 
 /** Returns the row key of a store key, which is the part after the table number. */

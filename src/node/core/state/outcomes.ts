@@ -21,7 +21,7 @@
 
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
 import { VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
-import type { StoreRow } from '../../store/index.ts';
+import type { RowBatch } from '../../../common/row-batch.ts';
 import { decide, hasImplicitOutcome } from './apply.ts';
 import { type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
 import {
@@ -141,9 +141,10 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
  * Returns whether a large row of the store belongs in the value log: a value, or an outcome that contains a large value,
  * as that of a `finish` entry can. Other rows stay in LevelDB, so that they cost a batch no additional fsync.
  */
-export function holdsLargeValue({ key, value }: StoreRow): boolean {
-  if (tableOf(key) !== TABLE_OUTCOMES) return tableOf(key) === TABLE_VALUES;
-  const row = asBuffer(value);
+export function holdsLargeValue(batch: RowBatch, number: number): boolean {
+  const table = tableOf(batch.bytes, batch.keyAt(number));
+  if (table !== TABLE_OUTCOMES) return table === TABLE_VALUES;
+  const row = batch.value(number)!;
   for (let at = ROW_CHECKSUM_BYTES; at < row.length; ) {
     at += 2;
     if (row.readUInt16LE(at - 2) !== EXPLICIT_EFFECT_MARKER) continue;

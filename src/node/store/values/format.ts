@@ -1,7 +1,8 @@
 /** Encodes the records of the value log, the pointers to them, and the rows that list its files (docs/internals/value-log.md). */
-import { asBuffer } from '../../../common/bytes.ts';
-import { crc32cBetween } from '../../../common/crc32c.ts';
-import { HEAD_BYTES, type RowRange, type StoreRow, type StoreWrite } from '../contract.ts';
+import { asBuffer, copyBytes, readU32, writeU32 } from '../../../common/bytes.ts';
+import { crc32c } from '../../../common/crc32c.ts';
+import type { RowBatch } from '../../../common/row-batch.ts';
+import { HEAD_BYTES, type RowRange, type StoreWrite } from '../contract.ts';
 
 /** The size of a record without its key and value. */
 export const RECORD_HEADER_BYTES = 12;
@@ -33,7 +34,12 @@ export interface Pointer {
 export function pointedBytes(bytes: Uint8Array, from = 0, to = bytes.length): number {
   if (to - from !== POINTER_BYTES && to - from !== POINTER_BYTES + HEAD_BYTES) return -1;
   for (let at = 0; at < POINTER_MAGIC.length; at++) if (bytes[from + at] !== POINTER_MAGIC[at]) return -1;
-  return asBuffer(bytes).readUInt32LE(from + 20);
+  return readU32(bytes, from + 20);
+}
+
+/** Returns whether the pointer from `from` to `to` has a head. */
+export function hasHead(from: number, to: number): boolean {
+  return to - from > POINTER_BYTES;
 }
 
 /** Decodes what LevelDB holds for a key. Returns null if it is the value itself. */
@@ -66,27 +72,48 @@ export function recordBytes(key: Uint8Array, valueBytes: number): number {
   return RECORD_HEADER_BYTES + key.length + valueBytes;
 }
 
-/** Writes a record into `target` at `at`, and returns the pointer to it, given its position in the value log. */
-export function putRecord(
-  target: Buffer,
-  at: number,
-  { key, value }: StoreRow,
-  { file, offset }: Pick<Pointer, 'file' | 'offset'>,
-): Buffer {
-  const keyAt = at + RECORD_HEADER_BYTES;
-  target.set(key, keyAt);
-  target.set(value, keyAt + key.length);
-  const checksum = crc32cBetween(target, keyAt, keyAt + key.length + value.length);
-  target.writeUInt32LE(key.length, at);
-  target.writeUInt32LE(value.length, at + 4);
-  target.writeUInt32LE(checksum, at + 8);
-  const pointer = Buffer.allocUnsafe(POINTER_BYTES);
-  pointer.set(POINTER_MAGIC);
-  pointer.writeUInt32LE(file, 12);
-  pointer.writeUInt32LE(offset, 16);
-  pointer.writeUInt32LE(value.length, 20);
-  pointer.writeUInt32LE(checksum, 24);
-  return pointer;
+/** Encodes records that follow each other in a file, and the pointers to them. */
+export class RecordWriter {
+  /** The bytes of the records so far. */
+  bytes = 0;
+  readonly #target: Buffer;
+  readonly #file: number;
+  readonly #offset: number;
+
+  /** `target` must have room for all records. The first one will be at `offset` of the file with the number `file`. */
+  constructor(target: Buffer, file: number, offset: number) {
+    this.#target = target;
+    this.#file = file;
+    this.#offset = offset;
+  }
+
+  get records(): Buffer {
+    return this.#target.subarray(0, this.bytes);
+  }
+
+  /** Adds the record of a row of `source`, and adds a row with the pointer to it to `pointers`. */
+  add(source: RowBatch, row: number, pointers: RowBatch): void {
+    const keyAt = source.keyAt(row);
+    const keyBytes = source.valueAt(row) - keyAt;
+    const body = source.bytes.subarray(keyAt, source.endAt(row));
+    const valueBytes = body.length - keyBytes;
+    const checksum = crc32c(body);
+    const at = this.bytes;
+    writeU32(this.#target, at, keyBytes);
+    writeU32(this.#target, at + 4, valueBytes);
+    writeU32(this.#target, at + 8, checksum);
+    this.#target.set(body, at + RECORD_HEADER_BYTES);
+    this.bytes += RECORD_HEADER_BYTES + body.length;
+
+    const pointerAt = pointers.valueAt(pointers.addPut(keyBytes, POINTER_BYTES));
+    const { bytes } = pointers;
+    copyBytes(body, 0, keyBytes, bytes, pointerAt - keyBytes);
+    bytes.set(POINTER_MAGIC, pointerAt);
+    writeU32(bytes, pointerAt + 12, this.#file);
+    writeU32(bytes, pointerAt + 16, this.#offset + at);
+    writeU32(bytes, pointerAt + 20, valueBytes);
+    writeU32(bytes, pointerAt + 24, checksum);
+  }
 }
 
 /** Returns the name of a file of the value log. */

@@ -77,7 +77,7 @@ class Repair {
   /** Verifies and notes the records of a file that follow the known ones, up to offset `end`. Rejects with StoreDamage. */
   async #verifyUpTo(file: ValueFile, end: number): Promise<void> {
     for await (const records of file.records(end, file.bytes))
-      for (const record of records) this.#log.addRecord(file, record);
+      for (const { key, value } of records) this.#log.addRecord(file, key, 0, key.length, value.length);
   }
 
   /** Opens and verifies the files, and resolves with the damage, which includes the known one. */

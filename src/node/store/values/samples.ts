@@ -3,8 +3,7 @@
  * sample when its key is written again. That costs a write one hash lookup, where an exact count would cost it a read.
  * The estimates only steer garbage collection, which checks every pointer itself.
  */
-import { hashOfKey, toLatin1 } from '../../../common/bytes.ts';
-import type { StoreWrite } from '../contract.ts';
+import { hashBetween } from '../../../common/bytes.ts';
 
 /** The number of samples of a full file. Their estimate of its live share is typically off by 5 percentage points. */
 const SAMPLES_PER_FILE = 64;
@@ -47,21 +46,30 @@ export class FileSamples {
 export class SampleIndex {
   readonly #byHash = new Map<number, Sample[]>();
 
-  /** Notes the next record of a file, which lies from `offset` to `end`. */
-  addRecord(owner: FileSamples, key: Uint8Array, offset: number, end: number): void {
+  /** Notes the next record of a file, which lies from `offset` to `end`. Its key is in `[keyAt, keyEnd)` of `source`. */
+  addRecord(
+    owner: FileSamples,
+    offset: number,
+    end: number,
+    source: Buffer,
+    keyAt: number,
+    keyEnd: number,
+  ): void {
     const bytes = owner.weighNext(end);
     if (bytes === 0) return;
-    const sample = { key: toLatin1(key), hash: hashOfKey(key), offset, bytes, owner };
+    const key = source.toString('latin1', keyAt, keyEnd);
+    const sample = { key, hash: hashBetween(source, keyAt, keyEnd), offset, bytes, owner };
     owner.live.add(sample);
     owner.liveBytes += bytes;
     this.#byHash.set(sample.hash, [...(this.#byHash.get(sample.hash) ?? []), sample]);
   }
 
-  /** Notes that a write has replaced or deleted the value of a key. */
-  onWritten({ key }: StoreWrite): void {
-    const candidates = this.#byHash.size === 0 ? undefined : this.#byHash.get(hashOfKey(key));
+  /** Notes that a write has replaced or deleted the value of the key in `[keyAt, keyEnd)` of `source`. */
+  onWritten(source: Buffer, keyAt: number, keyEnd: number): void {
+    if (this.#byHash.size === 0) return;
+    const candidates = this.#byHash.get(hashBetween(source, keyAt, keyEnd));
     if (candidates === undefined) return;
-    const name = toLatin1(key);
+    const name = source.toString('latin1', keyAt, keyEnd);
     for (const sample of candidates) if (sample.key === name) this.drop(sample);
   }
 

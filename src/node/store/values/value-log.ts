@@ -5,16 +5,18 @@
  */
 import { toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
+import { RowBatch } from '../../../common/row-batch.ts';
 import { StoreDamage, type StoreFiles } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
-import type { Batches, RowRange, StoreRow, StoreWrite } from '../contract.ts';
+import type { Batches, RowRange } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
 import {
   fileRow,
+  hasHead,
   parseValueFileName,
   pointedBytes,
-  putRecord,
-  recordBytes,
+  RECORD_HEADER_BYTES,
+  RecordWriter,
   valueFileName,
 } from './format.ts';
 import { renewedPointer } from './heads.ts';
@@ -31,8 +33,12 @@ const BUFFER_BYTES = 2 * 1024 * 1024;
 export interface WriteTarget extends Pick<ValueHost, 'getStored'> {
   /** True if large values should stay in their batches, because the disk has no room to append them. */
   readonly isDiskFull: boolean;
-  /** Writes batches atomically. */
+  /** Writes batches atomically, and copies what it keeps of them. */
   store(batches: Batches): Promise<void>;
+}
+
+function looksLikePointer(batch: RowBatch, row: number): boolean {
+  return pointedBytes(batch.bytes, batch.valueAt(row), batch.endAt(row)) >= 0;
 }
 
 /** The files of an open store's value log. Its methods reject with DiskError. */
@@ -97,21 +103,24 @@ export class ValueLog {
     return this.#newest?.file === file;
   }
 
-  /** Notes the next record of a file. */
-  addRecord(file: ValueFile, { key, value }: StoreRow): void {
+  /** Notes the next record of a file. Its key is in `[keyAt, keyEnd)` of `source`. */
+  addRecord(file: ValueFile, source: Buffer, keyAt: number, keyEnd: number, valueBytes: number): void {
     const offset = file.bytes;
-    file.bytes += recordBytes(key, value.length);
-    this.samples.addRecord(file.samples, key, offset, file.bytes);
+    file.bytes += RECORD_HEADER_BYTES + keyEnd - keyAt + valueBytes;
+    this.samples.addRecord(file.samples, offset, file.bytes, source, keyAt, keyEnd);
   }
 
-  /** Returns whether a write's value goes to the value log. */
-  #takes(write: StoreWrite): write is StoreRow {
-    const { key, value } = write;
-    if (value === null) return false;
-    if (pointedBytes(value) >= 0) return true;
-    return (
-      value.length >= this.#options.valueLogBytesMin && this.#options.maySeparate?.({ key, value }) === true
-    );
+  /** Returns whether the value of a row goes to the value log. */
+  #takes(batch: RowBatch, row: number): boolean {
+    if (batch.isDeletion(row) || batch.isSuperseded(row)) return false;
+    if (looksLikePointer(batch, row)) return true;
+    const isLarge = batch.endAt(row) - batch.valueAt(row) >= this.#options.valueLogBytesMin;
+    return isLarge && this.#options.maySeparate?.(batch, row) === true;
+  }
+
+  #takesAny(batch: RowBatch): boolean {
+    for (let row = 0; row < batch.rows; row++) if (this.#takes(batch, row)) return true;
+    return false;
   }
 
   /**
@@ -119,58 +128,71 @@ export class ValueLog {
    * must pass here. Only one call may run at a time, and none after one has failed.
    */
   async write(batches: Batches, target: WriteTarget): Promise<void> {
-    if (batches.some((batch) => batch.some((write) => this.#takes(write))))
-      return this.#separate(batches.flat(), target);
-    await target.store(batches);
-    for (const batch of batches) for (const write of batch) this.samples.onWritten(write);
+    const separated = new RowBatch();
+    const stored = batches.some((batch) => this.#takesAny(batch)) ? [separated] : batches;
+    if (stored !== batches) await this.#separate(batches, separated, target);
+    await target.store(stored);
+    for (const batch of stored) this.#noteWritten(batch);
+    separated.release();
   }
 
-  async #separate(writes: readonly StoreWrite[], target: WriteTarget): Promise<void> {
-    const separated = [...writes];
-    /** The rows that get a record, by their position among the writes. */
-    const taken = new Map<number, StoreRow>();
-    const renewed = new Set<number>();
-    for (const [at, write] of writes.entries()) {
-      const { isRenewal = false } = write;
-      if (!this.#takes(write)) continue;
-      const mayRenew = isRenewal && this.#options.mayStoreHeads?.() === true;
-      const pointer = mayRenew ? await renewedPointer(write, this, target) : null;
-      if (pointer !== null) {
-        separated[at] = { key: write.key, value: pointer };
-        renewed.add(at);
-      } else if (!target.isDiskFull || pointedBytes(write.value) >= 0) taken.set(at, write);
-    }
-    if (taken.size > 0) await this.#append(taken, separated);
-    await target.store([separated]);
-    for (const [at, write] of writes.entries()) {
-      // The record of a renewed value stays live.
-      if (!renewed.has(at)) this.samples.onWritten(write);
-      const row = taken.get(at);
-      if (row !== undefined) this.addRecord(this.#newest!.file, row);
+  /** Updates the samples, and the length of the newest file, for a batch that the store has written. */
+  #noteWritten(batch: RowBatch): void {
+    const { bytes } = batch;
+    for (let row = 0; row < batch.rows; row++) {
+      if (batch.isSuperseded(row)) continue;
+      const keyAt = batch.keyAt(row);
+      const valueAt = batch.valueAt(row);
+      const valueBytes = pointedBytes(bytes, valueAt, batch.endAt(row));
+      // The record of a renewed value stays live. Every other pointer leads to the next new record.
+      if (valueBytes >= 0 && hasHead(valueAt, batch.endAt(row))) continue;
+      this.samples.onWritten(bytes, keyAt, valueAt);
+      if (valueBytes >= 0) this.addRecord(this.#newest!.file, bytes, keyAt, valueAt, valueBytes);
     }
   }
 
-  /** Durably appends rows. Puts their pointers at their positions in `writes`, and adds the row of their file. */
-  async #append(rows: ReadonlyMap<number, StoreRow>, writes: StoreWrite[]): Promise<void> {
+  /** Adds the rows of batches to `separated`, with pointers in place of their large values, which it appends durably. */
+  async #separate(batches: Batches, separated: RowBatch, target: WriteTarget): Promise<void> {
+    let writer: RecordWriter | null = null;
+    for (const batch of batches) {
+      for (let row = 0; row < batch.rows; row++) {
+        if (batch.isSuperseded(row)) continue;
+        const isTaken = this.#takes(batch, row);
+        const mayRenew = isTaken && batch.isRenewal(row) && this.#options.mayStoreHeads?.() === true;
+        if (mayRenew && (await this.#renew(batch, row, separated, target))) continue;
+        if (isTaken && (!target.isDiskFull || looksLikePointer(batch, row))) {
+          writer ??= await this.#startRecords(batches);
+          writer.add(batch, row, separated);
+        } else separated.addFrom(batch, row);
+      }
+    }
+    if (writer === null) return;
+    const { file } = this.#newest!;
+    await file.handle.write([writer.records], file.bytes);
+    await file.handle.sync();
+    this.writtenBytes += writer.bytes;
+    this.writtenAt = performance.now();
+    separated.add(fileRow(file.number, file.bytes + writer.bytes));
+  }
+
+  /** Adds a renewal to `separated` as a pointer with a head. Resolves with false if the value must be written in full. */
+  async #renew(batch: RowBatch, row: number, separated: RowBatch, target: WriteTarget): Promise<boolean> {
+    const key = batch.key(row);
+    const pointer = await renewedPointer({ key, value: batch.value(row)! }, this, target);
+    if (pointer !== null) separated.add({ key, value: pointer });
+    return pointer !== null;
+  }
+
+  /** Resolves with a writer of records for the end of the newest file, which has room for all rows of the batches. */
+  async #startRecords(batches: Batches): Promise<RecordWriter> {
     if (this.#newest === null || this.#newest.file.bytes >= this.#newest.bytesMax) await this.#beginFile();
     const { file } = this.#newest!;
-    let bytes = 0;
-    for (const { key, value } of rows.values()) bytes += recordBytes(key, value.length);
-    const end = file.bytes + bytes;
-    assert(end < 2 ** 32, 'the offsets of a value file fit into 32 bits');
+    let bytesMax = 0;
+    for (const { liveRows, liveBytes } of batches) bytesMax += liveRows * RECORD_HEADER_BYTES + liveBytes;
+    assert(file.bytes + bytesMax < 2 ** 32, 'the offsets of a value file fit into 32 bits');
     this.#buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
-    const records = bytes <= BUFFER_BYTES ? this.#buffer.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes);
-    let at = 0;
-    for (const [position, row] of rows) {
-      const pointer = putRecord(records, at, row, { file: file.number, offset: file.bytes + at });
-      writes[position] = { key: row.key, value: pointer };
-      at += recordBytes(row.key, row.value.length);
-    }
-    await file.handle.write([records], file.bytes);
-    await file.handle.sync();
-    this.writtenBytes += bytes;
-    this.writtenAt = performance.now();
-    writes.push(fileRow(file.number, end));
+    const buffer = bytesMax <= BUFFER_BYTES ? this.#buffer : Buffer.allocUnsafeSlow(bytesMax);
+    return new RecordWriter(buffer, file.number, file.bytes);
   }
 
   /** Returns the size at which a file would end that began now. */
