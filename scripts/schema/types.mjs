@@ -77,7 +77,7 @@ const OPTIONAL = {
   SnapshotPartition: ['time'],
   MovesReply: ['avoidsSickNodes'],
   PeerMessage: ['relayed'],
-  Append: ['traces', 'archivedIndex', 'reserveIndex'],
+  Append: ['traces', 'archivedIndex', 'reserveIndex', 'packedEntries'],
   ReplicaReport: ['lacksArchiveLog'],
   AppendReply: ['readsStale', 'diskState'],
   BackupsRequest: ['startFailure'],

@@ -199,7 +199,7 @@ describe('the outcome of a transaction’s part', () => {
     bench.transact([putItem(keysOf(2)[0], 'home'), putItem(keysOf(1)[0], 'v'.repeat(MIB))]);
     bench.advance(300);
     const { log, machine } = bench.node('b').core.replicas.byPartition.get(1)!;
-    expect(log.at(log.lastIndex)).toBeDefined();
+    expect(log.firstInMemory).toBeLessThanOrEqual(log.lastIndex);
     expect(machine.outcomes.bytes).toBe(0);
   });
 

@@ -652,11 +652,11 @@ export class NodeCore implements Host {
   }
 
   appendWal(record: WalAppend): number {
-    if (record.type === 'entry') this.appendedBytes += record.payload.byteLength;
+    if (record.type === 'entries') this.appendedBytes += record.end - record.start;
     if (this.#lastLsn === this.durableLsn) this.condition.onDiskBusy();
     this.#effects.wal.push(record);
     this.#awaitingDurable.add(record.partition);
-    this.#lastLsn++;
+    this.#lastLsn += record.type === 'entries' ? record.count : 1;
     return this.#lastLsn;
   }
 

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { appendOfEntry } from '../../../test/support/wal-records.ts';
 import { createLog } from '../../common/log.ts';
 import {
   EXPIRY_PROTOCOL,
@@ -23,13 +24,13 @@ function entry(index: number, checksExpiry: boolean): WalAppend {
     command,
     checksExpiry,
   });
-  return { type: 'entry', partition: 0, index, epoch: 1, payload };
+  return appendOfEntry({ partition: 0, index, epoch: 1, payload });
 }
 
 function forgetEntry(index: number): WalAppend {
   const command = { kind: 'forget', ids: ['0.1.1'], items: [] } as const;
   const payload = encodeEntry({ epoch: 1, index, timestamp: 1, ack: 'quorum', requestId: null, command });
-  return { type: 'entry', partition: 0, index, epoch: 1, payload };
+  return appendOfEntry({ partition: 0, index, epoch: 1, payload });
 }
 
 /** Opens a directory whose only partition has the entries up to index 10. */
@@ -125,11 +126,11 @@ describe('FormatUpgrader', () => {
     const command = { kind: 'batch', items: [] } as const;
     const head = { epoch: 1, index: 11, timestamp: 1, ack: 'quorum', requestId: null } as const;
     const payload = encodeEntry({ ...head, command, removesExpiryRows: true });
-    upgrader.beforeAppend({ type: 'entry', partition: 0, index: 11, epoch: 1, payload });
+    upgrader.beforeAppend(appendOfEntry({ partition: 0, index: 11, epoch: 1, payload }));
     expect(format).toMatchObject({ version: 5, usesTransactions: false });
     // A node that is held at protocol 7 stores no heads, although its store cannot tell.
     const held = open({ version: 4, protocolMax: TRANSACTION_PROTOCOL });
-    held.upgrader.beforeAppend({ type: 'entry', partition: 0, index: 11, epoch: 1, payload });
+    held.upgrader.beforeAppend(appendOfEntry({ partition: 0, index: 11, epoch: 1, payload }));
     expect([held.check(11, 100, 5), held.check(12, 100, 5)]).toEqual([5, 4]);
   });
 

@@ -9,6 +9,7 @@
  */
 
 import type { Log } from '../../common/log.ts';
+import { ENTRY_PREFIX_BYTES, packedEntryEnd } from '../../common/packed-entries.ts';
 import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/protocol-versions.ts';
 import { DiskError } from '../../disk/disk.ts';
 import { isTransactionEntry, protocolOfEntry } from '../core/index.ts';
@@ -95,9 +96,12 @@ export class FormatUpgrader {
    * that protocol was disabled again.
    */
   beforeAppend(record: WalAppend): void {
-    if (record.type === 'entry') {
-      const { partition, payload, index } = record;
-      this.#note(partition, protocolOfEntry(payload), index, isTransactionEntry(payload));
+    if (record.type === 'entries') {
+      const { partition, bytes, end } = record;
+      for (let { start: at, index } = record; at < end; at = packedEntryEnd(bytes, at, end), index++) {
+        const entryAt = at + ENTRY_PREFIX_BYTES;
+        this.#note(partition, protocolOfEntry(bytes, entryAt), index, isTransactionEntry(bytes, entryAt));
+      }
     }
     if (record.type !== 'drop') return;
     this.#lastNewer.delete(record.partition);

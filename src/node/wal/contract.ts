@@ -68,17 +68,26 @@ export interface ReplicaMeta {
 }
 
 /**
- * One record to append. Log sequence numbers (LSNs) are assigned in call order, starting at the last
- * recovered LSN plus 1.
+ * Consecutive entries of one epoch, from `index` on. They are packed (common/packed-entries.ts) in `[start, end)` of
+ * `bytes`, which must not be modified until they are durable. Each becomes a record with an LSN of its own.
+ */
+export interface WalEntries {
+  readonly type: 'entries';
+  readonly partition: number;
+  readonly index: number;
+  readonly epoch: number;
+  readonly count: number;
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+}
+
+/**
+ * What to append: entries, or one other record. Log sequence numbers (LSNs) are assigned in call order, starting at the
+ * last recovered LSN plus 1.
  */
 export type WalAppend =
-  | {
-      readonly type: 'entry';
-      readonly partition: number;
-      readonly index: number;
-      readonly epoch: number;
-      readonly payload: Uint8Array;
-    }
+  | WalEntries
   /** Removes the partition's entries above `index`. */
   | { readonly type: 'truncate'; readonly partition: number; readonly index: number }
   /**
@@ -144,7 +153,7 @@ export interface WantedEntries {
 
 export interface Wal {
   /**
-   * Buffers one record and returns its LSN. Nothing is written until the caller calls `flush`, normally once
+   * Buffers records and returns the LSN of the last one. Nothing is written until the caller calls `flush`, normally once
    * after all appends of an event loop turn.
    */
   append(record: WalAppend): number;

@@ -6,6 +6,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { meta, payload, seededRandom, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
+import { recordsOf, type SingleRecord } from '../../../test/support/wal-records.ts';
+import { packEntries } from '../../common/packed-entries.ts';
 import type { RecoveredReplica, ReplicaMeta, WalAppend } from './contract.ts';
 import type { OpenedWal } from './wal.ts';
 
@@ -34,7 +36,7 @@ class Crash extends Error {}
 const ZERO = { recoveries: 0, crashesInside: 0, headDrops: 0, full: 0, beside: 0, alone: 0, read: 0 };
 
 /** Applies one append to the model, by the words of contract.ts. */
-function apply(model: Map<number, ModelLog>, record: WalAppend): void {
+function apply(model: Map<number, ModelLog>, record: SingleRecord): void {
   const log = model.get(record.partition);
   if (record.type === 'meta') {
     const { baseIndex, baseEpoch } = record.meta;
@@ -63,7 +65,7 @@ class Walk {
   readonly machine: WalMachine;
   readonly random: () => number;
   /** The appended records that no crash has lost, in order. */
-  appended: WalAppend[] = [];
+  appended: SingleRecord[] = [];
   /** How many of these were reported durable. */
   reported = 0;
   /** The record appended[baseCount] gets lsn baseLsn + 1. */
@@ -89,8 +91,10 @@ class Walk {
 
   append(record: WalAppend): void {
     const lsn = this.machine.wal.append(record);
-    this.appended.push(record);
-    apply(this.live, record);
+    for (const single of recordsOf(record)) {
+      this.appended.push(single);
+      apply(this.live, single);
+    }
     const expected = this.baseLsn + this.appended.length - this.baseCount;
     if (lsn !== expected) throw new Error(`lsn ${lsn} instead of ${expected}`);
   }
@@ -143,19 +147,17 @@ class Walk {
 
   appendEntries(partition: number, log: ModelLog): void {
     if (this.stuck.has(log.meta.replica) && this.random() < 0.7) return;
-    const count = 1 + this.below(6);
-    for (let added = 0; added < count; added++) {
+    for (let left = 1 + this.below(6); left > 0; ) {
       const index = log.lastIndex + 1;
       const epoch = Math.max(1, this.lastEpoch(log)) + (this.random() < 0.1 ? 1 : 0);
-      const bytes = this.random() < 0.05 ? 1500 : this.below(60);
-      const entry = {
-        type: 'entry',
-        partition,
-        index,
-        epoch,
-        payload: payload(partition, index, epoch, bytes),
-      } as const;
-      this.append(entry);
+      const count = 1 + this.below(left);
+      const bytes = packEntries(
+        Array.from({ length: count }, (_, at) =>
+          payload(partition, index + at, epoch, this.random() < 0.05 ? 1500 : this.below(60)),
+        ),
+      );
+      this.append({ type: 'entries', partition, index, epoch, count, bytes, start: 0, end: bytes.length });
+      left -= count;
     }
   }
 

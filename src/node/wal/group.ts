@@ -1,15 +1,14 @@
 /**
  * Implements a group: a batch of WAL records that is written with one call and made durable by one fsync. A
- * group owns the slabs (reusable buffers) in which its records are encoded, so an append allocates only its
- * index entry.
+ * group owns the slabs (reusable buffers) in which its records are encoded, so an entry needs no object of its own.
  * INVARIANT: a record never spans two slabs.
  * INVARIANT: `absorb` leaves the group's existing bytes unchanged. A group that is written again after the
  * disk was full therefore overwrites any remains of the first attempt with identical bytes.
  */
 import { assert } from '../../common/errors.ts';
-import { finishHeader, HEADER_BYTES, putRecord, recordLength, recordLengthAt, TYPE_ENTRY } from './record.ts';
+import { finishHeader, putRecord, recordLength, recordLengthAt } from './record.ts';
 import type { Slab, SlabPool } from './slab-pool.ts';
-import type { PartitionLog, PendingEntry } from './wal-index.ts';
+import type { PartitionLog, PendingRun } from './wal-index.ts';
 
 /** Collects the records that share one write and one fsync. */
 export class Group {
@@ -31,7 +30,9 @@ export class Group {
    * lists where each partition's log ends.
    */
   roll = false;
-  readonly entries: PendingEntry[] = [];
+  /** The group's byte offset in its segment, once it has been finalized. */
+  offset = 0;
+  readonly runs: PendingRun[] = [];
   readonly metas: PartitionLog[] = [];
 
   constructor(pool: SlabPool) {
@@ -42,10 +43,7 @@ export class Group {
     return this.bytes === 0;
   }
 
-  /**
-   * Encodes one record into the group and returns a view of the encoded payload. The arguments are those of
-   * `putRecord`.
-   */
+  /** Encodes one record into the group. The arguments are those of `putRecord`. */
   add(
     type: number,
     flags: number,
@@ -55,28 +53,31 @@ export class Group {
     lsn: number,
     previousLsn: number,
     payload: Uint8Array,
-  ): Uint8Array {
-    const length = recordLength(payload.length);
+    start = 0,
+    end = payload.length,
+  ): void {
+    const length = recordLength(end - start);
     let slab = this.#slabs.at(-1);
     if (slab === undefined || slab.used + length > slab.bytes.length) {
       slab = this.#pool.take(length);
       this.#slabs.push(slab);
     }
-    const at = slab.used;
-    putRecord(slab, at, type, flags, partition, index, epoch, lsn, previousLsn, payload);
+    putRecord(slab, slab.used, type, flags, partition, index, epoch, lsn, previousLsn, payload, start, end);
     slab.used += length;
     this.bytes += length;
-    return slab.bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + payload.length);
   }
 
   /** Moves the records of the group `later` to the end of this group. */
   absorb(later: Group): void {
     this.#slabs.push(...later.#slabs);
     later.#slabs = [];
+    for (const run of later.runs) {
+      run.offset += this.bytes;
+      this.runs.push(run);
+    }
     this.bytes += later.bytes;
     if (later.lastLsn !== 0) this.lastLsn = later.lastLsn;
     if (later.callerLsn !== 0) this.callerLsn = later.callerLsn;
-    for (const entry of later.entries) this.entries.push(entry);
     for (const log of later.metas) this.metas.push(log);
   }
 
@@ -86,28 +87,20 @@ export class Group {
    */
   finalize(durableLsn: number, seed: number, offset: number): Uint8Array[] {
     let to = offset;
-    let entryAt = 0;
+    this.offset = offset;
     for (const slab of this.#slabs) {
       for (let at = 0; at < slab.used; ) {
         finishHeader(slab, at, durableLsn, seed, to);
-        if (slab.view.getUint8(at + 8) === TYPE_ENTRY) {
-          const entry = this.entries[entryAt++];
-          assert(entry !== undefined, 'every ENTRY record of the group has a pending entry');
-          entry.offset = to;
-        }
         const length = recordLengthAt(slab.view, at);
         at += length;
         to += length;
       }
     }
-    assert(entryAt === this.entries.length && to === offset + this.bytes, 'the group totals are correct');
+    assert(to === offset + this.bytes, 'the group totals are correct');
     return this.#slabs.map((slab) => slab.bytes.subarray(0, slab.used));
   }
 
-  /**
-   * Returns the group's buffers (slabs) to the pool. The payloads of the group's entries point into those
-   * buffers and must not be used afterwards.
-   */
+  /** Returns the group's buffers (slabs) to the pool. */
   recycle(): void {
     for (const slab of this.#slabs) this.#pool.release(slab);
     this.#slabs = [];

@@ -114,10 +114,8 @@ export class EntryReader {
   #readBuffered(log: PartitionLog, from: number, countMax: number, bytesMax: number): WalEntry[] {
     const entries: WalEntry[] = [];
     let bytes = 0;
-    for (let index = from; index <= log.lastIndex; index++) {
-      const entry = log.pendingAt(index);
-      if (entry === undefined) break;
-      entries.push({ index, epoch: entry.epoch, payload: entry.payload.slice() });
+    for (const entry of log.pendingFrom(from)) {
+      entries.push(entry);
       bytes += entry.payload.length;
       if (entries.length >= countMax || bytes >= bytesMax) break;
     }

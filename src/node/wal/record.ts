@@ -23,6 +23,7 @@
  * ENTRY with FLAG_REWRITE copies an existing entry to a new position and adds nothing to the log;
  * `payloads.ts` shows its payload. A record with an unknown flag is treated as unreadable.
  */
+import { copyBytes } from '../../common/bytes.ts';
 import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
 import { assert } from '../../common/errors.ts';
 
@@ -96,7 +97,7 @@ export function getUint64(view: DataView, at: number): number {
 
 /** Rounds a payload length up to a multiple of 8, which is its size on disk. */
 export function paddedLength(length: number): number {
-  return Math.ceil(length / 8) * 8;
+  return length + (-length & 7);
 }
 
 /** Returns the size in bytes of a record, including header and padding, whose payload has `length` bytes. */
@@ -119,7 +120,8 @@ function headerChecksum(bytes: Uint8Array, at: number, seed: number, offset: num
 }
 
 /**
- * Encodes a record at offset `at` of `target` and returns its length. The header remains incomplete until
+ * Encodes a record at offset `at` of `target` and returns its length. Its payload is `[start, end)` of `payload`.
+ * The header remains incomplete until
  * `finishHeader` is called, because the record's file offset and the WAL's last durable LSN are known only
  * when the record is written to disk.
  */
@@ -134,9 +136,11 @@ export function putRecord(
   lsn: number,
   previousLsn: number,
   payload: Uint8Array,
+  start = 0,
+  end = payload.length,
 ): number {
   const { bytes, view } = target;
-  const length = recordLength(payload.length);
+  const length = recordLength(end - start);
   view.setUint32(at, MAGIC, true);
   view.setUint32(at + 8, type | (flags << 8), true);
   view.setUint32(at + 12, partition, true);
@@ -144,9 +148,9 @@ export function putRecord(
   putUint64(view, at + 24, epoch);
   putUint64(view, at + 32, lsn);
   putUint64(view, at + 48, previousLsn);
-  view.setUint32(at + 56, payload.length, true);
-  bytes.set(payload, at + HEADER_BYTES);
-  bytes.fill(0, at + HEADER_BYTES + payload.length, at + length);
+  view.setUint32(at + 56, end - start, true);
+  for (let pad = copyBytes(payload, start, end, bytes, at + HEADER_BYTES); pad < at + length; pad++)
+    bytes[pad] = 0;
   view.setUint32(at + 60, crc32cBetween(bytes, at + HEADER_BYTES, at + length), true);
   return length;
 }
@@ -176,28 +180,58 @@ export function recordLengthAt(view: DataView, at: number): number {
  * the segment's checksum `seed`. Returns null if the header is incomplete or damaged.
  */
 export function getHeader(source: ByteView, at: number, seed: number, offset: number): RecordHeader | null {
-  const { bytes, view } = source;
-  if (at + HEADER_BYTES > bytes.length || view.getUint32(at, true) !== MAGIC) return null;
-  if (view.getUint32(at + 4, true) !== headerChecksum(bytes, at, seed, offset)) return null;
+  const header = emptyHeader();
+  return readHeader(source, at, seed, offset, header) ? header : null;
+}
+
+/** A header that is reused for many records. */
+export type ReusedHeader = { -readonly [Field in keyof RecordHeader]: number };
+
+/** Returns a header whose fields are all 0. */
+export function emptyHeader(): ReusedHeader {
   return {
-    type: view.getUint8(at + 8),
-    flags: view.getUint8(at + 9),
-    partition: view.getUint32(at + 12, true),
-    index: getUint64(view, at + 16),
-    epoch: getUint64(view, at + 24),
-    lsn: getUint64(view, at + 32),
-    durableLsn: getUint64(view, at + 40),
-    previousLsn: getUint64(view, at + 48),
-    payloadLength: view.getUint32(at + 56, true),
-    payloadCrc: view.getUint32(at + 60, true),
+    type: 0,
+    flags: 0,
+    partition: 0,
+    index: 0,
+    epoch: 0,
+    lsn: 0,
+    durableLsn: 0,
+    previousLsn: 0,
+    payloadLength: 0,
+    payloadCrc: 0,
   };
+}
+
+/** Like `getHeader`, but decodes into `header`, and returns whether the header is intact. */
+export function readHeader(
+  source: ByteView,
+  at: number,
+  seed: number,
+  offset: number,
+  header: ReusedHeader,
+): boolean {
+  const { bytes, view } = source;
+  if (at + HEADER_BYTES > bytes.length || view.getUint32(at, true) !== MAGIC) return false;
+  if (view.getUint32(at + 4, true) !== headerChecksum(bytes, at, seed, offset)) return false;
+  header.type = view.getUint8(at + 8);
+  header.flags = view.getUint8(at + 9);
+  header.partition = view.getUint32(at + 12, true);
+  header.index = getUint64(view, at + 16);
+  header.epoch = getUint64(view, at + 24);
+  header.lsn = getUint64(view, at + 32);
+  header.durableLsn = getUint64(view, at + 40);
+  header.previousLsn = getUint64(view, at + 48);
+  header.payloadLength = view.getUint32(at + 56, true);
+  header.payloadCrc = view.getUint32(at + 60, true);
+  return true;
 }
 
 /** Checks that the payload following the header at `at` is complete and matches its checksum. */
 export function isPayloadIntact(bytes: Uint8Array, at: number, header: RecordHeader): boolean {
   const from = at + HEADER_BYTES;
   const to = from + paddedLength(header.payloadLength);
-  return to <= bytes.length && crc32c(bytes.subarray(from, to)) === header.payloadCrc;
+  return to <= bytes.length && crc32cBetween(bytes, from, to) === header.payloadCrc;
 }
 
 /** Returns a view of the payload that follows the header at `at`. */

@@ -3,8 +3,10 @@
  * ones, the limits on copying, logs that change meanwhile, and a crash at every point between the first copy
  * and the end of the cut.
  */
+
 import { describe, expect, test } from 'vitest';
 import { meta, payload, WalMachine } from '../../../test/support/fixtures/wal-machine.ts';
+import { appendOfEntry } from '../../../test/support/wal-records.ts';
 import type { WriterOptions } from './writer.ts';
 
 const BUSY = 1;
@@ -244,13 +246,14 @@ describe('a log that changes while it is copied', () => {
       (machine) => {
         machine.wal.append({ type: 'truncate', partition: STUCK, index: 5 });
         for (let index = 6; index <= LAST; index++)
-          machine.wal.append({
-            type: 'entry',
-            partition: STUCK,
-            index,
-            epoch: 3,
-            payload: payload(STUCK, index, 3),
-          });
+          machine.wal.append(
+            appendOfEntry({
+              partition: STUCK,
+              index,
+              epoch: 3,
+              payload: payload(STUCK, index, 3),
+            }),
+          );
         return machine.wal.append({ type: 'meta', partition: BUSY, meta: meta('r1') });
       },
       (machine) => {
@@ -268,13 +271,14 @@ describe('a log that changes while it is copied', () => {
         machine.wal.append({ type: 'meta', partition: STUCK, meta: meta('other') });
         // They even have the same epoch, so only their time distinguishes them from the old ones.
         for (let index = 1; index <= 5; index++)
-          machine.wal.append({
-            type: 'entry',
-            partition: STUCK,
-            index,
-            epoch: 1,
-            payload: payload(STUCK, index, 7),
-          });
+          machine.wal.append(
+            appendOfEntry({
+              partition: STUCK,
+              index,
+              epoch: 1,
+              payload: payload(STUCK, index, 7),
+            }),
+          );
         return machine.wal.append({ type: 'meta', partition: BUSY, meta: meta('r1') });
       },
       (machine) => {

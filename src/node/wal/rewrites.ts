@@ -76,9 +76,7 @@ function findPinningLogs({ logs, floors, segment }: RewriteJob): PinningLog[] {
 
 function pendingBytes(log: PartitionLog): number {
   let bytes = 0;
-  for (let index = log.lastStoredIndex + 1; index <= log.lastIndex; index++) {
-    bytes += rewriteLength(log.pendingAt(index)?.payload.length ?? 0);
-  }
+  for (const { payload } of log.pendingFrom(0)) bytes += rewriteLength(payload.length);
   return bytes;
 }
 

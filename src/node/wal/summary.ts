@@ -19,10 +19,13 @@ import { REWRITE_HEADER_BYTES } from './payloads.ts';
 import {
   type ByteView,
   byteView,
+  emptyHeader,
   getHeader,
   HEADER_BYTES,
   isPayloadIntact,
   type RecordHeader,
+  type ReusedHeader,
+  readHeader,
   recordLength,
   TYPE_ENTRY,
   TYPE_MARK,
@@ -70,7 +73,9 @@ export class Summarizer {
   offset = SEGMENT_HEADER_BYTES;
   readonly #seed: number;
   /** The header of the last record seen for each partition. */
-  readonly #last = new Map<number, RecordHeader>();
+  readonly #last = new Map<number, ReusedHeader>();
+  /** The header into which the next record is decoded. */
+  #header = emptyHeader();
   #lastLsn: number;
   #hasMark = false;
   #out: ByteView = byteView(new Uint8Array(4096));
@@ -90,8 +95,8 @@ export class Summarizer {
     const source = byteView(bytes);
     for (let at = 0; ; ) {
       if (at + HEADER_BYTES > bytes.length) return HEADER_BYTES;
-      const header = getHeader(source, at, this.#seed, this.offset);
-      if (header === null) return 0;
+      const header = this.#header;
+      if (!readHeader(source, at, this.#seed, this.offset, header)) return 0;
       const length = recordLength(header.payloadLength);
       if (at + length > bytes.length) return length;
       if (!isPayloadIntact(bytes, at, header)) return 0;
@@ -114,7 +119,7 @@ export class Summarizer {
     return bytes.subarray(0, this.#end);
   }
 
-  #add(header: RecordHeader, bytes: Uint8Array, at: number): void {
+  #add(header: ReusedHeader, bytes: Uint8Array, at: number): void {
     const { type, flags, partition, payloadLength } = header;
     if (type === TYPE_MARK && this.#hasMark) this.#appendLine(SKIP, recordLength(payloadLength), EMPTY);
     else if (this.#isPlainContinuation(header)) this.#appendLine(partition, payloadLength, EMPTY);
@@ -125,6 +130,7 @@ export class Summarizer {
     }
     this.#hasMark ||= type === TYPE_MARK;
     this.#lastLsn = header.lsn;
+    this.#header = this.#last.get(partition) ?? emptyHeader();
     this.#last.set(partition, header);
   }
 

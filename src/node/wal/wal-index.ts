@@ -1,7 +1,7 @@
 /**
  * Holds the WAL's in-memory index of one partition's log: which entries are readable, where each is stored,
  * and its epoch. It takes four bytes per entry (offset / 8), and segments and epochs are run-length encoded.
- * Payloads are referenced only for entries that are not yet fsynced, and stay in their group's buffer. The
+ * Payloads are referenced only for entries that are not yet fsynced. The
  * writer and recovery both use the index. It does no I/O.
  * INVARIANT: the readable entries are [firstIndex, lastIndex], without gaps. The pending (not yet fsynced)
  * entries are the last of them.
@@ -9,8 +9,10 @@
  * from the last entry downwards.
  */
 import { assert } from '../../common/errors.ts';
-import type { ReplicaMeta } from './contract.ts';
+import { ENTRY_PREFIX_BYTES, packedEntryEnd } from '../../common/packed-entries.ts';
+import type { ReplicaMeta, WalEntries, WalEntry } from './contract.ts';
 import type { MarkLine } from './payloads.ts';
+import { recordLength } from './record.ts';
 
 const CHUNK_LENGTH = 512;
 
@@ -76,24 +78,18 @@ export class OffsetList {
   }
 }
 
-/**
- * An appended log entry, or a copy of an old entry (a rewrite), that is not yet fsynced. `isRemoved` is set
- * once a later record, such as a truncation, has removed the entry from the log.
- */
-export interface PendingEntry {
+/** Appended log entries, or a copy of one old entry (a rewrite), that are not yet fsynced. */
+export interface PendingRun {
   readonly log: PartitionLog;
-  readonly index: number;
-  readonly epoch: number;
-  /**
-   * The payload, as a subarray of the WAL's write buffer. It is valid only until the entry has been fsynced,
-   * because the buffer is then reused.
-   */
-  readonly payload: Uint8Array;
-  /** The record's byte offset in its segment. It is set when the record is written to disk. */
+  readonly entries: WalEntries;
+  /** The number of entries, from the first one, that no later record such as a truncation has removed. */
+  keptCount: number;
+  /** The log's next run that is not yet fsynced. */
+  next: PendingRun | null;
+  /** The byte offset of the first record within its group. */
   offset: number;
-  isRemoved: boolean;
   /**
-   * Null for a new entry. For a copy of an old entry, the log's `removals` counter when the copy was
+   * Null for new entries. For a copy of an old entry, the log's `removals` counter when the copy was
    * appended. If the counter has changed by the time the copy is fsynced, the copy is ignored.
    */
   readonly removalsAtRewrite: number | null;
@@ -128,9 +124,9 @@ export class PartitionLog {
    */
   #segments: { from: number; segment: number }[] = [];
   #epochs: { index: number; epoch: number }[] = [];
-  /** The entries that are appended but not yet fsynced, oldest first, starting at position `#pendingFrom`. */
-  #pending: PendingEntry[] = [];
-  #pendingFrom = 0;
+  /** The ends of the list of entries that are appended but not yet fsynced. */
+  #oldestPending: PendingRun | null = null;
+  #newestPending: PendingRun | null = null;
 
   constructor(partition: number) {
     this.partition = partition;
@@ -182,27 +178,33 @@ export class PartitionLog {
     return { partition, lastLsn, lastIndex, lastEpoch: this.epochAt(lastIndex) };
   }
 
-  addPending(entry: PendingEntry): void {
-    this.#pending.push(entry);
+  addPending(run: PendingRun): void {
+    if (this.#newestPending === null) this.#oldestPending = run;
+    else this.#newestPending.next = run;
+    this.#newestPending = run;
   }
 
   /**
-   * Records the disk location of an entry that has just been fsynced. It must be either the oldest entry that
-   * was waiting for its fsync, or the next copy in a sequence of copied old entries (rewrites).
+   * Records the disk location of entries that have just been fsynced with the group at `groupOffset`. They must be
+   * either the oldest ones that were waiting for their fsync, or the next copy in a sequence of rewrites.
    */
-  storePending(segment: number, entry: PendingEntry): void {
-    if (entry.removalsAtRewrite !== null) {
-      if (entry.removalsAtRewrite === this.removals)
-        this.move(segment, entry.index, entry.epoch, entry.offset);
+  storePending(segment: number, groupOffset: number, run: PendingRun): void {
+    const { index, epoch, bytes, start, end } = run.entries;
+    let offset = groupOffset + run.offset;
+    if (run.removalsAtRewrite !== null) {
+      if (run.removalsAtRewrite === this.removals) this.move(segment, index, epoch, offset);
       return;
     }
-    assert(this.#pending[this.#pendingFrom] === entry, 'pending entries are stored in order');
-    this.#pendingFrom++;
-    if (this.#pendingFrom === this.#pending.length) {
-      this.#pending = [];
-      this.#pendingFrom = 0;
+    assert(this.#oldestPending === run, 'pending entries are stored in order');
+    this.#oldestPending = run.next;
+    if (run.next === null) this.#newestPending = null;
+    run.next = null;
+    for (let at = start, left = run.keptCount; left > 0; left--) {
+      this.store(segment, offset);
+      const next = packedEntryEnd(bytes, at, end);
+      offset += recordLength(next - at - ENTRY_PREFIX_BYTES);
+      at = next;
     }
-    this.store(segment, entry.offset);
   }
 
   /** Records the disk location of the first entry that has none yet, the one at `lastStoredIndex + 1`. */
@@ -261,13 +263,17 @@ export class PartitionLog {
     else if (this.epochAt(index) === 0) this.#epochs.unshift({ index, epoch });
   }
 
-  /**
-   * Returns the pending (not yet fsynced) entry at `index`, or undefined if that entry is already fsynced.
-   */
-  pendingAt(index: number): PendingEntry | undefined {
-    return index <= this.lastStoredIndex
-      ? undefined
-      : this.#pending[this.#pendingFrom + index - this.lastStoredIndex - 1];
+  /** Yields the pending (not yet fsynced) entries in order, from `from` on. */
+  *pendingFrom(from: number): Iterable<WalEntry> {
+    for (let run = this.#oldestPending; run !== null; run = run.next) {
+      const { index, epoch, bytes, start, end } = run.entries;
+      for (let at = start, count = 0; count < run.keptCount; count++) {
+        const next = packedEntryEnd(bytes, at, end);
+        if (index + count >= from)
+          yield { index: index + count, epoch, payload: bytes.subarray(at + ENTRY_PREFIX_BYTES, next) };
+        at = next;
+      }
+    }
   }
 
   /** Returns the segment and the byte offset of an fsynced entry. */
@@ -289,12 +295,7 @@ export class PartitionLog {
       return;
     }
     const known = this.epochAt(index);
-    for (let at = this.#pending.length - 1; at >= this.#pendingFrom; at--) {
-      const entry = this.#pending[at];
-      if (entry === undefined || entry.index <= index) break;
-      entry.isRemoved = true;
-      this.#pending.pop();
-    }
+    this.#removePendingAbove(index);
     if (index < this.lastStoredIndex) this.#offsets.truncate(index - this.firstIndex + 1);
     while ((this.#segments.at(-1)?.from ?? 0) > index) this.#segments.pop();
     while ((this.#epochs.at(-1)?.index ?? 0) > index) this.#epochs.pop();
@@ -302,12 +303,21 @@ export class PartitionLog {
     this.lastIndex = index;
   }
 
+  #removePendingAbove(index: number): void {
+    let lastKept: PendingRun | null = null;
+    for (let run = this.#oldestPending; run !== null; run = run.next) {
+      run.keptCount = Math.max(0, Math.min(run.keptCount, index + 1 - run.entries.index));
+      if (run.keptCount > 0) lastKept = run;
+    }
+    this.#newestPending = lastKept;
+    if (lastKept === null) this.#oldestPending = null;
+    else lastKept.next = null;
+  }
+
   /** Empties the log: the next entry is `index` + 1. */
   reset(index: number, epoch: number): void {
     this.removals++;
-    for (const entry of this.#pending) entry.isRemoved = true;
-    this.#pending = [];
-    this.#pendingFrom = 0;
+    this.#removePendingAbove(-1);
     this.#offsets = new OffsetList();
     this.#segments = [];
     this.#epochs = epoch === 0 ? [] : [{ index, epoch }];

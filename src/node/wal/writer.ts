@@ -9,8 +9,17 @@
  */
 
 import { assert } from '../../common/errors.ts';
+import { ENTRY_PREFIX_BYTES, packedEntryEnd } from '../../common/packed-entries.ts';
 import { type Disk, DiskError } from '../../disk/disk.ts';
-import type { ReplicaMeta, Wal, WalAppend, WalEntry, WalListener, WantedEntries } from './contract.ts';
+import type {
+  ReplicaMeta,
+  Wal,
+  WalAppend,
+  WalEntries,
+  WalEntry,
+  WalListener,
+  WantedEntries,
+} from './contract.ts';
 import { Group } from './group.ts';
 import { encodeMark, encodeMeta, encodeRewrite } from './payloads.ts';
 import { EntryReader } from './reader.ts';
@@ -202,22 +211,8 @@ export class WalWriter implements Wal {
     }
     if (!log?.meta) assert(false, `partition ${record.partition} needs a META before any ${record.type}`);
     const { partition, lastLsn } = log;
-    if (record.type === 'entry') {
-      const { index, epoch, payload } = record;
-      log.extend(index, epoch);
-      const copy = this.#building.add(TYPE_ENTRY, 0, partition, index, epoch, lsn, lastLsn, payload);
-      const entry = {
-        log,
-        index,
-        epoch,
-        payload: copy,
-        offset: 0,
-        isRemoved: false,
-        removalsAtRewrite: null,
-      };
-      log.addPending(entry);
-      this.#building.entries.push(entry);
-    } else if (record.type === 'truncate') {
+    if (record.type === 'entries') return this.#appendEntries(log, record, lsn);
+    if (record.type === 'truncate') {
       const { index } = record;
       assert(index <= log.lastIndex, `partition ${partition}: truncation to ${index} above ${log.lastIndex}`);
       const epoch = log.epochAt(index);
@@ -312,6 +307,29 @@ export class WalWriter implements Wal {
     return log;
   }
 
+  /** Appends a record for each entry, the first one at `firstLsn`. Returns the last LSN. */
+  #appendEntries(log: PartitionLog, entries: WalEntries, firstLsn: number): number {
+    const { partition, epoch, count, bytes, end } = entries;
+    const group = this.#building;
+    const run = { log, entries, keptCount: count, next: null, offset: group.bytes, removalsAtRewrite: null };
+    let at = entries.start;
+    for (let added = 0; added < count; added++) {
+      const index = entries.index + added;
+      const lsn = firstLsn + added;
+      const start = at + ENTRY_PREFIX_BYTES;
+      at = packedEntryEnd(bytes, at, end);
+      log.extend(index, epoch);
+      group.add(TYPE_ENTRY, 0, partition, index, epoch, lsn, log.lastLsn, bytes, start, at);
+      log.lastLsn = lsn;
+    }
+    assert(count > 0 && at === end, 'the count of packed entries is correct');
+    log.addPending(run);
+    group.runs.push(run);
+    group.lastLsn = log.lastLsn;
+    this.#lastLsn = log.lastLsn;
+    return log.lastLsn;
+  }
+
   #appendMeta(log: PartitionLog, meta: ReplicaMeta, lsn: number): void {
     const reset = log.meta?.replica !== meta.replica;
     if (reset) log.reset(meta.baseIndex, meta.baseEpoch);
@@ -385,9 +403,7 @@ export class WalWriter implements Wal {
 
   #finish(group: Group): void {
     const segment = this.#files.current.number;
-    for (const entry of group.entries) {
-      if (!entry.isRemoved) entry.log.storePending(segment, entry);
-    }
+    for (const run of group.runs) if (run.keptCount > 0) run.log.storePending(segment, group.offset, run);
     for (const log of group.metas) log.metaSegment = segment;
     group.recycle();
     this.#writing = null;
@@ -555,23 +571,27 @@ export class WalWriter implements Wal {
    */
   #appendRewriteRun(log: PartitionLog, from: number, stored: readonly WalEntry[]): void {
     const { partition, removals: removalsAtRewrite } = log;
+    const all = [...stored, ...log.pendingFrom(from + stored.length)];
     for (let index = log.lastIndex; index >= from; index--) {
-      const entry = stored[index - from] ?? log.pendingAt(index);
+      const entry = all[index - from];
       assert(entry?.index === index, `partition ${partition}: entry ${index} is available for rewriting`);
       if (this.#building.empty) this.#beginGroup();
       const { epoch } = entry;
       const payload = encodeRewrite(log.epochAt(index - 1), entry.payload);
       const lsn = this.#nextInternalLsn();
-      this.#building.add(TYPE_ENTRY, FLAG_REWRITE, partition, index, epoch, lsn, log.lastLsn, payload);
-      this.#building.entries.push({
-        log,
+      const group = this.#building;
+      const entries = {
+        type: 'entries',
+        partition,
         index,
         epoch,
-        payload: EMPTY,
-        offset: 0,
-        isRemoved: false,
-        removalsAtRewrite,
-      });
+        count: 1,
+        bytes: EMPTY,
+        start: 0,
+        end: 0,
+      } as const;
+      group.runs.push({ log, entries, keptCount: 1, next: null, offset: group.bytes, removalsAtRewrite });
+      group.add(TYPE_ENTRY, FLAG_REWRITE, partition, index, epoch, lsn, log.lastLsn, payload);
       log.lastLsn = lsn;
     }
     this.flush();

@@ -845,9 +845,10 @@ function writeAppend(writer: ProtoWriter, message: wire.Append, bytesMax: number
   for (const item of message.traces ?? []) { const max = bytesMax, mark = writer.begin(11, max); writeEntryTrace(writer, item); writer.end(mark); }
   if (message.archivedIndex) writer.uint(12, message.archivedIndex);
   if (message.reserveIndex) writer.uint(13, message.reserveIndex);
+  if (message.packedEntries) writer.bytes(14, message.packedEntries);
 }
 function readAppend(reader: ProtoReader, outer: number): wire.Append {
-  const message: Writable<wire.Append> = { configuration: 0, prevIndex: 0, prevEpoch: 0, entries: [], commitIndex: 0, voters: [], sentAt: 0, previousVoters: [], echo: 0, echoBoot: 0, traces: [], archivedIndex: 0, reserveIndex: 0 };
+  const message: Writable<wire.Append> = { configuration: 0, prevIndex: 0, prevEpoch: 0, entries: [], commitIndex: 0, voters: [], sentAt: 0, previousVoters: [], echo: 0, echoBoot: 0, traces: [], archivedIndex: 0, reserveIndex: 0, packedEntries: EMPTY_BYTES };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.configuration = reader.uint();
     else if (field === 2) message.prevIndex = reader.uint();
@@ -862,6 +863,7 @@ function readAppend(reader: ProtoReader, outer: number): wire.Append {
     else if (field === 11) (message.traces as unknown[]).push(readEntryTrace(reader, reader.enter()));
     else if (field === 12) message.archivedIndex = reader.uint();
     else if (field === 13) message.reserveIndex = reader.uint();
+    else if (field === 14) message.packedEntries = reader.bytes();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -702,6 +702,7 @@ export interface Append {
   traces?: EntryTrace[]; // The trace context of those entries that come from sampled requests. It is not stored in the log. Since protocol 6; older nodes ignore it.
   archivedIndex?: number; // Every backup service has archived the log up to this index. 0 if that is unknown or there is no service. Since protocol 7; older nodes ignore it.
   reserveIndex?: number; // A follower with a full disk may use its disk reserve for all entries up to this index, because deletes wait for them. Older nodes ignore it.
+  packedEntries?: Uint8Array; // In place of `entries`: each entry behind its length, a little-endian u32. Since protocol 8.
 }
 export interface EntryTrace {
   index: number;

@@ -36,6 +36,7 @@
  *         Also PeerMessage.ping and pong, which nodes send only to peers of this version; and Heartbeat.condition,
  *         NodeRecord.avoided, MoveSettings.ignore_sick_nodes and MovesReply.avoids_sick_nodes,
  *         which earlier versions ignore
+ *         Also Append.packed_entries, which is unpacked for older peers
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
@@ -44,10 +45,13 @@
  * for the running scrub as a replica's hash. The equal empty hashes of two damaged replicas would otherwise
  * outvote the intact replica.
  */
+import { NO_BYTES } from '../../common/bytes.ts';
+import { unpackEntries } from '../../common/packed-entries.ts';
 import {
   BACKUP_PROTOCOL,
   COALESCING_PROTOCOL,
   KEYSPACE_LIST_PROTOCOL,
+  PLAIN_PROTOCOL,
   PROTOCOL_MIN,
   RANGE_PROTOCOL,
   SALT_PROTOCOL,
@@ -64,6 +68,10 @@ const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'cou
  */
 export function downgradeMessage(protocol: number, message: PeerMessage): PeerMessage | null {
   if (SALT_BODIES.has(message.body) && protocol < SALT_PROTOCOL) return null;
+  if (protocol < PLAIN_PROTOCOL && message.append?.packedEntries?.length) {
+    const entries = unpackEntries(message.append.packedEntries);
+    return { ...message, append: { ...message.append, entries, packedEntries: NO_BYTES } };
+  }
   if (protocol >= SCRUB_PROTOCOL || message.body !== 'scrub' || !message.scrub) return message;
   const { index, hash, damaged } = message.scrub;
   if (hash === '') return null;

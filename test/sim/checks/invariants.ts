@@ -5,9 +5,10 @@
  * compared with these. `client-checks.ts` checks the results that clients see, and `row-checks.ts` the rows
  * in the stores.
  */
+
 import { crc32c } from '../../../src/common/crc32c.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../../src/common/topology.ts';
-import type { RecoveredReplica, WalAppend } from '../../../src/node/wal/contract.ts';
+import type { RecoveredReplica } from '../../../src/node/wal/contract.ts';
 import {
   REVISION_JUMP,
   rebuiltProblem,
@@ -16,6 +17,7 @@ import {
   transitionProblem,
 } from '../../../src/router/controller/state/record-rules.ts';
 import type { PeerMessage, ReplicaReport, SealReply } from '../../../src/wire/protocol/messages.ts';
+import type { SingleRecord } from '../../support/wal-records.ts';
 import type { World } from '../world.ts';
 import { Facts, type NodeFacts, type PartitionFacts } from './facts.ts';
 import type { GhostPartition } from './ghost.ts';
@@ -163,7 +165,7 @@ export class Invariants {
   }
 
   /** A record is in the WAL's buffer. */
-  onAppended(node: string, lsn: number, record: WalAppend): void {
+  onAppended(node: string, lsn: number, record: SingleRecord): void {
     const facts = this.facts.node(node);
     // The shadow changes in place, so its old state is saved first.
     const before = facts.wal.appended.get(record.partition)?.meta ?? null;
@@ -353,7 +355,7 @@ export class Invariants {
     facts.reservationId = reply.reservationId;
   }
 
-  private checkEntry(node: string, facts: NodeFacts, record: Extract<WalAppend, { type: 'entry' }>): void {
+  private checkEntry(node: string, facts: NodeFacts, record: Extract<SingleRecord, { type: 'entry' }>): void {
     const world: World = this.world;
     const { partition, index, epoch } = record;
     const log = facts.wal.appended.get(partition);

@@ -4,8 +4,10 @@
  * INVARIANT: a crash loses a suffix of the records that were not fsynced, and nothing else
  * (docs/internals/protocol.md, invariant 5).
  */
+
 import { crc32c } from '../../../src/common/crc32c.ts';
-import type { RecoveredReplica, ReplicaMeta, WalAppend } from '../../../src/node/wal/contract.ts';
+import type { RecoveredReplica, ReplicaMeta } from '../../../src/node/wal/contract.ts';
+import type { SingleRecord } from '../../support/wal-records.ts';
 
 /** An entry as a shadow knows it. */
 export interface ShadowEntry {
@@ -48,7 +50,7 @@ export class ShadowLog {
   }
 
   /** Applies one record as recovery would (src/node/wal/contract.ts). `hash` is that of an entry's payload. */
-  apply(record: WalAppend, hash: number): void {
+  apply(record: SingleRecord, hash: number): void {
     if (record.type === 'entry') {
       this.entries.push({ epoch: record.epoch, hash, payload: record.payload });
     } else if (record.type === 'truncate') {
@@ -89,7 +91,7 @@ export class ShadowWal {
   readonly damaged = new Set<number>();
   /** A bit of it was flipped, and no process has recovered from it since: a copy has the same flipped bit. */
   tainted = false;
-  private pending: { readonly lsn: number; readonly record: WalAppend; readonly hash: number }[] = [];
+  private pending: { readonly lsn: number; readonly record: SingleRecord; readonly hash: number }[] = [];
 
   /** Returns a copy of the shadow, for a copy of the directory. */
   copy(): ShadowWal {
@@ -102,7 +104,7 @@ export class ShadowWal {
     return copy;
   }
 
-  append(lsn: number, record: WalAppend): void {
+  append(lsn: number, record: SingleRecord): void {
     const hash = record.type === 'entry' ? crc32c(record.payload) : 0;
     logOf(this.appended, record.partition).apply(record, hash);
     this.pending.push({ lsn, record, hash });

@@ -3,6 +3,8 @@
  * redials, as in production, or datagrams, which the cores must tolerate too.
  * INVARIANT: a stream's sender is told `connected` before anything is delivered through a new connection.
  */
+import { NO_BYTES } from '../../../src/common/bytes.ts';
+import { unpackEntries } from '../../../src/common/packed-entries.ts';
 import type { PeerMessage } from '../../../src/wire/protocol/messages.ts';
 import { sizeOfPeerMessage } from '../../../src/wire/protocol/sizes.ts';
 import type { Connection, Network } from '../network.ts';
@@ -136,7 +138,8 @@ function copyMessage(message: PeerMessage): PeerMessage {
 export function describeMessage(message: PeerMessage): string {
   const { partition, epoch, body, append, appendReply, confirm, confirmReply } = message;
   const head = `p${partition} e${epoch} ${body}`;
-  if (append != null) return `${head} ${append.prevIndex}+${append.entries.length} c${append.commitIndex}`;
+  if (append != null)
+    return `${head} ${append.prevIndex}+${unpackEntries(append.packedEntries ?? NO_BYTES).length} c${append.commitIndex}`;
   if (appendReply != null) return `${head} ${appendReply.success} ${appendReply.matchIndex}`;
   if (confirm != null) return `${head} r${confirm.round}`;
   if (confirmReply != null) return `${head} r${confirmReply.round} ${confirmReply.granted}`;

@@ -20,6 +20,7 @@ import type { Wal } from '../../../src/node/wal/contract.ts';
 import { type OpenedWal, type OpenWalOptions, openWal } from '../../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
 import type { PeerMessage, Reply, Request } from '../../../src/wire/protocol/messages.ts';
+import { recordsOf } from '../../support/wal-records.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
 import type { RowChecks } from '../checks/row-checks.ts';
 import type { Versions } from '../versions.ts';
@@ -541,9 +542,13 @@ export class SimNode {
     if (wal === null) return;
     if (this.quiescentUntil > 0 && core.isQuiescent) world.count('turns at rest');
     else this.quiescentUntil = 0;
-    for (const record of effects.wal) {
-      world.count(`wal ${record.type}`);
-      invariants.onAppended(this.id, wal.append(record), record);
+    for (const append of effects.wal) {
+      const records = recordsOf(append);
+      let lsn = wal.append(append) - records.length;
+      for (const record of records) {
+        world.count(`wal ${record.type}`);
+        invariants.onAppended(this.id, ++lsn, record);
+      }
     }
     if (effects.wal.length > 0) wal.flush();
     invariants.onReports(this.id, core.reportAll());

@@ -389,6 +389,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
       echoBoot: uint64,
       archivedIndex: uint64,
       reserveIndex: uint64,
+      packedEntries: bytes,
       traces: fc.array(fc.record({ index: uint64, traceParent: text }), { maxLength: 3 }),
     }),
   }),

@@ -8,7 +8,7 @@ const NORMAL_PERIOD_MS = 3_600_000;
 
 /** Returns the bytes of the entries or rows in a message. Other messages are too small to fill a link. */
 function payloadBytes({ append, snapshotChunk }: PeerMessage): number {
-  let bytes = 0;
+  let bytes = append?.packedEntries?.length ?? 0;
   const parts = append?.entries ?? snapshotChunk?.values;
   if (parts !== undefined) for (const part of parts) bytes += part.length;
   return bytes;

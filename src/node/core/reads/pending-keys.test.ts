@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Command, encodeEntry, NO_CONDITION } from '../state/entry.ts';
+import { type Command, NO_CONDITION } from '../state/entry.ts';
 import { ReplicaLog } from '../state/log.ts';
 import { PendingKeys } from './pending-keys.ts';
 
@@ -11,7 +11,7 @@ function makeLog() {
   const append = (epoch: number, command: Command, checksExpiry = false): void => {
     const rest = { timestamp: 1_000, ack: 'quorum' as const, requestId: null, checksExpiry };
     const entry = { epoch, index: log.lastIndex + 1, ...rest, command };
-    log.append(epoch, encodeEntry(entry), entry);
+    log.append(entry);
   };
   const remove = (epoch: number, name: string): void =>
     append(epoch, { kind: 'delete', key: key(name), condition: NO_CONDITION });

@@ -25,8 +25,6 @@ import {
   DamagedRowError,
   damagedReadError,
   decodeEntry,
-  entryOf,
-  type LogItem,
   type Machine,
   outcomeRow,
   readError,
@@ -228,22 +226,22 @@ export class Watches {
    * damaged row.
    */
   #scanMemory(watcher: Watcher, last: number): boolean {
-    const { log } = this.#replica;
     while (watcher.scannedIndex < last && watcher.bytes < watcher.bytesMax) {
-      const item = log.at(watcher.scannedIndex + 1)!;
-      if (!this.#addChanges(watcher, () => this.#effectsAt(item))) return false;
+      const index = watcher.scannedIndex + 1;
+      if (!this.#addChanges(watcher, () => this.#effectsAt(index))) return false;
     }
     return true;
   }
 
   /** Returns the effects of an in-memory entry, decoding them only once for all watchers. */
-  #effectsAt(item: LogItem): DecidedEntry {
-    const cached = this.#effects.get(item.index);
+  #effectsAt(index: number): DecidedEntry {
+    const cached = this.#effects.get(index);
     if (cached !== undefined) return cached;
-    const effects = toDecidedEntry(entryOf(item), this.#machine.outcomes.get(item.index));
-    // Drop the decoded entry to save memory; the encoded form is smaller.
-    item.entry = null;
-    this.#effects.set(item.index, effects);
+    const effects = toDecidedEntry(
+      this.#replica.log.read(index).toEntry(),
+      this.#machine.outcomes.get(index),
+    );
+    this.#effects.set(index, effects);
     return effects;
   }
 

@@ -9,7 +9,9 @@
  * sent only while its epoch is the promised one, and only when that promise is durable.
  */
 
+import { asBuffer } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
+import { ENTRY_PREFIX_BYTES, packEntries, packedEntryEnd } from '../../../common/packed-entries.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type {
   Append,
@@ -20,15 +22,12 @@ import type {
   SnapshotOffer,
 } from '../../../wire/protocol/index.ts';
 import {
-  decodeEntry,
   type Entry,
-  entryOf,
+  EntryReader,
   isDeferrable,
   isRemoval,
   keyCommands,
-  type LogItem,
   type MachineState,
-  peekEntry,
   storesNoValue,
   UnknownEntryError,
 } from '../state/index.ts';
@@ -40,6 +39,18 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
  * every read. The leader has long given up the older ones, and repeats those that it still needs.
  */
 const CONFIRMS_MAX = 128;
+
+/** The view of the entry that a follower is checking. */
+const incoming = new EntryReader();
+
+/** Returns a view of the packed entry at offset `at`. Throws `UnknownEntryError`. */
+function openPacked(slab: Buffer, at: number): EntryReader {
+  try {
+    return incoming.open(slab, at + ENTRY_PREFIX_BYTES, packedEntryEnd(slab, at, slab.length));
+  } catch (error) {
+    throw error instanceof RangeError ? new UnknownEntryError(error.message) : error;
+  }
+}
 
 /** A pending rejection of appends that do not match this replica's log. */
 interface Mismatch {
@@ -236,42 +247,69 @@ export class Follower {
    * log afterwards.
    */
   #appendEntries(append: Append): number {
-    const { log, machine, host } = this.#replica;
+    // Leaders before protocol version 8 send a list.
+    const packed = append.entries.length > 0 ? packEntries(append.entries) : append.packedEntries;
+    if (packed === undefined || packed.length === 0) return 0;
+    const { log, machine } = this.#replica;
+    const slab = asBuffer(packed);
+    const decoded: Entry[] = [];
     let index = append.prevIndex;
-    let appendedBytes = 0;
-    for (const bytes of append.entries) {
-      index++;
-      const head = peekEntry(bytes);
-      assert(head.index === index, 'entries of an append are contiguous');
-      if (index <= log.lastIndex) {
-        const localEpoch = log.epochAt(index);
-        if (localEpoch === head.epoch || index <= log.commitIndex) {
-          assert(
-            localEpoch === undefined || localEpoch === head.epoch,
-            'a committed entry differs from its leader’s',
-          );
-          continue;
+    // The entries in `[start, end)` of the slab are new and accepted.
+    let start = 0;
+    let end = 0;
+    while (end < slab.length) {
+      const entry = openPacked(slab, end);
+      assert(entry.index === index + 1, 'entries of an append are contiguous');
+      if (this.#isInLog(entry)) start = entry.end;
+      else {
+        if (entry.index <= log.lastIndex) {
+          this.#logLostWrites(index, () => false);
+          log.truncate(index);
+          machine.clearFetched();
         }
-        this.#logLostWrites(log.truncate(index - 1), () => false);
-        machine.clearFetched();
+        if (!this.#accept(entry, append, decoded)) break;
       }
-      // Decode before appending, so that an entry that this build cannot decode never enters the log.
-      const entry = decodeEntry(bytes);
-      // A follower that is short of disk space or memory rejects only client writes and key expiries. A
-      // leader's other entries are few and small, and a failover cannot complete without the first entry of
-      // the new epoch.
-      this.#hasRejected = this.#rejectsWrites && isDeferrable(bytes) && !this.#admitToReserve(entry, append);
-      if (this.#hasRejected) {
-        this.#replica.countReceivedLogBytes(appendedBytes);
-        return index - 1 - append.prevIndex;
-      }
-      log.append(head.epoch, bytes, entry);
-      host.diskLedger.onAppended(log.partition, entry, bytes.length);
-      machine.prefetch(entry);
-      appendedBytes += bytes.length;
+      index++;
+      end = entry.end;
     }
-    this.#replica.countReceivedLogBytes(appendedBytes);
-    return append.entries.length;
+    log.appendPacked(slab, start, end, decoded);
+    for (const entry of decoded) machine.prefetch(entry);
+    this.#replica.countReceivedLogBytes(end - start);
+    return index - append.prevIndex;
+  }
+
+  /** Returns true if the log already has the leader's entry. */
+  #isInLog({ index, epoch }: EntryReader): boolean {
+    const { log } = this.#replica;
+    if (index > log.lastIndex) return false;
+    const localEpoch = log.epochAt(index);
+    if (index > log.commitIndex) return localEpoch === epoch;
+    assert(localEpoch === undefined || localEpoch === epoch, 'a committed entry differs from its leader’s');
+    return true;
+  }
+
+  /**
+   * Returns true if a new entry may be appended, and counts it against the disk. Adds the entry to `decoded` if it is not
+   * plain or depends on stored values.
+   */
+  #accept(entry: EntryReader, append: Append, decoded: Entry[]): boolean {
+    const { host, partition } = this.#replica;
+    // Decode before appending, so that an entry that this build cannot decode never enters the log.
+    const general = entry.isPlain && !entry.checksExpiry ? null : entry.toEntry();
+    // A follower that is short of disk space or memory rejects only client writes and key expiries. A
+    // leader's other entries are few and small, and a failover cannot complete without the first entry of
+    // the new epoch.
+    this.#hasRejected =
+      this.#rejectsWrites &&
+      isDeferrable(entry.bytes, entry.start) &&
+      !this.#admitToReserve(general ?? entry.toEntry(), append);
+    if (this.#hasRejected) return false;
+    if (general === null) host.diskLedger.onPlainAppended(entry.end - entry.start);
+    else {
+      host.diskLedger.onAppended(partition, general, entry.end - entry.start);
+      decoded.push(general);
+    }
+    return true;
   }
 
   /** True if the follower takes no client write of any kind. */
@@ -299,18 +337,17 @@ export class Follower {
   }
 
   /**
-   * Logs how many of the discarded entries in `items` are writes that this replica, while it was the leader,
+   * Logs how many of the entries above `above`, which are being discarded, are writes that this replica, while it was the leader,
    * had acknowledged at level `leader`, that is, before they were committed (guarantee G3). After a restart
    * it is unknown which writes of its epoch were acknowledged, so all of them count. `survived` returns true
    * for an entry that reached the current leader anyway.
    */
-  #logLostWrites(items: readonly LogItem[], survived: (entry: Entry) => boolean): void {
-    const { meta } = this.#replica;
+  #logLostWrites(above: number, survived: (entry: Entry) => boolean): void {
+    const { meta, log } = this.#replica;
     let lost = 0;
-    for (const item of items) {
-      const mayHaveAcked = item.isAckedEarly || (item.lsn === 0 && item.epoch === meta.ledEpoch);
-      if (!mayHaveAcked) continue;
-      const entry = entryOf(item);
+    for (let index = above + 1; index <= log.lastIndex; index++) {
+      if (!log.mayHaveAckedEarly(index, meta.ledEpoch)) continue;
+      const entry = log.entryAt(index);
       if (entry.ack === 'leader' && !survived(entry)) lost += keyCommands(entry.command).length;
     }
     if (lost > 0) this.#replica.event('warn', 'leader_writes_lost', { lost });
@@ -324,11 +361,7 @@ export class Follower {
   onDropped(): void {
     const { log, meta } = this.#replica;
     if (meta.promiseEpoch !== meta.ledEpoch) return;
-    const uncommitted = Array.from(
-      { length: log.lastIndex - log.commitIndex },
-      (_, n) => log.at(log.lastIndex - n)!,
-    );
-    this.#logLostWrites(uncommitted, () => false);
+    this.#logLostWrites(log.commitIndex, () => false);
   }
 
   onConfirm(leader: ReplicaName, epoch: number, confirm: Confirm): void {
@@ -392,8 +425,10 @@ export class Follower {
     assert(this.#receiver !== null, 'an installed snapshot has a receiver');
     this.#receiver = null;
     replica.snapshotBytes = null;
-    if (log.epochAt(mark.index) !== mark.epoch && log.lastIndex > log.commitIndex)
-      this.#logLostWrites(log.truncate(log.commitIndex), (entry) => dedup.containsEntry(entry));
+    if (log.epochAt(mark.index) !== mark.epoch && log.lastIndex > log.commitIndex) {
+      this.#logLostWrites(log.commitIndex, (entry) => dedup.containsEntry(entry));
+      log.truncate(log.commitIndex);
+    }
     replica.switchToSnapshot(generation, state);
     if (epoch === replica.meta.promiseEpoch) {
       replica.currentLeader = leader;

@@ -12,8 +12,10 @@
  * applies to later entries.
  */
 
+import { NO_BYTES } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { QUORUM_LOST_MS } from '../../../common/limits.ts';
+import { packEntries } from '../../../common/packed-entries.ts';
 import { EXPIRY_PROTOCOL, QUIESCENCE_PROTOCOL, RENEWAL_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import { type PartitionRecord, quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
@@ -24,10 +26,10 @@ import {
   type Ack,
   type Command,
   type Entry,
-  encodeEntry,
   involvesExpiry,
   isRemoval,
   mayLeaveExpiryRows,
+  type PackedEntries,
   type RequestId,
   setsExpiry,
 } from '../state/index.ts';
@@ -68,7 +70,8 @@ export const RECENTLY_SEEN_MS = 2_000;
  */
 const FRESHNESS_HEARTBEATS = 3;
 
-const EMPTY: readonly never[] = [];
+const EMPTY: never[] = [];
+const NO_ENTRIES: PackedEntries = { bytes: NO_BYTES, count: 0 };
 const NO_ECHO = { echo: 0, echoBoot: 0 };
 
 /**
@@ -216,8 +219,7 @@ export class Leader {
       checksExpiry,
       removesExpiryRows,
     };
-    const { bytes } = replica.log.append(epoch, encodeEntry(entry), entry);
-    this.#host.diskLedger.onAppended(replica.partition, entry, bytes.length);
+    this.#host.diskLedger.onAppended(replica.partition, entry, replica.log.append(entry));
     if (isRemoval(command)) {
       this.#removalIndex = index;
       this.#host.diskReserve.onRemoval(this.#host.now);
@@ -586,7 +588,7 @@ export class Leader {
     return true;
   }
 
-  #sendAppend(progress: Progress, entries: Uint8Array[], prevIndex: number = progress.next - 1): void {
+  #sendAppend(progress: Progress, entries: PackedEntries, prevIndex: number = progress.next - 1): void {
     const { log, meta } = this.replica;
     const prevEpoch = log.epochAt(prevIndex);
     assert(prevEpoch !== undefined, 'the epoch of the previous entry is known');
@@ -598,14 +600,15 @@ export class Leader {
         configuration: meta.configuration,
         prevIndex,
         prevEpoch,
-        entries,
+        entries: EMPTY,
+        packedEntries: entries.bytes,
         commitIndex: log.commitIndex,
         voters: progress.knowsEpoch ? EMPTY : meta.voters,
         previousVoters: progress.knowsEpoch ? EMPTY : meta.previousVoters,
         sentAt,
         echo,
         echoBoot,
-        traces: this.traces.of(prevIndex, entries.length),
+        traces: this.traces.of(prevIndex, entries.count),
         archivedIndex: this.#host.archiveTargets.length > 0 ? this.replica.archivedIndex : 0,
         reserveIndex: progress.diskState === 'DISK_WRITABLE' ? 0 : this.#reserveIndex(),
       },
@@ -613,13 +616,12 @@ export class Leader {
     progress.lastSentAt = this.#host.now;
     progress.commitSent = log.commitIndex;
     if (progress.state === 'probe') progress.probeOutstanding = true;
-    if (entries.length === 0) return;
-    let bytes = 0;
-    for (const entry of entries) bytes += entry.length;
+    if (entries.count === 0) return;
+    const bytes = entries.bytes.length;
     if (progress.reservedBytes > 0) this.#host.transfers.refundSend(progress.reservedBytes - bytes, true);
     progress.reservedBytes = 0;
     if (!progress.isVoter) this.#host.transfers.sentLogBytes += bytes;
-    progress.recordSent(prevIndex + entries.length, bytes);
+    progress.recordSent(prevIndex + entries.count, bytes);
   }
 
   /** Returns the index up to which a follower with a full disk should take entries all the same. */
@@ -660,10 +662,8 @@ export class Leader {
     for (const entry of inLog) {
       assert(log.epochAt(entry.index) === entry.epoch, 'the WAL holds the entries of this log');
     }
-    this.#sendAppend(
-      progress,
-      inLog.map((entry) => entry.payload),
-    );
+    const bytes = packEntries(inLog.map((entry) => entry.payload));
+    this.#sendAppend(progress, { bytes, count: inLog.length });
   }
 
   #startSnapshot(progress: Progress): void {
@@ -722,9 +722,10 @@ export class Leader {
     // Once the whole snapshot is sent, send an empty append that follows the snapshot's last index. The
     // follower may have installed the snapshot, and its reply may have been lost.
     const snapshotIndex = progress.state === 'snapshot' ? progress.sender?.sentIndex : undefined;
-    if (snapshotIndex !== undefined) return this.#sendAppend(progress, [], snapshotIndex);
+    if (snapshotIndex !== undefined) return this.#sendAppend(progress, NO_ENTRIES, snapshotIndex);
     // Unlike a confirmation, the reply to an append says whether the follower has room for a snapshot.
-    if (progress.isSnapshotPostponed) return this.#sendAppend(progress, [], this.replica.log.lastIndex);
+    if (progress.isSnapshotPostponed)
+      return this.#sendAppend(progress, NO_ENTRIES, this.replica.log.lastIndex);
     const hasPrevEpoch = this.replica.log.epochAt(next - 1) !== undefined;
     // During a snapshot transfer or a WAL read, the heartbeat must not refer to entries that the follower
     // lacks.
@@ -733,7 +734,7 @@ export class Leader {
       // append carries the epoch and the voter sets, and without them the follower ignores snapshot offers
       // and confirmation requests.
       if (progress.knowsEpoch) this.#sendConfirmRequest(progress.replica);
-      else this.#sendAppend(progress, [], this.replica.log.lastIndex);
+      else this.#sendAppend(progress, NO_ENTRIES, this.replica.log.lastIndex);
       progress.probeOutstanding = false;
       progress.lastSentAt = this.#host.now;
       // If the log does not reach back far enough for this follower, the `flush` call that this schedules
@@ -744,7 +745,7 @@ export class Leader {
       progress.probeOutstanding = false;
       return this.replica.markDirty();
     }
-    this.#sendAppend(progress, []);
+    this.#sendAppend(progress, NO_ENTRIES);
   }
 
   end(): void {

@@ -265,7 +265,8 @@ export class Replica {
     const last = Math.min(limit, this.#recoveredIndex);
     let bytes = 0;
     for (let index = this.machine.appliedIndex + 1; index < last; index++) {
-      bytes += this.log.at(index)!.bytes.length;
+      const { start, end } = this.log.read(index);
+      bytes += end - start;
       if (bytes >= this.host.options.appendBytesTarget) return index;
     }
     return limit;

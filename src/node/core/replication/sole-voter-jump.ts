@@ -14,7 +14,7 @@
 import { NO_BYTES } from '../../../common/bytes.ts';
 import { type PartitionRecord, recoveryEpochOf } from '../../../common/topology.ts';
 import type { DiskError } from '../../../disk/disk.ts';
-import { type Entry, encodeEntry, encodeValue, LOST_DECISIONS_KEY, TABLE_VALUES } from '../state/index.ts';
+import { type Entry, encodeValue, LOST_DECISIONS_KEY, TABLE_VALUES } from '../state/index.ts';
 import type { Replica } from './replica.ts';
 
 /** Returns whether a replica is the sole voter in `record`, and its log ends below the record's index floor. */
@@ -44,7 +44,7 @@ export class SoleVoterJump {
       command: { kind: 'establish' },
       checksExpiry: false,
     };
-    log.append(record.epoch, encodeEntry(entry), entry);
+    log.append(entry);
   }
 
   /** Takes the steps that are possible now. Returns true once the attempt is over, with or without a jump. */

@@ -474,8 +474,7 @@ export class WritePath {
     while (done < this.#earlyAckIndexes.length && this.#earlyAckIndexes[done]! <= log.durableIndex) {
       const index = this.#earlyAckIndexes[done++]!;
       for (const waiter of this.#takeWaiters(index, ({ acksEarly }) => acksEarly)) {
-        const item = log.at(index);
-        if (item !== undefined) item.isAckedEarly = true;
+        log.markAckedEarly(index);
         this.#succeed(waiter, { kind: 'applied', index, epoch, counter: null }, 'leader', false);
       }
     }

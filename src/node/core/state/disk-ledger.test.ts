@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { key, MachineBench, put } from '../../../../test/support/fixtures/machine-bench.ts';
 import { DiskLedger } from './disk-ledger.ts';
 import { type Command, type KeyCommand, NO_CONDITION } from './entry.ts';
-import { entryOf } from './log.ts';
 
 const MIB = 1024 * 1024;
 const LARGE = put('k', 'x'.repeat(MIB));
@@ -25,8 +24,8 @@ class Bench extends MachineBench {
   }
 
   accept(command: Command): void {
-    const item = this.log.at(this.append(command, 'key' in command ? {} : null))!;
-    this.ledger.onAppended(1, entryOf(item), item.bytes.length);
+    const item = this.log.read(this.append(command, 'key' in command ? {} : null));
+    this.ledger.onAppended(1, item.toEntry(), item.end - item.start);
   }
 
   /** Accepts a command for as long as a leader would, and returns how often that was. */

@@ -70,7 +70,12 @@ export class DiskLedger {
       const part = this.#copies.get(partition)?.parts.get(command.id);
       if (part !== undefined) part.index = index;
     }
-    this.add(2 * bytes + ENTRY_OVERHEAD_BYTES);
+    this.onPlainAppended(bytes);
+  }
+
+  /** Counts an entry of `bytes` that writes nothing but what it contains, as a plain entry does. */
+  onPlainAppended(bytes: number): void {
+    if (this.#roomBytes !== Number.POSITIVE_INFINITY) this.add(2 * bytes + ENTRY_OVERHEAD_BYTES);
   }
 
   /** Counts bytes that are about to be written. */

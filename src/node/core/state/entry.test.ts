@@ -8,9 +8,9 @@ import {
   encodeEntry,
   FINGERPRINT_BYTES,
   NO_CONDITION,
-  peekEntry,
   UnknownEntryError,
 } from './entry.ts';
+import { EntryReader } from './entry-reader.ts';
 
 function plain(entry: Entry): unknown {
   return JSON.parse(
@@ -29,7 +29,10 @@ describe('the entry codec', () => {
       fc.property(entries, (entry) => {
         const encoded = encodeEntry(entry);
         expect(plain(decodeEntry(encoded))).toEqual(plain(entry));
-        expect(peekEntry(encoded)).toEqual({ epoch: entry.epoch, index: entry.index });
+        expect(new EntryReader().open(encoded, 0, encoded.length)).toMatchObject({
+          epoch: entry.epoch,
+          index: entry.index,
+        });
       }),
       { numRuns: 500 },
     );

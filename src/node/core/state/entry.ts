@@ -59,10 +59,13 @@ import { type CounterSet, decodeSet, encodedSetBytes, encodeSet, type SaltSet } 
 import { decodeStep, encodeStep, type TransactionStep } from './transaction-steps.ts';
 
 const FORMAT = 1;
-const HEADER_BYTES = 28;
-const REQUEST_ID_BYTES = 40;
+/** The sizes in bytes of an entry's header and of the request id that may follow it. */
+export const HEADER_BYTES = 28;
+export const REQUEST_ID_BYTES = 40;
 const NESTED_HEADER_BYTES = 14;
-const CHECKS_EXPIRY = 8;
+/** Flags of the header. */
+export const HAS_REQUEST_ID = 1;
+export const CHECKS_EXPIRY = 8;
 const REMOVES_EXPIRY_ROWS = 16;
 /** The size in bytes of the hash that tells apart different requests with the same idempotency key. */
 export const FINGERPRINT_BYTES = 8;
@@ -91,7 +94,8 @@ const COMMANDS = [
   'forget',
 ] as const;
 const ACTIONS = ['', 'open', 'close', 'forget'] as const;
-const ACKS = ['leader', 'quorum', 'all'] as const;
+/** The acknowledgement levels, in the order of their numbers. */
+export const ACKS = ['leader', 'quorum', 'all'] as const;
 const CONDITIONS = ['none', 'absent', 'exists', 'version'] as const;
 
 /**
@@ -254,6 +258,9 @@ export interface Entry {
   readonly removesExpiryRows?: boolean;
 }
 
+/** The fields that a leader adds to a plain write to make it an entry. */
+export type PlainHeader = Pick<Entry, 'epoch' | 'timestamp' | 'ack' | 'checksExpiry'>;
+
 /** The commands that manage salted keys and sub-counters. */
 export type SaltCommand = Extract<Command, { kind: 'salt' | 'fold' | 'sub' }>;
 
@@ -315,8 +322,8 @@ function nestedBytes(command: WriteCommand): number {
   return NESTED_HEADER_BYTES + bodyBytes(command);
 }
 
-/** Encodes an entry into a new buffer, which must not be modified afterwards. */
-export function encodeEntry(entry: Entry): Buffer {
+/** Encodes an entry into the buffer that `allocate` returns, which must not be modified afterwards. */
+export function encodeEntry(entry: Entry, allocate: (size: number) => Buffer = Buffer.allocUnsafe): Buffer {
   const { command, requestId } = entry;
   const condition = conditionOf(command);
   const step = isTransactionCommand(command) ? encodeStep(command) : null;
@@ -326,11 +333,11 @@ export function encodeEntry(entry: Entry): Buffer {
     (condition.kind === 'version' ? 8 : 0) +
     bodyBytes(command) +
     (step === null ? 0 : step.length + 4);
-  const buffer = Buffer.allocUnsafe(size);
+  const buffer = allocate(size);
   buffer[0] = FORMAT;
   buffer[1] = COMMANDS.indexOf(command.kind);
   buffer[2] = ACKS.indexOf(entry.ack);
-  const flags = (requestId === null ? 0 : 1) | (entry.checksExpiry === true ? CHECKS_EXPIRY : 0);
+  const flags = (requestId === null ? 0 : HAS_REQUEST_ID) | (entry.checksExpiry === true ? CHECKS_EXPIRY : 0);
   const rowFlag = entry.removesExpiryRows === true ? REMOVES_EXPIRY_ROWS : 0;
   buffer[3] = flags | rowFlag | (CONDITIONS.indexOf(condition.kind) << 1);
   writeU64(buffer, 4, entry.epoch);
@@ -354,6 +361,23 @@ export function encodeEntry(entry: Entry): Buffer {
     buffer.writeUInt32LE(step.length, size - 4);
   }
   return buffer;
+}
+
+/** Writes the header of a plain entry (entry-reader.ts) at offset `at`. `command` is the number of its command. */
+export function writePlainHeader(
+  bytes: Uint8Array,
+  at: number,
+  command: number,
+  index: number,
+  { epoch, timestamp, ack, checksExpiry }: PlainHeader,
+): void {
+  bytes[at] = FORMAT;
+  bytes[at + 1] = command;
+  bytes[at + 2] = ACKS.indexOf(ack);
+  bytes[at + 3] = HAS_REQUEST_ID | (checksExpiry === true ? CHECKS_EXPIRY : 0);
+  writeU64(bytes, at + 4, epoch);
+  writeU64(bytes, at + 12, index);
+  writeU64(bytes, at + 20, timestamp);
 }
 
 /** Encodes single-key commands in the format of a batch's body. */
@@ -550,16 +574,12 @@ function readDue(buffer: Buffer, start: number): DueKey[] {
   return due;
 }
 
-/** Reads an entry's epoch and index without decoding the rest. Throws `UnknownEntryError` on a bad header. */
-export function peekEntry(bytes: Uint8Array): { epoch: number; index: number } {
-  const buffer = asBuffer(bytes);
-  if (buffer.length < HEADER_BYTES || buffer[0] !== FORMAT) {
-    throw new UnknownEntryError(`entry of ${buffer.length} bytes with format ${buffer[0]}`);
-  }
-  const epoch = readU64(buffer, 4);
-  const index = readU64(buffer, 12);
-  if (!(epoch >= 0 && index >= 1)) throw new UnknownEntryError('entry without a valid epoch and index');
-  return { epoch, index };
+/** Throws `UnknownEntryError` unless the entry in `[start, end)` has a known format, an epoch and an index. */
+export function checkHeader(bytes: Uint8Array, start: number, end: number): void {
+  if (end - start < HEADER_BYTES || bytes[start] !== FORMAT)
+    throw new UnknownEntryError(`entry of ${end - start} bytes with format ${bytes[start]}`);
+  if (!(readU64(bytes, start + 4) >= 0 && readU64(bytes, start + 12) >= 1))
+    throw new UnknownEntryError('entry without a valid epoch and index');
 }
 
 const EXPIRE_KEYS = COMMANDS.indexOf('expireKeys');
@@ -567,36 +587,40 @@ const PREPARE = COMMANDS.indexOf('prepare');
 const ARCHIVE_SESSIONS = COMMANDS.indexOf('archiveSessions');
 
 /**
- * Returns true if an encoded entry is a client write, a `prepare` or a key expiry, without decoding it. A follower that is
+ * Returns true if the entry at offset `at` is a client write, a `prepare` or a key expiry, without decoding it. A follower that is
  * short of disk space or memory may reject such entries for the time being, because no failover depends on
  * them.
  */
-export function isDeferrable(bytes: Uint8Array): boolean {
-  return ((bytes[3] ?? 0) & 1) !== 0 || bytes[1] === EXPIRE_KEYS || bytes[1] === PREPARE;
+export function isDeferrable(bytes: Uint8Array, at: number): boolean {
+  const command = bytes[at + 1];
+  return ((bytes[at + 3] ?? 0) & HAS_REQUEST_ID) !== 0 || command === EXPIRE_KEYS || command === PREPARE;
 }
 
-/** Returns true if an encoded entry is a step of a transaction, without decoding it. */
-export function isTransactionEntry(bytes: Uint8Array): boolean {
-  return isStepKind(COMMANDS[bytes[1] ?? 0] ?? '');
+/** Returns true if the entry at offset `at` is a step of a transaction, without decoding it. */
+export function isTransactionEntry(bytes: Uint8Array, at = 0): boolean {
+  return isStepKind(COMMANDS[bytes[at + 1] ?? 0] ?? '');
 }
 
 /**
- * Returns the protocol version that a build must support to understand an encoded entry, and at least
+ * Returns the protocol version that a build must support to understand the entry at offset `at`, and at least
  * UNGATED_PROTOCOL. A leader may append the entry only once all nodes support that version (see
  * `Host.protocolGate`). Does not decode the entry.
  */
-export function protocolOfEntry(bytes: Uint8Array): number {
-  const command = bytes[1] ?? 0;
-  if (((bytes[3] ?? 0) & REMOVES_EXPIRY_ROWS) !== 0) return RENEWAL_PROTOCOL;
+export function protocolOfEntry(bytes: Uint8Array, at = 0): number {
+  const command = bytes[at + 1] ?? 0;
+  const flags = bytes[at + 3] ?? 0;
+  if ((flags & REMOVES_EXPIRY_ROWS) !== 0) return RENEWAL_PROTOCOL;
   if (command >= PREPARE) return TRANSACTION_PROTOCOL;
   if (command >= ARCHIVE_SESSIONS) return SESSION_ARCHIVE_PROTOCOL;
-  return ((bytes[3] ?? 0) & CHECKS_EXPIRY) !== 0 ? EXPIRY_PROTOCOL : UNGATED_PROTOCOL;
+  return (flags & CHECKS_EXPIRY) !== 0 ? EXPIRY_PROTOCOL : UNGATED_PROTOCOL;
 }
 
 /** Decodes an entry; key and value are views on `bytes`. Throws `UnknownEntryError`. */
 export function decodeEntry(bytes: Uint8Array): Entry {
   const buffer = asBuffer(bytes);
-  const { epoch, index } = peekEntry(buffer);
+  checkHeader(buffer, 0, buffer.length);
+  const epoch = readU64(buffer, 4);
+  const index = readU64(buffer, 12);
   const kind = COMMANDS[buffer[1] ?? 0];
   const ack = ACKS[buffer[2] ?? 3];
   const flags = buffer[3] ?? 0;

@@ -34,13 +34,14 @@ export {
   type KeyCommand,
   keyCommands,
   NO_CONDITION,
-  peekEntry,
+  type PlainHeader,
   protocolOfEntry,
   type RequestId,
   type TransactionCommand,
   UnknownEntryError,
   type WriteCommand,
 } from './entry.ts';
+export { EntryReader } from './entry-reader.ts';
 export { EpochStarts } from './epoch-starts.ts';
 export {
   coversName,
@@ -93,7 +94,7 @@ export {
   userKey,
   verifyRow,
 } from './layout.ts';
-export { entryOf, type LogItem, ReplicaLog } from './log.ts';
+export { type PackedEntries, ReplicaLog } from './log.ts';
 export {
   ALL_KEYS,
   dependsOnLostKey,

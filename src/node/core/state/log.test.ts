@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../../common/errors.ts';
 import type { WalAppend } from '../../wal/contract.ts';
-import { encodeEntry } from './entry.ts';
 import { ReplicaLog } from './log.ts';
 
 function makeLog(): { log: ReplicaLog; wal: WalAppend[] } {
@@ -26,7 +25,7 @@ function append(log: ReplicaLog, epoch: number, count: number, bytes = 0): void 
       requestId: null,
       command,
     };
-    log.append(epoch, encodeEntry(entry), entry);
+    log.append(entry);
   }
 }
 
@@ -89,7 +88,7 @@ describe('a replica’s log', () => {
       requestId: null,
       command: { kind: 'tick' as const },
     };
-    expect(() => log.append(1, encodeEntry(entry), entry)).toThrow(AssertionError);
+    expect(() => log.append(entry)).toThrow(AssertionError);
   });
 
   it('evicts applied entries beyond its cache size, and keeps their last log time', () => {

@@ -1,53 +1,53 @@
 /**
  * Tracks a replica's log: its indexes, epochs and durability, and the entries that are still in memory. These
- * are the unapplied entries, and earlier ones that a follower still lacks. The WAL holds the persistent log;
+ * are the unapplied entries, and earlier ones that a follower still lacks (entry-slabs.ts). The WAL holds the persistent log;
  * appends and truncations are passed to the `emit` callback as WAL records.
  * INVARIANT: entries in memory are contiguous up to lastIndex; LSNs increase with the index; durableIndex
  * covers exactly the entries whose LSN is fsynced; nothing at or below commitIndex is ever truncated.
  */
+import { copyBytes } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
+import { ENTRY_PREFIX_BYTES, packedEntryEnd } from '../../../common/packed-entries.ts';
+import type { PlainRequests } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
-import { decodeEntry, type Entry, keyCommands } from './entry.ts';
+import {
+  type Entry,
+  encodeEntry,
+  HEADER_BYTES,
+  keyCommands,
+  type PlainHeader,
+  writePlainHeader,
+} from './entry.ts';
+import { EntryReader } from './entry-reader.ts';
+import { EntrySlabs } from './entry-slabs.ts';
 
-/** A log entry in memory. `entry` caches its decoded form, and is null while that is not cached. */
-export interface LogItem {
-  readonly index: number;
-  readonly epoch: number;
-  readonly bytes: Uint8Array;
-  /** The LSN of the entry's WAL record. 0 for an entry recovered at startup, which is already durable. */
-  readonly lsn: number;
-  /** The estimated memory use of this entry and all earlier ones since the log was opened, in bytes. */
-  readonly cumulativeBytes: number;
-  entry: Entry | null;
-  /** True if this process, as the leader, acknowledged the entry before it was committed. */
-  isAckedEarly: boolean;
+/**
+ * The estimated memory use of an entry per key, beyond its bytes: its slot in the log, and its row or its decoded
+ * form until it is applied.
+ */
+const KEY_OVERHEAD_BYTES = 256;
+
+/** The one reader of all logs. */
+const reader = new EntryReader();
+
+function countKeys({ command }: Entry): number {
+  return 'key' in command ? 1 : Math.max(1, keyCommands(command).length);
 }
 
-/** Returns the decoded entry of an item. Throws `UnknownEntryError`. */
-export function entryOf(item: LogItem): Entry {
-  item.entry ??= decodeEntry(item.bytes);
-  return item.entry;
-}
-
-/** Entries are evicted from memory in steps of at least this many bytes, unless a step evicts half of them. */
-const EVICT_BYTES_MIN = 64 * 1024;
-
-/** The estimated memory overhead of an entry per key, for the item object, buffer header and array slots. */
-const ITEM_BYTES = 256;
-
-function memoryBytesOf(bytes: Uint8Array, { command }: Entry): number {
-  const keys = 'key' in command ? 1 : Math.max(1, keyCommands(command).length);
-  return bytes.length + ITEM_BYTES * keys;
-}
-
-/** Appends a record to the WAL and returns its LSN. */
+/** Appends records to the WAL and returns the LSN of the last one. */
 export type Emit = (record: WalAppend) => number;
+
+/** Consecutive entries of a log, packed as an append carries them. */
+export interface PackedEntries {
+  readonly bytes: Uint8Array;
+  readonly count: number;
+}
 
 /** Holds the indexes, the epoch boundaries and the in-memory entries of one replica's log. */
 export class ReplicaLog {
   readonly partition: number;
   readonly #emit: Emit;
-  #items: LogItem[] = [];
+  readonly #items = new EntrySlabs();
   /** Epoch changes: from `index` on, entries have `epoch`. The first one is the lowest index whose epoch is known. */
   #epochs: { index: number; epoch: number }[];
   lastIndex: number;
@@ -101,11 +101,6 @@ export class ReplicaLog {
     this.lastTimestamp = start.logTime;
   }
 
-  #recordEntrySize(entry: Uint8Array): void {
-    this.#count++;
-    this.#bytes += entry.length;
-  }
-
   /** The mean encoded size of the entries added since the log was opened, or 0 if there are none. */
   get meanBytes(): number {
     return this.#count === 0 ? 0 : this.#bytes / this.#count;
@@ -117,7 +112,7 @@ export class ReplicaLog {
 
   #cumulativeBytesAt(index: number): number {
     const at = Math.min(index - this.firstInMemory, this.#items.length - 1);
-    return this.#items[at]?.cumulativeBytes ?? this.#floorBytes;
+    return at < 0 ? this.#floorBytes : this.#items.cumulativeBytes(at);
   }
 
   /** Returns the estimated memory use in bytes of the in-memory entries with `from < index <= to`. */
@@ -157,111 +152,195 @@ export class ReplicaLog {
   load(items: readonly { index: number; epoch: number; payload: Uint8Array }[]): void {
     const last = items[items.length - 1];
     assert(last === undefined || last.index === this.lastIndex, 'recovered entries end at lastIndex');
-    let cumulativeBytes = 0;
-    for (const { index, epoch, payload } of items) {
+    for (const { payload } of items) {
+      const start = this.#items.allocate(payload.length);
+      this.#items.newest.set(payload, start);
+      reader.open(this.#items.newest, start, start + payload.length);
       // Decode now to detect an unknown entry before it is relied on, but keep only the smaller encoded form.
-      const decoded = decodeEntry(payload);
-      this.lastTimestamp = decoded.timestamp;
-      cumulativeBytes += memoryBytesOf(payload, decoded);
-      this.#recordEntrySize(payload);
-      this.#items.push({
-        index,
-        epoch,
-        bytes: payload,
-        lsn: 0,
-        cumulativeBytes,
-        entry: null,
-        isAckedEarly: false,
-      });
+      this.#keep(reader, reader.isPlain ? reader.items.count : countKeys(reader.toEntry()));
     }
   }
 
-  /** Appends the next entry. */
-  append(epoch: number, bytes: Uint8Array, entry: Entry | null): LogItem {
-    const index = this.lastIndex + 1;
-    this.#pushEpoch(index, epoch);
-    const decoded = entry ?? decodeEntry(bytes);
-    const lsn = this.#emit({ type: 'entry', partition: this.partition, index, epoch, payload: bytes });
-    const below = this.#items[this.#items.length - 1]?.cumulativeBytes ?? this.#floorBytes;
-    const cumulativeBytes = below + memoryBytesOf(bytes, decoded);
-    const item: LogItem = { index, epoch, bytes, lsn, cumulativeBytes, entry: decoded, isAckedEarly: false };
-    this.#items.push(item);
-    this.#recordEntrySize(bytes);
-    this.lastIndex = index;
-    const { timestamp } = decoded;
-    assert(timestamp >= this.lastTimestamp, 'log time never decreases');
-    this.lastTimestamp = timestamp;
-    return item;
+  /** Encodes and appends the next entry. Returns its size in bytes. */
+  append(entry: Entry): number {
+    const items = this.#items;
+    let start = 0;
+    const { length } = encodeEntry(entry, (size) => {
+      start = items.allocate(size);
+      return items.newest.subarray(start, start + size);
+    });
+    this.#extend(reader.open(items.newest, start, start + length), entry);
+    this.#emitLast(1);
+    return length;
   }
 
-  /** Removes the entries above `index` and returns them. They are still in memory, as all uncommitted ones are. */
-  truncate(index: number): LogItem[] {
+  /**
+   * Appends the entry for the current record of `request`, which must be a write. Its times to live count from the
+   * header's timestamp. Returns the entry like `read`.
+   */
+  appendPlain(request: PlainRequests, header: PlainHeader): EntryReader {
+    const start = this.#items.allocate(HEADER_BYTES + request.end - request.clientIdAt);
+    const slab = this.#items.newest;
+    writePlainHeader(slab, start, request.kind, this.lastIndex + 1, header);
+    const end = copyBytes(request.bytes, request.clientIdAt, request.end, slab, start + HEADER_BYTES);
+    const { isPlain, items } = reader.open(slab, start, end);
+    assert(isPlain, 'a plain write becomes a plain entry');
+    for (let item = 0; items.hasExpiry && item < items.count; item++)
+      if (items.isPut(item) && items.expiry(item) > 0)
+        items.setExpiry(item, header.timestamp + items.expiry(item));
+    this.#extend(reader, null);
+    this.#emitLast(1);
+    return reader;
+  }
+
+  /**
+   * Appends the next entries, which are packed in `[start, end)` of `slab`. The log keeps the slab, so it must never be
+   * modified. `decoded` lists in order the entries that the caller has decoded, which must include all that are not plain.
+   */
+  appendPacked(slab: Buffer, start: number, end: number, decoded: readonly Entry[]): void {
+    let count = 0;
+    let decodedCount = 0;
+    for (let at = start; at < end; at = reader.end) {
+      reader.open(slab, at + ENTRY_PREFIX_BYTES, packedEntryEnd(slab, at, end));
+      if (count > 0 && reader.epoch !== this.lastEpoch) {
+        this.#emitLast(count);
+        count = 0;
+      }
+      const isDecoded = decodedCount < decoded.length && decoded[decodedCount]!.index === reader.index;
+      this.#extend(reader, isDecoded ? decoded[decodedCount++]! : null);
+      count++;
+    }
+    if (count > 0) this.#emitLast(count);
+  }
+
+  #extend(entry: EntryReader, decoded: Entry | null): void {
+    assert(entry.index === this.lastIndex + 1, 'an entry follows the last one');
+    assert(entry.timestamp >= this.lastTimestamp, 'log time never decreases');
+    assert(decoded !== null || entry.isPlain, 'an entry is known to be decodable before it enters the log');
+    this.#pushEpoch(entry.index, entry.epoch);
+    this.#keep(entry, decoded === null ? entry.items.count : countKeys(decoded));
+    this.#items.setDecoded(this.#items.length - 1, decoded);
+    this.lastIndex++;
+  }
+
+  #keep(entry: EntryReader, keys: number): void {
+    const items = this.#items;
+    const size = entry.end - entry.start;
+    const below = items.length === 0 ? this.#floorBytes : items.cumulativeBytes(items.length - 1);
+    items.push(entry.bytes, entry.start, entry.end, below + size + KEY_OVERHEAD_BYTES * keys);
+    this.lastTimestamp = entry.timestamp;
+    this.#count++;
+    this.#bytes += size;
+  }
+
+  /** Passes the last `count` entries to the WAL. They must be of one epoch, and adjacent in one slab. */
+  #emitLast(count: number): void {
+    const items = this.#items;
+    const first = items.length - count;
+    const lastLsn = this.#emit({
+      type: 'entries',
+      partition: this.partition,
+      index: this.lastIndex + 1 - count,
+      epoch: this.lastEpoch,
+      count,
+      bytes: items.slab(first),
+      start: items.start(first) - ENTRY_PREFIX_BYTES,
+      end: items.end(items.length - 1),
+    });
+    for (let at = 0; at < count; at++) items.setLsn(first + at, lastLsn + 1 - count + at);
+  }
+
+  /** Removes the entries above `index`. They are still in memory, as all uncommitted ones are. */
+  truncate(index: number): void {
     assert(index >= this.commitIndex, 'nothing at or below the commit index is truncated');
     assert(index >= this.firstInMemory - 1, 'the uncommitted suffix is in memory');
     this.#emit({ type: 'truncate', partition: this.partition, index });
-    const removed = this.#items.splice(index + 1 - this.firstInMemory);
+    this.#items.truncate(index + 1 - this.firstInMemory);
     this.truncations++;
     this.lastIndex = index;
     this.durableIndex = Math.min(this.durableIndex, index);
     while (this.#epochs.length > 1 && this.#epochs[this.#epochs.length - 1]!.index > index)
       this.#epochs.pop();
-    const last = this.#items[this.#items.length - 1];
-    this.lastTimestamp = last === undefined ? this.#floorTimestamp : entryOf(last).timestamp;
-    return removed;
+    this.lastTimestamp = this.#items.length === 0 ? this.#floorTimestamp : this.read(index).timestamp;
   }
 
   /** Records that the WAL is fsynced up to `lsn`. Returns true if `durableIndex` advanced. */
   advanceDurable(lsn: number): boolean {
     let index = Math.max(this.durableIndex + 1, this.firstInMemory);
-    while (index <= this.lastIndex && this.#items[index - this.firstInMemory]!.lsn <= lsn) index++;
+    while (index <= this.lastIndex && this.#items.lsn(index - this.firstInMemory) <= lsn) index++;
     if (index - 1 <= this.durableIndex) return false;
     this.durableIndex = index - 1;
     return true;
   }
 
-  /** Returns the item at `index`, or undefined if it is not in memory. */
-  at(index: number): LogItem | undefined {
-    return this.#items[index - this.firstInMemory];
+  /** Returns a view of the entry at `index`, which must be in memory. The next call of any log moves the view. */
+  read(index: number): EntryReader {
+    const at = index - this.firstInMemory;
+    return reader.open(this.#items.slab(at), this.#items.start(at), this.#items.end(at));
+  }
+
+  /** Returns the decoded entry at `index`, which must be in memory, and caches it until `release`. */
+  entryAt(index: number): Entry {
+    const at = index - this.firstInMemory;
+    const entry = this.#items.decoded(at) ?? this.read(index).toEntry();
+    this.#items.setDecoded(at, entry);
+    return entry;
+  }
+
+  /** Drops the decoded form of an entry, which for a small entry uses more memory than its encoding. */
+  release(index: number): void {
+    if (index >= this.firstInMemory) this.#items.setDecoded(index - this.firstInMemory, null);
   }
 
   /** Yields the decoded entries after `index`, which must all be in memory. */
   *entriesAbove(index: number): Iterable<Entry> {
-    for (let at = index + 1; at <= this.lastIndex; at++) yield entryOf(this.at(at)!);
+    for (let at = index + 1; at <= this.lastIndex; at++) yield this.entryAt(at);
+  }
+
+  /** Notes that this process, as the leader, has acknowledged the entry at `index` without waiting for its commit. */
+  markAckedEarly(index: number): void {
+    if (index >= this.firstInMemory) this.#items.markAckedEarly(index - this.firstInMemory);
   }
 
   /**
-   * Returns encoded entries starting at `from`, which must be in memory. The result is limited by `countMax`
-   * and `bytesMax`, but always includes the first entry.
+   * Returns true if this replica may have acknowledged the in-memory entry at `index` before its commit. That is
+   * unknown for the entries of `ledEpoch`, the last epoch that it has led, if they were recovered at startup.
    */
-  slice(from: number, countMax: number, bytesMax: number): Uint8Array[] {
-    const result: Uint8Array[] = [];
-    let bytes = 0;
-    for (let i = from - this.firstInMemory; i < this.#items.length && result.length < countMax; i++) {
-      const item = this.#items[i]!;
-      bytes += item.bytes.length;
-      if (result.length > 0 && bytes > bytesMax) break;
-      result.push(item.bytes);
+  mayHaveAckedEarly(index: number, ledEpoch: number | undefined): boolean {
+    const at = index - this.firstInMemory;
+    return this.#items.isAckedEarly(at) || (this.#items.lsn(at) === 0 && this.epochAt(index) === ledEpoch);
+  }
+
+  /**
+   * Returns a view of the entries from `from` on, which must be in memory. It is limited by `countMax`, `bytesMax` and the
+   * end of a slab, but always includes the first entry.
+   */
+  slice(from: number, countMax: number, bytesMax: number): PackedEntries {
+    const items = this.#items;
+    const first = from - this.firstInMemory;
+    const slab = items.slab(first);
+    const start = items.start(first) - ENTRY_PREFIX_BYTES;
+    let end = items.end(first);
+    let count = 1;
+    for (; first + count < items.length && count < countMax; count++) {
+      const next = first + count;
+      const isAdjacent = items.slab(next) === slab && items.start(next) === end + ENTRY_PREFIX_BYTES;
+      if (!isAdjacent || items.end(next) - start > bytesMax) break;
+      end = items.end(next);
     }
-    return result;
+    return { bytes: slab.subarray(start, end), count };
   }
 
   /** Evicts entries at or below `index` from memory, until the remaining ones use at most `keepBytes`. */
   evict(index: number, keepBytes: number): void {
-    const limit = Math.min(index, this.durableIndex);
+    const countMax = Math.min(index, this.durableIndex) + 1 - this.firstInMemory;
     const excess = this.memoryBytesBetween(0, this.lastIndex) - keepBytes;
-    if (limit < this.firstInMemory || excess <= 0) return;
-    let count = 0;
-    while (count < this.#items.length && this.#items[count]!.index <= limit) {
-      if (this.#items[count++]!.cumulativeBytes - this.#floorBytes >= excess) break;
-    }
-    const last = this.#items[count - 1];
-    // Avoid a small step that shifts a long rest of the array. Other steps do not wait, because even a small entry
-    // keeps the whole message in memory in which it has arrived.
-    const isTooSmall = last === undefined || last.cumulativeBytes - this.#floorBytes < EVICT_BYTES_MIN;
-    if (last === undefined || (isTooSmall && 2 * count < this.#items.length)) return;
-    this.#floorTimestamp = entryOf(last).timestamp;
-    this.#floorBytes = last.cumulativeBytes;
-    this.#items.splice(0, count);
+    if (countMax <= 0 || excess <= 0) return;
+    let count = 1;
+    while (count < countMax && this.#items.cumulativeBytes(count - 1) - this.#floorBytes < excess) count++;
+    this.#floorTimestamp = this.read(this.firstInMemory + count - 1).timestamp;
+    this.#floorBytes = this.#items.cumulativeBytes(count - 1);
+    this.#items.dropFirst(count);
   }
 
   /**
@@ -272,12 +351,12 @@ export class ReplicaLog {
     this.#floorTimestamp = logTime;
     if (this.epochAt(index) === epoch && index >= this.firstInMemory - 1) {
       this.#floorBytes = this.#cumulativeBytesAt(index);
-      this.#items.splice(0, Math.max(index + 1 - this.firstInMemory, 0));
+      this.#items.dropFirst(index + 1 - this.firstInMemory);
       const kept = this.#epochs.filter((change) => change.index > index);
       this.#epochs = [{ index, epoch }, ...kept];
       this.durableIndex = Math.max(this.durableIndex, index);
     } else {
-      this.#items = [];
+      this.#items.dropFirst(this.#items.length);
       this.truncations++;
       this.#floorBytes = 0;
       this.#epochs = [{ index, epoch }];

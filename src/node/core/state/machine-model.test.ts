@@ -18,7 +18,6 @@ import {
   TABLE_EXPIRIES,
   TABLE_VALUES,
 } from './layout.ts';
-import { entryOf } from './log.ts';
 import type { WriteResult } from './result.ts';
 
 interface Held {
@@ -248,7 +247,7 @@ function runWrite(
   model: Model,
   apply: () => WriteResult,
 ): WriteResult {
-  const entry = entryOf(bench.log.at(bench.append(command))!);
+  const entry = bench.log.entryAt(bench.append(command));
   bench.machine.prefetch(entry);
   bench.advance();
   return bench.checksExpiry ? model.checkingExpiry(command, entry.timestamp, apply) : apply();

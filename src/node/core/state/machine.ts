@@ -60,7 +60,7 @@ import {
   TABLE_RESULTS,
   TABLE_VALUES,
 } from './layout.ts';
-import { entryOf, type ReplicaLog } from './log.ts';
+import type { ReplicaLog } from './log.ts';
 import { NewExpiries } from './new-expiries.ts';
 import { encodeOutcome, type KeyEffect, type Outcomes, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
@@ -308,9 +308,7 @@ export class Machine {
   advance(log: ReplicaLog, limit: number): void {
     this.#isWaiting = false;
     while (this.mark.index < limit) {
-      const item = log.at(this.mark.index + 1);
-      assert(item !== undefined, 'an undecided entry is in memory');
-      const entry = entryOf(item);
+      const entry = log.entryAt(this.mark.index + 1);
       const dependencies = this.#dependenciesOf(entry);
       const readsBytes = dependencies.length > 0 && dependencies.some(({ needsBytes }) => needsBytes);
       if (readsBytes && !this.#hooks.budget.takeTurn(this.#hooks)) {
@@ -334,9 +332,7 @@ export class Machine {
       }
       for (const { key } of dependencies) this.#prefetcher.release(toLatin1(key));
       this.#hooks.onDecided(entry, result);
-      // Release the decoded entry, which for a small entry uses more memory than its encoding. The encoded
-      // bytes may stay in memory for followers.
-      item.entry = null;
+      log.release(entry.index);
     }
   }
 

@@ -11,7 +11,6 @@ import { rangeOf } from '../reads/key-range.ts';
 import type { Command, Condition, KeyCommand } from './entry.ts';
 import { recordKey } from './idempotency.ts';
 import { decodeValue, storeKey, stripRowChecksum, TABLE_OUTCOMES, TABLE_VALUES } from './layout.ts';
-import { entryOf } from './log.ts';
 import { decodeEffects, Outcomes, outcomeRow } from './outcomes.ts';
 
 const NAMES = ['a', 'b', 'c'];
@@ -83,7 +82,7 @@ function decide(bench: MachineBench, told: Map<string, string>): void {
   const row = bench.machine.outcomes.get(lastIndex);
   const stored = bench.rows.get(toLatin1(storeKey(1, 1, TABLE_OUTCOMES, outcomeRow(lastIndex))));
   expect(stored === undefined ? null : stripRowChecksum(outcomeRow(lastIndex), stored)).toEqual(row);
-  const effects = decodeEffects(entryOf(bench.log.at(lastIndex)!), row);
+  const effects = decodeEffects(bench.log.entryAt(lastIndex), row);
   for (const change of changesOf(lastIndex, effects, ALL)) {
     const { version, expiresAt, deleted, touched } = change;
     const name = toLatin1(change.key);

@@ -11,7 +11,7 @@ import type { Dependency } from './apply.ts';
 import { entryDependencies } from './apply-expiry.ts';
 import type { Entry } from './entry.ts';
 import type { StoredValue } from './layout.ts';
-import { entryOf, type ReplicaLog } from './log.ts';
+import type { ReplicaLog } from './log.ts';
 import type { KeyEffect } from './outcomes.ts';
 import type { Overlay } from './overlay.ts';
 import type { StoreRead } from './store-queue.ts';
@@ -137,9 +137,7 @@ export class Prefetcher {
     this.#fetchedAheadAt = waiting;
     const last = Math.min(limit, waiting + FETCH_AHEAD_ENTRIES);
     for (let index = waiting + 1; index <= last; index++)
-      this.ensureAllFetched(
-        entryDependencies(entryOf(log.at(index)!)).filter(({ needsBytes }) => !needsBytes),
-      );
+      this.ensureAllFetched(entryDependencies(log.entryAt(index)).filter(({ needsBytes }) => !needsBytes));
   }
 
   /**

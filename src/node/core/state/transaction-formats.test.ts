@@ -75,7 +75,7 @@ describe('a log of transactions', () => {
     expect(COMMANDS.map(encodeAt)).toEqual(GOLDEN.entries);
     const payloads = GOLDEN.entries.map((hex) => Buffer.from(hex, 'hex'));
     expect(payloads.map((bytes, at) => encodeAt(decodeEntry(bytes).command, at))).toEqual(GOLDEN.entries);
-    expect(new Set(payloads.map(protocolOfEntry))).toEqual(new Set([TRANSACTION_PROTOCOL]));
+    expect(new Set(payloads.map((bytes) => protocolOfEntry(bytes)))).toEqual(new Set([TRANSACTION_PROTOCOL]));
   });
 
   it('gives the rows and the trailer that it always gave', () => {
