@@ -494,8 +494,8 @@ class NodeShell {
     // Space that a compaction is about to give back delays writes, but does not make them fail.
     this.#runner.setSpaceLow(free + store.borrowedBytes < reserve, free < floor);
     this.#runner.run((core) => {
-      core.onDiskSpace(free);
-      core.onDiskRoom(free - reserve - store.heldBytes, reserve - floor);
+      core.disk.onFreeSpace(free);
+      core.disk.onRoom(free - reserve - store.heldBytes, reserve - floor);
     });
     return free;
   }

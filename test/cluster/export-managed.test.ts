@@ -130,9 +130,9 @@ describe('an export without a snapshot completes, and warns', () => {
     const file = join(temporaryFolder(), 'backup.jsonl');
     // Stall the export after its first pages.
     const { core } = (cluster.nodes[0] as LocalNode).runner!;
-    const serve = core.request.bind(core);
+    const serve = core.requests.receive.bind(core.requests);
     let pages = 0;
-    const stall = vi.spyOn(core, 'request').mockImplementation((...args) => {
+    const stall = vi.spyOn(core.requests, 'receive').mockImplementation((...args) => {
       if (!args[1].scan?.view || ++pages <= 4) serve(...args);
     });
     const child = startExport(cluster, file, '--all-keyspaces');

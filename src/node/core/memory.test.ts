@@ -159,7 +159,7 @@ describe('pages of one row', () => {
       const ids = range(3 * PAGE_READS_MAX).map(() => bench.put('a', { sequence: 0, ...page(view) }));
       bench.pump();
       expect(count('openView') + count('readView')).toBe(PAGE_READS_MAX);
-      for (const id of ids.slice(2 * PAGE_READS_MAX)) node.core.cancel(1, id);
+      for (const id of ids.slice(2 * PAGE_READS_MAX)) node.core.requests.cancel(1, id);
       node.disk = true;
       bench.pump();
       expect(count('readView')).toBe(2 * PAGE_READS_MAX);
@@ -234,7 +234,7 @@ it('a throttled write is dropped when it is cancelled', () => {
   const { writes } = driver.leadership!;
   writes.throttle = new WriteThrottle();
   vi.spyOn(writes.throttle, 'tryAcquire').mockReturnValue(false);
-  core.cancel(1, bench.put('a', { sequence: 1 }, VALUE));
+  core.requests.cancel(1, bench.put('a', { sequence: 1 }, VALUE));
   writes.tick();
   writes.throttle = null;
   expect(writes.isIdle).toBe(true);

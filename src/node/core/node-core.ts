@@ -4,27 +4,25 @@
  * shell (src/node/shell) or the simulator executes.
  * INVARIANT: every output of the node is decided by the core; the shell makes no decisions.
  */
-import { assert, RingkeepError } from '../../common/errors.ts';
-import { OVERLOADED_RETRY_AFTER_MS, STORE_READS_MAX, WAL_READS_MAX } from '../../common/limits.ts';
+import { assert, type RingkeepError } from '../../common/errors.ts';
+import { STORE_READS_MAX, WAL_READS_MAX } from '../../common/limits.ts';
 import { hexId } from '../../common/random.ts';
 import { IDLE_HEARTBEAT_MS } from '../../common/ticks.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
 import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
-import {
-  type PeerMessage,
-  type Prepare,
-  partitionOfRequest,
-  type Receipt,
-  type ReplicaReport,
-  type Reply,
-  type Request,
-  type Seal,
-  type SealReply,
-  toFailure,
+import type {
+  PeerMessage,
+  Prepare,
+  Receipt,
+  ReplicaReport,
+  Reply,
+  Seal,
+  SealReply,
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
+import { ClientRequests } from './client-requests.ts';
 import { ConditionMeter } from './condition/index.ts';
-import { announceHandover } from './full-leaders.ts';
+import { DiskStatus } from './disk-status.ts';
 import {
   ClusterClock,
   type CoreEvent,
@@ -33,6 +31,7 @@ import {
   type NodeCoreOptions,
   type PeerBody,
   PeerProtocols,
+  type ReplyEffect,
   type RequestHandle,
   type RestoreInput,
   type WalReadEffect,
@@ -40,8 +39,7 @@ import {
 import { HotKeyFinder, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
-import { createHandle, OpenRequests } from './open-requests.ts';
-import { ReadLimiter, ReadViews, scanView, toWallTimes, WatchLimiter } from './reads/index.ts';
+import { ReadLimiter, ReadViews, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { ArchiveRetention, Checkpoints, relayTargetOfReply, WalRelease } from './replication/index.ts';
@@ -49,17 +47,14 @@ import { ScrubScheduler } from './scrub/index.ts';
 import {
   DiskLedger,
   DiskReserve,
-  readClientId,
   type StoreEffect,
   type StoreRead,
   StoreReadQueue,
-  userKey,
   ValueBudget,
 } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { ClusterSnapshots, TransactionInspector, TransactionUsage } from './transactions/index.ts';
 import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
-import { checkClient, checkPartitions, checkRequest } from './validation.ts';
 
 /**
  * The number of generation numbers available to one process start (boot) of a node. A generation is one
@@ -81,6 +76,7 @@ const IDLE_HEARTBEAT_SLACK_MS = 50;
 export class NodeCore implements Host {
   readonly options: NodeCoreOptions;
   readonly replicas: ReplicaSet;
+  readonly requests: ClientRequests;
   readonly scrubs: ScrubScheduler;
   readonly transactions: TransactionInspector;
   now = 0;
@@ -92,10 +88,8 @@ export class NodeCore implements Host {
   appendedBytes = 0;
   /** The total key and value bytes of client writes that took effect on this node since process start. */
   clientBytes = 0;
-  diskFull = false;
+  readonly disk: DiskStatus = new DiskStatus(this);
   readonly diskReserve = new DiskReserve();
-  /** The time at which `diskFull` last became true. */
-  #diskFullAt = 0;
   overloaded = false;
   applyBehind = false;
   dedupFull = false;
@@ -115,7 +109,8 @@ export class NodeCore implements Host {
   readonly diskLedger: DiskLedger;
   readonly walHolds: WalHolds;
   readonly archiveRetention: ArchiveRetention;
-  #draining = false;
+  /** True once a graceful stop has begun. */
+  isDraining = false;
   /**
    * True once the node has received a topology that contains the id of this process start. Until then, it
    * ignores the controller's `Seal` requests and all messages from other nodes.
@@ -136,7 +131,6 @@ export class NodeCore implements Host {
    */
   #awake = new Set<number>();
   readonly #pressure = new MemoryPressure();
-  readonly #requests: OpenRequests;
   readonly #reads = new StoreReadQueue(STORE_READS_MAX, (read) => this.store(read));
   readonly #walReads = new ReadLimiter(WAL_READS_MAX);
   readonly valueBudget = new ValueBudget();
@@ -148,7 +142,7 @@ export class NodeCore implements Host {
     assert(options.boot >= 1, 'the boot number is at least 1');
     this.options = options;
     this.protocols = new PeerProtocols(options.nodeId);
-    this.#requests = new OpenRequests(options.requestsMax, options.requestBytesMax);
+    this.requests = new ClientRequests(this, this.#cache, this.#clusterSnapshots);
     this.scrubs = new ScrubScheduler(
       options,
       () => new Map(this.leaderships().map(({ leader, scrubs }) => [leader.replica.partition, scrubs])),
@@ -172,7 +166,7 @@ export class NodeCore implements Host {
     this.archiveRetention = new ArchiveRetention(this, this.replicas.byPartition, this.#checkpoints);
     this.#walRelease = new WalRelease(this, this.#checkpoints);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
-      this.#requests.oldestAgeMs(this.now),
+      this.requests.oldestAgeMs(this.now),
     );
     this.hotKeys = new HotKeyFinder(options.boot);
     this.#saltPolicy = new SaltPolicy({
@@ -351,92 +345,6 @@ export class NodeCore implements Host {
     this.leadershipOf(prepare.partition)?.leader.prepare(prepare);
   }
 
-  /**
-   * Handles a client request from a stream whose handshake is complete. The reply carries the same connection
-   * and request id. `queuedMs` is the time for which the request has waited for admission.
-   */
-  request(connection: number, request: Request, clientId: Uint8Array, queuedMs = 0): void {
-    const { valueBytesMax } = this.options;
-    const handle = createHandle(connection, request, this.now, valueBytesMax, queuedMs);
-    if (!this.#requests.open(handle)) {
-      const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
-      const error = new RingkeepError(
-        'OVERLOADED',
-        'the node has reached its limit of open requests; retry later',
-        'not_applied',
-        details,
-      );
-      const reply: Reply = { id: request.id, end: true, result: 'failure', failure: toFailure(error) };
-      this.#effects.replies.push({ connection, reply, calls: handle.calls, handle });
-      return;
-    }
-    const client = request.clientId.length > 0 ? request.clientId : clientId;
-    const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
-    if (problem !== null) return this.fail(handle, problem);
-    const ranged = request.scan ?? request.snapshot;
-    if (ranged) handle.logAheadMs = this.#logAheadMs(ranged.partition);
-    if (request.scan?.view) return scanView(this.views, this, handle, request);
-    if (request.snapshot && request.snapshot.step !== 'SNAPSHOT_HOLD' && this.partitionCount > 0)
-      return this.#clusterSnapshots.request(handle, request.snapshot);
-    this.#route(handle, request, readClientId(client));
-  }
-
-  #route(handle: RequestHandle, request: Request, client: string): void {
-    const topology = this.#cache;
-    if (topology.partitionCount === 0) {
-      const details = { retryAfterMs: 100 };
-      return this.fail(
-        handle,
-        new RingkeepError('NOT_READY', 'the node has not received a topology yet', 'not_applied', details),
-      );
-    }
-    const home = partitionOfRequest(request, topology.partitionCount);
-    const partition = request.saltIn ? request.saltIn - 1 : home;
-    if (partition >= topology.partitionCount || (request.saltSet && partition === home)) {
-      const message = `partition ${partition} is not valid for a copy or sub-counter of this key`;
-      return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
-    }
-    const misplaced = checkPartitions(request, home, topology.partitionCount);
-    if (misplaced !== null) return this.fail(handle, misplaced);
-    const driver = this.replicas.drivers.get(partition);
-    const { get } = request;
-    handle.partition = partition;
-    if (get || request.gets || request.watch) handle.logAheadMs = this.#logAheadMs(home);
-    this.#awake.add(partition);
-    if (get && driver?.servesReads === true && get.level !== 'READ_LINEARIZABLE' && partition === home) {
-      this.hotKeys.record(partition, request);
-      return driver.read(handle, userKey(request.keyspace, request.key), get);
-    }
-    if ((get?.level === 'READ_STALE' || get?.level === 'READ_SESSION') && driver?.replica.record === null)
-      return driver.replica.redirect(handle, 'UNAVAILABLE', 'this replica has no partition record yet');
-    if (!driver?.leadership) return this.fail(handle, this.#notLeaderError(partition));
-    if (request.snapshot) return this.#clusterSnapshots.request(handle, request.snapshot);
-    this.hotKeys.record(partition, request);
-    driver.dispatch(handle, request, client, home);
-  }
-
-  #logAheadMs(partition: number): number {
-    return this.replicas.byPartition.get(partition)?.logTime.aheadMs() ?? 0;
-  }
-
-  /** Builds a `NOT_LEADER` error that names the partition's leader, if this node knows it. */
-  #notLeaderError(partition: number): RingkeepError {
-    const record = this.recordOf(partition);
-    const message = `this node ${this.#draining ? 'is stopping and ' : ''}does not lead partition ${partition}`;
-    const details = { partition, retryAfterMs: 20, epoch: record?.epoch, leader: record?.leader?.node };
-    return new RingkeepError('NOT_LEADER', message, 'not_applied', details);
-  }
-
-  cancel(connection: number, id: number): void {
-    const handle = this.#requests.find(connection, id);
-    if (handle === undefined) return;
-    this.fail(handle, new RingkeepError('CANCELLED', 'cancelled by the client', 'unknown'));
-  }
-
-  onConnectionClosed(connection: number): void {
-    this.#requests.closeConnection(connection);
-  }
-
   /** Handles the notification that the WAL has fsynced all records up to `lsn`. */
   onDurable(lsn: number): void {
     if (lsn > this.durableLsn) this.condition.onDurable(lsn < this.#lastLsn);
@@ -451,16 +359,6 @@ export class NodeCore implements Host {
     }
   }
 
-  /** Records whether the disk is too full for new values, and if so, whether it has room for deletes and expiry. */
-  setDiskFull(full: boolean, hasRoomForRemovals = false): void {
-    if (full !== this.diskFull)
-      this.event({ level: full ? 'error' : 'info', event: full ? 'disk_full' : 'disk_ok' });
-    if (full && !this.diskFull) this.#diskFullAt = this.now;
-    this.diskFull = full;
-    if (this.diskReserve.update(full, hasRoomForRemovals, this.now))
-      for (const { follower } of this.replicas.drivers.values()) follower.repeatReply();
-  }
-
   /**
    * Handles the periodic report of the WAL's size, which drives checkpoints. `writtenBytes` is the total
    * written to the WAL since process start. `firstIndex` returns the index of a partition's first entry in
@@ -473,38 +371,11 @@ export class NodeCore implements Host {
   }
 
   /**
-   * Handles the periodic report of free disk space, which determines whether replica transfers are accepted.
-   */
-  onDiskSpace(freeBytes: number): void {
-    const { isExhausted: wasExhausted } = this.diskHeadroom;
-    this.diskHeadroom.update(freeBytes);
-    if (wasExhausted === this.diskHeadroom.isExhausted) return;
-    this.event({
-      level: wasExhausted ? 'info' : 'warn',
-      event: wasExhausted ? 'room_for_copies' : 'no_room_for_copies',
-    });
-  }
-
-  /**
-   * Handles a measurement of the free disk space above the disk reserve, which limits the writes in progress. Deletes may
-   * also use `usableReserveBytes` of the reserve.
-   */
-  onDiskRoom(roomBytes: number, usableReserveBytes: number): void {
-    const { rewrittenBytes, snapshotBytes } = this.valueBudget;
-    this.diskLedger.measure(
-      roomBytes,
-      this.replicas.byPartition,
-      rewrittenBytes + snapshotBytes,
-      usableReserveBytes,
-    );
-  }
-
-  /**
    * Begins a graceful stop. `NOT_LEADER` errors now mention that the node is stopping. The node keeps serving
    * the partitions that it leads until the controller has handed them over.
    */
   drain(): void {
-    this.#draining = true;
+    this.isDraining = true;
   }
 
   // ---------------------------------------------------------------- queries from the shell
@@ -549,7 +420,7 @@ export class NodeCore implements Host {
    * True if the node is idle, so that one tick every `SLOW_TICK_MS` is enough. Any event can end this state.
    */
   get isQuiescent(): boolean {
-    if (this.#requests.size > 0 || this.#draining || this.#checkpoints.isInProgress) return false;
+    if (this.requests.size > 0 || this.isDraining || this.#checkpoints.isInProgress) return false;
     return this.#awake.size === 0 && this.#clusterSnapshots.isIdle && !this.clock.isAwaited;
   }
 
@@ -594,7 +465,7 @@ export class NodeCore implements Host {
     return {
       replicas: this.replicas.byPartition.size,
       dedupSessions: this.replicas.dedupSessions,
-      openRequests: this.#requests.size,
+      openRequests: this.requests.size,
       durableLsn: this.durableLsn,
       diskFull: this.diskFull,
       roomForCopies: !this.diskHeadroom.isExhausted,
@@ -637,7 +508,7 @@ export class NodeCore implements Host {
   /** True if no request is open and every entry of the partitions that this node leads is committed. */
   get hasNoPendingWork(): boolean {
     const logs = this.leaderships().map(({ leader }) => leader.replica.log);
-    return logs.every((log) => log.commitIndex >= log.lastIndex) && this.#requests.size === 0;
+    return logs.every((log) => log.commitIndex >= log.lastIndex) && this.requests.size === 0;
   }
 
   /** The LSN that the core assigned to its last WAL record. The WAL must assign the same numbers. */
@@ -660,15 +531,13 @@ export class NodeCore implements Host {
     return this.#lastLsn;
   }
 
-  /**
-   * Writes one replica's metadata again, unchanged, so that the disk can be timed. Returns false if it cannot. The
-   * WAL must not grow before the node is admitted, because its length shows whether the directory is an old copy.
-   */
+  get diskFull(): boolean {
+    return this.disk.isFull;
+  }
+
   probeDisk(): boolean {
-    const replica = [...this.replicas.byPartition.values()].find(({ isDropped }) => !isDropped);
-    if (replica === undefined || !this.#admitted) return false;
-    this.appendWal({ type: 'meta', partition: replica.partition, meta: replica.meta });
-    return true;
+    // The WAL must not grow before the node is admitted, because its length shows whether the directory is an old copy.
+    return this.#admitted && this.disk.probe();
   }
 
   pollStalledReads(): boolean {
@@ -696,7 +565,7 @@ export class NodeCore implements Host {
   }
 
   isOpen(handle: RequestHandle): boolean {
-    return this.#requests.find(handle.connection, handle.id) === handle;
+    return this.requests.isOpen(handle);
   }
 
   dropWalBelow(floors: Map<number, number>): void {
@@ -783,29 +652,26 @@ export class NodeCore implements Host {
   }
 
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
-    if (!this.#requests.close(handle)) return;
-    const { logAheadMs } = handle;
-    if (handle.receivedAt !== null) this.transfers.recordLatency(this.now - handle.receivedAt);
-    this.#effects.replies.push({
-      connection: handle.connection,
-      reply: { id: handle.id, end: true, ...(logAheadMs === 0 ? result : toWallTimes(result, logAheadMs)) },
-      calls: result.values?.values.length ?? handle.calls,
-      handle,
-    });
+    this.requests.reply(handle, result);
   }
 
   succeed(handle: RequestHandle, receipt: Receipt): void {
-    this.reply(handle, { result: 'receipt', receipt });
+    this.requests.reply(handle, { result: 'receipt', receipt });
   }
 
   fail(handle: RequestHandle, error: RingkeepError): void {
-    let failure = toFailure(error);
-    if (error.code === 'DISK_FULL')
-      failure = announceHandover(failure, this.#cache, {
-        fullForMs: this.diskFull ? this.now - this.#diskFullAt : 0,
-        followers: this.leadershipOf(failure.partition)?.leader.progress,
-      });
-    this.reply(handle, { result: 'failure', failure });
+    this.requests.fail(handle, error);
+  }
+
+  // ---------------------------------------------------------------- for ClientRequests
+
+  /** Makes a partition's replica receive the next timer tick, even if it is quiescent. */
+  wake(partition: number): void {
+    this.#awake.add(partition);
+  }
+
+  sendReply(reply: ReplyEffect): void {
+    this.#effects.replies.push(reply);
   }
 }
 

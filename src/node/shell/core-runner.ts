@@ -142,18 +142,19 @@ export class CoreRunner {
         this.run((core) => {
           this.latency.stalls.poll(core.now);
           this.spans?.onRequests(streamId, requests, hello.role === 'router', core.now, queuedMs);
-          for (const request of requests) core.request(streamId, request, clientId, queuedMs?.get(request));
+          for (const request of requests)
+            core.requests.receive(streamId, request, clientId, queuedMs?.get(request));
         }),
       onCancels: (ids) =>
         this.run((core) => {
-          for (const id of ids) core.cancel(streamId, id);
+          for (const id of ids) core.requests.cancel(streamId, id);
         }),
       onCredits: () => {},
       onEnd: () => {
         this.streams.delete(streamId);
         this.sampler.directStreams.delete(streamId);
         this.spans?.onStreamEnd(streamId);
-        this.run((core) => core.onConnectionClosed(streamId));
+        this.run((core) => core.requests.onConnectionClosed(streamId));
       },
     };
   }
@@ -206,7 +207,7 @@ export class CoreRunner {
   setSpaceLow(isLow: boolean, isBelowFloor: boolean): void {
     this.#isBelowFloor = isBelowFloor;
     this.#isSpaceLow = isLow;
-    this.run((core) => core.setDiskFull(this.#isWalFull || isLow, !this.#isWalFull && !isBelowFloor));
+    this.run((core) => core.disk.setFull(this.#isWalFull || isLow, !this.#isWalFull && !isBelowFloor));
   }
 
   /**

@@ -159,7 +159,7 @@ export class SimNode {
         const wal = this.wal!;
         core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
         core.archiveRetention.check((floors) => wal.tailBytes(floors));
-        core.onDiskSpace(this.disk.freeBytesSync());
+        core.disk.onFreeSpace(this.disk.freeBytesSync());
         this.reportDiskFull(core);
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });
@@ -242,15 +242,18 @@ export class SimNode {
 
   request(connection: number, request: Request): void {
     if (!this.sessions.has(connection)) return;
-    this.dispatch((core) => core.request(connection, request, this.sessions.begin(connection, request)));
+    this.dispatch((core) =>
+      core.requests.receive(connection, request, this.sessions.begin(connection, request)),
+    );
   }
 
   cancel(connection: number, id: number): void {
-    this.dispatch((core) => core.cancel(connection, id));
+    this.dispatch((core) => core.requests.cancel(connection, id));
   }
 
   closed(connection: number): void {
-    if (this.sessions.close(connection)) this.dispatch((core) => core.onConnectionClosed(connection));
+    if (this.sessions.close(connection))
+      this.dispatch((core) => core.requests.onConnectionClosed(connection));
   }
 
   peerConnected(node: string): void {
@@ -387,7 +390,7 @@ export class SimNode {
 
   private reportDiskFull(core: NodeCore): void {
     if (this.isInReserve && !core.diskFull) this.diskFullCount += 1;
-    core.setDiskFull(this.isWalFull || this.isInReserve, !this.isWalFull);
+    core.disk.setFull(this.isWalFull || this.isInReserve, !this.isWalFull);
   }
 
   private openWal(): OpenedWal {

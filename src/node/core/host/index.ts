@@ -1,6 +1,12 @@
 /** Defines the contracts between a node and its replicas: options, effects and the `Host` interface. */
 export { ClusterClock, NO_ADDRESS } from './cluster-clock.ts';
-export { CORE_EVENTS, type CoreEvent, type Effects, type WalReadEffect } from './effects.ts';
+export {
+  CORE_EVENTS,
+  type CoreEvent,
+  type Effects,
+  type ReplyEffect,
+  type WalReadEffect,
+} from './effects.ts';
 export type { Host, PeerBody } from './host.ts';
 export type { NodeCoreOptions, RestoreInput } from './options.ts';
 export { PeerProtocols } from './peer-protocols.ts';

@@ -17,8 +17,8 @@ class Bench extends CoreBench {
   /** Fills disks down to the reserve, of which removals may use `usableBytes`. */
   fill(ids: string, usableBytes = MIB): void {
     for (const id of ids) {
-      this.node(id).core.setDiskFull(true, usableBytes > 0);
-      this.node(id).core.onDiskRoom(-1, usableBytes);
+      this.node(id).core.disk.setFull(true, usableBytes > 0);
+      this.node(id).core.disk.onRoom(-1, usableBytes);
     }
   }
 
@@ -102,8 +102,8 @@ describe('a partition with full disks', () => {
     expect(bench.node('a').replies.at(-1)!.failure!.message).toContain(
       'the disks of b and c, not even for deletes',
     );
-    bench.node('b').core.setDiskFull(false);
-    bench.node('b').core.onDiskRoom(MIB, MIB);
+    bench.node('b').core.disk.setFull(false);
+    bench.node('b').core.disk.onRoom(MIB, MIB);
     bench.pump();
     expect(bench.write('put')).toBe('quorum');
   });

@@ -62,7 +62,7 @@ describe('writers', () => {
   it('are not throttled for a learner whose disk is full', () => {
     const bench = withLearner();
     const a = bench.node('a');
-    bench.node('d').core.setDiskFull(true);
+    bench.node('d').core.disk.setFull(true);
     write(bench, 1, 3_000);
     bench.advance(1_000);
     expect(a.eventNames).not.toContain('writers_slowed');
@@ -185,7 +185,7 @@ describe('disk space for transfers', () => {
     bench.cut.delete('d');
     for (let tick = 0; tick < 500 && d.core.transfers.receivedBytes === 0; tick++) bench.advance(20);
     expect(d.replica.transferredBytes).toBeGreaterThan(0);
-    d.core.onDiskSpace(RESERVE - 1);
+    d.core.disk.onFreeSpace(RESERVE - 1);
     bench.advance(5_000);
     expect(d.eventNames).toContain('snapshot_given_up');
     expect(d.eventNames.filter((name) => name === 'snapshot_started')).toHaveLength(1);
@@ -193,10 +193,10 @@ describe('disk space for transfers', () => {
     expect([d.core.diskHeadroom.isExhausted, d.core.diskFull]).toEqual([true, false]);
     expect(d.eventNames).toContain('no_room_for_copies');
     // The space of the removed data is not enough.
-    d.core.onDiskSpace(RESERVE + MIB / 2);
+    d.core.disk.onFreeSpace(RESERVE + MIB / 2);
     bench.advance(5_000);
     expect(d.replica.machine.appliedIndex).toBe(0);
-    d.core.onDiskSpace(100 * MIB);
+    d.core.disk.onFreeSpace(100 * MIB);
     bench.advance(5_000);
     expect(d.replica.machine.appliedIndex).toBe(65);
   });
@@ -207,7 +207,7 @@ describe('disk space for transfers', () => {
     bench.lead('a', 1, bench.nodes.slice(0, 2));
     write(bench, 1, 50);
     const [, , c] = bench.trio;
-    c.core.onDiskSpace(0);
+    c.core.disk.onFreeSpace(0);
     bench.cut.delete('c');
     bench.advance(1_000);
     expect(c.replica.machine.appliedIndex).toBe(51);

@@ -1,0 +1,170 @@
+/**
+ * Takes a node's client requests from their arrival to their reply: admits them within the node's limits
+ * (open-requests.ts), validates them (validation.ts), passes them to the replica of their partition, and sends the replies.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
+import type { TopologyCache } from '../../common/topology-cache.ts';
+import { partitionOfRequest, type Reply, type Request, toFailure } from '../../wire/protocol/index.ts';
+import type { DiskStatus } from './disk-status.ts';
+import { announceHandover } from './full-leaders.ts';
+import type { Host, ReplyEffect, RequestHandle } from './host/index.ts';
+import type { HotKeyFinder } from './hot-keys/index.ts';
+import { createHandle, OpenRequests } from './open-requests.ts';
+import { type ReadViews, scanView, toWallTimes } from './reads/index.ts';
+import type { ReplicaSet } from './replica-set.ts';
+import { readClientId, userKey } from './state/index.ts';
+import type { ClusterSnapshots } from './transactions/index.ts';
+import { checkClient, checkPartitions, checkRequest } from './validation.ts';
+
+/** The parts of the node that its client requests use. */
+export interface RequestsNode extends Host {
+  readonly replicas: ReplicaSet;
+  readonly views: ReadViews;
+  readonly hotKeys: HotKeyFinder;
+  readonly disk: DiskStatus;
+  readonly isDraining: boolean;
+  wake(partition: number): void;
+  sendReply(reply: ReplyEffect): void;
+}
+
+/** The client requests of one node. */
+export class ClientRequests {
+  readonly #node: RequestsNode;
+  readonly #topology: TopologyCache;
+  readonly #clusterSnapshots: ClusterSnapshots;
+  readonly #open: OpenRequests;
+
+  constructor(node: RequestsNode, topology: TopologyCache, clusterSnapshots: ClusterSnapshots) {
+    this.#node = node;
+    this.#topology = topology;
+    this.#clusterSnapshots = clusterSnapshots;
+    this.#open = new OpenRequests(node.options.requestsMax, node.options.requestBytesMax);
+  }
+
+  /** The number of open requests. */
+  get size(): number {
+    return this.#open.size;
+  }
+
+  /** Returns the age at `now` of the oldest open request, ignoring watches, or null if there is none. */
+  oldestAgeMs(now: number): number | null {
+    return this.#open.oldestAgeMs(now);
+  }
+
+  /** Returns true if the request is still waiting for its reply. */
+  isOpen(handle: RequestHandle): boolean {
+    return this.#open.find(handle.connection, handle.id) === handle;
+  }
+
+  /**
+   * Handles a client request from a stream whose handshake is complete. The reply carries the same connection
+   * and request id. `queuedMs` is the time for which the request has waited for admission.
+   */
+  receive(connection: number, request: Request, clientId: Uint8Array, queuedMs = 0): void {
+    const { valueBytesMax } = this.#node.options;
+    const handle = createHandle(connection, request, this.#node.now, valueBytesMax, queuedMs);
+    if (!this.#open.open(handle)) {
+      const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
+      const error = new RingkeepError(
+        'OVERLOADED',
+        'the node has reached its limit of open requests; retry later',
+        'not_applied',
+        details,
+      );
+      const reply: Reply = { id: request.id, end: true, result: 'failure', failure: toFailure(error) };
+      this.#node.sendReply({ connection, reply, calls: handle.calls, handle });
+      return;
+    }
+    const client = request.clientId.length > 0 ? request.clientId : clientId;
+    const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
+    if (problem !== null) return this.fail(handle, problem);
+    const ranged = request.scan ?? request.snapshot;
+    if (ranged) handle.logAheadMs = this.#logAheadMs(ranged.partition);
+    if (request.scan?.view) return scanView(this.#node.views, this.#node, handle, request);
+    if (request.snapshot && request.snapshot.step !== 'SNAPSHOT_HOLD' && this.#topology.partitionCount > 0)
+      return this.#clusterSnapshots.request(handle, request.snapshot);
+    this.#route(handle, request, readClientId(client));
+  }
+
+  #route(handle: RequestHandle, request: Request, client: string): void {
+    const topology = this.#topology;
+    if (topology.partitionCount === 0) {
+      const details = { retryAfterMs: 100 };
+      return this.fail(
+        handle,
+        new RingkeepError('NOT_READY', 'the node has not received a topology yet', 'not_applied', details),
+      );
+    }
+    const home = partitionOfRequest(request, topology.partitionCount);
+    const partition = request.saltIn ? request.saltIn - 1 : home;
+    if (partition >= topology.partitionCount || (request.saltSet && partition === home)) {
+      const message = `partition ${partition} is not valid for a copy or sub-counter of this key`;
+      return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
+    }
+    const misplaced = checkPartitions(request, home, topology.partitionCount);
+    if (misplaced !== null) return this.fail(handle, misplaced);
+    const driver = this.#node.replicas.drivers.get(partition);
+    const { get } = request;
+    handle.partition = partition;
+    if (get || request.gets || request.watch) handle.logAheadMs = this.#logAheadMs(home);
+    this.#node.wake(partition);
+    if (get && driver?.servesReads === true && get.level !== 'READ_LINEARIZABLE' && partition === home) {
+      this.#node.hotKeys.record(partition, request);
+      return driver.read(handle, userKey(request.keyspace, request.key), get);
+    }
+    if ((get?.level === 'READ_STALE' || get?.level === 'READ_SESSION') && driver?.replica.record === null)
+      return driver.replica.redirect(handle, 'UNAVAILABLE', 'this replica has no partition record yet');
+    if (!driver?.leadership) return this.fail(handle, this.#notLeaderError(partition));
+    if (request.snapshot) return this.#clusterSnapshots.request(handle, request.snapshot);
+    this.#node.hotKeys.record(partition, request);
+    driver.dispatch(handle, request, client, home);
+  }
+
+  #logAheadMs(partition: number): number {
+    return this.#node.replicas.byPartition.get(partition)?.logTime.aheadMs() ?? 0;
+  }
+
+  /** Builds a `NOT_LEADER` error that names the partition's leader, if this node knows it. */
+  #notLeaderError(partition: number): RingkeepError {
+    const record = this.#topology.record(partition);
+    const message = `this node ${this.#node.isDraining ? 'is stopping and ' : ''}does not lead partition ${partition}`;
+    const details = { partition, retryAfterMs: 20, epoch: record?.epoch, leader: record?.leader?.node };
+    return new RingkeepError('NOT_LEADER', message, 'not_applied', details);
+  }
+
+  /** Fails a request at its client's wish. A write may still take effect. */
+  cancel(connection: number, id: number): void {
+    const handle = this.#open.find(connection, id);
+    if (handle === undefined) return;
+    this.fail(handle, new RingkeepError('CANCELLED', 'cancelled by the client', 'unknown'));
+  }
+
+  /** Forgets the requests of a connection without answering them. */
+  onConnectionClosed(connection: number): void {
+    this.#open.closeConnection(connection);
+  }
+
+  /** Sends the final reply to a request, unless it is no longer open. */
+  reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
+    if (!this.#open.close(handle)) return;
+    const { logAheadMs } = handle;
+    if (handle.receivedAt !== null) this.#node.transfers.recordLatency(this.#node.now - handle.receivedAt);
+    this.#node.sendReply({
+      connection: handle.connection,
+      reply: { id: handle.id, end: true, ...(logAheadMs === 0 ? result : toWallTimes(result, logAheadMs)) },
+      calls: result.values?.values.length ?? handle.calls,
+      handle,
+    });
+  }
+
+  fail(handle: RequestHandle, error: RingkeepError): void {
+    let failure = toFailure(error);
+    if (error.code === 'DISK_FULL')
+      failure = announceHandover(failure, this.#topology, {
+        fullForMs: this.#node.disk.fullForMs,
+        followers: this.#node.replicas.drivers.get(failure.partition)?.leadership?.leader.progress,
+      });
+    this.reply(handle, { result: 'failure', failure });
+  }
+}
