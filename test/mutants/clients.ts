@@ -16,7 +16,10 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a leader acknowledgement does not wait for the fsync',
     breaks: ['G3'],
-    edits: [{ in: 'WritePath.acknowledgeEarly', read: 'durableIndex', to: 'Infinity' }],
+    edits: [
+      { in: 'WritePath.acknowledgeEarly', read: 'durableIndex', to: 'Infinity' },
+      { in: 'WritePath.assertMayAcknowledgeEarly', returns: 'undefined' },
+    ],
     simulation: 'splits',
     reason: /which is not durable there/,
   },

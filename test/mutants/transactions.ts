@@ -47,8 +47,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     breaks: ['G11'],
     edits: [
       {
-        in: 'ConcurrencyControl.intercept',
-        first: 'if (this.#context.replica.machine.transactions.locks.size === 0) return false',
+        in: 'ConcurrencyControl.admit',
+        first: 'if (this.#context.replica.machine.transactions.locks.size === 0) return proposal.command',
       },
     ],
     test: 'waits although the prepare entry is undecided',
@@ -281,7 +281,10 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a decision is forgotten as soon as it is sent',
     breaks: ['G11'],
-    edits: [{ in: 'Decisions.deliver', first: 'this.#finishedIds.push(decision.id)' }],
+    edits: [
+      { in: 'Decisions.deliver', first: 'this.#finishedIds.push(decision.id)' },
+      { in: 'Decisions.tick', call: 'assert', to: 'undefined' },
+    ],
     simulation: 'transactions',
     reason: /transaction invariant 3/,
   },

@@ -255,7 +255,7 @@ function endTransactions(cluster: Cluster): void {
   const { transactionClients: clients, ghosts, checks, nodes } = cluster;
   if (clients === null) return;
   const isIdle = ({ leader, transactions }: Leadership): boolean =>
-    transactions.isIdle && leader.commitHolds === 0;
+    transactions.isIdle && !leader.holdsCommits;
   runUntil(
     cluster,
     SETTLE_MS,

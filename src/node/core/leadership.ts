@@ -61,7 +61,9 @@ export class Leadership implements LeaderContext {
       readIndex: this.readIndex,
       usage: shared.transactions,
       saltedCounters: () => this.salting.counters.names(),
+      mayLock: (key) => this.salting.keyCopies.mayChangeNow(key),
     });
+    leader.gates.install([this.salting, this.transactions.control]);
     if (keptWrites !== null) this.transactions.control.continueWrites(keptWrites);
     leader.append({ kind: 'establish' });
   }

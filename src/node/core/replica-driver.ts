@@ -278,11 +278,11 @@ export class ReplicaDriver {
 
   #onDecided(entry: Entry, result: WriteResult | null): void {
     if (this.leadership !== null) {
-      const { leader, writes, salting, expiry, transactions } = this.leadership;
+      const { writes, salting, expiry, transactions } = this.leadership;
       if (isTransactionCommand(entry.command)) transactions.onDecided(entry.command, entry, result);
       writes.onDecided(entry, result);
       if (entry.command.kind === 'expireKeys') expiry.onDecided(entry.index);
-      if (leader.writeGate !== null || isSaltCommand(entry.command)) salting.onDecided(entry);
+      if (salting.isActive || isSaltCommand(entry.command)) salting.onDecided(entry);
     }
     if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);
   }

@@ -3,7 +3,7 @@
  * copies (home-copies.ts) and sub-counters (home-counters.ts) that other partitions hold. For the keys of
  * other partitions, it holds copies (held-copies.ts) and sub-counters (sub-counters.ts,
  * sub-counter-sweeper.ts).
- * INVARIANT: `Salting` is the leader's `WriteGate`, which intercepts writes, whenever a key of this partition
+ * INVARIANT: `Salting` is an active gate of the leader whenever a key of this partition
  * is salted or about to be salted. Otherwise writes bypass it.
  */
 
@@ -11,7 +11,7 @@ import { SALTS_MAX } from '../../../common/limits.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerMessage, SaltOperation, Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
-import type { Leader, Proposal, ReadIndex, Replica, WriteGate, WritePath } from '../replication/index.ts';
+import type { Gate, Leader, Proposal, ReadIndex, Replica, WritePath } from '../replication/index.ts';
 import {
   type Command,
   describeFullDisk,
@@ -30,7 +30,8 @@ import { SubCounterSweeper } from './sub-counter-sweeper.ts';
 import { SubCounters } from './sub-counters.ts';
 
 /** Handles salted keys for one leadership. */
-export class Salting implements WriteGate {
+export class Salting implements Gate {
+  readonly preventsQuiescence = true;
   readonly keyCopies: HomeCopies;
   readonly counters: HomeCounters;
   readonly heldCopies: HeldCopies;
@@ -38,6 +39,7 @@ export class Salting implements WriteGate {
   readonly #sweeper: SubCounterSweeper;
   readonly #replica: Replica;
   readonly #leader: Leader;
+  #isActive = false;
 
   constructor(
     replica: Replica,
@@ -49,8 +51,8 @@ export class Salting implements WriteGate {
     this.#replica = replica;
     this.#leader = leader;
     const home: HomePartition = {
-      enableWriteGate: () => {
-        leader.writeGate = this;
+      activateGate: () => {
+        this.#isActive = true;
       },
       resume: (proposal) => writes.submit(proposal),
       isAtSaltLimit: () => this.size >= SALTS_MAX,
@@ -145,7 +147,7 @@ export class Salting implements WriteGate {
     this.keyCopies.tick();
     this.counters.tick();
     this.#sweeper.tick();
-    if (this.size === 0) this.#leader.writeGate = null;
+    if (this.size === 0) this.#isActive = false;
   }
 
   end(): void {
@@ -156,11 +158,15 @@ export class Salting implements WriteGate {
 
   // ---------------------------------------------------------------- hooks for the write and read paths
 
-  intercept(proposal: Proposal): boolean {
-    return this.counters.intercept(proposal) || this.keyCopies.intercept(proposal);
+  get isActive(): boolean {
+    return this.#isActive;
   }
 
-  mayChangeNow(key: Uint8Array): boolean {
+  admit(proposal: Proposal): Command | null {
+    return this.counters.intercept(proposal) || this.keyCopies.intercept(proposal) ? null : proposal.command;
+  }
+
+  mayExpire(key: Uint8Array): boolean {
     return this.keyCopies.mayChangeNow(key);
   }
 

@@ -255,11 +255,10 @@ export class Expiry {
     // A planned leader change began while the expiry table was being read. The next leader will find these
     // keys.
     if (this.#leader.isPaused) return;
-    const { clock, writeGate: gate, lockGate } = this.#leader;
+    const { clock, gates } = this.#leader;
     // A key may not be removable after all: the wall clock may have gone back since the read, a salted key
     // must wait until its copies on other nodes are dropped, and a locked key until it is unlocked.
-    const mayRemove = ({ key, expiresAt }: DueKey): boolean =>
-      expiresAt <= clock && (gate?.mayChangeNow(key) ?? true) && (lockGate?.mayExpire(key) ?? true);
+    const mayRemove = ({ key, expiresAt }: DueKey): boolean => expiresAt <= clock && gates.mayExpire(key);
     const due: DueKey[] = [];
     for (const row of [...newest, ...oldest]) {
       if (mayRemove(row)) due.push(row);

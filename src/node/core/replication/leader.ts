@@ -36,10 +36,10 @@ import {
 import { isMove } from '../transfers/index.ts';
 import { diskStateOf, findFullQuorum } from './disk-admission.ts';
 import { EntryTraces } from './entry-traces.ts';
+import { Gates } from './gates.ts';
 import { APPEND_IN_FLIGHT_BYTES_MAX, Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
 import { emptyChunk, SnapshotSender } from './snapshot-sender.ts';
-import type { LockGate, WriteGate } from './write-gate.ts';
 
 /** A leader sends an empty append to a follower that has been silent for this long. */
 const APPEND_IDLE_MS = 150;
@@ -119,17 +119,11 @@ export class Leader {
   pauseTarget = '';
   /** The log index of the newest snapshot that this leader has started to send. 0 if there is none. */
   snapshotIndex = 0;
-  /** Intercepts writes to salted keys. Null while the partition has no salted keys. */
-  writeGate: WriteGate | null = null;
-  /** Intercepts writes to locked keys. Null while no transaction uses the partition. */
-  lockGate: LockGate | null = null;
+  readonly gates = new Gates();
   /** Returns false if the partition's expiry table is known to be empty. `Expiry` replaces it. */
   mayHaveExpiryRows = (): boolean => true;
-  /**
-   * The number of cluster snapshots that are being taken. While there is one, the commit index does not
-   * advance, so that no write of the partition becomes visible.
-   */
-  commitHolds = 0;
+  /** The number of calls of `holdCommits` that have not been released. */
+  #commitHolds = 0;
   readonly #sendConfirmRequest: (to: ReplicaName) => void;
   /**
    * The number of upcoming timer ticks on which heartbeats are sent even if none is due. They quickly lower
@@ -224,8 +218,7 @@ export class Leader {
       this.#removalIndex = index;
       this.#host.diskReserve.onRemoval(this.#host.now);
     }
-    this.writeGate?.onAppended(command, index);
-    this.lockGate?.onAppended(command, index);
+    this.gates.onAppended(command, index);
     replica.machine.prefetch(entry);
     replica.markDirty();
     return index;
@@ -348,7 +341,7 @@ export class Leader {
    */
   advanceCommit(): void {
     const { log } = this.replica;
-    if (log.commitIndex >= log.durableIndex || this.commitHolds > 0) return;
+    if (log.commitIndex >= log.durableIndex || this.#commitHolds > 0) return;
     const matches: number[] = this.isSelfVoter ? [log.durableIndex] : [];
     for (const progress of this.progress.values()) if (progress.isVoter) matches.push(progress.match);
     const index = Math.min(quorumValue(this.quorum, matches), log.durableIndex);
@@ -360,6 +353,29 @@ export class Leader {
       this.replica.event('info', 'leader_established', { epoch: this.epoch });
     }
     this.replica.markDirty();
+  }
+
+  /**
+   * Keeps the commit index from advancing, so that no write of the partition becomes visible, until the returned
+   * function is called. Holds may overlap.
+   */
+  holdCommits(): () => void {
+    const { log } = this.replica;
+    const heldIndex = log.commitIndex;
+    let isHeld = true;
+    this.#commitHolds++;
+    return () => {
+      assert(isHeld, 'a hold is released once');
+      isHeld = false;
+      this.#commitHolds--;
+      if (!this.isCurrent) return;
+      assert(log.commitIndex === heldIndex, 'nothing commits during a hold');
+      this.advanceCommit();
+    };
+  }
+
+  get holdsCommits(): boolean {
+    return this.#commitHolds > 0;
   }
 
   // ---------------------------------------------------------------- planned changes
@@ -682,7 +698,7 @@ export class Leader {
    * the same moment for all partitions of the node, so that they share one message.
    */
   get isQuiescent(): boolean {
-    if (!this.serving || this.isPaused || this.writeGate !== null) return false;
+    if (!this.serving || this.isPaused || this.gates.preventsQuiescence) return false;
     const { lastIndex } = this.replica.log;
     const { now, protocols } = this.#host;
     for (const other of this.progress.values()) {

@@ -13,9 +13,9 @@ import { REQUESTS_REMEMBERED_MAX, SESSION_ARCHIVE_THRESHOLD, SESSIONS_MAX } from
 import { SESSION_ARCHIVE_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { Host } from '../host/index.ts';
 import { archivedSessionKey, type Entry, isExpired, requestCount, type StoredValue } from '../state/index.ts';
+import type { Proposal } from './gates.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
-import type { Proposal } from './write-gate.ts';
 
 /**
  * Restored sessions fill the dedup table to at most this many requests. The remainder is kept for the clients

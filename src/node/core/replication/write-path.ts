@@ -9,7 +9,7 @@
  * sent only for a blind write that is locally durable, and only if a quorum has responded within the lease.
  */
 
-import type { ErrorCode, ErrorDetails, Outcome } from '../../../common/errors.ts';
+import { assert, type ErrorCode, type ErrorDetails, type Outcome } from '../../../common/errors.ts';
 import {
   LEADER_ACK_LEASE_MS,
   OVERLOADED_RETRY_AFTER_MS,
@@ -22,7 +22,6 @@ import type { Receipt, ReceiptItem, Request } from '../../../wire/protocol/index
 import { type Host, markReplicated, type RequestHandle } from '../host/index.ts';
 import {
   type Ack,
-  type Command,
   dependsOnLostKey,
   describeFullDisk,
   type Entry,
@@ -36,11 +35,11 @@ import {
 import type { WriteThrottle } from '../transfers/index.ts';
 import { buildCommand, resolveAck } from './commands.ts';
 import { checkDiskSpace, hasRoomNow } from './disk-admission.ts';
+import type { CommitGate, DecidedWrite, Proposal } from './gates.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 import { SessionArchiver } from './session-archiver.ts';
 import { UndecidedRequests } from './undecided-requests.ts';
-import type { DecidedWrite, Proposal, ProposalHooks } from './write-gate.ts';
 
 interface Waiter {
   readonly handle: RequestHandle;
@@ -53,7 +52,7 @@ interface Waiter {
    * `add`). Null for any other write.
    */
   readonly resultlessIncrementKey: Uint8Array | null;
-  readonly hooks: ProposalHooks | undefined;
+  readonly commitGate: CommitGate | undefined;
 }
 
 /**
@@ -192,7 +191,7 @@ export class WritePath {
 
   /** Appends a write to the log, unless it is a duplicate or must be rejected. */
   submit(proposal: Proposal): void {
-    const { handle, id, ack, command, resultlessIncrementKey, hooks } = proposal;
+    const { handle, id, ack, command, resultlessIncrementKey, commitGate } = proposal;
     if (ack === 'leader' && !isBlind(command)) {
       return this.#refuse(
         handle,
@@ -203,13 +202,20 @@ export class WritePath {
     const timestamp = this.#leader.clock;
     const pendingIndex = this.#undecided.get(id);
     if (pendingIndex !== undefined) {
-      return this.#wait(pendingIndex, { handle, ack, id, resultlessIncrementKey, hooks, acksEarly: false });
+      return this.#wait(pendingIndex, {
+        handle,
+        ack,
+        id,
+        resultlessIncrementKey,
+        commitGate,
+        acksEarly: false,
+      });
     }
     if (this.#archiver.intercept(proposal)) return;
     const found = this.#replica.machine.dedup.lookup(id, timestamp);
     if (found.kind === 'seen') {
       return this.#replyToDuplicate(
-        { handle, ack, id, resultlessIncrementKey, hooks, acksEarly: false },
+        { handle, ack, id, resultlessIncrementKey, commitGate, acksEarly: false },
         found.index,
         found.stored,
       );
@@ -236,9 +242,10 @@ export class WritePath {
       );
     }
     if (!this.#checkCapacity(proposal)) return;
-    if (this.#leader.writeGate?.intercept(proposal)) return;
-    const admitted = hooks === undefined ? this.#passLockGate(proposal) : hooks.admit(proposal);
+    const admitted = this.#leader.gates.admit(proposal);
     if (admitted === null) return;
+    assert(this.#leader.isCurrent && !this.#leader.isPaused, 'only an active leader appends a write');
+    assert(this.#undecided.get(id) === undefined, 'a request id has at most one undecided entry');
     const acksEarly =
       ack === 'leader' &&
       timestamp - id.sessionTime <= this.#host.options.sessionWindowMs &&
@@ -248,12 +255,8 @@ export class WritePath {
       this.#leader.traces.add(index, handle.traceParent, this.#leader.minVoterMatch());
     this.#undecided.set(id, index);
     this.#archiver.onWriteAppended(id.client, index);
-    this.#wait(index, { handle, ack, id, resultlessIncrementKey, hooks, acksEarly });
+    this.#wait(index, { handle, ack, id, resultlessIncrementKey, commitGate, acksEarly });
     if (acksEarly) this.#earlyAckIndexes.push(index);
-  }
-
-  #passLockGate(proposal: Proposal): Command | null {
-    return this.#leader.lockGate?.intercept(proposal) ? null : proposal.command;
   }
 
   /** Returns true if the leader can append entries for this write now. Otherwise rejects the write. */
@@ -353,6 +356,7 @@ export class WritePath {
 
   /** Replies to the requests that wait for an entry that has just been decided. */
   onDecided(entry: Entry, result: WriteResult | null): void {
+    assert(entry.index <= this.#replica.log.commitIndex, 'a decided entry is committed');
     if (entry.command.kind === 'tick') this.#tickPending = false;
     if (this.#leader.serving && this.#sessionTimeWaiters.length > 0 && this.#isUsableAsSessionTime(entry)) {
       for (const handle of this.#sessionTimeWaiters.splice(0)) this.#sendSessionTime(handle);
@@ -411,11 +415,16 @@ export class WritePath {
   }
 
   #succeed(
-    { handle, resultlessIncrementKey, hooks }: Waiter,
+    { handle, ack, resultlessIncrementKey, commitGate }: Waiter,
     result: DecidedWrite,
     durability: Ack,
     duplicate: boolean,
   ): void {
+    assert(
+      durability === ack || (durability === 'quorum' && (ack === 'leader' || result.kind === 'condition')),
+      'a write that took effect is acknowledged at its level or above',
+    );
+    if (durability === 'leader') this.#assertMayAcknowledgeEarly(result.index);
     const returnsCounter =
       resultlessIncrementKey === null && result.kind === 'applied' && result.counter !== null;
     const receipt: Receipt = {
@@ -433,12 +442,10 @@ export class WritePath {
       items: resultlessIncrementKey === null ? (result.items ?? []).map(toReceiptItem) : [],
       repeated: result.repeated === true,
       salts:
-        resultlessIncrementKey === null
-          ? null
-          : (this.#leader.writeGate?.subCountersOf(resultlessIncrementKey) ?? null),
+        resultlessIncrementKey === null ? null : this.#leader.gates.subCountersOf(resultlessIncrementKey),
     };
-    if (hooks === undefined) this.#host.succeed(handle, receipt);
-    else hooks.onResult(result, receipt);
+    if (commitGate === undefined) this.#host.succeed(handle, receipt);
+    else commitGate.onResult(result, receipt);
   }
 
   /**
@@ -467,7 +474,7 @@ export class WritePath {
    * that a quorum has accepted this leader within the last `LEADER_ACK_LEASE_MS`.
    */
   #acknowledgeEarly(): void {
-    if (this.#host.now - this.#leader.quorumContactAt() > LEADER_ACK_LEASE_MS) return;
+    if (!this.#hasLease) return;
     const { log } = this.#replica;
     const { epoch } = this.#leader;
     let done = 0;
@@ -479,6 +486,15 @@ export class WritePath {
       }
     }
     this.#earlyAckIndexes.splice(0, done);
+  }
+
+  #assertMayAcknowledgeEarly(index: number): void {
+    assert(index <= this.#replica.log.durableIndex, 'an acknowledged write is durable on the leader');
+    assert(this.#hasLease, 'a write is acknowledged before its commit only within the lease');
+  }
+
+  get #hasLease(): boolean {
+    return this.#host.now - this.#leader.quorumContactAt() <= LEADER_ACK_LEASE_MS;
   }
 
   /** Removes and returns the waiters of the entry at `index` that satisfy `matches`. */

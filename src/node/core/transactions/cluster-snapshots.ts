@@ -42,6 +42,8 @@ interface Hold {
   /** When the hold lapses, and once commits have resumed when the reply is due, in ms on the core's clock. */
   endsAt: number;
   isPaused: boolean;
+  /** The functions that let the leaders commit again. */
+  readonly resumeCommits: readonly (() => void)[];
   /** The description of each partition in the view. Null until all of them have decided what is committed. */
   captured: Map<Leader, SnapshotPartition> | null;
   /** Whether the store has opened the view. */
@@ -151,9 +153,9 @@ export class ClusterSnapshots {
       0,
       ...leaderships.map(({ leader }) => leader.clock - leader.replica.logTime.aheadMs()),
     );
-    const state = { time, isPaused: true, captured: null, isOpen: false, release: null };
+    const resumeCommits = leaderships.map(({ leader }) => leader.holdCommits());
+    const state = { time, isPaused: true, resumeCommits, captured: null, isOpen: false, release: null };
     this.#holds.set(id, { id, user: handle.user, leaderships, endsAt: now + holdMs, ...state });
-    for (const { leader } of leaderships) leader.commitHolds++;
     this.#reply(
       handle,
       id,
@@ -219,12 +221,8 @@ export class ClusterSnapshots {
   #resume(hold: Hold): void {
     if (!hold.isPaused) return;
     hold.isPaused = false;
-    for (const { leader, writes } of hold.leaderships) {
-      leader.commitHolds--;
-      if (!leader.isCurrent) continue;
-      leader.advanceCommit();
-      writes.acknowledgeFsynced();
-    }
+    for (const resume of hold.resumeCommits) resume();
+    for (const { leader, writes } of hold.leaderships) if (leader.isCurrent) writes.acknowledgeFsynced();
   }
 
   /** Ends a hold. Its view stays open only if a client has been told about it. */

@@ -2,24 +2,26 @@
  * Decides on a partition's leader which writes and which parts of transactions may be appended now. It checks
  * them against the locks, the reservations and the recent writes, and makes plain writes wait.
  * INVARIANT: no entry that may change a locked key is appended, other than the lock's own `finish`.
- * INVARIANT: the object is the leader's `LockGate` whenever it has a lock, a reservation or a list of recent
+ * INVARIANT: the object is an active gate of the leader whenever it has a lock, a reservation or a list of recent
  * writes. Otherwise writes bypass it.
  */
 
 import { fromLatin1, toLatin1 } from '../../../common/bytes.ts';
+import { assert } from '../../../common/errors.ts';
 import {
   LOCK_WAITERS_MAX,
   OVERLOADED_RETRY_AFTER_MS,
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../../common/limits.ts';
 import type { RequestHandle } from '../host/index.ts';
-import type { LockGate, Proposal } from '../replication/index.ts';
+import type { Gate, Proposal } from '../replication/index.ts';
 import {
   type Command,
   type Conflict,
   coversName,
   type Footprint,
   FootprintIndex,
+  isSaltCommand,
   keyCommands,
   type Overlap,
   touchedKeys,
@@ -48,7 +50,9 @@ function toConflict({ name }: Overlap<unknown>, reason: Conflict['reason']): Con
 }
 
 /** The concurrency control of one leadership. */
-export class ConcurrencyControl implements LockGate {
+export class ConcurrencyControl implements Gate {
+  readonly preventsQuiescence = false;
+  #isActive = false;
   readonly #context: TransactionContext;
   readonly locks: LockTable;
   readonly waiters: LockWaiters;
@@ -70,7 +74,11 @@ export class ConcurrencyControl implements LockGate {
 
   /** Makes all further writes pass through this object. Call it before a lock or a reservation is taken. */
   enable(): void {
-    this.#context.leader.lockGate = this;
+    this.#isActive = true;
+  }
+
+  get isActive(): boolean {
+    return this.#isActive;
   }
 
   /** True if there is no lock and no reservation, and nothing waits. */
@@ -166,19 +174,21 @@ export class ConcurrencyControl implements LockGate {
 
   // ---------------------------------------------------------------- plain calls
 
-  intercept(proposal: Proposal): boolean {
-    if (this.locks.footprints.size + this.reservations.size === 0) return false;
+  admit(proposal: Proposal): Command | null {
     const { handle, command } = proposal;
+    // The coordinator checks a commit itself, with `checkCommit`.
+    if (command.kind === 'commit' || this.locks.footprints.size + this.reservations.size === 0)
+      return command;
     const footprint = { writes: keyCommands(command).map(({ key }) => toLatin1(key)), reads: [], ranges: [] };
     const blocker = this.#findBlocker(footprint, footprint)?.blocker;
-    if (!blocker) return false;
+    if (!blocker) return command;
     const { replica, writes } = this.#context;
     // One stuck lock would delay all other keys of a coalesced request. After this refusal, the client sends
     // the writes individually.
     if (handle.calls > 1)
       replica.refuse(handle, 'BATCH_TOO_LARGE', 'a locked key cannot be written in a coalesced request');
     else this.wait(handle, blocker as { id: string }, footprint, () => writes.submit(proposal));
-    return true;
+    return null;
   }
 
   /** Makes a plain call wait until `blocker` ends, and fails it with a retryable error if that takes too long. */
@@ -240,14 +250,26 @@ export class ConcurrencyControl implements LockGate {
   }
 
   onAppended(command: Command, index: number): void {
+    assert(
+      !this.#changesLockedKey(command),
+      'no entry changes a locked key, other than the `finish` of its lock',
+    );
     this.locks.onAppended(command, index);
     if (this.#recentWrites !== null) this.#list(this.#recentWrites, command, index);
+  }
+
+  #changesLockedKey(command: Command): boolean {
+    const { footprints } = this.locks;
+    if (footprints.size === 0 || isSaltCommand(command)) return false;
+    return touchedKeys(command).some((key) => footprints.holderOf(toLatin1(key)) !== undefined);
   }
 
   // ---------------------------------------------------------------- timers
 
   tick(): void {
     const { host, leader } = this.#context;
+    const hasGuardedKeys = !this.locks.isEmpty || this.reservations.size > 0 || this.#recentWrites !== null;
+    assert(this.#isActive || !hasGuardedKeys, 'writes pass the gate of a partition that transactions use');
     if (leader.isPaused) this.waiters.end();
     else this.waiters.tick();
     this.reservations.tick();
@@ -255,7 +277,7 @@ export class ConcurrencyControl implements LockGate {
     // No transaction is open for longer than the longest timeout.
     if (host.now - this.#lastReadAt > REQUEST_TIMEOUT_MS_MAX) this.#stopTracking();
     this.#recentWrites?.trim();
-    if (this.isIdle && this.#recentWrites === null) leader.lockGate = null;
+    if (this.isIdle && this.#recentWrites === null) this.#isActive = false;
   }
 
   #stopTracking(): void {

@@ -23,4 +23,6 @@ export interface TransactionContext {
   readonly usage: TransactionUsage;
   /** Returns the user keys, as latin1 strings, of the counters that are salted or being salted. */
   saltedCounters(): Iterable<string>;
+  /** Returns false while other nodes may still serve copies of a key, and starts to drop them. Ask again later. */
+  mayLock(key: Uint8Array): boolean;
 }

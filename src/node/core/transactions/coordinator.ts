@@ -13,7 +13,7 @@
  * The value that has failed may otherwise come from a write that has also changed what the transaction read.
  */
 
-import type { ErrorCode } from '../../../common/errors.ts';
+import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import {
@@ -26,9 +26,9 @@ import {
 } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import {
+  type CommitGate,
   type DecidedWrite,
   type Proposal,
-  type ProposalHooks,
   REFUSAL_MESSAGES,
   resolveAck,
 } from '../replication/index.ts';
@@ -74,6 +74,23 @@ export const PART_REFUSALS: Readonly<Partial<Record<ErrorCode, string>>> = {
 type Commit = Extract<TransactionCommand, { kind: 'commit' }>;
 type Refusal = Partial<Pick<Commit, 'conflict' | 'code' | 'votes'>>;
 
+type Phase = 'new' | 'voting' | 'voted' | 'appended' | 'refused' | 'ended';
+
+/** The phases that may follow each phase. The write path calls `#admit` in all but `voting` and `appended`. */
+const NEXT_PHASES: Readonly<Record<Phase, readonly Phase[]>> = {
+  // The attempt holds no lock. One without participants needs no votes.
+  new: ['voting', 'appended', 'refused', 'ended'],
+  voting: ['voted', 'refused', 'ended'],
+  // All participants hold their locks, and the write is submitted again.
+  voted: ['appended', 'refused', 'ended'],
+  // Only the decision of the `commit` entry ends this phase.
+  appended: ['ended'],
+  // The participants were released, and the refusal is yet to be reported.
+  refused: ['ended'],
+  // The result of a logged refusal, or of another attempt, can still arrive.
+  ended: ['ended'],
+};
+
 /** One attempt of one client request. */
 interface CommitAttempt {
   readonly id: string;
@@ -82,8 +99,8 @@ interface CommitAttempt {
   /** The parts of the participants, by partition. */
   readonly others: ReadonlyMap<number, TransactOperation>;
   readonly proposal: Proposal;
-  /** `refused` means that the participants were released, and that the refusal is yet to be reported. */
-  phase: 'new' | 'voting' | 'voted' | 'appended' | 'refused' | 'ended';
+  /** Change it only through `advance`. */
+  phase: Phase;
   readonly votes: Vote[];
   /** The error of an increment that a participant could not apply, or an empty string. */
   code: ErrorCode | '';
@@ -91,6 +108,12 @@ interface CommitAttempt {
   readonly requests: Map<number, number>;
   /** Until when the attempt may wait for locks while it is new, and afterwards for votes. */
   deadline: number;
+}
+
+function advance(attempt: CommitAttempt, next: Phase): void {
+  const { phase } = attempt;
+  if (!NEXT_PHASES[phase].includes(next)) assert(false, `a commit does not go from ${phase} to ${next}`);
+  attempt.phase = next;
 }
 
 /** The coordinator role of one leadership. */
@@ -122,7 +145,7 @@ export class Coordinator {
     const id = transactionId(replica.partition, leader.epoch, ++this.#lastNumber);
     const command: Commit = { kind: 'commit', id, items: own.items, votes: [], conflict: null, code: '' };
     const { sequence, lowWater, sessionTime } = request;
-    const hooks: ProposalHooks = {
+    const commitGate: CommitGate = {
       admit: (proposal) => this.#admit(attempt, proposal),
       onResult: (result, receipt) => this.#onResult(attempt, result, receipt),
     };
@@ -132,7 +155,7 @@ export class Coordinator {
       command,
       ack: resolveAck(request, command, host),
       resultlessIncrementKey: null,
-      hooks,
+      commitGate,
     };
     const deadline = Math.min(host.now + PART_WAIT_MS, handle.deadline - REPLY_MARGIN_MS);
     const attempt: CommitAttempt = {
@@ -152,6 +175,10 @@ export class Coordinator {
 
   /** Returns the command that the write path appends now, or null. The request is known not to be a duplicate. */
   #admit(attempt: CommitAttempt, { command }: Proposal): Command | null {
+    assert(
+      attempt.phase !== 'voting' && attempt.phase !== 'appended',
+      'a commit is submitted once at a time',
+    );
     if (attempt.phase === 'ended') return null;
     if (this.#context.host.protocolGate < TRANSACTION_PROTOCOL)
       return this.#fail(attempt, 'VERSION_MISMATCH');
@@ -168,7 +195,8 @@ export class Coordinator {
     const failed = attempt.votes.filter(({ index }) => index === 0);
     if (failed.length > 0) return this.#report(attempt, this.#abort(attempt, { votes: failed }));
     if (attempt.code !== '') return this.#report(attempt, this.#abort(attempt, { code: attempt.code }));
-    attempt.phase = 'appended';
+    assert(attempt.votes.length === attempt.others.size, 'a commit has the vote of every participant');
+    advance(attempt, 'appended');
     this.#running.set(attempt.id, attempt);
     return { ...(command as Commit), votes: attempt.votes };
   }
@@ -199,7 +227,7 @@ export class Coordinator {
       return this.#fail(attempt, 'OVERLOADED');
     const { id, others, own, request, proposal } = attempt;
     const transferMs = (batchBytes(request.transact!.items) / 2 ** 20) * RETRY_MS_PER_MIB;
-    attempt.phase = 'voting';
+    advance(attempt, 'voting');
     attempt.deadline = Math.min(
       host.now + VOTE_MS + 2 * transferMs,
       proposal.handle.deadline - REPLY_MARGIN_MS,
@@ -235,7 +263,7 @@ export class Coordinator {
       attempt.votes.push({ partition, index, writes: hasWrites(part), items: results });
     }
     if (attempt.requests.size > 0) return;
-    attempt.phase = 'voted';
+    advance(attempt, 'voted');
     const { host, writes } = this.#context;
     if (host.isOpen(attempt.proposal.handle)) writes.submit(attempt.proposal);
     if (!host.isOpen(attempt.proposal.handle)) this.#end(attempt);
@@ -245,8 +273,8 @@ export class Coordinator {
 
   /** Releases the participants of an attempt, and returns the `commit` entry that would record its refusal. */
   #abort(attempt: CommitAttempt, refusal: Refusal): Commit {
-    this.#end(attempt);
-    attempt.phase = 'refused';
+    advance(attempt, 'refused');
+    this.#releaseAll(attempt);
     return { kind: 'commit', id: attempt.id, items: [], votes: [], conflict: null, code: '', ...refusal };
   }
 
@@ -259,7 +287,7 @@ export class Coordinator {
 
   /** Answers the first attempt of a request with its refusal. For any other, returns the entry that records it. */
   #report(attempt: CommitAttempt, refusal: Commit): Commit | null {
-    attempt.phase = 'ended';
+    advance(attempt, 'ended');
     // A client that does not number its attempts sends 0, also when it retries.
     if (attempt.request.attempt !== 1) return refusal;
     const { code, conflict, votes } = refusal;
@@ -291,6 +319,7 @@ export class Coordinator {
     partition?: number,
     message = PART_REFUSALS[code] ?? REFUSAL_MESSAGES[code] ?? 'the leader is changing',
   ): null {
+    assert(attempt.phase !== 'appended', 'a transaction is not aborted after its `commit` entry is appended');
     this.#end(attempt);
     const text = partition === undefined ? message : `partition ${partition}: ${message}`;
     // With `voters: 1`, the client knows that no other replica can repair the damage.
@@ -309,8 +338,12 @@ export class Coordinator {
   /** Aborts an attempt, unless its `commit` entry has been appended. */
   #end(attempt: CommitAttempt): void {
     if (attempt.phase === 'appended') return;
+    advance(attempt, 'ended');
+    this.#releaseAll(attempt);
+  }
+
+  #releaseAll(attempt: CommitAttempt): void {
     if (this.#running.delete(attempt.id)) this.#release(attempt, [...attempt.others.keys()]);
-    attempt.phase = 'ended';
   }
 
   /** Tells participants to drop their locks. One that misses the message asks later. */
@@ -328,7 +361,7 @@ export class Coordinator {
     const attempt = this.#running.get(id);
     if (attempt === undefined) return;
     this.#running.delete(id);
-    attempt.phase = 'ended';
+    advance(attempt, 'ended');
     // A participant that only reads has nothing to apply, so it is released like one of an aborted transaction.
     const isReleased = ({ writes }: Vote): boolean => decision === undefined || !writes;
     this.#release(

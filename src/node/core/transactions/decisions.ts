@@ -7,6 +7,7 @@
  * demand each partition's position.
  */
 
+import { assert } from '../../../common/errors.ts';
 import type { LogPosition, Receipt } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { CommitDecision } from '../state/index.ts';
@@ -97,6 +98,7 @@ export class Decisions {
         onDone();
         if (delivery.client === null) return;
         const { handle, receipt } = delivery.client;
+        assert(positions.length === votes.length, 'a receipt has the position of every participant');
         this.#context.host.succeed(handle, { ...receipt, transaction: { id, positions, conflict: null } });
       });
       requests.set(partition, number);
@@ -128,6 +130,7 @@ export class Decisions {
     this.#dropClients((handle) => handle.deadline - REPLY_MARGIN_MS <= host.now || !host.isOpen(handle));
     if (this.#finishedIds.length === 0 || host.now < this.#nextForgetAt || !leader.mayAppend) return;
     this.#nextForgetAt = host.now + FORGET_MS;
+    assert(!this.#finishedIds.some((id) => this.#stored.has(id)), 'only a confirmed decision is forgotten');
     leader.append({ kind: 'forget', ids: this.#finishedIds, items: [] });
     this.#finishedIds = [];
   }

@@ -8,7 +8,7 @@
  * INVARIANT: a lock ends only on the word of its home, or of an operator who settles the transaction.
  */
 
-import type { ErrorCode } from '../../../common/errors.ts';
+import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { NODE_LOCK_BYTES_MAX, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { checkDiskSpace, hasRoomNow, toReceiptItem } from '../replication/index.ts';
@@ -42,10 +42,6 @@ interface Inquiry {
   nextAt: number;
   /** True if the home has answered that it lost its decisions through damage. */
   isHomeLost: boolean;
-}
-
-function voteOf({ index, items }: Lock): ReplyFields {
-  return { index, items: items.map(toReceiptItem) };
 }
 
 /** The participant role of one leadership. */
@@ -88,7 +84,7 @@ export class Participant {
     const decided = replica.machine.transactions.locks.get(id);
     if (decided?.index === LOST_PART_INDEX) return this.#peers.reply(incoming, { code: 'DAMAGED' });
     if (held !== undefined && held.index === decided?.index)
-      return this.#peers.reply(incoming, voteOf(decided));
+      return this.#peers.reply(incoming, this.#voteOf(decided));
     const isInProgress = held !== undefined || this.#preparing.has(id);
     if (!part) return;
     this.#preparing.set(id, incoming);
@@ -113,9 +109,7 @@ export class Participant {
     if (obstacle?.blocker && mayWait) return this.#wait(id, part, obstacle, waitUntil);
     if (obstacle !== null) return this.#refuse(id, obstacle.conflict);
     // Ask about every key, so that the copies of all of them are dropped before the request is resent.
-    const withCopies = items.filter(
-      ({ kind, key }) => kind !== 'check' && leader.writeGate?.mayChangeNow(key) === false,
-    );
+    const withCopies = items.filter(({ kind, key }) => kind !== 'check' && !this.#context.mayLock(key));
     if (leader.isPaused || withCopies.length > 0 || writes.throttle?.tryAcquire(host.now) === false) {
       this.#preparing.delete(id);
       return;
@@ -159,6 +153,11 @@ export class Participant {
     });
   }
 
+  #voteOf({ index, items }: Lock): ReplyFields {
+    assert(index <= this.#context.replica.machine.decidedIndex, 'a vote follows a decided `prepare` entry');
+    return { index, items: items.map(toReceiptItem) };
+  }
+
   #refuse(id: string, conflict: Conflict): void {
     this.#answer(id, { conflict: toSentConflict(conflict) });
   }
@@ -175,7 +174,7 @@ export class Participant {
     // The part was aborted while its entry was undecided.
     if (held?.index !== index) return;
     if (result.kind === 'applied')
-      return this.#answer(id, voteOf(this.#context.replica.machine.transactions.locks.get(id)!));
+      return this.#answer(id, this.#voteOf(this.#context.replica.machine.transactions.locks.get(id)!));
     if (result.kind === 'refused') this.#answer(id, { code: result.code });
     else if (result.kind === 'condition' && result.transaction?.conflict)
       this.#refuse(id, result.transaction.conflict);
@@ -243,6 +242,11 @@ export class Participant {
   #confirm(incoming: Incoming): void {
     const { leader, replica, host } = this.#context;
     const index = replica.machine.decidedIndex;
+    const { id, vote = 0 } = incoming.request;
+    assert(
+      vote <= index && replica.machine.transactions.locks.get(id)?.index !== vote,
+      'a commit is confirmed only after its vote and its `finish` entry are decided',
+    );
     if (!incoming.request.allVoters || leader.minVoterMatch() >= index)
       this.#peers.reply(incoming, { index });
     else this.#replicating.push({ incoming, index, since: host.now });

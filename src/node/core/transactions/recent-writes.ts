@@ -6,6 +6,7 @@
  */
 
 import { fromLatin1 } from '../../../common/bytes.ts';
+import { assert } from '../../../common/errors.ts';
 import { RECENT_WRITES_BYTES_MAX, RECENT_WRITES_MAX } from '../../../common/limits.ts';
 import { type Conflict, findRange, NAME_OVERHEAD_BYTES, type ReplicaLog } from '../state/index.ts';
 import type { ReadSet } from './parts.ts';
@@ -26,6 +27,7 @@ export class RecentWrites {
   }
 
   add(name: string, index: number): void {
+    assert(index >= (this.#indexes.at(-1) ?? this.#floor), 'recent writes are listed in log order');
     this.#names.push(name);
     this.#indexes.push(index);
     this.#bytes += name.length + NAME_OVERHEAD_BYTES;

@@ -162,7 +162,7 @@ export class Transactions implements LockedReads {
   }
 
   tick(): void {
-    if (this.#context.leader.lockGate === null && this.isIdle) return;
+    if (!this.control.isActive && this.isIdle) return;
     this.#peers.tick();
     this.coordinator.tick();
     if (this.#context.leader.serving) this.participant.tick();

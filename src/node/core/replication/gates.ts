@@ -1,0 +1,99 @@
+/**
+ * Defines gates, the only hooks through which hot keys and transactions affect writes. ../leadership.ts lists a
+ * leader's gates in their order. A gate is active only while it has something to guard, so most writes pass none.
+ */
+
+import { assert } from '../../../common/errors.ts';
+import type { Receipt, Salts } from '../../../wire/protocol/index.ts';
+import type { RequestHandle } from '../host/index.ts';
+import type { Ack, Command, RequestId, WriteResult } from '../state/index.ts';
+
+/** A client write that has been received but not appended to the log yet. */
+export interface Proposal {
+  readonly handle: RequestHandle;
+  readonly id: RequestId;
+  readonly ack: Ack;
+  readonly command: Command;
+  /**
+   * The user key of the counter, if the write is an increment that does not ask for the new value (the SDK's
+   * `add`). Only such increments are allowed on a salted counter. Null for any other write.
+   */
+  readonly resultlessIncrementKey: Uint8Array | null;
+  /** True for a batch into which a client has coalesced plain puts and deletes. */
+  readonly isCoalesced?: boolean;
+  /** Present for the commit of a transaction. */
+  readonly commitGate?: CommitGate;
+}
+
+/** The result of a write that has been decided and was not refused. */
+export type DecidedWrite = Extract<WriteResult, { kind: 'applied' | 'condition' }>;
+
+/** A hook that the leader consults before it changes a key. */
+export interface Gate {
+  /** False while writes bypass the gate. None of its methods is called then. */
+  readonly isActive: boolean;
+  /** True if the partition needs frequent heartbeats and ticks while the gate is active. */
+  readonly preventsQuiescence: boolean;
+  /**
+   * Called after all other checks of a client's write. Returns the command to append at once, or null if the gate has
+   * deferred or answered the request. A deferred write is submitted again, and then passes all gates again.
+   */
+  admit(proposal: Proposal): Command | null;
+  /** Returns true if a key's expired value may be removed now. Otherwise the caller asks again later. */
+  mayExpire(key: Uint8Array): boolean;
+  /** Called for every entry that the leader appends. */
+  onAppended(command: Command, index: number): void;
+  /** Returns the sub-counters that also accept increments of a key, or null if the key has none. */
+  subCountersOf?(key: Uint8Array): Salts | null;
+}
+
+/** The gate of a single write, through which a coordinator steers a commit. It comes after the leader's gates. */
+export interface CommitGate extends Pick<Gate, 'admit'> {
+  /** Called instead of sending `receipt`, once the request's acknowledgement level is reached. */
+  onResult(result: DecidedWrite, receipt: Receipt): void;
+}
+
+/** The gates of one leader. Each method asks the active ones in their order. */
+export class Gates {
+  #gates: readonly Gate[] = [];
+
+  /** Sets the gates. Call it once, before the leader appends its first entry. */
+  install(gates: readonly Gate[]): void {
+    assert(this.#gates.length === 0, 'the gates of a leader are installed once');
+    this.#gates = gates;
+  }
+
+  /** True if some gate is active. Writes must then pass `admit`, which needs them as objects. */
+  get isActive(): boolean {
+    for (const gate of this.#gates) if (gate.isActive) return true;
+    return false;
+  }
+
+  get preventsQuiescence(): boolean {
+    for (const gate of this.#gates) if (gate.isActive && gate.preventsQuiescence) return true;
+    return false;
+  }
+
+  /** Passes a write through all gates, including its own. Returns the command to append, or null. */
+  admit(proposal: Proposal): Command | null {
+    for (const gate of this.#gates) {
+      const command = gate.isActive ? gate.admit(proposal) : proposal.command;
+      if (command === null) return null;
+      assert(command === proposal.command, 'only the last gate of a write replaces its command');
+    }
+    return proposal.commitGate === undefined ? proposal.command : proposal.commitGate.admit(proposal);
+  }
+
+  mayExpire(key: Uint8Array): boolean {
+    return this.#gates.every((gate) => !gate.isActive || gate.mayExpire(key));
+  }
+
+  onAppended(command: Command, index: number): void {
+    for (const gate of this.#gates) if (gate.isActive) gate.onAppended(command, index);
+  }
+
+  subCountersOf(key: Uint8Array): Salts | null {
+    for (const gate of this.#gates) if (gate.isActive && gate.subCountersOf) return gate.subCountersOf(key);
+    return null;
+  }
+}
