@@ -33,14 +33,14 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a quorum is one voter less than a majority',
     breaks: ['G1', 4],
-    edits: [{ in: 'Leader.constructor', call: 'quorumSize', to: 'Math.max(1, $ - 1)' }],
+    edits: [{ in: 'Voters.constructor', call: 'quorumSize', to: 'Math.max(1, $ - 1)' }],
     simulation: 'splits',
     reason: /invariant 4: .*hold it durably/,
   },
   {
     name: 'a learner counts for the quorum',
     breaks: ['G1', 4],
-    edits: [{ in: 'Leader.advanceCommit', read: 'isVoter', to: 'true' }],
+    edits: [{ in: 'Voters.add', read: 'isVoter', to: 'true' }],
     simulation: 'repairs',
     reason: /invariant 4: .*hold it durably/,
   },
@@ -94,7 +94,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost appends are not sent again',
     breaks: [13],
-    edits: [{ in: 'Leader.tick', call: 'sendHeartbeat', to: 'undefined' }],
+    edits: [{ in: 'LogSender.tick', call: 'sendHeartbeat', to: 'undefined' }],
     simulation: 'splits',
     reason: /not within/,
   },

@@ -55,9 +55,9 @@ function checkCopies(deps: CopyCheckDeps, node: string, { leader, salting }: Lea
 
 /** Whether a quorum may still answer that it has promised no later epoch. */
 function mayBeConfirmed({ invariants }: CopyCheckDeps, { replica, epoch, voters }: Leader): boolean {
-  const confirmingVoters = voters.filter(({ id, node }) => {
+  const confirmingVoters = voters.all.filter(({ id, node }) => {
     const meta = invariants.durableLog(node, replica.partition)?.meta;
     return meta?.replica === id && meta.promiseEpoch <= epoch;
   });
-  return confirmingVoters.length >= quorumSize(voters.length);
+  return confirmingVoters.length >= quorumSize(voters.all.length);
 }

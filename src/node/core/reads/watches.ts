@@ -125,7 +125,8 @@ export class Watches {
     const { after, now, keysOnly, bytesMax, waitMs, archive, oneEntry = false } = watch!;
     const decided = this.#machine.decidedIndex;
     const { archiveTarget, archivedIndex } = watch!;
-    if (archive && archiveTarget && archivedIndex) this.#leader.onArchived(archiveTarget, archivedIndex);
+    if (archive && archiveTarget && archivedIndex)
+      this.#leader.archive.onArchived(archiveTarget, archivedIndex);
     if (now) {
       const changes = {
         changes: [],
@@ -279,7 +280,7 @@ export class Watches {
     this.#remove(watcher);
     const reply: Changes = { changes, index, more: index < readIndex };
     if (archive !== null) {
-      this.#leader.onArchiveRead(index);
+      this.#leader.archive.onRead(index);
       reply.archive = Buffer.concat(archive);
       reply.time = reply.more ? watcher.scannedTime : watcher.arrivalTime;
       reply.clock = clockAt(watcher.arrivalTime, watcher.handle);

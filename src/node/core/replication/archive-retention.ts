@@ -7,11 +7,52 @@
 import type { WantedEntries } from '../../wal/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Checkpoints } from './checkpoints.ts';
+import { RECENTLY_SEEN_MS } from './progress.ts';
 import type { Replica } from './replica.ts';
 
 type RetentionHost = Pick<Host, 'now' | 'options' | 'archiveTargets' | 'diskFull' | 'diskHeadroom' | 'event'>;
 
 const CHECK_INTERVAL_MS = 900;
+
+/** Tracks how far the backups have read and archived the log of one leader. */
+export class LeaderArchive {
+  readonly #replica: Replica;
+  /** The index that each backup target has reported as archived to this leader, by the target's id. */
+  readonly #archivedIndexes = new Map<string, number>();
+  #readIndex = 0;
+  #readAt = Number.NEGATIVE_INFINITY;
+
+  constructor(replica: Replica) {
+    this.#replica = replica;
+  }
+
+  /** The index up to which a running backup has read the log. Infinity if no backup is reading. */
+  get readIndex(): number {
+    const isReading = this.#replica.host.now - this.#readAt <= RECENTLY_SEEN_MS;
+    return isReading ? this.#readIndex : Number.POSITIVE_INFINITY;
+  }
+
+  /** Notes that a backup has read the log up to `index`, and will soon read on. */
+  onRead(index: number): void {
+    this.#readIndex = index;
+    this.#readAt = this.#replica.host.now;
+  }
+
+  /**
+   * Records that a backup target has durably stored the log up to `index`. Appends pass the lowest index of all
+   * targets to the followers. A target that has not reported to this leader counts with the lowest index so far.
+   */
+  onArchived(target: string, index: number): void {
+    const replica = this.#replica;
+    const { archiveTargets } = replica.host;
+    if (!archiveTargets.includes(target) || index > replica.machine.decidedIndex) return;
+    this.#archivedIndexes.set(target, index);
+    replica.archivedIndex = Math.min(
+      ...archiveTargets.map((id) => this.#archivedIndexes.get(id) ?? replica.archivedIndex),
+    );
+    replica.markDirty();
+  }
+}
 
 /** Tracks the part of one node's WAL that backup services have not archived. */
 export class ArchiveRetention {

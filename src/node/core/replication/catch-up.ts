@@ -14,8 +14,9 @@ import {
   type WalHold,
   WriteThrottle,
 } from '../transfers/index.ts';
-import { type Leader, RECENTLY_SEEN_MS } from './leader.ts';
+import type { Leader } from './leader.ts';
 import type { Progress } from './progress.ts';
+import { RECENTLY_SEEN_MS } from './progress.ts';
 import type { Replica } from './replica.ts';
 
 /**

@@ -6,15 +6,13 @@
 import { QUORUM_LOST_MS } from '../../../common/limits.ts';
 import type { AppendReply, DiskState } from '../../../wire/protocol/index.ts';
 import { type Command, describeFullDisk, storesNoValue } from '../state/index.ts';
-import type { Progress } from './progress.ts';
 import type { Replica } from './replica.ts';
+import type { Voters } from './voters.ts';
 
 /** The parts of a `Leader` that tell who votes. */
 interface Leader {
   readonly replica: Pick<Replica, 'host'>;
-  readonly progress: ReadonlyMap<string, Progress>;
-  readonly isSelfVoter: boolean;
-  readonly quorum: number;
+  readonly voters: Voters;
 }
 
 /**
@@ -39,14 +37,14 @@ function refuses(state: DiskState, isValue: boolean): boolean {
  */
 export function findFullQuorum(leader: Leader, isValue: boolean): string[] | null {
   const since = leader.replica.host.now - QUORUM_LOST_MS;
-  let accepting = leader.isSelfVoter ? 1 : 0;
+  let accepting = 0;
   let full: string[] | null = null;
-  for (const { isVoter, lastSeenAt, diskState, replica } of leader.progress.values()) {
-    if (!isVoter || lastSeenAt < since) continue;
+  for (const { lastSeenAt, diskState, replica } of leader.voters.followers) {
+    if (lastSeenAt < since) continue;
     if (refuses(diskState, isValue)) full = [...(full ?? []), replica.node];
     else accepting++;
   }
-  return accepting < leader.quorum ? full : null;
+  return leader.voters.isQuorumWith(accepting) ? null : full;
 }
 
 /** Returns the message with which a leader refuses a command as `DISK_FULL`, or null if the disks have room for it. */

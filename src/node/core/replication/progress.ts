@@ -1,6 +1,6 @@
 /**
  * The leader's view of one other replica: how much of the log the replica has, which entries are in flight to
- * it, and when it last replied. leader.ts uses this state to decide what to send and what to commit.
+ * it, and when it last replied. log-sender.ts and voters.ts use this state to decide what to send and what to commit.
  * INVARIANT: `match` only grows within an epoch, and `next` > `match`.
  */
 
@@ -15,6 +15,9 @@ import type { SnapshotSender } from './snapshot-sender.ts';
  * resent.
  */
 export const APPEND_IN_FLIGHT_BYTES_MAX = 2 * 1024 * 1024;
+
+/** A learner must have responded within this time to count as caught up, or to cause write throttling. */
+export const RECENTLY_SEEN_MS = 2_000;
 
 /**
  * Defines how the leader sends entries to a follower. The states are those of etcd's Raft library, plus one
@@ -81,6 +84,7 @@ export class Progress {
    * The follower is known to have accepted this leader at this time or later. It is the time at which the
    * leader sent the newest append or read confirmation that the follower has answered without a higher
    * promise. Unlike `lastSeenAt`, it is safe to base a lease on, because a delayed reply cannot inflate it.
+   * Change it only through `Voters.recordContact`.
    */
   contactAt = Number.NEGATIVE_INFINITY;
 

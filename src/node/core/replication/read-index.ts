@@ -122,15 +122,15 @@ export class ReadIndex {
       startedAt: this.#host.now,
       sentAt: this.#host.now,
     };
-    if (this.#leader.isSelfVoter) round.grants.add(this.#replica.meta.replica);
+    if (this.#leader.voters.includesLeader) round.grants.add(this.#replica.meta.replica);
     this.#rounds.set(round.round, round);
     this.#sendConfirms(round);
     this.#tryCompleteRound(round, '');
   }
 
   #sendConfirms(round: Round): void {
-    for (const progress of this.#leader.progress.values()) {
-      if (!progress.isVoter || round.grants.has(progress.replica.id)) continue;
+    for (const progress of this.#leader.voters.followers) {
+      if (round.grants.has(progress.replica.id)) continue;
       this.#leader.send(progress.replica, {
         body: 'confirm',
         confirm: { round: round.round, commitIndex: this.#replica.log.commitIndex },
@@ -157,8 +157,7 @@ export class ReadIndex {
     const progress = this.#leader.progress.get(from);
     if (progress === undefined || !progress.isVoter) return;
     progress.lastSeenAt = this.#host.now;
-    if (granted)
-      progress.contactAt = Math.max(progress.contactAt, this.#recordGrant(progress.replica, round));
+    if (granted) this.#leader.voters.recordContact(progress, this.#recordGrant(progress.replica, round));
     else if (promiseEpoch > this.#leader.epoch) this.#leader.onHigherPromise(progress, promiseEpoch);
   }
 
@@ -176,7 +175,7 @@ export class ReadIndex {
 
   /** Completes a round if a quorum has confirmed it. `follower` is the node that has just replied, if any. */
   #tryCompleteRound(round: Round, follower: string): void {
-    if (round.grants.size < this.#leader.quorum) return;
+    if (round.grants.size < this.#leader.voters.quorum) return;
     for (const { handle } of round.reads)
       if (handle !== null) markReplicated(handle, this.#host.now, follower);
     this.#rounds.delete(round.round);

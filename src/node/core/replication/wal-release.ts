@@ -7,7 +7,8 @@
 import type { WantedEntries } from '../../wal/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Checkpoints } from './checkpoints.ts';
-import { type Leader, RECENTLY_SEEN_MS } from './leader.ts';
+import type { Leader } from './leader.ts';
+import { RECENTLY_SEEN_MS } from './progress.ts';
 
 interface ReleaseHost extends Pick<Host, 'now' | 'options' | 'diskReserve'> {
   leaderships(): readonly { readonly leader: Leader }[];

@@ -551,7 +551,8 @@ export class WritePath {
     }
     this.#ackAllWaiters = this.#ackAllWaiters.filter((waiter) => {
       if (waiter.handle.deadline > now) return true;
-      const { durableVoters: match, voters } = this.#leader.ackCount(waiter.result.index);
+      const match = this.#leader.voters.countDurable(waiter.result.index);
+      const voters = this.#leader.voters.all.length;
       const text = `${match} of ${voters} voters have the write`;
       const { epoch } = waiter.result;
       const receipt = { epoch, version: waiter.result.index, reached: match, voters };

@@ -153,7 +153,7 @@ export class ScrubRound {
     const { now, options } = this.#host;
     this.#nextAt = now + options.scrubIntervalMs;
     this.#results = new Map(
-      voters.map((voter) => [voter.id, { voter, hash: '', damaged: false, lastUpdateAt: now }] as const),
+      voters.all.map((voter) => [voter.id, { voter, hash: '', damaged: false, lastUpdateAt: now }] as const),
     );
     this.#diverged = [];
     this.#status = this.#requested ?? initialScrubStatus(this.#replica.partition);
@@ -162,7 +162,7 @@ export class ScrubRound {
     this.#beganAt = now;
     this.#fastestMs = Number.POSITIVE_INFINITY;
     this.#index = this.#leader.append({ kind: 'scrub' });
-    Object.assign(this.#status, { index: this.#index, voters: voters.length, reason: '' });
+    Object.assign(this.#status, { index: this.#index, voters: voters.all.length, reason: '' });
   }
 
   /** Records a replica's progress report or final result for the current round. */
@@ -229,7 +229,7 @@ export class ScrubRound {
     const hashed = results.filter(({ hash }) => hash !== '');
     const counts = new Map<string, number>();
     for (const { hash } of hashed) counts.set(hash, (counts.get(hash) ?? 0) + 1);
-    const quorumHash = [...counts].find(([, count]) => count >= this.#leader.quorum)?.[0];
+    const quorumHash = [...counts].find(([, count]) => count >= this.#leader.voters.quorum)?.[0];
     const mismatched = quorumHash === undefined ? [] : hashed.filter(({ hash }) => hash !== quorumHash);
     const damaged = results.filter((voterResult) => voterResult.damaged).map(({ voter }) => voter);
     const unresponsive = this.#pendingVoters().map(({ voter }) => voter);
