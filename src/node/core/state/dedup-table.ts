@@ -21,7 +21,10 @@
 
 import { Packr } from 'msgpackr';
 import { SESSION_SEQUENCES_MAX, SESSIONS_MAX } from '../../../common/limits.ts';
+import { readClientId } from './client-ids.ts';
 import type { Entry, RequestId } from './entry.ts';
+import type { EntryReader } from './entry-reader.ts';
+import { SeenRequests } from './seen-requests.ts';
 
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
@@ -51,11 +54,7 @@ interface Session {
   lastUse: number;
   /** The timestamp of the entry that added this client to the table. */
   readonly openedAt: number;
-  /**
-   * Maps each remembered sequence number to `index * 2 + (stored ? 1 : 0)`, where `index` is the log index of
-   * the request's entry, and `stored` says whether its result is a row in the store.
-   */
-  readonly seen: Map<number, number>;
+  readonly seen: SeenRequests;
 }
 
 /**
@@ -87,7 +86,7 @@ const REQUEST_BYTES = 40;
 const ARCHIVED_SESSIONS_PER_ENTRY = 1_024;
 const ARCHIVED_REQUESTS_PER_ENTRY = 65_536;
 
-/** The encoding of a session. `seen` alternates between the keys and the values of `Session.seen`. */
+/** The encoding of a session. `seen` is the result of `SeenRequests.toArray`. */
 type SessionFields = [lowWater: number, lastUse: number, openedAt: number, seen: number[]];
 
 /** A session that has left the table, to be written to the session archive. */
@@ -100,26 +99,20 @@ export interface ArchivedSession {
 }
 
 function toFields({ lowWater, lastUse, openedAt, seen }: Session): SessionFields {
-  return [lowWater, lastUse, openedAt, [...seen].flat()];
+  return [lowWater, lastUse, openedAt, seen.toArray()];
 }
 
-function fromFields([lowWater, lastUse, openedAt, flat]: SessionFields): Session {
-  const seen = new Map<number, number>();
-  for (let i = 0; i < flat.length; i += 2) seen.set(flat[i]!, flat[i + 1]!);
-  return { lowWater, lastUse, openedAt, seen };
+function fromFields([lowWater, lastUse, openedAt, seen]: SessionFields): Session {
+  return { lowWater, lastUse, openedAt, seen: SeenRequests.from(seen) };
 }
 
 function decodeSession(encoded: Uint8Array): Session {
   return fromFields(packr.unpack(encoded) as SessionFields);
 }
 
-function sequencesWithResults({ seen }: Session): number[] {
-  return [...seen].flatMap(([sequence, value]) => (value % 2 === 1 ? [sequence] : []));
-}
-
 /** Returns the sequence numbers of an encoded session's requests whose results are rows in the store. */
 export function storedSequences(session: Uint8Array): number[] {
-  return sequencesWithResults(decodeSession(session));
+  return decodeSession(session).seen.withResults();
 }
 
 /** Returns the number of requests that an encoded session remembers. */
@@ -183,7 +176,7 @@ export class DedupTable {
 
   /** Returns true if the table remembers that this request was decided. */
   remembers(client: string, sequence: number): boolean {
-    return this.#sessions.get(client)?.seen.has(sequence) ?? false;
+    return this.#sessions.get(client)?.seen.get(sequence) !== undefined;
   }
 
   /** Returns true if the table remembers this entry's request as decided at this entry's index. */
@@ -208,11 +201,24 @@ export class DedupTable {
     const seen = session.seen.get(id.sequence);
     if (seen !== undefined) return { kind: 'seen', index: Math.floor(seen / 2), stored: seen % 2 === 1 };
     if (id.sessionTime === 0) return { kind: 'unknown' };
-    if (session.openedAt - id.sessionTime > this.#limits.windowMs) return { kind: 'expired' };
-    if (id.sequence < session.lowWater) return { kind: 'expired' };
-    if (id.sequence - Math.max(session.lowWater, id.lowWater) >= this.#limits.sequencesMax * 2)
-      return { kind: 'expired' };
-    return { kind: 'new' };
+    return { kind: this.#admits(session, id.sequence, id.lowWater, id.sessionTime) ? 'new' : 'expired' };
+  }
+
+  /**
+   * Returns true if the client whose id begins at `clientIdAt` has a session in the table, and `lookup` would classify
+   * its request as new. Creates no objects.
+   */
+  isNew(bytes: Uint8Array, clientIdAt: number, sequence: number, lowWater: number, sessionTime: number): boolean {
+    const session = this.#sessions.get(readClientId(bytes, clientIdAt));
+    if (session === undefined || sessionTime === 0) return false;
+    const seen = session.seen.get(sequence);
+    return seen === undefined && this.#admits(session, sequence, lowWater, sessionTime);
+  }
+
+  /** Returns true if a request that a session does not remember cannot have taken effect, and may be tracked. */
+  #admits(session: Session, sequence: number, lowWater: number, sessionTime: number): boolean {
+    if (session.openedAt - sessionTime > this.#limits.windowMs || sequence < session.lowWater) return false;
+    return sequence - Math.max(session.lowWater, lowWater) < this.#limits.sequencesMax * 2;
   }
 
   /**
@@ -220,38 +226,31 @@ export class DedupTable {
    * `id.lowWater`, which the client has finished. Call it only after `lookup` has classified the request as
    * new. Returns the forgotten sequence numbers whose results are rows in the store.
    */
-  record(id: RequestId, index: number, stored: boolean, now: number): number[] {
+  record(id: RequestId, index: number, stored: boolean, now: number): readonly number[] {
     let session = this.#sessions.get(id.client);
     if (session === undefined) {
-      session = { lowWater: 1, lastUse: now, openedAt: now, seen: new Map() };
+      session = { lowWater: 1, lastUse: now, openedAt: now, seen: new SeenRequests() };
       this.#sessions.set(id.client, session);
     }
     session.lastUse = Math.max(session.lastUse, now);
-    session.seen.set(id.sequence, index * 2 + (stored ? 1 : 0));
-    this.#requestCount++;
-    return this.#raiseLowWater(session, Math.min(id.lowWater, id.sequence));
+    return this.#remember(session, id.sequence, id.lowWater, index * 2 + (stored ? 1 : 0));
   }
 
-  #raiseLowWater(session: Session, lowWater: number): number[] {
+  /** Works like `record` for a plain entry, for whose request `isNew` has returned true. */
+  recordPlain(entry: EntryReader): readonly number[] {
+    const session = this.#sessions.get(readClientId(entry.bytes, entry.clientIdAt))!;
+    session.lastUse = Math.max(session.lastUse, entry.timestamp);
+    return this.#remember(session, entry.sequence, entry.lowWater, entry.index * 2);
+  }
+
+  #remember(session: Session, sequence: number, lowWater: number, decision: number): readonly number[] {
     const { seen } = session;
-    const released: number[] = [];
-    const release = (sequence: number): void => {
-      const value = seen.get(sequence);
-      if (value === undefined) return;
-      seen.delete(sequence);
-      this.#requestCount--;
-      if (value % 2 === 1) released.push(sequence);
-    };
-    const from = session.lowWater;
-    if (lowWater <= from) return released;
-    session.lowWater = lowWater;
-    // The low-water mark usually advances only a little. In that case, visit just the sequence numbers
-    // between the old and the new mark, not the whole map.
-    if (lowWater - from <= seen.size) {
-      for (let sequence = from; sequence < lowWater; sequence++) release(sequence);
-    } else {
-      for (const sequence of seen.keys()) if (sequence < lowWater) release(sequence);
-    }
+    const sizeBefore = seen.size;
+    const mark = Math.min(lowWater, sequence);
+    if (mark > session.lowWater) session.lowWater = mark;
+    seen.add(sequence, decision);
+    const released = seen.forgetBelow(mark);
+    this.#requestCount += seen.size - sizeBefore;
     return released;
   }
 
@@ -265,7 +264,7 @@ export class DedupTable {
     for (const [client, session] of this.#sessions) {
       if (session.lastUse >= before) continue;
       this.#remove(client, session);
-      for (const [sequence, value] of session.seen) if (value % 2 === 1) released.push({ client, sequence });
+      for (const sequence of session.seen.withResults()) released.push({ client, sequence });
     }
     return released;
   }
@@ -317,7 +316,7 @@ export class DedupTable {
   #expiryOf(session: Session): number {
     const rounded =
       Math.ceil((session.lastUse + this.#limits.windowMs + 1) / EXPIRY_MODULUS) * EXPIRY_MODULUS;
-    return rounded + (32 - Math.clz32(sequencesWithResults(session).length));
+    return rounded + (32 - Math.clz32(session.seen.withResults().length));
   }
 
   #add(client: string, session: Session): void {
