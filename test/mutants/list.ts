@@ -11,6 +11,7 @@ import { CONTROLLER_MUTANTS } from './controller.ts';
 import { ELECTION_MUTANTS } from './election.ts';
 import { EXPIRY_MUTANTS } from './expiry.ts';
 import type { Mutant } from './mutant.ts';
+import { PLAIN_ENTRY_MUTANTS } from './plain-entries.ts';
 import { QUIESCENCE_MUTANTS } from './quiescence.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { RECOVERY_MUTANTS } from './recovery.ts';
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_MUTANTS,
   ...READ_MUTANTS,
   ...COALESCING_MUTANTS,
+  ...PLAIN_ENTRY_MUTANTS,
   ...QUIESCENCE_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...SESSION_ARCHIVE_MUTANTS,

@@ -84,7 +84,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'a get names the last decided entry, although its value was read earlier',
     breaks: [10],
-    edits: [{ in: 'Machine.read', call: 'indexOf', to: 'this.decidedIndex' }],
+    edits: [{ in: 'DecidedValues.read', call: 'indexOf', to: 'this.#owner.decidedIndex' }],
     simulation: 'plain',
     reason: /with seenIndex/,
   },

@@ -95,7 +95,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "a transaction's read counts as of the end of the store's read",
     breaks: ['G11'],
-    edits: [{ in: 'Machine.read', call: 'indexOf', to: 'this.mark.index' }],
+    edits: [{ in: 'DecidedValues.read', call: 'indexOf', to: 'this.#owner.decidedIndex' }],
     test: 'conflict with a put that was decided while the store was reading',
   },
   {

@@ -20,7 +20,14 @@ import {
   SoleVoterJump,
 } from './replication/index.ts';
 import { ReplicaScrubs } from './scrub/index.ts';
-import { type Entry, isSaltCommand, isTransactionCommand, userKey, type WriteResult } from './state/index.ts';
+import {
+  type Entry,
+  type EntryReader,
+  isSaltCommand,
+  isTransactionCommand,
+  userKey,
+  type WriteResult,
+} from './state/index.ts';
 import type { KeptWrites } from './transactions/index.ts';
 
 /**
@@ -68,6 +75,7 @@ export class ReplicaDriver {
   constructor(host: Host, start: ReplicaInit, shared: NodeResources) {
     const replica = new Replica(host, start, {
       onDecided: (entry, result) => this.#onDecided(entry, result),
+      onPlainDecided: (entry) => this.#onPlainDecided(entry),
       onDeposed: () => this.#onDeposed(),
       onSnapshotSwitch: () => this.scrubs.close(),
       onDamaged: (reason) => this.#onDamaged(reason),
@@ -285,6 +293,14 @@ export class ReplicaDriver {
       if (salting.isActive || isSaltCommand(entry.command)) salting.onDecided(entry);
     }
     if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);
+  }
+
+  #onPlainDecided(entry: EntryReader): void {
+    if (this.leadership === null) return;
+    const { writes, salting } = this.leadership;
+    const { index, epoch } = entry;
+    writes.onDecided(this.replica.log.entryAt(index), { kind: 'applied', index, epoch, counter: null });
+    if (salting.isActive) salting.onDecided(this.replica.log.entryAt(index));
   }
 
   // ---------------------------------------------------------------- leadership changes and shutdown

@@ -68,6 +68,7 @@ export async function redo(
     onDamaged: (reason) => raise(new DamagedRowError(reason)),
     onReadError: raise,
     onDecided: () => {},
+    onPlainDecided: () => {},
     countClientBytes: () => {},
     resume: () => {},
   });

@@ -1,10 +1,11 @@
 /**
  * Compares the store writes of replicas with the ghost. Every batch that advances the applied index carries
  * the values that the ghost has at that index, and a whole generation equals the ghost's state at its applied
- * index. So replicas at equal applied indexes have equal rows. Only the values and the applied mark are
- * checked.
+ * index. Each replica chooses at random whether it decides a plain entry in place or decodes it, so replicas are also
+ * compared with each other, byte for byte: each version of a value, and the whole state at equal applied indexes.
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
+import { crc32c } from '../../../src/common/crc32c.ts';
 import {
   type AppliedMark,
   decodeApplied,
@@ -14,7 +15,9 @@ import {
   stripRowChecksum,
   TABLE_EXPIRIES,
   TABLE_META,
+  TABLE_RESULTS,
   TABLE_VALUES,
+  versionOf,
 } from '../../../src/node/core/state/layout.ts';
 import type { StoreRow, StoreWrite } from '../../../src/node/store/contract.ts';
 import type { SimStore } from '../servers/sim-store.ts';
@@ -23,6 +26,8 @@ import type { GhostPartition, KeyState } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
 
 const NO_ROW = new Uint8Array(0);
+/** The tables whose rows depend only on the log. */
+const REPLICATED_TABLES = [TABLE_VALUES, TABLE_RESULTS, TABLE_EXPIRIES];
 
 interface StoreKey {
   readonly partition: number;
@@ -46,6 +51,8 @@ export class RowChecks {
   private readonly world: World;
   private readonly ghosts: readonly GhostPartition[];
   private readonly invariants: Invariants;
+  /** The first node that has stored each version of a value, or each whole state, and a checksum of its bytes. */
+  private readonly firstSeen = new Map<string, { readonly node: string; readonly checksum: number }>();
 
   constructor(world: World, ghosts: readonly GhostPartition[], invariants: Invariants) {
     this.invariants = invariants;
@@ -116,7 +123,20 @@ export class RowChecks {
       const missing = expected.filter((key) => !found.has(key)).join(', ');
       return `${node} p${partition} at ${mark.index} has ${values.length} rows of ${expected.length}: without ${missing}`;
     });
+    const checksum = parsed
+      .filter(({ key }) => REPLICATED_TABLES.includes(key.table))
+      .reduce((sum, { key, value }) => crc32c(value, crc32c(key.row, sum)), 0);
+    this.checkSameBytes(node, `the state of p${partition} at ${mark.epoch}:${mark.index}`, checksum);
     return mark.index;
+  }
+
+  private checkSameBytes(node: string, subject: string, checksum: number): void {
+    const first = this.firstSeen.get(subject) ?? { node, checksum };
+    this.firstSeen.set(subject, first);
+    this.world.check(
+      first.checksum === checksum,
+      () => `${node} and ${first.node} store other bytes for ${subject}`,
+    );
   }
 
   private checkMark(node: string, partition: number, mark: AppliedMark): void {
@@ -139,6 +159,10 @@ export class RowChecks {
         `${node} p${key.partition} at ${mark.index} has ${JSON.stringify(name)} = ${found}, ` +
         `committed is ${describeState(expected)}`,
     );
+    if (value === null) return;
+    const version = versionOf(value);
+    const entry = `${this.ghost(key.partition).epochAt(version)}:${version}`;
+    this.checkSameBytes(node, `${JSON.stringify(name)} of p${key.partition} at ${entry}`, crc32c(value));
   }
 
   private ghost(partition: number): GhostPartition {

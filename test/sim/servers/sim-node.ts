@@ -373,6 +373,8 @@ export class SimNode {
     const replicas = this.storage.open(this.boot, found);
     // The damage may be in the segments that were not read.
     if (wasTainted && summarized > 0) this.deps.invariants.markTainted(this.id);
+    // The choice of a path has a generator of its own, so that it does not shift the faults of a seed.
+    const paths = createRandom(world.seed + world.events);
     this.core = new NodeCore({
       ...options,
       nodeId: this.id,
@@ -380,6 +382,7 @@ export class SimNode {
       boot: this.boot,
       run: this.directory.format!.runs.at(-1)!,
       random: () => world.random.next(),
+      skipsBytePath: () => paths.integer(3) === 0,
     });
     const { store, topology } = this.directory;
     this.dispatch((core) => {

@@ -59,6 +59,8 @@ export interface NodeCoreOptions {
   readonly saltReadsPerSecond: number;
   readonly requestsMax: number;
   readonly requestBytesMax: number;
+  /** Returns true if a replica is to decode its next plain entry like any other. Only the simulation sets it. */
+  readonly skipsBytePath?: () => boolean;
 }
 
 /** The results of recovery: the replicas found in the WAL, a WAL reader, and the store for blocking reads. */

@@ -290,12 +290,12 @@ export class Follower {
 
   /**
    * Returns true if a new entry may be appended, and counts it against the disk. Adds the entry to `decoded` if it is not
-   * plain or depends on stored values.
+   * plain.
    */
   #accept(entry: EntryReader, append: Append, decoded: Entry[]): boolean {
-    const { host, partition } = this.#replica;
+    const { host, partition, machine } = this.#replica;
     // Decode before appending, so that an entry that this build cannot decode never enters the log.
-    const general = entry.isPlain && !entry.checksExpiry ? null : entry.toEntry();
+    const general = entry.isPlain ? null : entry.toEntry();
     // A follower that is short of disk space or memory rejects only client writes and key expiries. A
     // leader's other entries are few and small, and a failover cannot complete without the first entry of
     // the new epoch.
@@ -304,8 +304,10 @@ export class Follower {
       isDeferrable(entry.bytes, entry.start) &&
       !this.#admitToReserve(general ?? entry.toEntry(), append);
     if (this.#hasRejected) return false;
-    if (general === null) host.diskLedger.onPlainAppended(entry.end - entry.start);
-    else {
+    if (general === null) {
+      host.diskLedger.onPlainAppended(entry.end - entry.start);
+      machine.prefetchPlain(entry);
+    } else {
       host.diskLedger.onAppended(partition, general, entry.end - entry.start);
       decoded.push(general);
     }

@@ -171,7 +171,9 @@ export class Leader {
       this.#host.diskReserve.onRemoval(this.#host.now);
     }
     this.gates.onAppended(command, index);
-    replica.machine.prefetch(entry);
+    const appended = replica.log.read(index);
+    if (appended.isPlain) replica.machine.prefetchPlain(appended);
+    else replica.machine.prefetch(entry);
     replica.markDirty();
     return index;
   }

@@ -22,6 +22,7 @@ import type { ReplicaMeta } from '../../wal/index.ts';
 import type { CoreEvent, Host, PeerBody, RequestHandle } from '../host/index.ts';
 import {
   type Entry,
+  type EntryReader,
   guardLostKey,
   Machine,
   type MachineHooks,
@@ -42,6 +43,8 @@ const READ_WARNING_INTERVAL_MS = 10_000;
 export interface ReplicaEvents {
   /** Called after an entry is decided. `result` is null unless it has a request id or is a `prepare`. */
   onDecided(entry: Entry, result: WriteResult | null): void;
+  /** Called instead of `onDecided` for a plain write that has taken effect (`MachineHooks`). */
+  onPlainDecided(entry: EntryReader): void;
   /** Called after the replica has stopped being the leader. */
   onDeposed(): void;
   /** Called before the replica's state machine is replaced with that of an installed snapshot or of a jump. */
@@ -137,6 +140,8 @@ export class Replica {
       store: (effect) => host.store(effect),
       read: (read, isWanted) => host.read(isWanted ? guardLostKey(this.meta, read) : read, isWanted),
       onDecided: this.#events.onDecided,
+      onPlainDecided: this.#events.onPlainDecided,
+      skipsBytePath: host.options.skipsBytePath,
       onApplied: (index) => {
         assert(
           index <= this.log.commitIndex && index <= this.log.durableIndex,

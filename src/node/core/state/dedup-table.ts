@@ -208,7 +208,13 @@ export class DedupTable {
    * Returns true if the client whose id begins at `clientIdAt` has a session in the table, and `lookup` would classify
    * its request as new. Creates no objects.
    */
-  isNew(bytes: Uint8Array, clientIdAt: number, sequence: number, lowWater: number, sessionTime: number): boolean {
+  isNew(
+    bytes: Uint8Array,
+    clientIdAt: number,
+    sequence: number,
+    lowWater: number,
+    sessionTime: number,
+  ): boolean {
     const session = this.#sessions.get(readClientId(bytes, clientIdAt));
     if (session === undefined || sessionTime === 0) return false;
     const seen = session.seen.get(sequence);

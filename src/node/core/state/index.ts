@@ -105,7 +105,8 @@ export {
   keyToHex,
   lostKeyError,
 } from './lost-keys.ts';
-export { Machine, type MachineHooks, type MachineState } from './machine.ts';
+export { Machine, type MachineState } from './machine.ts';
+export type { MachineHooks } from './machine-hooks.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
 export { decodeEffects, holdsLargeValue, type KeyEffect, Outcomes, outcomeRow } from './outcomes.ts';
 export { buildGetReply, damagedReadError, readError, toClientValue } from './read-replies.ts';

@@ -30,8 +30,9 @@
  * key.
  */
 
-import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
+import { asBuffer, copyBytes, NO_BYTES, readU64, writeU32, writeU64 } from '../../../common/bytes.ts';
 import { crc32c, crc32cBetween } from '../../../common/crc32c.ts';
+import { assert } from '../../../common/errors.ts';
 
 export const TABLE_VALUES = 1;
 export const TABLE_RESULTS = 2;
@@ -45,9 +46,10 @@ export const TABLE_OUTCOMES = 7;
  * the length of its keyspace name, which is always less than 0xff.
  */
 export const INTERNAL_KEY_PREFIX = 0xff;
-const PREFIX_BYTES = 9;
+/** The size of a store key's partition, generation and table. */
+export const KEY_PREFIX_BYTES = 9;
 /** The store renews a large value without rewriting it only if this is at most its `HEAD_BYTES`. */
-const VALUE_HEADER_BYTES = 32;
+export const VALUE_HEADER_BYTES = 32;
 const VALUE_FORMAT = 1;
 const KINDS = ['', 'value', 'counter'] as const;
 
@@ -92,12 +94,31 @@ export function splitUserKey(bytes: Uint8Array): { keyspace: string; key: Uint8A
 
 /** Builds a store key. */
 export function storeKey(partition: number, generation: number, table: number, row: Uint8Array): Buffer {
-  const buffer = Buffer.allocUnsafe(PREFIX_BYTES + row.length);
-  buffer.writeUInt32BE(partition, 0);
-  buffer.writeUInt32BE(generation, 4);
-  buffer[8] = table;
-  buffer.set(row, PREFIX_BYTES);
+  const buffer = Buffer.allocUnsafe(KEY_PREFIX_BYTES + row.length);
+  buffer.set(row, writeKeyPrefix(buffer, 0, partition, generation, table));
   return buffer;
+}
+
+/** Writes the start of a store key at offset `at`, and returns the offset of its row key. */
+export function writeKeyPrefix(
+  bytes: Uint8Array,
+  at: number,
+  partition: number,
+  generation: number,
+  table: number,
+): number {
+  writeBigEndian(bytes, at, partition);
+  writeBigEndian(bytes, at + 4, generation);
+  bytes[at + 8] = table;
+  return at + KEY_PREFIX_BYTES;
+}
+
+/** Writes the low 32 bits of an integer, most significant byte first, so that keys sort by it. */
+function writeBigEndian(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24;
+  bytes[at + 1] = value >>> 16;
+  bytes[at + 2] = value >>> 8;
+  bytes[at + 3] = value;
 }
 
 /** Returns a store key without its partition and generation, which is the form that snapshots contain. */
@@ -117,7 +138,7 @@ export function tableOf(key: Uint8Array, at = 0): number | undefined {
 
 /** Returns the row key of a store key, which is the part after the table number. */
 export function rowKey(key: Uint8Array): Uint8Array {
-  return key.subarray(PREFIX_BYTES);
+  return key.subarray(KEY_PREFIX_BYTES);
 }
 
 /** Builds a store key by prefixing a relative key with a partition and a generation. */
@@ -198,12 +219,22 @@ export interface DueKey {
   readonly expiresAt: number;
 }
 
+/** The size of the time that precedes the user key in the key of an expiry row. */
+export const EXPIRY_TIME_BYTES = 8;
+
 /** Returns the key of a value's row in the expiry table. These keys sort by expiry time. */
 export function expiryRow(expiresAt: number, key: Uint8Array): Buffer {
-  const buffer = Buffer.allocUnsafe(8 + key.length);
-  buffer.writeBigUInt64BE(BigInt(expiresAt), 0);
-  buffer.set(key, 8);
+  const buffer = Buffer.allocUnsafe(EXPIRY_TIME_BYTES + key.length);
+  buffer.set(key, writeExpiryTime(buffer, 0, expiresAt));
   return buffer;
+}
+
+/** Writes the start of an expiry row's key at offset `at`, and returns the offset of its user key. */
+export function writeExpiryTime(bytes: Uint8Array, at: number, expiresAt: number): number {
+  assert(Number.isInteger(expiresAt) && expiresAt >= 0, 'an expiry time is a non-negative integer');
+  writeBigEndian(bytes, at, (expiresAt / 0x1_0000_0000) | 0);
+  writeBigEndian(bytes, at + 4, expiresAt | 0);
+  return at + EXPIRY_TIME_BYTES;
 }
 
 /** Splits the key of an expiry row into the expiry time and the user key. */
@@ -216,17 +247,55 @@ export function splitExpiryRow(row: Uint8Array): DueKey {
 /** Encodes a value for storage. The checksum also covers `row`, the row key under which it is stored. */
 export function encodeValue(row: Uint8Array, stored: StoredValue): Buffer {
   const buffer = Buffer.allocUnsafe(VALUE_HEADER_BYTES + stored.value.length);
-  buffer[0] = VALUE_FORMAT;
-  buffer[1] = KINDS.indexOf(stored.kind);
-  buffer[2] = stored.codec;
-  buffer[3] = 0;
-  buffer.writeUInt32LE(0, 4);
-  writeU64(buffer, 8, stored.version);
-  writeU64(buffer, 16, stored.epoch);
-  writeU64(buffer, 24, stored.expiresAt);
-  buffer.set(stored.value, VALUE_HEADER_BYTES);
+  const { kind, codec, version, epoch, expiresAt, value } = stored;
+  buffer.set(value, writeValueHeader(buffer, 0, kind, codec, version, epoch, expiresAt));
   buffer.writeUInt32LE(crc32c(buffer, crc32c(row)), 4);
   return buffer;
+}
+
+/** Writes the header of a value at offset `at`, with a checksum of 0. Returns the offset of the value's bytes. */
+export function writeValueHeader(
+  bytes: Uint8Array,
+  at: number,
+  kind: StoredValue['kind'],
+  codec: number,
+  version: number,
+  epoch: number,
+  expiresAt: number,
+): number {
+  bytes[at] = VALUE_FORMAT;
+  bytes[at + 1] = kind === 'value' ? 1 : 2;
+  bytes[at + 2] = codec;
+  bytes[at + 3] = 0;
+  writeU32(bytes, at + 4, 0);
+  writeU64(bytes, at + 8, version);
+  writeU64(bytes, at + 16, epoch);
+  writeU64(bytes, at + 24, expiresAt);
+  return at + VALUE_HEADER_BYTES;
+}
+
+/** Sets the checksum of the value in `[at, end)`, which follows its row key in `[keyAt, at)`. */
+export function sealValue(bytes: Uint8Array, keyAt: number, at: number, end: number): void {
+  writeU32(bytes, at + 4, crc32cBetween(bytes, keyAt, end) | 0);
+}
+
+/** Returns a copy of the value in `[at, end)`, which this process has just encoded. Does not verify it. */
+export function readValue(bytes: Uint8Array, at: number, end: number): StoredValue {
+  const value = Buffer.allocUnsafe(end - at - VALUE_HEADER_BYTES);
+  copyBytes(bytes, at + VALUE_HEADER_BYTES, end, value, 0);
+  return {
+    kind: bytes[at + 1] === 1 ? 'value' : 'counter',
+    codec: bytes[at + 2]!,
+    version: readU64(bytes, at + 8),
+    epoch: readU64(bytes, at + 16),
+    expiresAt: readValueExpiry(bytes, at),
+    value,
+  };
+}
+
+/** Returns the expiry time of the value at offset `at`, without verifying its checksum. */
+export function readValueExpiry(bytes: Uint8Array, at: number): number {
+  return readU64(bytes, at + 24);
 }
 
 /** Decodes and verifies a value; throws `DamagedRowError`. `value` is a view on `bytes`. */
@@ -277,6 +346,13 @@ export function addRowChecksum(row: Uint8Array, bytes: Uint8Array): Buffer {
   buffer.set(bytes, 4);
   buffer.writeUInt32LE(crc32c(bytes, crc32c(row)), 0);
   return buffer;
+}
+
+/** Writes what `addRowChecksum` returns at offset `at`, for the row key in `[keyAt, at)`. */
+export function sealRow(bytes: Uint8Array, keyAt: number, at: number, content = NO_BYTES): void {
+  const keyCrc = crc32cBetween(bytes, keyAt, at);
+  writeU32(bytes, at, (content.length === 0 ? keyCrc : crc32c(content, keyCrc)) | 0);
+  if (content.length > 0) bytes.set(content, at + ROW_CHECKSUM_BYTES);
 }
 
 /** Verifies and removes the checksum added by `addRowChecksum`. Throws `DamagedRowError`. */

@@ -3,22 +3,20 @@
  * The machine decides entries in log order, that is, computes their results (conditions, counters,
  * deduplication), and writes their effects to the store asynchronously. Decisions depend only on the log and
  * the store, so every replica makes the same ones. The machine knows nothing about leaders or clients; it
- * passes results to the `onDecided` hook.
+ * passes results to its hooks. It decides a plain entry where it lies in the log, and decodes any other.
  * INVARIANT: only entries that are committed and locally durable are decided; decidedIndex >= appliedIndex.
- * INVARIANT: `#overlay` holds exactly the decided writes that the store has not completed, so lookups check
- * it first.
  * INVARIANT: the bytes of stored values that entries read or copy count towards the node's `ValueBudget`.
  */
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
-import { assert } from '../../../common/errors.ts';
-import { CLIENT_ID_BYTES, VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
+import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import {
   SESSION_ARCHIVE_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
 } from '../../../common/protocol-versions.ts';
-import { DiskError } from '../../../disk/disk.ts';
-import type { StoreView, StoreWrite, ViewScope } from '../../store/index.ts';
+import type { RowBatch } from '../../../common/row-batch.ts';
+import type { DiskError } from '../../../disk/disk.ts';
+import type { StoreView, ViewScope } from '../../store/index.ts';
 import { encodeTrailer } from './applied-trailer.ts';
 import { applyRequest, type Dependency, hasImplicitOutcome, isBlind } from './apply.ts';
 import {
@@ -30,6 +28,8 @@ import {
 } from './apply-expiry.ts';
 import { applySalt } from './apply-salts.ts';
 import { applyStep, lacksPreparedRow, lockedDependencies } from './apply-transactions.ts';
+import { readClientId } from './client-ids.ts';
+import { DecidedValues, type ReadDone } from './decided-values.ts';
 import type { DedupTable } from './dedup-table.ts';
 import {
   type Entry,
@@ -38,68 +38,30 @@ import {
   isTransactionCommand,
   type RequestId,
 } from './entry.ts';
+import type { EntryReader } from './entry-reader.ts';
 import type { EpochStarts } from './epoch-starts.ts';
 import {
   type AppliedMark,
-  addRowChecksum,
-  DamagedRowError,
-  decodeValue,
   encodeApplied,
-  encodeValue,
-  expiryRow,
-  isBookkeepingKey,
   resultRow,
-  type StoredValue,
   storeKey,
   storeRange,
   TABLE_DEDUP,
   TABLE_EPOCHS,
-  TABLE_EXPIRIES,
   TABLE_META,
   TABLE_OUTCOMES,
   TABLE_RESULTS,
-  TABLE_VALUES,
 } from './layout.ts';
 import type { ReplicaLog } from './log.ts';
-import { NewExpiries } from './new-expiries.ts';
+import { decodeOrReportDamage, type MachineHooks } from './machine-hooks.ts';
+import type { NewExpiries } from './new-expiries.ts';
 import { encodeOutcome, type KeyEffect, type Outcomes, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
-import { PendingReads } from './pending-reads.ts';
-import { Prefetcher } from './prefetcher.ts';
 import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
+import { RowOverlay } from './row-overlay.ts';
 import type { SaltSets } from './salt-sets.ts';
 import { applySessionCommand, deleteExpiredResults, type SessionState } from './session-archive.ts';
-import type { StoreEffect, StoreRead } from './store-queue.ts';
 import type { TransactionState } from './transaction-state.ts';
-import type { ValueBudget } from './value-budget.ts';
-
-/** The callbacks that the state machine needs from its replica. */
-export interface MachineHooks {
-  readonly budget: ValueBudget;
-  store(effect: StoreEffect): void;
-  /**
-   * Queues a store read. `isWanted` is called when the read reaches the front of the queue, and the read is
-   * dropped if it returns false. A read without that callback runs before all reads that have one
-   * (store-queue.ts).
-   */
-  read(read: StoreRead, isWanted?: () => boolean): void;
-  /** Called after an entry is decided. `result` is null unless it has a request id or is a `prepare`. */
-  onDecided(entry: Entry, result: WriteResult | null): void;
-  /** Called when the store has written the effects of all entries up to `index`. */
-  onApplied(index: number): void;
-  /**
-   * Called when a committed write changes a value, with the size of its key (including keyspace) and value.
-   */
-  countClientBytes(bytes: number): void;
-  /**
-   * Called when a value that the next entry depends on has been read from the store, or the budget has room for
-   * that entry, so that the machine can continue to decide entries.
-   */
-  resume(): void;
-  onDamaged(reason: string): void;
-  /** Called when a store read that the machine needs has failed. */
-  onReadError(error: DiskError): void;
-}
 
 /** The initial state of a state machine, as of `mark`, the last entry that the store has applied. */
 export interface MachineState {
@@ -124,16 +86,10 @@ interface ResultRow {
   readonly isStored: boolean;
 }
 
-/** A decided write of a value. */
-interface ValueWrite extends KeyEffect {
-  /** True if only the value's metadata changes (`StoreWrite.isRenewal`). */
-  readonly isRenewal: boolean;
-}
-
 /** The contents of one write batch that was submitted to the store. */
 interface Batch {
   readonly index: number;
-  readonly values: ReadonlyMap<string, ValueWrite>;
+  readonly rows: RowBatch;
   readonly results: ReadonlyMap<string, ResultRow>;
   readonly withDedup: boolean;
   /** The batch's part of `ValueBudget.rewrittenBytes`. */
@@ -150,9 +106,9 @@ const BATCH_BYTES_MIN = 256 * 1024;
 
 /**
  * Startup must replay the log from the index at which the dedup table was last stored. To shorten that
- * replay, the table is also stored between checkpoints: a store batch includes it once the bytes of values
- * written since it was last stored reach this number times the table's entries (plus `DEDUP_ENTRIES_BASE`).
- * This adds about 1% to the bytes written.
+ * replay, the table is also stored between checkpoints: a store batch includes it once `DecidedValues.replayCost`
+ * reaches this number times the table's entries (plus `DEDUP_ENTRIES_BASE`). This adds at most about 1% to the
+ * bytes written.
  */
 const BYTES_PER_DEDUP_ENTRY = 1_024;
 const DEDUP_ENTRIES_BASE = 16;
@@ -180,42 +136,36 @@ export class Machine {
   #effects: KeyEffect[] | null = null;
   readonly #hooks: MachineHooks;
   readonly #sessions: SessionState;
-  readonly #overlay = new Overlay<ValueWrite>();
-  readonly #prefetcher: Prefetcher;
-  readonly #pendingReads = new PendingReads();
+  readonly #overlay: RowOverlay;
+  readonly #decided: DecidedValues;
   readonly #values: ExpiringValues = {
-    current: (key) => this.#current(key),
-    write: (key, stored) => this.#writeValue(key, stored),
-    removeExpiry: ({ key, expiresAt }) =>
-      this.#dirtyRows.push({ key: this.keyOf(TABLE_EXPIRIES, expiryRow(expiresAt, key)), value: null }),
+    current: (key) => this.#decided.current(key),
+    write: (key, stored) => {
+      this.#decided.write(key, stored);
+      this.#effects?.push({ key, stored });
+    },
+    removeExpiry: (row) => this.#decided.removeExpiry(row),
   };
   /**
    * The results of writes, kept for retries, that the store has not finished writing yet. They are keyed by
    * client id and sequence number.
    */
   readonly #results = new Overlay<ResultRow>();
-  /**
-   * The rows for the next store batch, other than values and the results of writes: for example, rows of the
-   * expiry table.
-   */
-  #dirtyRows: StoreWrite[] = [];
-  /** The bytes of values written since the last batch, including values that were overwritten again. */
-  #dirtyBytes = 0;
   /** The machine's part of `ValueBudget.rewrittenBytes`: in total, and of the entries since the last batch. */
   readonly #rewritten = { bytes: 0, dirtyBytes: 0 };
-  /** The bytes of values submitted to the store since the dedup table was last submitted. */
-  #bytesSinceDedup = 0;
   /**
    * A summary of the rows that were added to the expiry table since the leader last started to search it for
    * expired keys.
    */
-  readonly newExpiries = new NewExpiries();
+  readonly newExpiries: NewExpiries;
   /** The index of the last entry whose effects have been submitted to the store. */
   #submittedIndex: number;
   #isWaiting = false;
   #closed = false;
-  /** The index, epoch and log time of the last decided entry. */
-  mark: AppliedMark;
+  /** The index, epoch and timestamp of the last decided entry. Only the machine changes them. */
+  decidedIndex = 0;
+  decidedEpoch = 0;
+  logTime = 0;
   /** The index of the last entry whose effects the store has written. */
   appliedIndex: number;
   /** The log index as of which the dedup table was last written to the store. */
@@ -229,22 +179,16 @@ export class Machine {
     this.salts = state.salts;
     this.transactions = state.transactions;
     this.outcomes = state.outcomes;
-    this.mark = state.mark;
+    this.decidedIndex = state.mark.index;
+    this.decidedEpoch = state.mark.epoch;
+    this.logTime = state.mark.logTime;
     this.appliedIndex = state.mark.index;
     this.#submittedIndex = state.mark.index;
     this.checkpointIndex = state.checkpointIndex;
     this.#hooks = hooks;
-    this.#prefetcher = new Prefetcher(hooks.budget, this.#overlay, {
-      read: (key, done) => hooks.read({ kind: 'get', key: this.keyOf(TABLE_VALUES, key), done }),
-      decode: (key, bytes) => this.#decodeOrReportDamage(decodeValue, key, bytes),
-      onReadError: (error) => {
-        this.endTurn();
-        hooks.onReadError(error);
-      },
-      onRead: () => {
-        if (this.#isWaiting) hooks.resume();
-      },
-    });
+    this.#overlay = new RowOverlay(partition, generation);
+    this.#decided = new DecidedValues(this, this.#overlay, hooks);
+    this.newExpiries = this.#decided.newExpiries;
     this.#sessions = {
       dedup: state.dedup,
       values: this.#values,
@@ -252,8 +196,9 @@ export class Machine {
     };
   }
 
-  get decidedIndex(): number {
-    return this.mark.index;
+  /** The position of the last decided entry, as a new object. */
+  get mark(): AppliedMark {
+    return { index: this.decidedIndex, epoch: this.decidedEpoch, logTime: this.logTime };
   }
 
   /**
@@ -278,7 +223,7 @@ export class Machine {
   /** Closes the machine. The results of its pending store operations are ignored from now on. */
   close(): void {
     this.#closed = true;
-    this.#prefetcher.close();
+    this.#decided.close();
     this.endTurn();
     this.#countRewritten(-this.#rewritten.bytes);
   }
@@ -288,9 +233,17 @@ export class Machine {
     this.#hooks.budget.endTurn(this.#hooks);
   }
 
-  /** Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. */
+  /**
+   * Starts fetching the values that a newly appended entry depends on, so that deciding it need not wait. A plain entry
+   * goes to `prefetchPlain` instead.
+   */
   prefetch(entry: Pick<Entry, 'command' | 'checksExpiry' | 'removesExpiryRows'>): void {
-    this.#prefetcher.prefetch(entry);
+    this.#decided.prefetcher.prefetch(entry);
+  }
+
+  /** Works like `prefetch` for a plain entry. */
+  prefetchPlain(entry: EntryReader): void {
+    if (entry.checksExpiry) this.#decided.replacedExpiries.ensureFetched(entry);
   }
 
   /**
@@ -298,7 +251,8 @@ export class Machine {
    * Values that are still needed are fetched again.
    */
   clearFetched(): void {
-    this.#prefetcher.clear();
+    this.#decided.prefetcher.clear();
+    this.#decided.replacedExpiries.clear();
   }
 
   /**
@@ -307,33 +261,73 @@ export class Machine {
    */
   advance(log: ReplicaLog, limit: number): void {
     this.#isWaiting = false;
-    while (this.mark.index < limit) {
-      const entry = log.entryAt(this.mark.index + 1);
-      const dependencies = this.#dependenciesOf(entry);
-      const readsBytes = dependencies.length > 0 && dependencies.some(({ needsBytes }) => needsBytes);
-      if (readsBytes && !this.#hooks.budget.takeTurn(this.#hooks)) {
-        this.#isWaiting = true;
-        return;
-      }
-      if (dependencies.length > 0 && !this.#prefetcher.ensureAllFetched(dependencies)) {
-        this.#isWaiting = true;
-        return this.#prefetcher.fetchAhead(log, entry.index, limit);
-      }
-      if (dependencies.length > 0 && lacksPreparedRow(entry, this.#values, this.transactions))
-        return this.#hooks.onDamaged('the store has lost the prepared writes of a transaction');
-      if (entry.epoch !== this.mark.epoch) this.#startEpoch(entry);
-      this.mark = { index: entry.index, epoch: entry.epoch, logTime: entry.timestamp };
-      const dirtyBefore = this.#dirtyBytes;
-      const result = this.#decideAndRecord(entry);
-      if (readsBytes) {
-        this.#rewritten.dirtyBytes += this.#dirtyBytes - dirtyBefore;
-        this.#countRewritten(this.#dirtyBytes - dirtyBefore);
-        this.endTurn();
-      }
-      for (const { key } of dependencies) this.#prefetcher.release(toLatin1(key));
-      this.#hooks.onDecided(entry, result);
-      log.release(entry.index);
+    while (this.decidedIndex < limit) {
+      const index = this.decidedIndex + 1;
+      const entry = log.read(index);
+      const isDecided = this.#takesBytePath(entry)
+        ? this.#tryPlain(entry)
+        : this.#tryDecoded(log.entryAt(index));
+      if (!isDecided) return this.#fetchAhead(log, index, limit);
+      this.#decided.replacedExpiries.release(index);
+      // A small entry uses more memory decoded than encoded. Its bytes may stay in memory for followers.
+      log.release(index);
     }
+  }
+
+  /** Returns true for a plain entry whose request is new, in the current epoch, and of a client with a session. */
+  #takesBytePath(entry: EntryReader): boolean {
+    if (!entry.isPlain || entry.epoch !== this.decidedEpoch || this.#hooks.skipsBytePath?.()) return false;
+    return this.dedup.isNew(entry.bytes, entry.clientIdAt, entry.sequence, entry.lowWater, entry.sessionTime);
+  }
+
+  /** Decides a plain entry in place. Returns false if it must wait. */
+  #tryPlain(entry: EntryReader): boolean {
+    if (entry.checksExpiry && !this.#decided.replacedExpiries.ensureFetched(entry)) return this.#wait();
+    this.decidedIndex = entry.index;
+    this.logTime = entry.timestamp;
+    this.#decided.writePlain(entry);
+    const released = this.dedup.recordPlain(entry);
+    if (released.length > 0) this.#deleteResults(readClientId(entry.bytes, entry.clientIdAt), released);
+    this.#hooks.onPlainDecided(entry);
+    return true;
+  }
+
+  /** Decides any entry. Returns false if it must wait, or if the replica is damaged. */
+  #tryDecoded(entry: Entry): boolean {
+    const { prefetcher } = this.#decided;
+    const dependencies = this.#dependenciesOf(entry);
+    const readsBytes = dependencies.length > 0 && dependencies.some(({ needsBytes }) => needsBytes);
+    if (readsBytes && !this.#hooks.budget.takeTurn(this.#hooks)) return this.#wait();
+    if (dependencies.length > 0 && !prefetcher.ensureAllFetched(dependencies)) return this.#wait();
+    if (dependencies.length > 0 && lacksPreparedRow(entry, this.#values, this.transactions)) {
+      this.#hooks.onDamaged('the store has lost the prepared writes of a transaction');
+      return false;
+    }
+    if (entry.epoch !== this.decidedEpoch) this.#startEpoch(entry);
+    this.decidedIndex = entry.index;
+    this.logTime = entry.timestamp;
+    const dirtyBefore = this.#decided.dirtyBytes;
+    const result = this.#decideAndRecord(entry);
+    if (readsBytes) {
+      this.#rewritten.dirtyBytes += this.#decided.dirtyBytes - dirtyBefore;
+      this.#countRewritten(this.#decided.dirtyBytes - dirtyBefore);
+      this.endTurn();
+    }
+    for (const { key } of dependencies) prefetcher.release(toLatin1(key));
+    this.#hooks.onDecided(entry, result);
+    return true;
+  }
+
+  #wait(): false {
+    this.#isWaiting = true;
+    return false;
+  }
+
+  /** While the entry at index `waiting` waits, starts the store reads that the entries after it need. */
+  #fetchAhead(log: ReplicaLog, waiting: number, limit: number): void {
+    if (!this.#isWaiting) return;
+    this.#decided.prefetcher.fetchAhead(log, waiting, limit);
+    this.#decided.replacedExpiries.fetchAhead(log, waiting, limit);
   }
 
   #countRewritten(bytes: number): void {
@@ -356,40 +350,12 @@ export class Machine {
     return entry.removesExpiryRows === true ? removingExpiryRows(this.#values) : this.#values;
   }
 
-  /**
-   * Returns the current value of a key, which must have a decided write that is still in memory (`#overlay`),
-   * or have been read from the store already. A value from the store includes its bytes only if they were
-   * requested.
-   */
-  #current(key: Uint8Array): StoredValue | null {
-    const name = toLatin1(key);
-    const written = this.#overlay.get(name);
-    if (written !== undefined) return written.stored;
-    const fetched = this.#prefetcher.get(name);
-    assert(fetched !== undefined, 'a value is fetched before a write that depends on it is decided');
-    return fetched;
-  }
-
-  #decodeOrReportDamage<T>(
-    decode: (row: Uint8Array, bytes: Uint8Array) => T,
-    row: Uint8Array,
-    bytes?: Uint8Array,
-  ) {
-    if (bytes === undefined) return null;
-    try {
-      return decode(row, bytes);
-    } catch (error) {
-      if (!(error instanceof DamagedRowError)) throw error;
-      this.#hooks.onDamaged(error.message);
-      return 'damaged' as const;
-    }
-  }
-
   // ---------------------------------------------------------------- decisions
 
   #startEpoch({ index, epoch }: Entry): void {
+    this.decidedEpoch = epoch;
     this.epochs.add(index, epoch);
-    this.#pushRow(TABLE_EPOCHS, NO_BYTES, this.epochs.encode());
+    this.#overlay.writeRow(TABLE_EPOCHS, NO_BYTES, this.epochs.encode());
   }
 
   /**
@@ -407,14 +373,9 @@ export class Machine {
     if (entry.command.kind === 'commit' && result?.kind === 'applied') row ??= Buffer.alloc(0);
     if (row !== null) {
       this.outcomes.set(entry.index, row);
-      this.#pushRow(TABLE_OUTCOMES, outcomeRow(entry.index), row);
+      this.#overlay.writeRow(TABLE_OUTCOMES, outcomeRow(entry.index), row);
     }
     return result;
-  }
-
-  #pushRow(table: number, row: Uint8Array, bytes: Uint8Array): void {
-    const key = this.keyOf(table, row);
-    this.#dirtyRows.push({ key, value: addRowChecksum(row, bytes) });
   }
 
   #decide(entry: Entry): WriteResult | null {
@@ -456,30 +417,13 @@ export class Machine {
         ? applyStep(command, entry, values, this.transactions)!
         : apply(entry, values);
     const released = this.dedup.record(requestId, entry.index, conditional, entry.timestamp);
-    for (const sequence of released) this.#writeResult(requestId.client, sequence, null);
+    this.#deleteResults(requestId.client, released);
     if (conditional) this.#writeResult(requestId.client, requestId.sequence, result);
     return result;
   }
 
-  /** Returns true if large `bytes` are those of a key's current value, so that writing them changes only its metadata. */
-  #hasBytes(name: string, bytes: Uint8Array): boolean {
-    if (bytes.length < VALUE_LOG_BYTES_MIN) return false;
-    return (this.#overlay.get(name)?.stored ?? this.#prefetcher.get(name))?.value === bytes;
-  }
-
-  #writeValue(key: Uint8Array, stored: StoredValue | null): void {
-    const name = toLatin1(key);
-    assert(!this.transactions.isLocked(name), 'no entry writes a key that a transaction has locked');
-    const write = { key, stored, isRenewal: stored !== null && this.#hasBytes(name, stored.value) };
-    this.#overlay.waiting.set(name, write);
-    this.#pendingReads.recordWrite(name, this.mark.index, stored);
-    this.#prefetcher.onWriteDecided(name);
-    this.#effects?.push(write);
-    this.#dirtyBytes += stored?.value.length ?? 0;
-    if (!isBookkeepingKey(key)) this.#hooks.countClientBytes(key.length + (stored?.value.length ?? 0));
-    if (stored === null || stored.expiresAt === 0) return;
-    this.#pushRow(TABLE_EXPIRIES, expiryRow(stored.expiresAt, key), NO_BYTES);
-    this.newExpiries.add(key, stored.expiresAt);
+  #deleteResults(client: string, sequences: readonly number[]): void {
+    for (const sequence of sequences) this.#writeResult(client, sequence, null);
   }
 
   /**
@@ -502,7 +446,7 @@ export class Machine {
    * next batch. Returns true if it submitted a batch.
    */
   flush(): boolean {
-    const isDue = this.#overlay.batches === 0 && this.#submittedIndex < this.mark.index;
+    const isDue = this.#overlay.batchesInFlight === 0 && this.#submittedIndex < this.decidedIndex;
     if (isDue) this.#writeBatch(false);
     return isDue;
   }
@@ -513,8 +457,8 @@ export class Machine {
    * recovery replays missing writes from the WAL.
    */
   flushIfLarge(): void {
-    const rows = this.#overlay.waiting.size + this.#results.waiting.size + this.#dirtyRows.length;
-    if (rows >= BATCH_ROWS_MIN || this.#dirtyBytes >= BATCH_BYTES_MIN) this.flush();
+    const rows = this.#overlay.waitingRows + this.#results.waiting.size;
+    if (rows >= BATCH_ROWS_MIN || this.#decided.dirtyBytes >= BATCH_BYTES_MIN) this.flush();
   }
 
   /**
@@ -549,54 +493,37 @@ export class Machine {
 
   /** Submits all decided writes to the store, so that a view that is opened next shows the decided state. */
   submitDecided(): void {
-    if (this.#submittedIndex < this.mark.index) this.#writeBatch(false);
+    if (this.#submittedIndex < this.decidedIndex) this.#writeBatch(false);
   }
 
   #writeBatch(needsDedup: boolean): void {
     const { mark, dedup } = this;
-    this.#bytesSinceDedup += this.#dirtyBytes;
     const entries = dedup.size + dedup.requests + DEDUP_ENTRIES_BASE;
-    const withDedup = needsDedup || this.#bytesSinceDedup >= entries * BYTES_PER_DEDUP_ENTRY;
-    if (withDedup) this.#bytesSinceDedup = 0;
-    const values = this.#overlay.take();
-    this.#pushRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.encodeCoverage(mark.index));
-    this.#pushRow(TABLE_META, NO_BYTES, encodeApplied(mark, encodeTrailer(this)));
-    if (withDedup) this.#pushRow(TABLE_DEDUP, NO_BYTES, this.dedup.encode(mark.index));
-    const batch = this.#dirtyRows;
+    const withDedup = needsDedup || this.#decided.replayCost >= entries * BYTES_PER_DEDUP_ENTRY;
+    if (withDedup) this.#decided.replayCost = 0;
+    this.#overlay.writeRow(TABLE_OUTCOMES, NO_BYTES, this.outcomes.encodeCoverage(mark.index));
+    this.#overlay.writeRow(TABLE_META, NO_BYTES, encodeApplied(mark, encodeTrailer(this)));
+    if (withDedup) this.#overlay.writeRow(TABLE_DEDUP, NO_BYTES, dedup.encode(mark.index));
     const results = this.#results.take();
-    this.#dirtyRows = [];
-    this.#dirtyBytes = 0;
-    const rewrittenBytes = this.#rewritten.dirtyBytes;
-    this.#rewritten.dirtyBytes = 0;
-    for (const { key: row, stored, isRenewal } of values.values()) {
-      const key = this.keyOf(TABLE_VALUES, row);
-      batch.push({ key, value: stored === null ? null : encodeValue(row, stored), isRenewal });
-    }
     for (const [name, { result }] of results) {
       const row = resultRow(name.slice(0, CLIENT_ID_BYTES), Number(name.slice(CLIENT_ID_BYTES)));
-      const value = result === null ? null : addRowChecksum(row, encodeResult(result));
-      batch.push({ key: this.keyOf(TABLE_RESULTS, row), value });
+      this.#overlay.writeRow(TABLE_RESULTS, row, result === null ? null : encodeResult(result));
     }
+    const rows = this.#overlay.take();
+    const batch = { index: mark.index, rows, results, withDedup, rewrittenBytes: this.#rewritten.dirtyBytes };
+    this.#decided.dirtyBytes = 0;
+    this.#rewritten.dirtyBytes = 0;
     this.#submittedIndex = mark.index;
-    this.#hooks.store({
-      kind: 'write',
-      batch,
-      done: (error) =>
-        this.#onBatchWritten(error, { index: mark.index, values, results, withDedup, rewrittenBytes }),
-    });
+    this.#hooks.store({ kind: 'write', batch: rows, done: (error) => this.#onBatchWritten(error, batch) });
   }
 
-  #onBatchWritten(
-    error: DiskError | null,
-    { index, values, results, withDedup, rewrittenBytes }: Batch,
-  ): void {
+  #onBatchWritten(error: DiskError | null, { index, rows, results, withDedup, rewrittenBytes }: Batch): void {
     if (this.#closed) return;
     if (error !== null) throw error;
-    this.#overlay.finish(values);
+    this.#overlay.finish(rows, (values) => this.#decided.onBatchWritten(values));
     this.#results.finish(results);
     this.appliedIndex = index;
     if (withDedup) this.checkpointIndex = index;
-    this.#prefetcher.onBatchWritten(values);
     this.#hooks.onApplied(index);
     this.#countRewritten(-rewrittenBytes);
     this.flushIfLarge();
@@ -610,37 +537,8 @@ export class Machine {
    * the read is queued, the read is dropped and `done` is never called. If `isWanted` is null, the read runs
    * before all reads that can be dropped.
    */
-  read(
-    key: Uint8Array,
-    isWanted: (() => boolean) | null,
-    done: (error: DiskError | null, value: StoredValue | null, index: number) => void,
-  ): void {
-    const name = toLatin1(key);
-    const written = this.#overlay.get(name);
-    if (written !== undefined) return done(null, written.stored, this.mark.index);
-    const pending = this.#pendingReads.begin(name, this.mark.index);
-    const read: StoreRead = {
-      kind: 'get',
-      key: this.keyOf(TABLE_VALUES, key),
-      done: (error, bytes) => {
-        this.#pendingReads.end(pending);
-        // A closed machine was replaced by a snapshot or dropped, and its rows are being deleted. A missing
-        // row therefore does not mean that the key is absent.
-        if (this.#closed)
-          return done(new DiskError('EOTHER', 'the data of this replica is no longer in use'), null, 0);
-        if (error !== null && error.code === 'EIO') this.#hooks.onDamaged(error.message);
-        if (error !== null) return done(error, null, 0);
-        const value = this.#decodeOrReportDamage(decodeValue, key, bytes);
-        if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null, 0);
-        else done(null, value, this.#pendingReads.indexOf(pending, value));
-      },
-    };
-    if (isWanted === null) return this.#hooks.read(read);
-    this.#hooks.read(read, () => {
-      if (isWanted()) return true;
-      this.#pendingReads.end(pending);
-      return false;
-    });
+  read(key: Uint8Array, isWanted: (() => boolean) | null, done: ReadDone): void {
+    this.#decided.read(key, isWanted, done);
   }
 
   /**
@@ -660,7 +558,7 @@ export class Machine {
           this.#hooks.onReadError(error);
           return done(null, error);
         }
-        const result = this.#decodeOrReportDamage(decodeResultRow, row, bytes);
+        const result = decodeOrReportDamage(this.#hooks, decodeResultRow, row, bytes);
         done(result === 'damaged' ? null : result);
       },
     });

@@ -21,11 +21,11 @@ export class NewExpiries implements ExpirySummary {
   rows = 0;
   bytes = 0;
 
-  /** Adds the expiry row of a user key to the summary. */
-  add(key: Uint8Array, expiresAt: number): void {
+  /** Adds the expiry row of a user key of `keyBytes` to the summary. */
+  add(keyBytes: number, expiresAt: number): void {
     this.earliest = Math.min(this.earliest, expiresAt);
     this.rows += 1;
-    this.bytes += key.length + EXPIRY_ROW_BYTES;
+    this.bytes += keyBytes + EXPIRY_ROW_BYTES;
   }
 
   /** Returns the summary, and starts a new one. */

@@ -21,7 +21,7 @@ function decide(log: string[][], pending: PendingReads) {
     let state = states.at(-1) ?? null;
     for (const write of writes) {
       state = write === 'put' ? ({ version: index } as StoredValue) : null;
-      pending.recordWrite('key', index, state);
+      if (pending.isAffected(state === null)) pending.recordWrite('key', index, state === null);
     }
     states.push(state);
     reads.push(pending.begin('key', index));
@@ -49,9 +49,9 @@ it.each([0, 1, 2])('records deletions for the other reads after read %i has ende
   const pending = new PendingReads();
   const reads = ['a', 'b', 'a'].map((name) => pending.begin(name, 1));
   pending.end(reads.splice(ended, 1)[0]!);
-  pending.recordWrite('a', 2, null);
-  pending.recordWrite('b', 3, null);
-  pending.recordWrite('not being read', 4, null);
+  pending.recordWrite('a', 2, true);
+  pending.recordWrite('b', 3, true);
+  pending.recordWrite('not being read', 4, true);
   for (const read of reads) {
     expect(pending.indexOf(read, null)).toBe(read.name === 'a' ? 2 : 3);
     pending.end(read);

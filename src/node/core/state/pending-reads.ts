@@ -78,13 +78,18 @@ export class PendingReads {
     this.#untracked[last.position] = last;
   }
 
-  /** Records that the entry at `index` wrote a key, or deleted it if `stored` is null. */
-  recordWrite(name: string, index: number, stored: StoredValue | null): void {
-    if (stored === null) this.#trackAll();
+  /** Returns false if `recordWrite` would do nothing, whatever the key is. */
+  isAffected(isDeletion: boolean): boolean {
+    return isDeletion ? !this.isEmpty : this.#keys.size > 0;
+  }
+
+  /** Records that the entry at `index` wrote or deleted a key. */
+  recordWrite(name: string, index: number, isDeletion: boolean): void {
+    if (isDeletion) this.#trackAll();
     const tracked = this.#keys.size === 0 ? undefined : this.#keys.get(name);
     if (tracked === undefined) return;
     if (tracked.deletionIndex === index) tracked.deletionIndex = tracked.previousDeletionIndex;
-    if (stored !== null) return;
+    if (!isDeletion) return;
     tracked.previousDeletionIndex = tracked.deletionIndex;
     tracked.deletionIndex = index;
   }

@@ -12,12 +12,12 @@ import { entryDependencies } from './apply-expiry.ts';
 import type { Entry } from './entry.ts';
 import type { StoredValue } from './layout.ts';
 import type { ReplicaLog } from './log.ts';
-import type { KeyEffect } from './outcomes.ts';
-import type { Overlay } from './overlay.ts';
+import type { BatchValues, RowOverlay } from './row-overlay.ts';
 import type { StoreRead } from './store-queue.ts';
 import { FetchedValues, type ValueBudget } from './value-budget.ts';
 
-const FETCH_AHEAD_ENTRIES = 64;
+/** While an entry waits for a store read, the reads of this many entries after it are started too. */
+export const FETCH_AHEAD_ENTRIES = 64;
 
 /** The callbacks that a prefetcher needs from its state machine. */
 export interface PrefetcherHooks {
@@ -31,7 +31,7 @@ export interface PrefetcherHooks {
 }
 
 /** The decided writes that the store has not completed. Their keys need not be read. */
-type UnwrittenValues = Pick<Overlay<KeyEffect>, 'get'>;
+type UnwrittenValues = Pick<RowOverlay, 'has'>;
 
 interface Fetch {
   /**
@@ -80,6 +80,11 @@ export class Prefetcher {
     this.#fetched = new FetchedValues(budget);
   }
 
+  /** True while a store read is running. */
+  get isFetching(): boolean {
+    return this.#fetching.size > 0;
+  }
+
   /** Returns the fetched value of a key: null if the key is absent, and undefined if it has not been fetched. */
   get(name: string): StoredValue | null | undefined {
     return this.#fetched.get(name);
@@ -110,7 +115,7 @@ export class Prefetcher {
 
   /** Makes a running read of this key discard its result, because a write of the key has been decided. */
   onWriteDecided(name: string): void {
-    const fetch = this.#fetching.size === 0 ? undefined : this.#fetching.get(name);
+    const fetch = this.#fetching.get(name);
     if (fetch !== undefined) fetch.stale = true;
   }
 
@@ -119,25 +124,28 @@ export class Prefetcher {
    * in memory. Values that were read earlier for the batch's keys are outdated, and undecided entries may
    * depend on the new ones.
    */
-  onBatchWritten(values: ReadonlyMap<string, KeyEffect>): void {
+  onBatchWritten(batch: BatchValues): void {
     if (this.#dependentCounts.size + this.#fetched.size === 0) return;
-    for (const [name, { stored }] of values) {
-      if (this.#dependentCounts.has(name)) this.#fetched.set(name, stripValueBytes(stored));
+    batch.forEachName((name, row) => {
+      if (this.#dependentCounts.has(name)) this.#fetched.set(name, stripValueBytes(batch.valueAt(row)));
       else this.#fetched.delete(name);
-    }
+    });
   }
 
   /**
    * While the entry at index `waiting` waits for a store read, starts the reads that the entries after it need, up
-   * to index `limit`. This matters for entries recovered at startup, whose values were never prefetched.
+   * to index `limit`. This matters for entries recovered at startup, whose values were never prefetched. Plain entries
+   * are left to replaced-expiries.ts.
    */
   fetchAhead(log: ReplicaLog, waiting: number, limit: number): void {
     // Every value that arrives resumes the machine. Going through the entries each time would take quadratic time.
     if (this.#fetchedAheadAt === waiting) return;
     this.#fetchedAheadAt = waiting;
     const last = Math.min(limit, waiting + FETCH_AHEAD_ENTRIES);
-    for (let index = waiting + 1; index <= last; index++)
+    for (let index = waiting + 1; index <= last; index++) {
+      if (log.read(index).isPlain) continue;
       this.ensureAllFetched(entryDependencies(log.entryAt(index)).filter(({ needsBytes }) => !needsBytes));
+    }
   }
 
   /**
@@ -162,7 +170,7 @@ export class Prefetcher {
   }
 
   #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): boolean {
-    if (this.#overlay.get(name) !== undefined) return true;
+    if (this.#overlay.has(key)) return true;
     const fetched = this.#fetched.get(name);
     if (fetched !== undefined && (!needsBytes || fetched === null || fetched.value !== NO_BYTES)) return true;
     this.#fetch(name, key, needsBytes, isAwaited);

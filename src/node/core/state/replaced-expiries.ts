@@ -1,0 +1,143 @@
+/**
+ * Finds the expiry times of the values that undecided plain entries will replace. A put with a time to live needs that
+ * time to delete the old value's expiry row (apply-expiry.ts). It needs nothing else of the value, so this costs far
+ * less than prefetcher.ts, which serves all other entries.
+ * INVARIANT: a known expiry time is that of the key's value in the store, unless the overlay has a row of the key.
+ */
+import { assert } from '../../../common/errors.ts';
+import type { DiskError } from '../../../disk/disk.ts';
+import type { EntryReader } from './entry-reader.ts';
+import { KEY_PREFIX_BYTES } from './layout.ts';
+import type { ReplicaLog } from './log.ts';
+import { FETCH_AHEAD_ENTRIES } from './prefetcher.ts';
+import { type BatchValues, type RowOverlay, UNKNOWN_EXPIRY } from './row-overlay.ts';
+import type { StoreRead } from './store-queue.ts';
+
+/** The callbacks that `ReplacedExpiries` needs from its state machine. */
+export interface ReplacedExpiriesHooks {
+  /** Returns the store key of the user key in `[start, end)`. */
+  keyOf(bytes: Uint8Array, start: number, end: number): Uint8Array;
+  read(read: StoreRead): void;
+  /** Verifies a value that was read, and returns its expiry time. Reports a damaged value, and returns null for it. */
+  decode(key: Uint8Array, bytes: Uint8Array): number | null;
+  onReadError(error: DiskError): void;
+  /** Called when the last read of an entry has ended. */
+  onRead(): void;
+}
+
+/** The value that one put will replace. */
+interface Replaced {
+  readonly storeKey: Uint8Array;
+  /** UNKNOWN_EXPIRY until the store has returned the value, or has written a batch with the key. */
+  expiresAt: number;
+}
+
+/** The values that one entry will replace. */
+interface EntryReads {
+  /** The entry's epoch, which tells it apart from a truncated entry at the same index. */
+  readonly epoch: number;
+  /** By item. Null for an item that sets no expiry time. */
+  readonly values: (Replaced | null)[];
+  pendingReads: number;
+}
+
+/** Reads replaced expiry times for one state machine. */
+export class ReplacedExpiries {
+  readonly #overlay: Pick<RowOverlay, 'expiryOf'>;
+  readonly #hooks: ReplacedExpiriesHooks;
+  readonly #byIndex = new Map<number, EntryReads>();
+  /** The last index that `fetchAhead` has visited. */
+  #fetchedAheadTo = 0;
+  #closed = false;
+
+  constructor(overlay: Pick<RowOverlay, 'expiryOf'>, hooks: ReplacedExpiriesHooks) {
+    this.#overlay = overlay;
+    this.#hooks = hooks;
+  }
+
+  /** Returns true if `expiryOf` can answer for a plain entry that checks expiry. Otherwise starts the reads. */
+  ensureFetched(entry: EntryReader): boolean {
+    const known = this.#byIndex.get(entry.index);
+    if (known?.epoch === entry.epoch) return known.pendingReads === 0;
+    const { bytes, items, index } = entry;
+    const reads: EntryReads = { epoch: entry.epoch, values: new Array(items.count), pendingReads: 0 };
+    this.#byIndex.set(index, reads);
+    for (let item = 0; item < items.count; item++) {
+      reads.values[item] = null;
+      if (!items.isPut(item) || items.expiry(item) === 0) continue;
+      const start = items.userKeyStart(item);
+      const end = items.keyEnd(item);
+      const value = { storeKey: this.#hooks.keyOf(bytes, start, end), expiresAt: UNKNOWN_EXPIRY };
+      reads.values[item] = value;
+      if (this.#overlay.expiryOf(bytes, start, end) === UNKNOWN_EXPIRY) this.#read(index, reads, value);
+    }
+    return reads.pendingReads === 0;
+  }
+
+  #read(index: number, reads: EntryReads, value: Replaced): void {
+    reads.pendingReads++;
+    const done: StoreRead['done'] = (error, bytes) => {
+      if (this.#closed) return;
+      if (error !== null) {
+        this.release(index);
+        return this.#hooks.onReadError(error);
+      }
+      const expiresAt = bytes === undefined ? 0 : this.#hooks.decode(value.storeKey, bytes);
+      if (expiresAt === null) return;
+      // A batch that has finished during the read may be newer than the result.
+      if (value.expiresAt === UNKNOWN_EXPIRY) value.expiresAt = expiresAt;
+      if (--reads.pendingReads === 0) this.#hooks.onRead();
+    };
+    this.#hooks.read({ kind: 'get', key: value.storeKey, done });
+  }
+
+  /**
+   * While the entry at index `waiting` waits, starts the reads of the entries after it, up to index `limit`. This
+   * matters for entries recovered at startup, which were never prefetched.
+   */
+  fetchAhead(log: ReplicaLog, waiting: number, limit: number): void {
+    const last = Math.min(limit, waiting + FETCH_AHEAD_ENTRIES);
+    for (let index = Math.max(waiting, this.#fetchedAheadTo) + 1; index <= last; index++) {
+      const entry = log.read(index);
+      if (entry.isPlain && entry.checksExpiry) this.ensureFetched(entry);
+      this.#fetchedAheadTo = index;
+    }
+  }
+
+  /** Returns the expiry time that the key of a put has now, or 0. `ensureFetched` must have returned true. */
+  expiryOf(entry: EntryReader, item: number): number {
+    const { bytes, items } = entry;
+    const written = this.#overlay.expiryOf(bytes, items.userKeyStart(item), items.keyEnd(item));
+    if (written !== UNKNOWN_EXPIRY) return written;
+    const { expiresAt } = this.#byIndex.get(entry.index)!.values[item]!;
+    assert(expiresAt !== UNKNOWN_EXPIRY, 'an expiry time is fetched before its value is replaced');
+    return expiresAt;
+  }
+
+  /** Takes over the expiry times of a batch that the store has written, and that now leaves the overlay. */
+  onBatchWritten(batch: BatchValues): void {
+    if (this.#byIndex.size === 0) return;
+    for (const { values } of this.#byIndex.values()) {
+      for (const value of values) {
+        if (value === null) continue;
+        const expiresAt = batch.expiryOf(value.storeKey, KEY_PREFIX_BYTES, value.storeKey.length);
+        if (expiresAt !== UNKNOWN_EXPIRY) value.expiresAt = expiresAt;
+      }
+    }
+  }
+
+  /** Forgets what was read for the entry at `index`. */
+  release(index: number): void {
+    if (this.#byIndex.size > 0) this.#byIndex.delete(index);
+  }
+
+  /** Forgets what was read for all entries. */
+  clear(): void {
+    this.#byIndex.clear();
+  }
+
+  /** Ignores the results of running reads from now on. */
+  close(): void {
+    this.#closed = true;
+  }
+}
