@@ -4,7 +4,17 @@
  * processes. Handshakes and pings happen at a lower layer and are not intercepted.
  */
 import { RingkeepError } from '../common/errors.ts';
-import type { AdminHandler, Peer, Services, StreamHandle } from '../wire/protocol/index.ts';
+import {
+  type AdminHandler,
+  deliverPlainRequests,
+  type Peer,
+  PlainRequests,
+  type ReplyStream,
+  type RequestSink,
+  replyPlainTo,
+  type Services,
+  type StreamHandle,
+} from '../wire/protocol/index.ts';
 import { CLIENT, type Network, ROUTER } from './network.ts';
 
 type Send = (deliver: () => void) => void;
@@ -19,6 +29,21 @@ function proxyThrough<T extends object>(send: Send, target: () => T | undefined)
   return new Proxy({} as T, {
     get: (_, name: string) => {
       if (name === 'bufferedBytes') return (target() as StreamHandle).bufferedBytes;
+      // Plain records are valid only during the call, so the network carries a copy.
+      if (name === 'replyPlain')
+        return (bytes: Buffer, start: number, end: number) => {
+          const copy = Buffer.from(bytes.subarray(start, end));
+          send(() => replyPlainTo(target() as ReplyStream, copy, 0, copy.length));
+        };
+      if (name === 'onPlainRequests')
+        return ({ bytes, end, limit }: PlainRequests) => {
+          const copy = Buffer.from(bytes.subarray(end, limit));
+          send(() => {
+            const sink = target() as RequestSink | undefined;
+            if (sink !== undefined)
+              deliverPlainRequests(sink, new PlainRequests().open(copy, 0, copy.length));
+          });
+        };
       return (...values: unknown[]) => {
         let result: unknown = true;
         send(() => {

@@ -5,7 +5,16 @@
 import { bytesEqual } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
-import { type KeyValueHandler, type Reply, type Request, toFailure } from '../wire/protocol/index.ts';
+import {
+  deliverPlainRequests,
+  type KeyValueHandler,
+  PlainReplies,
+  type Reply,
+  type Request,
+  type RequestSink,
+  replyPlainTo,
+  toFailure,
+} from '../wire/protocol/index.ts';
 
 /**
  * Returns true for write requests, except lease renewals (a `touch` conditional on a version), which a lease
@@ -34,18 +43,24 @@ export class LostReplies {
         if (peer.hello.role === 'router') return handler.onStream(peer, connection);
         /** The unanswered writes that arrived while a reply loss was pending, by request id. */
         const writes = new Map<number, Request>();
+        const reply = (replies: Reply[]) =>
+          connection.reply(replies.map((each) => this.#filterReply(each, writes)));
         const sink = handler.onStream(peer, {
           get bufferedBytes() {
             return connection.bufferedBytes;
           },
-          reply: (replies) => connection.reply(replies.map((reply) => this.#filterReply(reply, writes))),
+          reply,
+          replyPlain: (bytes, start, end) => {
+            if (writes.size === 0) replyPlainTo(connection, bytes, start, end);
+            else reply(new PlainReplies().open(bytes, start, end).toReplies());
+          },
           sendRouters: (routers) => connection.sendRouters?.(routers),
           ...(connection.sendProgress && { sendProgress: () => connection.sendProgress!() }),
           goaway: () => connection.goaway(),
           fail: (error) => connection.fail(error),
           close: () => connection.close(),
         });
-        return {
+        const filter: RequestSink = {
           onRequests: (requests, queuedMs) => {
             if (this.pendingLosses.length === 0) return sink.onRequests(requests, queuedMs);
             // Only one call should lose its reply, so reject coalesced requests. The client then resends
@@ -55,10 +70,15 @@ export class LostReplies {
             for (const write of others.filter(isWrite)) writes.set(write.id, write);
             sink.onRequests(others, queuedMs);
           },
+          onPlainRequests: (requests) => {
+            if (this.pendingLosses.length === 0) deliverPlainRequests(sink, requests);
+            else filter.onRequests(requests.toRequests());
+          },
           onCancels: (ids) => sink.onCancels(ids),
           onCredits: (credits) => sink.onCredits(credits),
           onEnd: () => sink.onEnd(),
         };
+        return filter;
       },
     };
   }

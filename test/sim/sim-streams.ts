@@ -1,7 +1,7 @@
 /**
  * Simulates KeyValue sessions over the network, from clients to routers and from routers to nodes: dialing,
  * hello and welcome, batching of the messages of one turn, goaway, and closing. It does not interpret
- * requests.
+ * requests. Requests and replies cross the network as objects, and plain-forms.ts chooses the form in which they arrive.
  * INVARIANT: the guarantees of the wire's contract hold here (src/wire/protocol/contract.ts): every handler
  * call is a separate event, and `onEnd` is the last one and says `not_applied` only before the welcome.
  * INVARIANT: nothing is delivered to a process that has ended; the other end of its sessions learns that they
@@ -23,9 +23,12 @@ import type {
 import { fromFailure, toFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, checkWelcome } from '../../src/wire/protocol/handshake.ts';
 import type { Failure, Hello, Reply, Request, Welcome } from '../../src/wire/protocol/messages.ts';
+import { PlainReplies } from '../../src/wire/protocol/plain-replies.ts';
+import { PlainRequests } from '../../src/wire/protocol/plain-requests.ts';
 import { sizeOfReply, sizeOfRequest } from '../../src/wire/protocol/sizes.ts';
 import { requiredProtocol } from '../../src/wire/protocol/versions.ts';
 import type { Connection, Network } from './network.ts';
+import { PlainForms } from './plain-forms.ts';
 import type { SimNode } from './servers/sim-node.ts';
 import { runGuarded } from './sim-clock.ts';
 import type { World } from './world.ts';
@@ -63,6 +66,9 @@ interface ToCaller {
 
 type SessionPipe = Connection<ToServer, ToCaller>;
 
+const sentRequests = new PlainRequests();
+const sentReplies = new PlainReplies();
+
 /** Returns the size of a message with these requests or replies. */
 function messageBytes<Item>(items: readonly Item[], sizeOf: (item: Item) => number): number {
   return items.reduce((bytes, item) => bytes + sizeOf(item), 8);
@@ -72,10 +78,12 @@ function messageBytes<Item>(items: readonly Item[], sizeOf: (item: Item) => numb
 export class SimSessions {
   readonly network: Network;
   readonly open = new Set<CallerEnd>();
+  readonly forms: PlainForms;
   private readonly servers = new Map<string, SessionServer>();
 
   constructor(network: Network) {
     this.network = network;
+    this.forms = new PlainForms(network.world);
   }
 
   /** Adds a place that takes sessions. */
@@ -127,6 +135,7 @@ class CallerEnd implements RequestStream {
   private hasReceived = false;
   private keepalives = 0;
   private seenResumeCount = 0;
+  private protocol = 0;
   private ended = false;
 
   constructor(
@@ -175,6 +184,15 @@ class CallerEnd implements RequestStream {
     // The envelope is the caller's: it may send the same one elsewhere later.
     this.queue().requests.push({ ...request });
     return true;
+  }
+
+  sendPlain(bytes: Buffer, start: number, end: number): boolean {
+    const requests = sentRequests.open(bytes, start, end).toRequests();
+    this.world.check(
+      requests.length === 1,
+      () => `${this.host} sends ${requests.length} plain requests as one`,
+    );
+    return this.send(requests[0]!);
   }
 
   cancel(id: number): void {
@@ -231,7 +249,7 @@ class CallerEnd implements RequestStream {
       world.schedule(world.between(50, 200), () => this.dial());
       return;
     }
-    const serverEnd = new ServerEnd(world, server, host);
+    const serverEnd = new ServerEnd(world, sessions.forms, server, host);
     const pipe: SessionPipe = sessions.network.connect(
       host,
       address,
@@ -249,7 +267,7 @@ class CallerEnd implements RequestStream {
     this.hasReceived = true;
     runGuarded(this.world, this.host, () => {
       if (welcome !== null) this.acceptWelcome(welcome);
-      if (replies.length > 0) this.handlers.onReplies(replies);
+      this.sessions.forms.deliverReplies(this.handlers, replies, this.protocol);
       if (goaway) this.handlers.onGoaway();
     });
     if (failure !== null) this.end(fromFailure(failure));
@@ -259,6 +277,7 @@ class CallerEnd implements RequestStream {
     const refusal = checkWelcome(welcome, this.hello);
     if (refusal !== undefined) return this.end(refusal);
     this.ready = true;
+    this.protocol = welcome.protocol;
     this.handlers.onWelcome(welcome);
   }
 
@@ -281,6 +300,7 @@ class ServerEnd implements ReplyStream {
   readonly bufferedBytes = 0;
   pipe!: SessionPipe;
   private readonly world: World;
+  private readonly forms: PlainForms;
   private readonly server: SessionServer;
   private readonly remote: string;
   private sink: RequestSink | null = null;
@@ -290,8 +310,9 @@ class ServerEnd implements ReplyStream {
   /** Requests without an end mark. */
   private readonly requests = new Set<number>();
 
-  constructor(world: World, server: SessionServer, remote: string) {
+  constructor(world: World, forms: PlainForms, server: SessionServer, remote: string) {
     this.world = world;
+    this.forms = forms;
     this.server = server;
     this.remote = remote;
   }
@@ -302,6 +323,10 @@ class ServerEnd implements ReplyStream {
       if (reply.end) this.requests.delete(reply.id);
       this.queue().replies.push({ ...reply });
     }
+  }
+
+  replyPlain(bytes: Buffer, start: number, end: number): void {
+    this.reply(sentReplies.open(bytes, start, end).toReplies());
   }
 
   sendProgress(): void {
@@ -331,10 +356,8 @@ class ServerEnd implements ReplyStream {
       if (hello !== null) this.onHello(hello);
       const { sink } = this;
       if (sink === null) return;
-      if (requests.length > 0) {
-        for (const request of requests) this.begin(request);
-        sink.onRequests(requests);
-      }
+      for (const request of requests) this.begin(request);
+      this.forms.deliverRequests(sink, requests, this.protocol);
       const open = cancels.filter((id) => this.requests.has(id));
       if (open.length > 0) sink.onCancels(open);
     });

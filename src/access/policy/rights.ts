@@ -3,7 +3,7 @@
  * INVARIANT: only what a grant explicitly names is allowed. A key range is allowed only if a single grant
  * covers all of it.
  */
-import { NO_BYTES } from '../../common/bytes.ts';
+import { equalAt, NO_BYTES } from '../../common/bytes.ts';
 import { RIGHTS, type Right, type Role } from './policy.ts';
 
 /**
@@ -27,9 +27,8 @@ export function prefixEnd(prefix: string): Buffer {
   return end;
 }
 
-function hasPrefix(key: Uint8Array, prefix: Buffer): boolean {
-  for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false;
-  return true;
+function hasPrefix(bytes: Uint8Array, start: number, end: number, prefix: Buffer): boolean {
+  return end - start >= prefix.length && equalAt(bytes, start, prefix, 0, prefix.length);
 }
 
 /**
@@ -51,9 +50,17 @@ export class Rights {
     this.allowsEverything = RIGHTS.every((right) => this.roleForRange(right, null) !== undefined);
   }
 
-  roleForKey(right: Right, keyspace: string, key: Uint8Array): string | undefined {
+  /** Returns a role that grants a right to the key in `[start, end)` of `key`, by default all of it. */
+  roleForKey(
+    right: Right,
+    keyspace: string,
+    key: Uint8Array,
+    start = 0,
+    end = key.length,
+  ): string | undefined {
     for (const scope of this.#scopes[right])
-      if ((scope.keyspace ?? keyspace) === keyspace && hasPrefix(key, scope.prefix)) return scope.role;
+      if ((scope.keyspace ?? keyspace) === keyspace && hasPrefix(key, start, end, scope.prefix))
+        return scope.role;
     return undefined;
   }
 

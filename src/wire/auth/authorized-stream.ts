@@ -7,12 +7,17 @@
  */
 import { createHash } from 'node:crypto';
 import type { Rights } from '../../access/policy/index.ts';
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CLIENT_ID_BYTES, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { MARKED_PROBE_PROTOCOL } from '../../common/protocol-versions.ts';
 import {
   countCalls,
+  deliverPlainRequests,
   type Peer,
+  PLAIN_RECEIPT,
+  PlainReplies,
+  PlainRequests,
+  plainMemoryBytes,
   type Reply,
   type ReplyStream,
   type Request,
@@ -27,7 +32,13 @@ import { userIdOf } from '../server/index.ts';
 import type { Actor, AuditLog } from './audit.ts';
 import type { AuthenticatedUser } from './authenticator.ts';
 import { type Cost, type RateLimiter, type RateLimits, tryAcquire } from './rates.ts';
-import { isReadOnlyBatch, missingRight, refusalHint, restrictKeyspaceListing } from './request-rights.ts';
+import {
+  allowsPlain,
+  isReadOnlyBatch,
+  missingRight,
+  refusalHint,
+  restrictKeyspaceListing,
+} from './request-rights.ts';
 import type { ReservationBudget } from './reservation-budget.ts';
 
 /** The state that all authorized streams of a process share. */
@@ -44,6 +55,9 @@ export interface AuthContext {
 }
 
 const REVOKED_MESSAGE = 'the credentials or rights of this connection expired or were revoked';
+
+/** The cursor over the plain replies that are being charged to rate limiters. */
+const chargedReplies = new PlainReplies();
 
 /** Sets `BatchOperation.probe` on a request that has the form of a probe, for a client too old to set it. */
 function markIfProbe({ batch, attempt }: Request): void {
@@ -83,6 +97,8 @@ export class AuthorizedStream {
   #expectsProbe = false;
   /** The rate limiters to which the reply bytes of each open request are charged, by request id. */
   readonly #replyLimiters = new Map<number, readonly RateLimiter[]>();
+  /** The cursor over the plain requests that have passed the checks. */
+  readonly #allowed = new PlainRequests();
 
   /** @throws RingkeepError UNAVAILABLE if the user's credentials have expired or were revoked */
   constructor(context: AuthContext, user: AuthenticatedUser, actor: Actor, stream: StreamHandle) {
@@ -138,6 +154,12 @@ export class AuthorizedStream {
         if (this.#replyLimiters.size > 0) this.#chargeReplies(replies);
         stream.reply(replies);
       },
+      ...(stream.replyPlain && {
+        replyPlain: (bytes, start, end) => {
+          if (this.#replyLimiters.size > 0) this.#chargePlainReplies(bytes, start, end);
+          stream.replyPlain!(bytes, start, end);
+        },
+      }),
       ...(stream.sendRouters && { sendRouters: stream.sendRouters.bind(stream) }),
       ...(stream.sendProgress && { sendProgress: stream.sendProgress.bind(stream) }),
       goaway: () => stream.goaway(),
@@ -151,10 +173,47 @@ export class AuthorizedStream {
         for (const request of allowed) this.#attribute(request, hello.clientId);
         if (allowed.length > 0) sink.onRequests(allowed, queuedMs);
       },
+      onPlainRequests: (requests) => this.#admitPlain(requests, stream, sink),
       onCancels: (ids) => sink.onCancels(ids),
       onCredits: (credits) => sink.onCredits(credits),
       onEnd: this.register(sink),
     };
+  }
+
+  /**
+   * Passes the allowed plain requests to the sink, and refuses the others. Their client ids stay as they are, because
+   * a plain batch has only writes (see `#attribute`).
+   */
+  #admitPlain(requests: PlainRequests, stream: ReplyStream, sink: RequestSink): void {
+    // The requests from this offset up to the current one are allowed, and have not been passed on yet.
+    let allowedAt = requests.end;
+    while (requests.next()) {
+      requests.userId = this.#userId;
+      if (!requests.isWrite) requests.sharedReads = 0;
+      const error = this.#checkPlainRights(requests) ?? this.#checkPlainRate(requests);
+      if (error === null) continue;
+      this.#passPlain(sink, requests.bytes, allowedAt, requests.start);
+      allowedAt = requests.end;
+      this.#refuse({ id: requests.id, keyspace: requests.keyspace, traceParent: '' }, error, stream);
+    }
+    this.#passPlain(sink, requests.bytes, allowedAt, requests.end);
+  }
+
+  #passPlain(sink: RequestSink, bytes: Buffer, start: number, end: number): void {
+    if (end > start) deliverPlainRequests(sink, this.#allowed.open(bytes, start, end));
+    this.#allowed.close();
+  }
+
+  #checkPlainRights(request: PlainRequests): RingkeepError | null {
+    if (this.#rights.allowsEverything || allowsPlain(this.#rights, request)) return null;
+    const error = this.#checkRights(request.toRequest());
+    assert(error !== null, 'a request needs the same rights in both of its forms');
+    return error;
+  }
+
+  #checkPlainRate(request: PlainRequests): RingkeepError | null {
+    if (this.#context.rates.isEmpty) return null;
+    return this.#acquire(request, request.items.count, plainMemoryBytes(request), !request.isWrite);
   }
 
   /**
@@ -181,16 +240,23 @@ export class AuthorizedStream {
     const error = this.#checkRights(request) ?? this.#checkRate(request);
     if (error === null && request.reserve)
       this.#context.reservations.restrict(this.user.name, this.#rights, request.reserve, performance.now());
-    if (error === null && !request.salt) return true;
-    const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
-    if (error === null) {
+    if (error !== null) this.#refuse(request, error, stream);
+    else if (request.salt) {
+      const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
       this.#context.audit.recordSalt(this.#actor, keyspace, request.traceParent);
-      return true;
     }
+    return error === null;
+  }
+
+  #refuse(
+    request: Pick<Request, 'id' | 'keyspace' | 'traceParent'>,
+    error: RingkeepError,
+    stream: ReplyStream,
+  ): void {
+    const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
     const refusal = { ...this.#actor, code: error.code, reason: messageWithoutCode(error), keyspace };
     this.#context.audit.recordRefusal(refusal, request.traceParent);
     stream.reply([{ id: request.id, end: true, result: 'failure', failure: toFailure(error) }]);
-    return false;
   }
 
   #checkRights(request: Request): RingkeepError | null {
@@ -205,30 +271,48 @@ export class AuthorizedStream {
     const { rates } = this.#context;
     // Refusing a step of a snapshot would prolong the pause of commits, or leave its views open.
     if (rates.isEmpty || request.snapshot) return null;
-    const now = performance.now();
-    const isRetry = request.attempt > 1;
     const costs = transactionCosts(request);
-    if (costs !== null) return rates.tryAcquireByKeyspace(this.user.name, costs, isRetry, now);
-    const limiters = rates.limitersFor(this.user.name, request.keyspace, now);
+    if (costs !== null)
+      return rates.tryAcquireByKeyspace(this.user.name, costs, request.attempt > 1, performance.now());
+    const calls = request.batch?.items.length || countCalls(request) || 1;
+    return this.#acquire(request, calls, requestMemoryBytes(request), true);
+  }
+
+  /** Charges a request in one keyspace to its limiters. `mayRead` is false if its reply cannot have any data. */
+  #acquire(
+    { id, keyspace, attempt }: Pick<Request, 'id' | 'keyspace' | 'attempt'>,
+    calls: number,
+    bytes: number,
+    mayRead: boolean,
+  ): RingkeepError | null {
+    const now = performance.now();
+    const limiters = this.#context.rates.limitersFor(this.user.name, keyspace, now);
     if (limiters.length === 0) return null;
-    const cost = {
-      calls: request.batch?.items.length || countCalls(request) || 1,
-      bytes: requestMemoryBytes(request),
-    };
-    const refusal = tryAcquire(limiters, { ...cost, isRetry }, now);
-    if (refusal === null && limiters.some(({ countsBytes }) => countsBytes))
-      this.#replyLimiters.set(request.id, limiters);
+    const refusal = tryAcquire(limiters, { calls, bytes, isRetry: attempt > 1 }, now);
+    if (refusal === null && mayRead && limiters.some(({ countsBytes }) => countsBytes))
+      this.#replyLimiters.set(id, limiters);
     return refusal;
   }
 
   /** Charges replies to the byte rate limiters. The size of a read is not known until its reply exists. */
   #chargeReplies(replies: readonly Reply[]): void {
     const now = performance.now();
-    for (const reply of replies) {
-      const limiters = this.#replyLimiters.get(reply.id) ?? [];
-      if (reply.end) this.#replyLimiters.delete(reply.id);
-      if (reply.receipt ?? reply.failure) continue;
-      for (const limiter of limiters) if (limiter.countsBytes) limiter.take(sizeOfReply(reply), now);
-    }
+    for (const reply of replies)
+      this.#charge(reply.id, (reply.receipt ?? reply.failure) ? 0 : sizeOfReply(reply), reply.end, now);
+  }
+
+  #chargePlainReplies(bytes: Buffer, start: number, end: number): void {
+    const now = performance.now();
+    const reply = chargedReplies.open(bytes, start, end);
+    while (reply.next())
+      this.#charge(reply.id, reply.kind === PLAIN_RECEIPT ? 0 : reply.end - reply.start, true, now);
+    reply.close();
+  }
+
+  #charge(id: number, bytes: number, isFinal: boolean, now: number): void {
+    const limiters = this.#replyLimiters.get(id);
+    if (limiters === undefined) return;
+    if (isFinal) this.#replyLimiters.delete(id);
+    if (bytes > 0) for (const limiter of limiters) if (limiter.countsBytes) limiter.take(bytes, now);
   }
 }

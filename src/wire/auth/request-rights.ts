@@ -8,6 +8,7 @@ import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import {
   type BatchItem,
+  type PlainRequests,
   type Request,
   type ScanOperation,
   TRANSACTION_MARKER_PREFIX,
@@ -220,4 +221,12 @@ export function missingRight(rights: Rights, request: Request): Right | null {
     if (missing !== null) return missing;
   }
   return missingWriteRight(rights, keyspace, key, request);
+}
+
+/** Returns whether `missingRight` would allow the cursor's current request. */
+export function allowsPlain(rights: Rights, { bytes, keyspace, items, isWrite }: PlainRequests): boolean {
+  const right = isWrite ? 'write' : 'read';
+  for (let item = 0; item < items.count; item++)
+    if (!rights.roleForKey(right, keyspace, bytes, items.keyStart(item), items.keyEnd(item))) return false;
+  return true;
 }

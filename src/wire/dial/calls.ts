@@ -17,10 +17,13 @@ import {
   encodeFrame,
   FrameReader,
   Keepalive,
+  type OnRecords,
   PREFACE_BYTES,
   PREFACES,
+  type RecordWriter,
   type StreamName,
   writeFrame,
+  writeToSocket,
 } from './frames.ts';
 import { socketLookup } from './host-lookup.ts';
 import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, SERVER_KEEPALIVE_MS } from './intervals.ts';
@@ -38,6 +41,8 @@ export interface OpenCallOptions<Name extends StreamName> extends Route {
   readonly name: Name;
   readonly first: Sent<Name>;
   onMessage(message: Received<Name>): void;
+  /** Receives plain records. If absent, a frame of records ends the stream. */
+  readonly onRecords?: OnRecords | undefined;
   onEnd(error: RingkeepError): void;
 }
 
@@ -48,6 +53,8 @@ export interface Call<Name extends StreamName> {
    * requests.
    */
   write(message: Sent<Name>, onWritten: () => void): void;
+  /** Null if the transport is gRPC, which cannot carry plain records. Final once a message has been received. */
+  readonly recordWriter: RecordWriter | null;
   /** Returns what has arrived since the previous call. */
   pollInbound(): Inbound;
   /** Returns the number of bytes received so far, including keepalives. */
@@ -98,6 +105,7 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
   duplex?.write(options.first, () => {});
   return {
     write: (message, onWritten) => void duplex!.write(message, onWritten),
+    recordWriter: null,
     pollInbound: () => {
       const hasPart = channel.bytesRead - seenBytes > GRPC_CONTROL_BYTES_MAX;
       const inbound = hasMessage ? 'messages' : hasPart ? 'part' : 'nothing';
@@ -114,8 +122,8 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
 }
 
 /**
- * The read buffer that all outgoing framed connections share. `FrameReader` copies the data out before the
- * next read.
+ * The read buffer that all outgoing framed connections share. `FrameReader` has finished with the data before
+ * the next read.
  */
 let readBuffer: Buffer | undefined;
 const READ_BUFFER_BYTES = 256 * 1024;
@@ -124,11 +132,14 @@ const READ_BUFFER_BYTES = 256 * 1024;
  * A stream over the framed transport (frames.ts). It falls back to gRPC if the server does not echo the
  * preface, the fixed string that opens a framed connection.
  */
-export class FramedCall<Name extends StreamName> implements Call<Name> {
+export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWriter {
   readonly #options: OpenCallOptions<Name>;
   readonly #method: Method<Sent<Name>, Received<Name>>;
   readonly #socket: Socket;
-  readonly #reader = new FrameReader((bytes) => this.#decode(bytes));
+  readonly #reader: FrameReader;
+  readonly #writer = {
+    write: (bytes: Buffer, onWritten: () => void) => writeToSocket(this.#socket, bytes, onWritten),
+  };
   /** The part of the server's preface (the fixed string that opens a framed connection) received so far. */
   #prefaceReceived = '';
   /** Sends pings and detects a silent server. Null until the server has accepted the framed connection. */
@@ -143,6 +154,8 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
   constructor(options: OpenCallOptions<Name>) {
     this.#options = options;
     this.#method = methodOf(options.name);
+    const onRecords: OnRecords = (bytes, start, end) => this.#passRecords(bytes, start, end);
+    this.#reader = new FrameReader((bytes) => this.#decode(bytes), undefined, options.onRecords && onRecords);
     readBuffer ??= Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
     const buffer = readBuffer;
     const callback = (count: number): boolean => {
@@ -178,10 +191,27 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     if (this.#grpcFallback !== null) return this.#grpcFallback.write(message, onWritten);
     this.#keepalive?.markSent();
     try {
-      writeFrame(this.#socket, this.#socket, this.#method.requestSerialize(message), onWritten);
+      writeFrame(this.#socket, this.#writer, this.#method.requestSerialize(message), onWritten);
     } catch (cause) {
       this.#fail(unavailableError('the request could not be encoded or sent', cause));
     }
+  }
+
+  get recordWriter(): RecordWriter | null {
+    return this.#grpcFallback === null ? this : null;
+  }
+
+  writeRecords(frames: Buffer, onWritten: () => void): void {
+    this.#keepalive?.markSent();
+    writeToSocket(this.#socket, frames, onWritten);
+  }
+
+  cork(): void {
+    this.#socket.cork();
+  }
+
+  uncork(): void {
+    this.#socket.uncork();
   }
 
   pollInbound(): Inbound {
@@ -240,6 +270,12 @@ export class FramedCall<Name extends StreamName> implements Call<Name> {
     }
     this.#inbound = 'messages';
     this.#options.onMessage(message);
+  }
+
+  #passRecords(bytes: Buffer, start: number, end: number): void {
+    if (this.#socket.destroyed) return;
+    this.#inbound = 'messages';
+    this.#options.onRecords!(bytes, start, end);
   }
 
   #fail(error: RingkeepError): void {

@@ -9,7 +9,7 @@
  */
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
-import { FRAMES_PROTOCOL } from '../../common/protocol-versions.ts';
+import { FRAMES_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import { stripAccess } from '../../common/topology.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import {
@@ -23,6 +23,7 @@ import {
   CREDIT_BYTES,
   type Credit,
   checkWelcome,
+  deliverPlainReplies,
   type EndHandler,
   type Failure,
   fromFailure,
@@ -31,8 +32,12 @@ import {
   type NodeMessage,
   type NodePart,
   type OpenOptions,
+  PlainReplies,
+  PlainRequests,
   PUSH_SEND_BYTES_MAX,
   type Request,
+  type RequestStream,
+  type RequestStreamHandlers,
   STREAM_SEND_BYTES_MAX,
   sizeOfNodePart,
   sizeOfRequest,
@@ -42,7 +47,7 @@ import { type Call, FramedCall, openGrpcCall, type Received, type Sent } from '.
 import { callOnce } from './channel.ts';
 import { ChannelPool } from './channel-pool.ts';
 import type { Credentials } from './credentials.ts';
-import type { StreamName } from './frames.ts';
+import type { OnRecords, StreamName } from './frames.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
 import { addAuthorization, type Route, routeOf } from './route.ts';
 import { isPlaintextPeerError } from './tls.ts';
@@ -68,6 +73,8 @@ interface SendOptions<Item, Message>
 class Connection<Item = never> {
   /** The time from opening the connection until the welcome, in ms. 0 before the welcome. */
   handshakeMs = 0;
+  /** Receives the plain records of a request stream. */
+  protected onRecords?(bytes: Buffer, start: number, end: number): void;
   readonly #openedAt = performance.now();
   readonly #address: string;
   readonly #hello: Hello;
@@ -154,6 +161,16 @@ class Connection<Item = never> {
     return this.#outbox?.push(item) ?? false;
   }
 
+  /** True if the handshake has shown that both the server and the transport accept plain records. */
+  get carriesRecords(): boolean {
+    return this.#outbox!.recordWriter !== null;
+  }
+
+  /** Works like `send` for plain records, if the connection carries them. */
+  sendRecords(bytes: Buffer, start: number, end: number): boolean {
+    return this.#outbox!.pushRecords(bytes, start, end);
+  }
+
   /**
    * Queues an item for sending even if the send queue has reached its byte limit. Use it only for items whose
    * number is bounded in another way, such as cancellations.
@@ -172,6 +189,11 @@ class Connection<Item = never> {
 
   close(): void {
     this.#end(new RingkeepError('CLOSED', 'closed by the caller', 'unknown'));
+  }
+
+  /** Ends the connection because the server has sent something invalid. */
+  protected refuse(text: string, cause?: unknown): void {
+    this.#end(new RingkeepError('UNAVAILABLE', `${this.#address} sent ${text}`, 'unknown', { cause }));
   }
 
   #open<Name extends StreamName>(
@@ -194,7 +216,8 @@ class Connection<Item = never> {
     };
     const dial = (hello: Hello): void => {
       if (this.#ended) return;
-      const callOptions = { ...route, name, first: first(hello), onMessage: receive, onEnd };
+      const onRecords: OnRecords | undefined = this.onRecords?.bind(this);
+      const callOptions = { ...route, name, first: first(hello), onMessage: receive, onRecords, onEnd };
       try {
         this.#call =
           hello.protocolMax >= FRAMES_PROTOCOL ? new FramedCall(callOptions) : openGrpcCall(callOptions);
@@ -217,6 +240,8 @@ class Connection<Item = never> {
   #handleWelcome(welcome: Welcome): void {
     const mismatch = checkWelcome(welcome, this.#hello);
     if (mismatch !== undefined) return this.#end(mismatch);
+    if (this.onRecords !== undefined && welcome.protocol >= PLAIN_PROTOCOL)
+      this.#outbox!.recordWriter = this.#call!.recordWriter;
     this.markWelcomed();
     this.#handlers.onWelcome?.(welcome);
   }
@@ -259,6 +284,63 @@ function composeRequests(items: RequestItem[]): ClientMessage {
 function sizeOfRequestItem(item: RequestItem): number {
   if ('cancel' in item) return CANCEL_BYTES;
   return 'credit' in item ? CREDIT_BYTES : sizeOfRequest(item);
+}
+
+/** The cursors of all request connections. Neither is in use between two events. */
+const sentRequests = new PlainRequests();
+const receivedReplies = new PlainReplies();
+
+/** The caller's end of KeyValue.Session. */
+class RequestConnection extends Connection<RequestItem> implements RequestStream {
+  readonly #handlers: RequestStreamHandlers;
+
+  constructor(
+    credentials: Credentials | null,
+    address: string,
+    hello: Hello,
+    handlers: RequestStreamHandlers,
+    options?: OpenOptions,
+  ) {
+    super(credentials, address, hello, handlers, options);
+    this.#handlers = handlers;
+    const sendOptions = {
+      first: (sent: Hello) => ({ ...composeRequests([]), hello: sent }),
+      compose: composeRequests,
+      sizeOf: sizeOfRequestItem,
+      bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
+      // A router forwards the requests of many clients, each of which arrives in its own callback.
+      waitsForTurn: hello.role === 'router',
+    };
+    this.openDuplex('session', sendOptions, ({ replies, goaway, routers }) => {
+      if (replies.length > 0) handlers.onReplies(replies);
+      if (routers?.length && this.ready) handlers.onRouters?.(routers);
+      if (goaway && !this.ended) handlers.onGoaway();
+    });
+  }
+
+  sendPlain(bytes: Buffer, start: number, end: number): boolean {
+    if (this.carriesRecords) return this.sendRecords(bytes, start, end);
+    return this.send(sentRequests.open(bytes, start, end).toRequests()[0]!);
+  }
+
+  cancel(id: number): void {
+    this.sendUnbounded({ cancel: id });
+  }
+
+  credit(id: number, replies: number): void {
+    this.sendUnbounded({ credit: { id, replies } });
+  }
+
+  protected override onRecords(bytes: Buffer, start: number, end: number): void {
+    if (!this.carriesRecords) return this.refuse('plain replies that the handshake did not allow');
+    try {
+      receivedReplies.open(bytes, start, end).check();
+    } catch (cause) {
+      return this.refuse('a malformed plain reply', cause);
+    }
+    if (end > start) deliverPlainReplies(this.#handlers, receivedReplies.open(bytes, start, end));
+    receivedReplies.close();
+  }
 }
 
 function composeNode([part]: NodePart[]): NodeMessage {
@@ -329,24 +411,7 @@ export function createConnector(credentials: Credentials | null): Connector {
     },
 
     openStream(address, hello, handlers, options) {
-      const connection = new Connection<RequestItem>(credentials, address, hello, handlers, options);
-      const sendOptions = {
-        first: (sent: Hello) => ({ ...composeRequests([]), hello: sent }),
-        compose: composeRequests,
-        sizeOf: sizeOfRequestItem,
-        bytesMax: options?.sendBytesMax ?? STREAM_SEND_BYTES_MAX,
-        // A router forwards the requests of many clients, each of which arrives in its own callback.
-        waitsForTurn: hello.role === 'router',
-      };
-      connection.openDuplex('session', sendOptions, ({ replies, goaway, routers }) => {
-        if (replies.length > 0) handlers.onReplies(replies);
-        if (routers?.length && connection.ready) handlers.onRouters?.(routers);
-        if (goaway && !connection.ended) handlers.onGoaway();
-      });
-      return Object.assign(connection, {
-        cancel: (id: number) => connection.sendUnbounded({ cancel: id }),
-        credit: (id: number, replies: number) => connection.sendUnbounded({ credit: { id, replies } }),
-      });
+      return new RequestConnection(credentials, address, hello, handlers, options);
     },
 
     attachController(address, hello, opening, handlers, options) {

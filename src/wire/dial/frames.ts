@@ -7,7 +7,10 @@
  *   caller   preface of the method, 24 bytes of ASCII | frames
  *   server   the same preface                         | frames
  *   frame    u32 BE length | message
+ *            u32 BE 0x80000000 + length | plain requests or plain replies, one after the other
  *
+ * Only a request stream of protocol 8 or later has frames of records (protocol/plain-requests.ts and
+ * plain-replies.ts), and only after its handshake.
  * The length 0xffffffff marks a ping, which has no message. A server answers a ping with a ping.
  * A preface is as long as the HTTP/2 preface and ends like an HTTP/1 request, so a server that does not know
  * it refuses it immediately.
@@ -15,6 +18,7 @@
  * frame larger than MESSAGE_BYTES_MAX is refused.
  */
 import type { Socket } from 'node:net';
+import { copyBytes, NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
@@ -31,18 +35,53 @@ export const PREFACE_BYTES = 24;
 
 export type StreamName = keyof typeof PREFACES;
 
-const HEADER_BYTES = 4;
+/** The size of the length that precedes each frame. */
+export const FRAME_HEADER_BYTES = 4;
 /** A copy of a longer message would not fit into Node's buffer pool, and costs more than a second buffer. */
 const COPIED_BYTES_MAX = 4_000;
-const PING_LENGTH = 0xffff_ffff;
-const PING_FRAME = Buffer.alloc(HEADER_BYTES, 0xff);
+/** The kernel usually accepts a write of up to this size at once. */
+const IMMEDIATE_WRITE_BYTES_MAX = 8 * 1024;
+/** The header of a ping, as a signed integer. */
+const PING_HEADER = -1;
+const LENGTH_MASK = 0x7fff_ffff;
+const PING_FRAME = Buffer.alloc(FRAME_HEADER_BYTES, 0xff);
 
 /** Returns the message prefixed with its 4-byte length. */
 export function encodeFrame(message: Uint8Array): Buffer {
-  const frame = Buffer.allocUnsafe(HEADER_BYTES + message.length);
+  const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + message.length);
   frame.writeUInt32BE(message.length, 0);
-  frame.set(message, HEADER_BYTES);
+  frame.set(message, FRAME_HEADER_BYTES);
   return frame;
+}
+
+/** Writes the header of a frame that has `length` bytes of records. */
+export function writeRecordsHeader(bytes: Buffer, at: number, length: number): void {
+  bytes[at] = 0x80 | (length >>> 24);
+  bytes[at + 1] = length >>> 16;
+  bytes[at + 2] = length >>> 8;
+  bytes[at + 3] = length;
+}
+
+/** The sending side of a framed connection, as far as it differs from that of a gRPC call. */
+export interface RecordWriter {
+  /** Writes whole frames of records. Their memory must not change until `onWritten` is called. */
+  writeRecords(frames: Buffer, onWritten: () => void): void;
+  /** Holds back all writes until `uncork`, so that they leave in one system call. */
+  cork(): void;
+  uncork(): void;
+}
+
+/**
+ * Works like `socket.write`, but calls `onWritten` before it returns if the kernel has accepted a small write at once.
+ * Node.js would schedule a tick for the callback, which costs about as much as the rest of the write.
+ */
+export function writeToSocket(socket: Socket, bytes: Buffer, onWritten: () => void): void {
+  // A TLS socket never finishes a write at once.
+  const isDeferred = socket.writableLength > 0 || socket.writableCorked > 0 || 'encrypted' in socket;
+  if (isDeferred || bytes.length > IMMEDIATE_WRITE_BYTES_MAX) return void socket.write(bytes, onWritten);
+  socket.write(bytes);
+  if (socket.writableLength === 0) onWritten();
+  else socket.write(NO_BYTES, onWritten);
 }
 
 /**
@@ -56,7 +95,7 @@ export function writeFrame(
   onWritten: () => void,
 ): void {
   if (message.length <= COPIED_BYTES_MAX) return void writer.write(encodeFrame(message), onWritten);
-  const header = Buffer.allocUnsafe(HEADER_BYTES);
+  const header = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
   header.writeUInt32BE(message.length, 0);
   socket.cork();
   writer.write(header, () => {});
@@ -64,24 +103,31 @@ export function writeFrame(
   socket.uncork();
 }
 
+/** Receives the records in `[start, end)`. The bytes are valid only during the call, which may modify them. */
+export type OnRecords = (bytes: Buffer, start: number, end: number) => void;
+
 /**
- * Splits incoming bytes into messages. Each message is copied into its own buffer, so the caller may reuse
- * the chunks.
+ * Splits incoming bytes into frames. Each message is copied into its own buffer, so the caller may reuse the chunks.
+ * Records are passed on in place, unless their frame is spread over several chunks.
  */
 export class FrameReader {
   readonly #onMessage: (message: Buffer) => void;
   readonly #onPing: () => void;
-  #headerLeft = HEADER_BYTES;
-  #length = 0;
-  #message: Buffer | null = null;
+  readonly #onRecords: OnRecords | undefined;
+  #headerLeft = FRAME_HEADER_BYTES;
+  /** The header as a signed integer, which is negative for records. */
+  #header = 0;
+  #body: Buffer | null = null;
   #filled = 0;
 
-  constructor(onMessage: (message: Buffer) => void, onPing = () => {}) {
+  /** Without `onRecords`, a frame of records is refused. */
+  constructor(onMessage: (message: Buffer) => void, onPing = () => {}, onRecords?: OnRecords) {
     this.#onPing = onPing;
     this.#onMessage = onMessage;
+    this.#onRecords = onRecords;
   }
 
-  /** True if the body of a message has begun but is not complete. */
+  /** True if the body of a frame has begun but is not complete. */
   get isInMessage(): boolean {
     return this.#headerLeft === 0;
   }
@@ -93,43 +139,52 @@ export class FrameReader {
   feed(chunk: Buffer, at: number, end: number): RingkeepError | null {
     while (at < end) {
       if (this.#headerLeft > 0) {
-        this.#length = this.#length * 256 + chunk[at++]!;
+        this.#header = (this.#header << 8) | chunk[at++]!;
         if (--this.#headerLeft > 0) continue;
-        if (this.#length === PING_LENGTH) {
+        if (this.#header === PING_HEADER) {
           this.#reset();
           this.#onPing();
           continue;
         }
-        if (this.#length > MESSAGE_BYTES_MAX)
+        const claimed = this.#onRecords === undefined ? this.#header >>> 0 : this.#header & LENGTH_MASK;
+        if (claimed > MESSAGE_BYTES_MAX)
           return new RingkeepError(
             'MESSAGE_TOO_LARGE',
-            `an incoming message of ${this.#length} bytes exceeds the size limit`,
+            `an incoming message of ${claimed} bytes exceeds the size limit`,
             'unknown',
           );
       }
-      const count = Math.min(end - at, this.#length - this.#filled);
-      const message = this.#reserve(this.#filled + count);
-      this.#filled += chunk.copy(message, this.#filled, at, at + count);
-      at += count;
-      if (this.#filled < this.#length) break;
+      const hasRecords = this.#header < 0;
+      const length = this.#header & LENGTH_MASK;
+      const start = at;
+      at = Math.min(end, start + length - this.#filled);
+      if (hasRecords && at - start === length) {
+        this.#reset();
+        this.#onRecords!(chunk, start, at);
+        continue;
+      }
+      const body = this.#reserve(this.#filled + at - start, length);
+      this.#filled = copyBytes(chunk, start, at, body, this.#filled);
+      if (this.#filled < length) break;
       this.#reset();
-      this.#onMessage(message);
+      if (hasRecords) this.#onRecords!(body, 0, length);
+      else this.#onMessage(body);
     }
     return null;
   }
 
-  #reserve(bytes: number): Buffer {
-    if (this.#message !== null && this.#message.length >= bytes) return this.#message;
-    const larger = Buffer.allocUnsafe(Math.min(this.#length, 2 * bytes));
-    this.#message?.copy(larger, 0, 0, this.#filled);
-    this.#message = larger;
+  #reserve(bytes: number, frameBytes: number): Buffer {
+    if (this.#body !== null && this.#body.length >= bytes) return this.#body;
+    const larger = Buffer.allocUnsafe(Math.min(frameBytes, 2 * bytes));
+    this.#body?.copy(larger, 0, 0, this.#filled);
+    this.#body = larger;
     return larger;
   }
 
   #reset(): void {
-    this.#headerLeft = HEADER_BYTES;
-    this.#length = 0;
-    this.#message = null;
+    this.#headerLeft = FRAME_HEADER_BYTES;
+    this.#header = 0;
+    this.#body = null;
     this.#filled = 0;
   }
 }

@@ -17,8 +17,10 @@ export {
   Keepalive,
   PREFACE_BYTES,
   PREFACES,
+  type RecordWriter,
   type StreamName,
   writeFrame,
+  writeToSocket,
 } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
 export { KEEPALIVE_MS, RECONNECT_MS_MAX, SERVER_KEEPALIVE_MS } from './intervals.ts';
@@ -26,5 +28,6 @@ export { Outage } from './outage.ts';
 export { MESSAGE_BYTES_TARGET, Outbox, type OutboxOptions } from './outbox.ts';
 export { connectFailure, presentedIdentity } from './port-probes.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
+export { RECORD_FRAME_BYTES_TARGET } from './record-run.ts';
 export { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';
 export { type CertificateIdentity, describeCertificateError, parseIdentity, protocolOptions } from './tls.ts';

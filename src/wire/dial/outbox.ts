@@ -4,7 +4,8 @@
  * `waitsForTurn`, so are those of a whole turn of the loop.
  * The outbox owns the queue, its limits and the byte count, and the caller composes
  * and writes the messages. Sending a message costs as much as many operations, so this batching is the source
- * of a stream's throughput. Items are sent in the order in which they were pushed.
+ * of a stream's throughput. Items are sent in the order in which they were pushed. On a framed connection, plain
+ * records (record-run.ts) take their place in that order.
  * INVARIANT: at most IN_TRANSPORT_MAX messages are pending in the transport (the socket or gRPC call). All
  * other items wait in the outbox and are counted.
  * INVARIANT: `bytes` counts the items that were pushed but not yet written by the transport, and `push`
@@ -12,6 +13,8 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { ITEM_BYTES_MAX } from '../../common/limits.ts';
+import type { RecordWriter } from './frames.ts';
+import { RecordRun } from './record-run.ts';
 
 /** A sender that packs several requests or replies into one message stops adding them at about this size. */
 export const MESSAGE_BYTES_TARGET = 256 * 1024;
@@ -56,11 +59,15 @@ const IN_TRANSPORT_MAX = 2;
 
 /** Queues items up to a byte limit, and writes them in as few messages as possible. */
 export class Outbox<T> {
+  /** The transport for plain records. Its owner sets it once the handshake has shown that the peer accepts them. */
+  recordWriter: RecordWriter | null = null;
   readonly #options: OutboxOptions<T>;
   readonly #messageBytes: number;
   readonly #messageItems: number;
-  #items: T[] = [];
+  #items: (T | RecordRun)[] = [];
   #sizes: number[] = [];
+  /** The records that were pushed after all of `#items`. Further records are added to them. */
+  #lastRun: RecordRun | null = null;
   #bytes = 0;
   #inTransport = 0;
   #held: boolean;
@@ -88,12 +95,39 @@ export class Outbox<T> {
   push(item: T): boolean {
     if (this.#closed) return false;
     const size = this.#options.sizeOf(item);
+    if (!this.#hasRoomFor(size)) return false;
+    this.#append(item, size);
+    return true;
+  }
+
+  /** Works like `push` for a copy of the plain records in `[start, end)`. `recordWriter` must be set. */
+  pushRecords(bytes: Buffer, start: number, end: number): boolean {
+    const size = end - start;
+    if (this.#closed || !this.#hasRoomFor(size)) return false;
+    if (this.#lastRun?.hasRoomFor(size) === false) this.#endRun();
+    this.#lastRun ??= new RecordRun(size);
+    this.#lastRun.add(bytes, start, end);
+    this.#bytes += size;
+    this.#schedule();
+    return true;
+  }
+
+  #hasRoomFor(size: number): boolean {
     if (size > ITEM_BYTES_MAX) {
       throw new RingkeepError('MESSAGE_TOO_LARGE', `${size} bytes do not fit into a message`);
     }
-    if (this.#bytes > 0 && this.#bytes + size > this.#options.bytesMax) return false;
-    this.#append(item, size);
-    return true;
+    return this.#bytes === 0 || this.#bytes + size <= this.#options.bytesMax;
+  }
+
+  #endRun(): void {
+    if (this.#lastRun === null) return;
+    this.#items.push(this.#lastRun);
+    this.#sizes.push(this.#lastRun.recordBytes);
+    this.#lastRun = null;
+  }
+
+  get #hasQueued(): boolean {
+    return this.#items.length > 0 || this.#lastRun !== null;
   }
 
   /**
@@ -118,7 +152,7 @@ export class Outbox<T> {
    */
   flushAll(): void {
     this.#held = false;
-    while (!this.#closed && this.#items.length > 0) this.#sendOne();
+    while (this.#hasQueued) this.#sendOne();
   }
 
   /** Discards all queued items and refuses later pushes. */
@@ -126,10 +160,12 @@ export class Outbox<T> {
     this.#closed = true;
     this.#items = [];
     this.#sizes = [];
+    this.#lastRun = null;
     this.#bytes = 0;
   }
 
   #append(item: T, size: number): void {
+    this.#endRun();
     this.#items.push(item);
     this.#sizes.push(size);
     this.#bytes += size;
@@ -152,13 +188,19 @@ export class Outbox<T> {
     // Guards against reentry, because a transport may call `onWritten` from inside `write`.
     if (this.#flushing) return;
     this.#flushing = true;
-    while (!this.#closed && !this.#held && this.#items.length > 0 && this.#inTransport < IN_TRANSPORT_MAX) {
-      this.#sendOne();
-    }
+    while (!this.#held && this.#hasQueued && this.#inTransport < IN_TRANSPORT_MAX) this.#sendOne();
     this.#flushing = false;
   }
 
   #sendOne(): void {
+    const run = this.#lastRun;
+    if (run === null || this.#items.length > 0) return this.#sendItems();
+    this.#lastRun = null;
+    this.recordWriter!.writeRecords(run.frames(), this.#beginMessage(run.recordBytes, run));
+  }
+
+  #sendItems(): void {
+    this.#endRun();
     let count = 0;
     let bytes = 0;
     while (count < this.#items.length && count < this.#messageItems) {
@@ -167,7 +209,7 @@ export class Outbox<T> {
       bytes += size;
       count += 1;
     }
-    let items: T[];
+    let items: (T | RecordRun)[];
     if (count === this.#items.length) {
       items = this.#items;
       this.#items = [];
@@ -176,16 +218,48 @@ export class Outbox<T> {
       items = this.#items.splice(0, count);
       this.#sizes.splice(0, count);
     }
+    const onWritten = this.#beginMessage(bytes, null);
+    if (this.recordWriter !== null && items.some(isRun)) this.#writeMixed(items, onWritten);
+    else this.#options.write(items as T[], onWritten);
+  }
+
+  /** Writes records, and the items between them, as separate frames in one system call. */
+  #writeMixed(items: (T | RecordRun)[], onWritten: () => void): void {
+    const writer = this.recordWriter!;
+    const onLastWritten = (): void => {
+      for (const item of items) if (isRun(item)) item.release();
+      onWritten();
+    };
+    writer.cork();
+    for (let start = 0, end = 1; start < items.length; start = end++) {
+      const first = items[start];
+      if (!isRun(first)) while (end < items.length && !isRun(items[end])) end += 1;
+      const onPartWritten = end === items.length ? onLastWritten : ignore;
+      if (isRun(first)) writer.writeRecords(first.frames(), onPartWritten);
+      else this.#options.write(items.slice(start, end) as T[], onPartWritten);
+    }
+    writer.uncork();
+  }
+
+  /** Counts a message as pending in the transport, and returns the callback for the end of its write. */
+  #beginMessage(bytes: number, run: RecordRun | null): () => void {
     this.#inTransport += 1;
     let done = false;
-    this.#options.write(items, () => {
+    return () => {
       if (done) return;
       done = true;
       this.#inTransport -= 1;
+      run?.release();
       if (this.#closed) return;
       this.#bytes -= bytes;
       this.#flush();
       this.#options.onMessageWritten?.();
-    });
+    };
   }
 }
+
+function isRun(item: unknown): item is RecordRun {
+  return item instanceof RecordRun;
+}
+
+function ignore(): void {}

@@ -18,7 +18,7 @@ import type { ByteBuffer } from '../../common/byte-buffer.ts';
 import { copyBytes, readU32, readU64, writeU32, writeU64 } from '../../common/bytes.ts';
 import { COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
 import type { Receipt, Reply, Timing, Value } from './messages.ts';
-import { malformedRecord } from './plain-requests.ts';
+import { checkItemCount, malformedRecord, NO_RECORDS } from './plain-requests.ts';
 
 /** The kinds of plain replies. */
 export const PLAIN_RECEIPT = 1;
@@ -37,7 +37,7 @@ const UINT32_MAX = 2 ** 32 - 1;
 
 /** A reusable cursor over consecutive plain replies. Its accessors read the current record in place. */
 export class PlainReplies {
-  bytes: Buffer = Buffer.alloc(0);
+  bytes = NO_RECORDS;
   /** The bounds of the current record in `bytes`. */
   start = 0;
   end = 0;
@@ -55,6 +55,16 @@ export class PlainReplies {
     return this;
   }
 
+  /** Lets go of the bytes, so that an idle cursor does not keep a large message in memory. */
+  close(): void {
+    this.open(NO_RECORDS, 0, 0);
+  }
+
+  /** The end of the last record in `bytes`. */
+  get limit(): number {
+    return this.#limit;
+  }
+
   /**
    * Moves to the next record. Returns false if there is none.
    * @throws RingkeepError INVALID_ARGUMENT if the record is malformed
@@ -69,6 +79,16 @@ export class PlainReplies {
     if (end > this.#limit || bytes[start + 5]! > 1 || !this.#scanBody(end)) throw malformedRecord('reply');
     this.end = end;
     return true;
+  }
+
+  /**
+   * Checks all records behind the current one, which must be those of one frame.
+   * @throws RingkeepError INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for more than MESSAGE_ITEMS_MAX replies and values
+   */
+  check(): void {
+    let items = 0;
+    while (this.next()) items += 1 + this.valueCount;
+    checkItemCount(items);
   }
 
   #scanBody(end: number): boolean {
@@ -148,6 +168,14 @@ export class PlainReplies {
       stalenessMs: 0,
       salts: null,
     };
+  }
+
+  /** Converts all records behind the current one, and closes the cursor. */
+  toReplies(): Reply[] {
+    const replies: Reply[] = [];
+    while (this.next()) replies.push(this.toReply());
+    this.close();
+    return replies;
   }
 
   /** Converts the current record into a reply that owns its bytes. */

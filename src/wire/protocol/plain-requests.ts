@@ -41,6 +41,7 @@ import {
   KEY_BYTES_MAX,
   KEY_BYTES_MIN,
   KEYSPACE_BYTES_MAX,
+  MESSAGE_ITEMS_MAX,
 } from '../../common/limits.ts';
 import { CODEC_COUNTER } from '../../common/text.ts';
 import type { AckName, BatchItem, PutOperation, Request } from './messages.ts';
@@ -61,14 +62,26 @@ const WRITE_ITEMS_AT = 72;
 const READ_ITEMS_AT = 36;
 const ACKS: readonly AckName[] = ['ACK_LEADER', 'ACK_QUORUM', 'ACK_ALL', 'ACK_DEFAULT'];
 
+/** The bytes of a cursor that is not open. */
+export const NO_RECORDS: Buffer = Buffer.alloc(0);
+
 /** Returns the error for bytes that are not a valid plain record. The stream that carried them cannot continue. */
 export function malformedRecord(what: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', `a plain ${what} is malformed`, 'unknown');
 }
 
+/**
+ * Limits the objects into which one frame of records can be converted, as the codecs do for a message.
+ * @throws RingkeepError MESSAGE_TOO_LARGE
+ */
+export function checkItemCount(items: number): void {
+  if (items <= MESSAGE_ITEMS_MAX) return;
+  throw new RingkeepError('MESSAGE_TOO_LARGE', `a frame has more than ${MESSAGE_ITEMS_MAX} items`, 'unknown');
+}
+
 /** A reusable cursor over consecutive plain requests. Its accessors read the current record in place. */
 export class PlainRequests {
-  bytes: Buffer = Buffer.alloc(0);
+  bytes = NO_RECORDS;
   /** The bounds of the current record in `bytes`. */
   start = 0;
   end = 0;
@@ -86,6 +99,16 @@ export class PlainRequests {
     this.end = start;
     this.#limit = end;
     return this;
+  }
+
+  /** Lets go of the bytes, so that an idle cursor does not keep a large message in memory. */
+  close(): void {
+    this.items.bytes = this.open(NO_RECORDS, 0, 0).bytes;
+  }
+
+  /** The end of the last record in `bytes`. */
+  get limit(): number {
+    return this.#limit;
   }
 
   /**
@@ -110,6 +133,16 @@ export class PlainRequests {
     if (!isValid) throw malformedRecord('request');
     this.end = end;
     return true;
+  }
+
+  /**
+   * Checks all records behind the current one, which must be those of one frame.
+   * @throws RingkeepError INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for more than MESSAGE_ITEMS_MAX items
+   */
+  check(): void {
+    let items = 0;
+    while (this.next()) items += this.items.count;
+    checkItemCount(items);
   }
 
   #hasSafeNumbers(): boolean {
@@ -209,6 +242,14 @@ export class PlainRequests {
 
   set sharedReads(count: number) {
     writeU32(this.bytes, this.start + HEADER_BYTES, count);
+  }
+
+  /** Converts all records behind the current one, and closes the cursor. */
+  toRequests(): Request[] {
+    const requests: Request[] = [];
+    while (this.next()) requests.push(this.toRequest());
+    this.close();
+    return requests;
   }
 
   /** Converts the current record into a request that owns its bytes. */

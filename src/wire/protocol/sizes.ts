@@ -23,6 +23,8 @@ import type {
   TransactionRead,
   Value,
 } from './messages.ts';
+import { PLAIN_BATCH, PLAIN_GETS } from './plain-items.ts';
+import type { PlainRequests } from './plain-requests.ts';
 
 /** Upper bound of an encoded integer field: a varint of at most ten bytes plus its tag. */
 const NUMBER = 12;
@@ -156,6 +158,18 @@ export function requestMemoryBytes(request: Request): number {
       sizeOfTransaction(transaction) + (items.length + reads.length + writes.length) * ITEM_MEMORY_BYTES;
   }
   if (request.snapshot) size += sizeOfRequest(request);
+  return size;
+}
+
+/** Returns `requestMemoryBytes` of the cursor's current request. */
+export function plainMemoryBytes({ kind, items }: PlainRequests): number {
+  // A coalesced request repeats the key of its first item.
+  const isCoalesced = kind === PLAIN_BATCH || kind === PLAIN_GETS;
+  let size = isCoalesced ? items.keyEnd(0) - items.keyStart(0) + items.count * ITEM_MEMORY_BYTES : 0;
+  for (let item = 0; item < items.count; item++) {
+    size += items.keyEnd(item) - items.keyStart(item);
+    if (items.isPut(item)) size += items.valueEnd(item) - items.valueStart(item);
+  }
   return size;
 }
 

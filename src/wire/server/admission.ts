@@ -23,6 +23,10 @@ import { ITEM_BYTES_MAX } from '../../common/limits.ts';
 import {
   type Credit,
   countCalls,
+  PLAIN_RECEIPT,
+  type PlainReplies,
+  type PlainRequests,
+  plainMemoryBytes,
   type Reply,
   type Request,
   requestMemoryBytes,
@@ -31,8 +35,9 @@ import {
   usesReplyBudget,
 } from '../protocol/index.ts';
 import { overloaded, type StreamLimits } from './bounds.ts';
-import { FairShares, ROUTER_SHARE_WEIGHT, type Share, type StartedRequest, unitsOf } from './fair-shares.ts';
+import { FairShares, ROUTER_SHARE_WEIGHT, type Share, unitsOf } from './fair-shares.ts';
 import { ReplyBudget } from './reply-budget.ts';
+import { type Execution, StartedRequests } from './started-requests.ts';
 
 /**
  * Limits on the reply bytes of one stream, as multiples of STREAM_REPLY_BYTES_MAX. New reads wait once the
@@ -114,8 +119,15 @@ interface ResumeResult {
 function unitsOfRequest(request: Request): number {
   // A watch mostly waits for changes, so it does not count towards its connection's fair share of the server.
   if (request.operation === 'watch') return 0;
-  return unitsOf(requestMemoryBytes(request)) + Math.floor(countCalls(request) / COALESCED_CALLS_PER_UNIT);
+  return unitsOfCalls(requestMemoryBytes(request), countCalls(request));
 }
+
+function unitsOfCalls(memoryBytes: number, calls: number): number {
+  return unitsOf(memoryBytes) + Math.floor(calls / COALESCED_CALLS_PER_UNIT);
+}
+
+/** The request that is being started or ended. It is copied to and from `StartedRequests`. */
+const execution: Execution = { isRead: false, units: 0, startedAt: 0, period: 0, limit: 0 };
 
 /**
  * Tracks the unanswered requests of one stream: those that the service's handler is executing, and those that
@@ -126,9 +138,7 @@ export class StreamAdmission {
   readonly #load: ServerLoad;
   /** Returns the bytes of replies that the client has not read yet. */
   readonly #unreadBytes: () => number;
-  readonly #started = new Map<number, StartedRequest>();
-  /** Ids of the executing read requests, for whose replies `#replyBudget` has reserved memory. */
-  readonly #reads = new Set<number>();
+  readonly #started = new StartedRequests();
   readonly #waiting = new Map<number, QueuedRequest>();
   #waitingBytes = 0;
   #share: Share;
@@ -166,13 +176,17 @@ export class StreamAdmission {
     return this.#started.size + this.#waiting.size;
   }
 
+  get #isFull(): boolean {
+    return this.size >= 2 * this.#limits.inFlightMax;
+  }
+
   has(id: number): boolean {
     return this.#started.has(id) || this.#waiting.has(id);
   }
 
   /** Returns why a request can be neither started nor queued, or the empty string if it can. */
   overloadReason(request: Request, now: number): string {
-    if (this.size >= 2 * this.#limits.inFlightMax) return 'the stream has too many unanswered requests';
+    if (this.#isFull) return 'the stream has too many unanswered requests';
     if (this.mayStart(request, now)) return '';
     const waiting = this.#load.waitingBytes - this.#accountedWaiting + this.#waitingBytes;
     const full = waiting + sizeOfRequest(request) > this.#limits.serverWaitingBytesMax;
@@ -185,13 +199,27 @@ export class StreamAdmission {
    */
   checkReply(reply: Reply): RingkeepError | null {
     if (!reply.value && !reply.values && !reply.rows && !reply.changes) return null;
-    if (sizeOfReply(reply) > ITEM_BYTES_MAX)
+    return this.#checkSize(sizeOfReply(reply), 0);
+  }
+
+  /**
+   * Works like `checkReply` for the cursor's current reply. `pendingBytes` of earlier replies have passed the check,
+   * but are not in the send queue yet.
+   */
+  checkPlainReply(reply: PlainReplies, pendingBytes: number): RingkeepError | null {
+    return reply.kind === PLAIN_RECEIPT ? null : this.#checkSize(reply.end - reply.start, pendingBytes);
+  }
+
+  #checkSize(replyBytes: number, pendingBytes: number): RingkeepError | null {
+    if (replyBytes > ITEM_BYTES_MAX)
       return new RingkeepError('MESSAGE_TOO_LARGE', 'the reply does not fit into a message');
     // A stream may use only a fraction of what is free under the server's limit on unsent replies. Clients
     // that read their replies are then still served, however many other clients do not.
     const free = (this.#limits.serverReplyBytesMax - this.#load.replyBytes) * FREE_REPLY_FRACTION;
     const allowed = Math.min(this.#replyFactor * STREAM_REPLY_OVERRUN * this.#limits.replyBytesMax, free);
-    return this.#unreadBytes() <= allowed ? null : overloaded('replies are not read fast enough');
+    return this.#unreadBytes() + pendingBytes <= allowed
+      ? null
+      : overloaded('replies are not read fast enough');
   }
 
   /**
@@ -216,33 +244,46 @@ export class StreamAdmission {
 
   /** Returns whether a newly arrived request may start immediately. */
   mayStart(request: Request, now: number): boolean {
-    return this.#waiting.size === 0 && this.#hasCapacity(request, now);
+    return this.#waiting.size === 0 && this.#hasCapacity(usesReplyBudget(request.operation), now);
   }
 
   /** Returns whether the first queued request may start now. */
   mayResume(now: number): boolean {
-    for (const { request } of this.#waiting.values()) return this.#hasCapacity(request, now);
-    return false;
+    if (this.#waiting.size === 0) return false;
+    const [first] = this.#waiting.values();
+    return this.#hasCapacity(usesReplyBudget(first!.request.operation), now);
   }
 
-  #hasCapacity(request: Request, now: number): boolean {
-    return (
-      this.#share.mayStart(now) &&
-      (!usesReplyBudget(request.operation) || this.#replyBudget.mayStart(this.#unreadBytes()))
-    );
+  #hasCapacity(isRead: boolean, now: number): boolean {
+    return this.#share.mayStart(now) && (!isRead || this.#replyBudget.mayStart(this.#unreadBytes()));
   }
 
   /** Registers a request that is passed to the service's handler immediately, without being queued. */
   start(request: Request, now: number): void {
-    this.#share.addRequest(unitsOfRequest(request), now);
-    this.#begin(request, now);
+    const units = unitsOfRequest(request);
+    this.#share.addRequest(units, now);
+    this.#begin(request.id, units, usesReplyBudget(request.operation), now);
   }
 
-  #begin(request: Request, now: number): void {
-    this.#started.set(request.id, this.#share.start(unitsOfRequest(request), now));
-    if (!usesReplyBudget(request.operation)) return;
-    this.#reads.add(request.id);
-    this.#replyBudget.reserve();
+  /**
+   * Works like `start` for the cursor's current request. Returns false, and changes nothing, if the request has to wait
+   * or to be refused.
+   */
+  tryStartPlain(request: PlainRequests, now: number): boolean {
+    const { id, isWrite } = request;
+    if (this.#waiting.size > 0 || this.#isFull || this.#started.has(id)) return false;
+    if (!this.#hasCapacity(!isWrite, now)) return false;
+    const units = unitsOfCalls(plainMemoryBytes(request), request.items.count);
+    this.#share.addRequest(units, now);
+    this.#begin(id, units, !isWrite, now);
+    return true;
+  }
+
+  #begin(id: number, units: number, isRead: boolean, now: number): void {
+    this.#share.start(units, now, execution);
+    execution.isRead = isRead;
+    this.#started.add(id, execution);
+    if (isRead) this.#replyBudget.reserve();
   }
 
   /** Queues a request that cannot start yet. */
@@ -257,7 +298,8 @@ export class StreamAdmission {
   resume(now: number, countMax: number): ResumeResult {
     const resumed: ResumeResult = { requests: [], queuedMs: new Map(), credits: [], expired: [] };
     for (const [id, { request, since, credits }] of this.#waiting) {
-      if (!this.#hasCapacity(request, now) || resumed.requests.length >= countMax) break;
+      if (!this.#hasCapacity(usesReplyBudget(request.operation), now) || resumed.requests.length >= countMax)
+        break;
       this.#dequeue(id);
       const left = request.timeLeftMs - Math.ceil(now - since);
       // A `timeLeftMs` of 0 requests the default timeout, so such a request does not expire in the queue.
@@ -267,7 +309,7 @@ export class StreamAdmission {
         continue;
       }
       if (request.timeLeftMs > 0) request.timeLeftMs = left;
-      this.#begin(request, now);
+      this.#begin(id, unitsOfRequest(request), usesReplyBudget(request.operation), now);
       resumed.requests.push(request);
       resumed.queuedMs.set(request, now - since);
       if (credits > 0) resumed.credits.push({ id, replies: credits });
@@ -309,17 +351,24 @@ export class StreamAdmission {
    * reply. Call it when the final reply of an executing request is ready.
    */
   end(reply: Reply, now: number): void {
-    const { id } = reply;
-    const ticket = this.#started.get(id);
-    if (ticket === undefined) return;
-    this.#started.delete(id);
-    const read = this.#reads.delete(id);
-    const bytes = read ? sizeOfReply(reply) : 0;
-    // A watch costs 0 work units, and its reply does not count against the connection's fair share either.
-    this.#share.end(ticket, ticket.units === 0 ? 0 : unitsOf(bytes), now);
+    if (!this.#started.take(reply.id, execution)) return;
     // An error reply says nothing about the size of future replies, so it does not update the estimated reply
     // size.
-    if (read) this.#replyBudget.release(reply.failure ? null : bytes);
+    this.#release(execution.isRead && !reply.failure ? sizeOfReply(reply) : null, now);
+  }
+
+  /** Works like `end` for the cursor's current reply. Returns false if its request is not executing. */
+  endPlain(reply: PlainReplies, now: number): boolean {
+    if (!this.#started.take(reply.id, execution)) return false;
+    this.#release(execution.isRead ? reply.end - reply.start : null, now);
+    return true;
+  }
+
+  /** Releases what `execution` holds. `readBytes` is the size of the reply to a successful read, or else null. */
+  #release(readBytes: number | null, now: number): void {
+    // A watch costs 0 work units, and its reply does not count against the connection's fair share either.
+    this.#share.end(execution, execution.units === 0 ? 0 : unitsOf(readBytes ?? 0), now);
+    if (execution.isRead) this.#replyBudget.release(readBytes);
   }
 
   isStarted(id: number): boolean {
@@ -331,10 +380,8 @@ export class StreamAdmission {
    * `FairShares`.
    */
   close(now: number): void {
-    for (const ticket of this.#started.values()) this.#share.end(ticket, 0, now);
+    this.#started.takeAll(execution, () => this.#share.end(execution, 0, now));
     for (const { request } of this.#waiting.values()) this.#share.removeRequest(unitsOfRequest(request), now);
-    this.#started.clear();
-    this.#reads.clear();
     this.#replyBudget.clear();
     this.#waiting.clear();
     this.#waitingBytes = 0;

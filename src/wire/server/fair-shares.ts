@@ -48,14 +48,14 @@ export function unitsOf(bytes: number): number {
 
 /** The record of a started request, which is passed to `Share.end` when the request finishes. */
 export interface StartedRequest {
-  readonly units: number;
-  readonly startedAt: number;
-  readonly period: number;
+  units: number;
+  startedAt: number;
+  period: number;
   /**
    * How many work units (small requests) the connection was allowed to have in progress when this request
    * started.
    */
-  readonly limit: number;
+  limit: number;
 }
 
 /** Returns the weighted median of the values, or 0 if there are none. Sorts `entries` in place. */
@@ -260,12 +260,22 @@ export class Share {
     this.#contention.onActive();
   }
 
-  /** Counts a request as in progress. `addRequest` must have been called for it. */
-  start(units: number, now: number): StartedRequest {
+  /**
+   * Counts a request as in progress. `addRequest` must have been called for it. Fills in and returns `started`, which a
+   * caller may pass in order to reuse it.
+   */
+  start(
+    units: number,
+    now: number,
+    started: StartedRequest = { units, startedAt: 0, period: 0, limit: 0 },
+  ): StartedRequest {
     this.#advancePeriod();
-    const limit = this.#limited && !this.isAlone ? this.limit : Number.POSITIVE_INFINITY;
+    started.units = units;
+    started.startedAt = now;
+    started.period = this.#period;
+    started.limit = this.#limited && !this.isAlone ? this.limit : Number.POSITIVE_INFINITY;
     this.#currentUnits += units;
-    return { units, startedAt: now, period: this.#period, limit };
+    return started;
   }
 
   /**

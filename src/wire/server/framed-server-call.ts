@@ -13,6 +13,7 @@ import {
   KEEPALIVE_MS,
   Keepalive,
   PREFACES,
+  type RecordWriter,
   SERVER_KEEPALIVE_MS,
   type StreamName,
   writeFrame,
@@ -22,17 +23,18 @@ import { peerOf } from './port.ts';
 import type { Call, Gate } from './streams.ts';
 
 /**
- * A framed stream on the server, which emits 'data' for each message and 'cancelled' at the end. Half-closed
- * streams are not supported: a caller that closes its sending side is disconnected.
+ * A framed stream on the server, which emits 'data' for each message, 'records' (`OnRecords`) for each frame of
+ * plain requests, and 'cancelled' at the end. Half-closed streams are not supported: a caller that closes its sending side is disconnected.
  */
-export class FramedServerCall extends EventEmitter implements Call<unknown>, Gate {
+export class FramedServerCall extends EventEmitter implements Call<unknown>, Gate, RecordWriter {
+  readonly recordWriter: RecordWriter = this;
   readonly #socket: Socket;
   readonly #peer: string;
   readonly #method: Method<unknown, unknown>;
   readonly #keepalive: Keepalive;
   readonly #writer: PieceWriter;
-  /** Messages that arrived while reading was paused, not yet decoded. */
-  #bufferedMessages: Buffer[] = [];
+  /** Frames that arrived while reading was paused, not yet decoded. */
+  #heldFrames: { readonly bytes: Buffer; readonly hasRecords: boolean }[] = [];
   #isPaused = false;
   #hasEnded = false;
 
@@ -60,12 +62,17 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
     this.#writer = new PieceWriter(socket, () => {
       if (this.#isPaused) this.#keepalive.markReceived();
     });
+    const onRecords = (bytes: Buffer, start: number, end: number): void => {
+      if (!this.#isHolding) return this.#emitRecords(bytes, start, end);
+      this.#heldFrames.push({ bytes: Buffer.from(bytes.subarray(start, end)), hasRecords: true });
+    };
     const reader = new FrameReader(
       (bytes) => {
-        if (this.#isPaused || this.#bufferedMessages.length > 0) this.#bufferedMessages.push(bytes);
+        if (this.#isHolding) this.#heldFrames.push({ bytes, hasRecords: false });
         else this.#decode(bytes);
       },
       () => this.#keepalive.ping(),
+      name === 'session' ? onRecords : undefined,
     );
     socket.on('data', (chunk: Buffer) => {
       // After the server has ended the stream, incoming pings must not keep the connection alive.
@@ -76,6 +83,10 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
     socket.once('end', () => socket.destroy()).once('close', () => this.emit('cancelled'));
     socket.write(PREFACES[name]);
     socket.resume();
+  }
+
+  get #isHolding(): boolean {
+    return this.#isPaused || this.#heldFrames.length > 0;
   }
 
   getPeer(): string {
@@ -92,6 +103,19 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
     }
   }
 
+  writeRecords(frames: Buffer, onWritten: () => void): void {
+    this.#keepalive.markSent();
+    this.#writer.write(frames, onWritten);
+  }
+
+  cork(): void {
+    this.#socket.cork();
+  }
+
+  uncork(): void {
+    this.#socket.uncork();
+  }
+
   /**
    * Ends the stream, but keeps reading until the caller closes. Unread bytes would cause a TCP reset, which
    * could discard the final message.
@@ -99,7 +123,7 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
   end(): void {
     this.#hasEnded = true;
     this.#isPaused = false;
-    this.#bufferedMessages = [];
+    this.#heldFrames = [];
     this.#writer.end();
     this.#socket.resume();
   }
@@ -116,10 +140,17 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
     // Deferred, so that messages buffered during the pause are not handled synchronously inside
     // `resumeReading`.
     queueMicrotask(() => {
-      while (!this.#isPaused && this.#bufferedMessages.length > 0)
-        this.#decode(this.#bufferedMessages.shift()!);
+      while (!this.#isPaused && this.#heldFrames.length > 0) {
+        const { bytes, hasRecords } = this.#heldFrames.shift()!;
+        if (hasRecords) this.#emitRecords(bytes, 0, bytes.length);
+        else this.#decode(bytes);
+      }
       if (!this.#isPaused) this.#socket.resume();
     });
+  }
+
+  #emitRecords(bytes: Buffer, start: number, end: number): void {
+    if (!this.#socket.destroyed && !this.#hasEnded) this.emit('records', bytes, start, end);
   }
 
   #decode(bytes: Buffer): void {

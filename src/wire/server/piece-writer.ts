@@ -4,6 +4,7 @@
  * INVARIANT: buffers are written in order, and the socket has a pending write until the last one is done.
  */
 import type { Socket } from 'node:net';
+import { writeToSocket } from '../dial/index.ts';
 
 /** The size of one piece. It crosses a link of 256 kbit/s within the server's timeout for a silent caller. */
 const PIECE_BYTES = 256 * 1024;
@@ -28,7 +29,7 @@ export class PieceWriter {
       this.#deferred = [];
       return this.#writePieces(bytes, onWritten);
     }
-    this.#socket.write(bytes, () => {
+    writeToSocket(this.#socket, bytes, () => {
       this.#onProgress();
       onWritten();
     });

@@ -2,14 +2,20 @@
  * The server's end of KeyValue.Session, the stream on which clients and routers send requests. It passes
  * requests, cancellations and credits (permissions to send more replies to a request) to the service's
  * handler, sends the replies, and stops reading under backpressure. admission.ts decides when each request
- * starts.
+ * starts. A plain request stays bytes if it can start at once, and is otherwise converted to an object.
  */
 import { RingkeepError } from '../../common/errors.ts';
+import { PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
+import { RECORD_FRAME_BYTES_TARGET } from '../dial/index.ts';
 import {
   type ClientMessage,
+  type Credit,
+  deliverPlainRequests,
   type KeyValueHandler,
   type Peer,
+  PlainReplies,
+  PlainRequests,
   type Reply,
   type ReplyStream,
   type Request,
@@ -30,6 +36,11 @@ import { type Call, type Gate, ServerStream } from './streams.ts';
  * cannot delay the process's heartbeats.
  */
 const TURN_REQUESTS_MAX = 512;
+/** The count of started requests is reset in the next turn once it exceeds this, so a few requests need no callback. */
+const TURN_REQUESTS_UNCHECKED = 64;
+
+/** The cursor over the replies that a stream is queuing. */
+const sentReplies = new PlainReplies();
 
 /**
  * An item of the send queue that is not a reply: a request that the client stop sending (`goaway`), the
@@ -68,6 +79,9 @@ export class ServerRequestStream implements ReplyStream {
   #turnBudget = TURN_REQUESTS_MAX;
   #resuming = false;
   #halfClosed = false;
+  /** The cursor over the plain requests that have just arrived. */
+  readonly #received = new PlainRequests();
+  readonly #call: Call<ServerMessage>;
   #goawaySent = false;
   /**
    * The single, reused send-queue item for the cluster's list of routers, so that a client that does not read
@@ -83,6 +97,7 @@ export class ServerRequestStream implements ReplyStream {
     handler: KeyValueHandler,
     onEnd: () => void,
   ) {
+    this.#call = call;
     this.#gate = gate;
     this.#requests = new StreamAdmission(
       context.limits,
@@ -115,6 +130,7 @@ export class ServerRequestStream implements ReplyStream {
         this.#closeWhenDone();
       },
     );
+    call.on('records', (bytes: Buffer, start: number, end: number) => this.#receivePlain(bytes, start, end));
   }
 
   get bufferedBytes(): number {
@@ -135,6 +151,35 @@ export class ServerRequestStream implements ReplyStream {
       if (refusal !== null) this.#end(reply.id, refusal);
       else this.#stream.outbox.pushUnbounded(reply);
     }
+    this.#afterReplies(now);
+  }
+
+  replyPlain(bytes: Buffer, start: number, end: number): void {
+    const reply = sentReplies.open(bytes, start, end);
+    if (this.#stream.outbox.recordWriter === null) return this.reply(reply.toReplies());
+    const now = performance.now();
+    // Consecutive replies are queued with one copy. Those from this offset on are not queued yet.
+    let pendingAt = start;
+    while (reply.next()) {
+      const pendingBytes = reply.start - pendingAt;
+      const refusal = this.#requests.checkPlainReply(reply, pendingBytes);
+      const wasStarted = this.#requests.endPlain(reply, now);
+      const isSent = wasStarted && refusal === null;
+      if (isSent && reply.end - pendingAt <= RECORD_FRAME_BYTES_TARGET) continue;
+      this.#queueRecords(bytes, pendingAt, reply.start);
+      pendingAt = isSent ? reply.start : reply.end;
+      if (wasStarted && refusal !== null) this.#end(reply.id, refusal);
+    }
+    reply.close();
+    this.#queueRecords(bytes, pendingAt, end);
+    this.#afterReplies(now);
+  }
+
+  #queueRecords(bytes: Buffer, start: number, end: number): void {
+    if (end > start) this.#stream.outbox.pushRecords(bytes, start, end);
+  }
+
+  #afterReplies(now: number): void {
     this.#applyBackpressure();
     if (this.#requests.mayResume(now)) this.#resumeSoon();
     this.#closeWhenDone();
@@ -206,6 +251,7 @@ export class ServerRequestStream implements ReplyStream {
     if (stream.sink === undefined) {
       const open = (peer: Peer, welcome: Welcome): RequestSink => {
         stream.writeWelcome(welcome);
+        if (peer.protocol >= PLAIN_PROTOCOL) stream.outbox.recordWriter = this.#call.recordWriter ?? null;
         if (peer.hello.role === 'router') this.#requests.useRouterLimits(peer.remote);
         return handler.onStream(peer, this);
       };
@@ -213,15 +259,62 @@ export class ServerRequestStream implements ReplyStream {
     } else if (message.hello !== null)
       stream.fail(new RingkeepError('INVALID_ARGUMENT', 'the caller sent a second hello message'));
     else {
-      this.#dispatch(message, stream.sink);
-      this.#applyBackpressure();
+      this.#dispatch(message.requests, stream.sink);
+      this.#handleCancels(message.cancels, stream.sink);
+      this.#handleCredits(message.credits, stream.sink);
+      this.#afterRequests();
     }
   }
 
-  #dispatch(message: ClientMessage, sink: RequestSink): void {
+  #receivePlain(bytes: Buffer, start: number, end: number): void {
+    const { sink } = this.#stream;
+    const requests = this.#received;
+    const problem = this.#checkPlain(requests.open(bytes, start, end));
+    if (problem !== null) this.#stream.fail(problem);
+    else {
+      const startedEnd = this.#startPlain(requests.open(bytes, start, end));
+      if (startedEnd > start) deliverPlainRequests(sink!, requests.open(bytes, start, startedEnd));
+      if (startedEnd < end && !this.#stream.ended)
+        this.#dispatch(requests.open(bytes, startedEnd, end).toRequests(), sink!);
+      this.#afterRequests();
+    }
+    requests.close();
+  }
+
+  /** Returns the error with which a frame of records ends the stream, or null if the whole frame is valid. */
+  #checkPlain(requests: PlainRequests): RingkeepError | null {
+    if (this.#stream.sink === undefined || this.#stream.outbox.recordWriter === null) {
+      const text = `plain requests need a completed handshake with protocol ${PLAIN_PROTOCOL} or later`;
+      return new RingkeepError('INVALID_ARGUMENT', text);
+    }
+    try {
+      requests.check();
+      return null;
+    } catch (error) {
+      if (error instanceof RingkeepError) return error;
+      throw error;
+    }
+  }
+
+  /** Starts the requests behind the cursor until one cannot start. Returns the offset behind the last started one. */
+  #startPlain(requests: PlainRequests): number {
+    const now = performance.now();
+    while (requests.next()) {
+      if (this.#turnBudget === 0 || !this.#requests.tryStartPlain(requests, now)) return requests.start;
+      this.#turnBudget -= 1;
+    }
+    return requests.end;
+  }
+
+  #afterRequests(): void {
+    if (this.#turnBudget < TURN_REQUESTS_MAX - TURN_REQUESTS_UNCHECKED) this.#resumeSoon();
+    this.#applyBackpressure();
+  }
+
+  #dispatch(requests: readonly Request[], sink: RequestSink): void {
     const accepted: Request[] = [];
     const now = performance.now();
-    for (const request of message.requests) {
+    for (const request of requests) {
       if (this.#requests.has(request.id)) {
         this.#stream.fail(
           new RingkeepError('INVALID_ARGUMENT', `request id ${request.id} is already in use`),
@@ -237,10 +330,11 @@ export class ServerRequestStream implements ReplyStream {
       } else this.#requests.enqueue(request, now);
     }
     if (accepted.length > 0) sink.onRequests(accepted);
-    if (this.#turnBudget < TURN_REQUESTS_MAX) this.#resumeSoon();
-    this.#handleCancels(message.cancels, sink);
-    if (message.credits.length === 0 || this.#stream.ended) return;
-    const credits = message.credits.filter(
+  }
+
+  #handleCredits(received: readonly Credit[], sink: RequestSink): void {
+    if (received.length === 0 || this.#stream.ended) return;
+    const credits = received.filter(
       (credit) => !this.#requests.credit(credit) && this.#requests.isStarted(credit.id),
     );
     if (credits.length > 0) sink.onCredits(credits);

@@ -10,7 +10,7 @@
  */
 import type { EventEmitter } from 'node:events';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { Outbox, type OutboxOptions } from '../dial/index.ts';
+import { Outbox, type OutboxOptions, type RecordWriter } from '../dial/index.ts';
 import {
   answerHello,
   type Caller,
@@ -28,6 +28,8 @@ import type { Slot } from './slots.ts';
 /** The subset of a gRPC server call that streams use. framed-server-call.ts implements it too. */
 export interface Call<Message> extends EventEmitter, CallOrigin {
   readonly request?: Hello;
+  /** Absent from a gRPC call, which cannot carry plain records. */
+  readonly recordWriter?: RecordWriter;
   write(message: Message, onWritten: () => void): void;
   end(): void;
 }

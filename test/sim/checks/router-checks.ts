@@ -2,8 +2,11 @@
  * Checks how one router process handles the requests of its clients, from both sides of its proxy: every
  * incoming request, every send to a node, and every answer. The proxy's own statistics are compared with
  * these, and never trusted.
- * INVARIANT: it changes only `traceParent`, which identifies a request on both sides.
+ * INVARIANT: it changes only `traceParent`, which identifies a request on both sides. A plain request has no such field,
+ * so it is identified by its content.
  */
+import { ByteBuffer } from '../../../src/common/byte-buffer.ts';
+import { toLatin1 } from '../../../src/common/bytes.ts';
 import { PROGRESS_NOTICE_MS } from '../../../src/router/proxy/dispatcher.ts';
 import type {
   Connector,
@@ -12,6 +15,13 @@ import type {
   RequestStreamHandlers,
 } from '../../../src/wire/protocol/contract.ts';
 import type { Reply, Request } from '../../../src/wire/protocol/messages.ts';
+import {
+  deliverPlainReplies,
+  deliverPlainRequests,
+  replyPlainTo,
+} from '../../../src/wire/protocol/plain-delivery.ts';
+import { PlainReplies, writePlainReply } from '../../../src/wire/protocol/plain-replies.ts';
+import { PlainRequests } from '../../../src/wire/protocol/plain-requests.ts';
 import type { World } from '../world.ts';
 
 /** One time that a request was sent to a node. */
@@ -32,6 +42,8 @@ interface SharedSend extends Send {
 interface TrackedRequest {
   readonly name: string;
   readonly write: boolean;
+  /** For a request that arrived as a plain record: its `contentOf`. Otherwise empty. */
+  readonly content: string;
   readonly at: number;
   /** Gets of the same key and level have this in common. */
   readonly shareKey: string;
@@ -68,6 +80,15 @@ function shareKeyOf({ get, keyspace, key }: Request): string {
   return `${get?.level} ${keyspace} ${Buffer.from(key).toString('latin1')}`;
 }
 
+/** Returns the fields of a plain request that a router does not change. Only reads can have the same. */
+function contentOf({ operation, keyspace, key, gets, clientId, sequence, attempt }: Request): string {
+  const keys = (gets?.keys ?? [key]).map(toLatin1);
+  return JSON.stringify([operation, keyspace, keys, toLatin1(clientId), sequence, attempt]);
+}
+
+const seenRequests = new PlainRequests();
+const seenReplies = new PlainReplies();
+
 /** Whether a send can have had no effect. */
 function isNotApplied({ nodeReply }: Send): boolean {
   return nodeReply?.failure?.outcome === 'not_applied';
@@ -99,8 +120,16 @@ export class RouterChecks {
         const sink = proxy.onStream(peer, this.wrapReplyStream(connection, open));
         return {
           onRequests: (requests) => {
-            for (const request of requests) this.track(open, peer.remote, request);
+            for (const request of requests) request.traceParent = this.track(open, peer.remote, request, '');
             sink.onRequests(requests);
+            afterRequests();
+          },
+          onPlainRequests: (requests) => {
+            for (const request of seenRequests
+              .open(requests.bytes, requests.end, requests.limit)
+              .toRequests())
+              this.track(open, peer.remote, request, contentOf(request));
+            deliverPlainRequests(sink, requests);
             afterRequests();
           },
           onCancels: (ids) => sink.onCancels(ids),
@@ -139,6 +168,12 @@ export class RouterChecks {
             sent.set(request.id, this.send(node, request));
             return true;
           },
+          sendPlain: (bytes, start, end) => {
+            if (!session.sendPlain!(bytes, start, end)) return false;
+            const request = seenRequests.open(bytes, start, end).toRequests()[0]!;
+            sent.set(request.id, this.send(node, request));
+            return true;
+          },
           cancel: (id) => session.cancel(id),
           credit: (id, replies) => session.credit(id, replies),
           close: () => session.close(),
@@ -157,6 +192,11 @@ export class RouterChecks {
         for (const reply of replies) if (reply.end) this.onNodeReply(sent.get(reply.id)!, reply);
         handlers.onReplies(replies);
       },
+      onPlainReplies: (replies) => {
+        for (const reply of seenReplies.open(replies.bytes, replies.end, replies.limit).toReplies())
+          this.onNodeReply(sent.get(reply.id)!, reply);
+        deliverPlainReplies(handlers, replies);
+      },
       onGoaway: () => {
         this.world.count('router heard goaway');
         handlers.onGoaway();
@@ -174,6 +214,10 @@ export class RouterChecks {
         for (const reply of replies) this.onClientReply(open, reply);
         connection.reply(replies);
       },
+      replyPlain: (bytes, start, end) => {
+        for (const reply of seenReplies.open(bytes, start, end).toReplies()) this.onClientReply(open, reply);
+        replyPlainTo(connection, bytes, start, end);
+      },
       sendProgress: () => {
         // The router may restart the timeouts of a client's requests only if it tells that client.
         for (const tracked of open.values())
@@ -186,7 +230,8 @@ export class RouterChecks {
     };
   }
 
-  private track(open: OpenRequests, client: string, request: Request): void {
+  /** Returns the request's name. */
+  private track(open: OpenRequests, client: string, request: Request, content: string): string {
     this.marks += 1;
     const name = `${client}'s ${request.operation} ${this.marks}`;
     const deadline = this.world.now + request.timeLeftMs;
@@ -195,15 +240,16 @@ export class RouterChecks {
     const tracked: TrackedRequest = {
       name,
       write,
+      content,
       at: now,
       shareKey: shareKeyOf(request),
       timeLeftMs: request.timeLeftMs,
       deadline,
       sends: [],
     };
-    request.traceParent = name;
     this.tracked.set(name, tracked);
     open.set(request.id, tracked);
+    return name;
   }
 
   private send(node: string, request: Request): Send {
@@ -211,8 +257,12 @@ export class RouterChecks {
     const world: World = this.world;
     const send = { node, nodeReply: null, repliedAt: Number.POSITIVE_INFINITY };
     if ((request.sharedReads ?? 0) > 0) return this.sendShared(send, request);
-    const tracked = this.tracked.get(request.traceParent);
-    world.check(tracked !== undefined, () => `${router} sends ${request.traceParent}, which has ended`);
+    const candidates = this.candidatesFor(request);
+    const tracked = candidates.find(({ sends }) => sends.every(isNotApplied)) ?? candidates[0];
+    world.check(
+      tracked !== undefined,
+      () => `${router} sends ${request.traceParent || contentOf(request)}, which has ended`,
+    );
     for (const earlier of tracked.sends) {
       world.check(
         !tracked.write || isNotApplied(earlier),
@@ -220,8 +270,18 @@ export class RouterChecks {
       );
     }
     if (tracked.sends.length > 0) world.count('router forwarded again');
-    tracked.sends.push(send);
+    for (const each of tracked.write ? [tracked] : candidates) each.sends.push(send);
     return send;
+  }
+
+  /** Returns the open requests for which the router may be sending this one. */
+  private candidatesFor(request: Request): TrackedRequest[] {
+    const named = this.tracked.get(request.traceParent);
+    if (named !== undefined) return [named];
+    const content = contentOf(request);
+    return request.traceParent === ''
+      ? [...this.tracked.values()].filter((each) => each.content === content)
+      : [];
   }
 
   /**
@@ -287,5 +347,17 @@ export class RouterChecks {
 }
 
 function isSameResult(nodeReply: Reply, reply: Reply, part: Reply['result']): boolean {
-  return part !== 'failure' && nodeReply[part] === reply[part];
+  if (part === 'failure') return false;
+  if (nodeReply[part] === reply[part]) return true;
+  const sent = recordOf(reply);
+  return sent !== null && sent === recordOf(nodeReply);
+}
+
+const record = new ByteBuffer();
+
+/** Returns the result of a reply as a plain record, or null if it cannot be one. */
+function recordOf(reply: Reply): string | null {
+  record.clear();
+  if (!writePlainReply(record, { ...reply, id: 0, timing: null })) return null;
+  return record.bytes.toString('latin1', 0, record.length);
 }
