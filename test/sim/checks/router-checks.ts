@@ -83,7 +83,8 @@ function shareKeyOf({ get, keyspace, key }: Request): string {
 /** Returns the fields of a plain request that a router does not change. Only reads can have the same. */
 function contentOf({ operation, keyspace, key, gets, clientId, sequence, attempt }: Request): string {
   const keys = (gets?.keys ?? [key]).map(toLatin1);
-  return JSON.stringify([operation, keyspace, keys, toLatin1(clientId), sequence, attempt]);
+  const writeId = READS.has(operation) ? [] : [toLatin1(clientId), sequence];
+  return JSON.stringify([operation, keyspace, keys, attempt, ...writeId]);
 }
 
 const seenRequests = new PlainRequests();
@@ -358,6 +359,8 @@ const record = new ByteBuffer();
 /** Returns the result of a reply as a plain record, or null if it cannot be one. */
 function recordOf(reply: Reply): string | null {
   record.clear();
-  if (!writePlainReply(record, { ...reply, id: 0, timing: null })) return null;
+  // A router adds its own hint about key copies to a value.
+  const value = reply.value ? { ...reply.value, salts: null } : null;
+  if (!writePlainReply(record, { ...reply, id: 0, timing: null, value })) return null;
   return record.bytes.toString('latin1', 0, record.length);
 }
