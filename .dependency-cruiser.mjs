@@ -201,7 +201,7 @@ const OWNERS = [
   [library('@grpc|grpc-health-check|protobufjs'), '^src/wire/'],
   [library('level|classic-level'), '^src/disk/'],
   [library('abstract-level'), '^src/level/'],
-  [library('snappy'), '^src/disk/tables/block'],
+  [library('snappy'), '^src/disk/snappy'],
   [library('jose'), '^src/wire/auth/(providers|provider-keys)'],
   [library('commander'), '^src/cli/'],
   [library('@peculiar'), '^src/tools/certs/'],

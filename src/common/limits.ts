@@ -338,6 +338,11 @@ export const TRANSFER_RESERVE_FACTOR = 2;
  */
 export const VALUE_LOG_BYTES_MIN = 1_024;
 /**
+ * The value log compresses values of up to this size, including their row header. Larger ones would hold up the event
+ * loop, and their reads are limited by their size on disk.
+ */
+export const COMPRESSED_VALUE_BYTES_MAX = 128 * 1024;
+/**
  * WAL bytes that a node retains for watches, and for followers that return after an absence. All its partitions
  * share them. A follower that is further behind gets a snapshot.
  */

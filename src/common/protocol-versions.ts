@@ -67,7 +67,7 @@ export const BACKUP_REPORT_PROTOCOL = 7;
 /** The protocol gate at which nodes begin to use the value log. From then on, going back needs preparation anyway. */
 export const VALUE_LOG_PROTOCOL = 7;
 /**
- * The protocol gate from which a renewal leaves its large value where it is, and from which transactions and batches
- * remove the expiry rows of the values that they replace.
+ * The protocol gate from which a renewal leaves its large value where it is, the value log compresses values, and
+ * transactions and batches remove the expiry rows of the values that they replace.
  */
 export const RENEWAL_PROTOCOL = 8;

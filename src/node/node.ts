@@ -128,7 +128,8 @@ class NodeShell {
         onDamage: (damage) => this.#onDamage(damage),
         // The repairs at startup come before the rules, and use no newer format.
         maySeparate: (batch, row) => this.#formatRules?.maySeparate(batch, row) ?? false,
-        mayStoreHeads: () => this.#formatRules?.mayStoreHeads() ?? false,
+        mayStoreHeads: () => this.#formatRules?.mayUseLongPointers() ?? false,
+        mayCompress: () => this.#formatRules?.mayUseLongPointers() ?? false,
         inlinesValues: this.#protocolMax < VALUE_LOG_PROTOCOL,
       });
       this.#createRunner();

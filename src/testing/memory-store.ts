@@ -151,7 +151,12 @@ export class MemoryStore implements NodeStore {
 
   stats(): LevelStoreStats {
     const tables = { level0Files: 0, tableBytes: 0, deepestBytes: 0, tableBytesWritten: 0 };
-    const valueLog = { valueLogBytes: 0, valueLogBytesWritten: 0, valueLogFiles: 0, mayHaveHeads: false };
+    const valueLog = {
+      valueLogBytes: 0,
+      valueLogBytesWritten: 0,
+      valueLogFiles: 0,
+      mayHaveLongPointers: false,
+    };
     return { ...tables, ...valueLog, ...this.#batches.stats, ...EMPTY_VIEW_STATS, queuedBytes: 0 };
   }
 

@@ -142,7 +142,7 @@ it.each([
   [EXPIRY_PROTOCOL, 2],
   [UNGATED_PROTOCOL, 1],
 ])(
-  'falls from 4 on a node held at protocol %i only after its values have moved back',
+  'falls from 5 on a node held at protocol %i only after its values have moved back',
   async (protocolMax, lowered) => {
     const site = new InProcessCluster();
     await site.router('r1', { initialNodes: 1, replicationFactor: 1 });
@@ -177,7 +177,7 @@ it.each([
     };
     await restartHeld();
     await soon(() => expect([formatOf(site, 'n1'), valueFilesOf(site, 'n1')]).toEqual([lowered, []]));
-    expect(formatsAtRemoval).toEqual([4]);
+    expect(formatsAtRemoval).toEqual([5]);
     await restartHeld();
     expect(await client.getMany(values.keys(), { timeoutMs: 60_000 })).toEqual([...values.values()]);
   },

@@ -33,7 +33,7 @@ async function startFilled(nodes: string[]): Promise<[InProcessCluster, Ringkeep
   );
   const db = site.client('r1');
   await soon(async () => {
-    await db.put('probe', 'x'.repeat(5_000), { ack: 'all' });
+    await db.put('probe', VALUES.get('key-0'), { ack: 'all' });
     for (const node of nodes) expect(formatOf(site, node)).toBe(4);
   });
   await db.delete('probe');

@@ -32,7 +32,7 @@ const config = JSON.parse(process.argv[2]!) as DriverConfig;
 const DRAINS = usesValueLog(config.seed) && config.seed % 2 === 1;
 const { openLevelStore } = (await import(config.storeModule)) as typeof StoreModule;
 
-/** Opens the store. With `drains`, it moves the values of its value log back into LevelDB, and with `merges` it merges heads. */
+/** Opens the store. With `drains`, it moves the values of its value log back into LevelDB, and with `merges` it shortens long pointers. */
 function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
   const { root, seed } = config;
   const disk = {
@@ -48,7 +48,8 @@ function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
     maySeparate: () => usesValueLog(seed) && !drains,
     inlinesValues: drains,
     mayStoreHeads: () => !drains && !merges,
-    mergesHeads: merges,
+    mayCompress: () => !drains && !merges,
+    shortensPointers: merges,
     valueLogBytesMin: 250,
     valueFileBytesMin: 256 << 10,
     collectPauseMs: 2,
@@ -127,7 +128,7 @@ class Driver {
   async #mergeHeads(): Promise<void> {
     await this.#reopen(false, true);
     this.#openView();
-    while (this.#store.stats().mayHaveHeads) await delay(10);
+    while (this.#store.stats().mayHaveLongPointers) await delay(10);
     await this.#checkEverything();
   }
 

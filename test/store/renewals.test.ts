@@ -128,9 +128,9 @@ describe('a renewal', () => {
   it('is merged into a record of its own for an older build', async () => {
     const fixture = await filled();
     await fixture.renew(KEPT);
-    expect(fixture.store.stats().mayHaveHeads).toBe(true);
-    await fixture.open({ mayStoreHeads: () => false, mergesHeads: true });
-    await soon(() => expect(fixture.store.stats().mayHaveHeads).toBe(false));
+    expect(fixture.store.stats().mayHaveLongPointers).toBe(true);
+    await fixture.open({ mayStoreHeads: () => false, shortensPointers: true });
+    await soon(() => expect(fixture.store.stats().mayHaveLongPointers).toBe(false));
     expect(fixture.store.stats().valueLogBytesWritten).toBe(KEPT.length * RECORD_BYTES);
     await fixture.capture()();
     expect(await countHeads(fixture)).toBe(0);

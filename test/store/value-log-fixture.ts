@@ -36,7 +36,7 @@ export const span = (from: number, to: number): number[] =>
 /** Returns the pointer to a value in the first record of file 1. */
 export function pointerTo(row: StoreRow): Buffer {
   const pointers = new RowBatch();
-  new RecordWriter(Buffer.alloc(RECORD_BYTES), 1, 0).add(RowBatch.of([row]), 0, pointers);
+  new RecordWriter(Buffer.alloc(RECORD_BYTES), 1, 0).add(RowBatch.of([row]), 0, null, pointers);
   return pointers.value(0)!;
 }
 

@@ -14,20 +14,15 @@
  *   footer   handles of the list of filters and of the index, zero-padded to 40 bytes | u64 magic
  */
 
-import { uncompressSync } from 'snappy';
 import { compareAt } from '../../common/bytes.ts';
 import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
+import { decompress } from '../snappy.ts';
 
 export const TRAILER_BYTES = 5;
 export const FOOTER_BYTES = 48;
 export const TAG_BYTES = 8;
 const MAGIC = 0xdb4775248b80fb57n;
 const NO_COMPRESSION = 0;
-/**
- * Copy the output into ordinary buffers, because the Snappy library's own buffers take twice as long to
- * allocate and free.
- */
-const SNAPPY_OPTIONS = { copyOutputData: true };
 
 /** The location of a block in a table file. `bytes` includes the block's trailer. */
 export interface BlockHandle {
@@ -122,7 +117,7 @@ export function verifyBlockChecksum(bytes: Buffer, from = 0, to = bytes.length):
  */
 export function decompressBlock(stored: Buffer, isTransient = false): Buffer {
   const contents = stored.subarray(0, -TRAILER_BYTES);
-  if (stored[contents.length] !== NO_COMPRESSION) return uncompressSync(contents, SNAPPY_OPTIONS) as Buffer;
+  if (stored[contents.length] !== NO_COMPRESSION) return decompress(contents);
   if (isTransient) return contents;
   const copy = Buffer.allocUnsafeSlow(contents.length);
   copy.set(contents);

@@ -31,7 +31,7 @@ const EXPIRY_FORMAT = 2;
 export const TRANSACTION_FORMAT = 3;
 /** The format of a directory whose store may have a value log. Older builds would serve its pointers as values. */
 export const VALUE_LOG_FORMAT = 4;
-/** The format of a directory that may contain entries of protocol 8, and pointers with the heads of renewed values. */
+/** The format of a directory that may contain entries of protocol 8, compressed values, and the heads of renewed values. */
 export const RENEWAL_FORMAT = 5;
 /** The highest data format that this build reads. */
 export const FORMAT_VERSION = RENEWAL_FORMAT;

@@ -46,7 +46,10 @@ import type { NodeOptions } from './options.ts';
  * The callbacks with which the store reports damage, and asks whether it should postpone deleting key ranges or use its value log.
  */
 type StoreCallbacks = Required<
-  Pick<LevelStoreOptions, 'shouldDeferClear' | 'onDamage' | 'maySeparate' | 'inlinesValues' | 'mayStoreHeads'>
+  Pick<
+    LevelStoreOptions,
+    'shouldDeferClear' | 'onDamage' | 'maySeparate' | 'inlinesValues' | 'mayStoreHeads' | 'mayCompress'
+  >
 >;
 /** The listener for the WAL's events and the scheduler for its timers. */
 type WalCallbacks = Pick<OpenWalOptions, 'listener' | 'schedule'>;
@@ -149,7 +152,7 @@ export class NodeDirectory {
           isHolding ? this.#log.warn('store_waits_for_space') : this.#log.info('store_caught_up'),
         onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
         // Below this protocol, `inlinesValues` removes all pointers.
-        mergesHeads: protocolMax === VALUE_LOG_PROTOCOL && this.format.version >= RENEWAL_FORMAT,
+        shortensPointers: protocolMax === VALUE_LOG_PROTOCOL && this.format.version >= RENEWAL_FORMAT,
         ...callbacks,
         ...checkInterval,
       });

@@ -43,8 +43,8 @@ export class FormatRules {
     return holdsLargeValue(batch, row) && this.#mayStoreUse(VALUE_LOG_PROTOCOL, VALUE_LOG_FORMAT);
   }
 
-  /** Returns whether a renewal may leave its large value where it is (store/values/heads.ts). */
-  mayStoreHeads(): boolean {
+  /** Returns whether the value log may compress values and store the heads of renewals (store/values/format.ts). */
+  mayUseLongPointers(): boolean {
     return this.#mayStoreUse(RENEWAL_PROTOCOL, RENEWAL_FORMAT);
   }
 

@@ -26,8 +26,8 @@ interface LogPosition {
 }
 
 /** Returns the data format that a store needs for its value log, or 0 if it has none. */
-export function formatOfStore(stats: Pick<LevelStoreStats, 'valueLogFiles' | 'mayHaveHeads'>): number {
-  if (stats.mayHaveHeads) return RENEWAL_FORMAT;
+export function formatOfStore(stats: Pick<LevelStoreStats, 'valueLogFiles' | 'mayHaveLongPointers'>): number {
+  if (stats.mayHaveLongPointers) return RENEWAL_FORMAT;
   return stats.valueLogFiles > 0 ? VALUE_LOG_FORMAT : 0;
 }
 

@@ -33,7 +33,6 @@ import {
   revokedError,
   type Store,
   type StoreView,
-  type StoreWrite,
   type ViewScope,
   type Writes,
 } from './contract.ts';
@@ -57,8 +56,8 @@ export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
   readonly valueLogBytesWritten: number;
   /** The number of those files. */
   readonly valueLogFiles: number;
-  /** False if it is certain that no pointer has a head (values/heads.ts). */
-  readonly mayHaveHeads: boolean;
+  /** False if it is certain that no pointer has a head or leads to a compressed record (values/format.ts). */
+  readonly mayHaveLongPointers: boolean;
 }
 
 interface PendingGet {
@@ -125,6 +124,10 @@ export async function openLevelStore(
     await reader?.close(false);
     throw asDamage(error);
   }
+}
+
+function asBatch(writes: Writes): RowBatch {
+  return writes instanceof RowBatch ? writes : RowBatch.of(writes);
 }
 
 /** Returns LevelDB's log files by their numbers, which only grow while a database is open. */
@@ -260,19 +263,18 @@ export class LevelStore implements Store {
   }
 
   /** Writes for the value log. No other write may be running. */
-  async #rewrite(prepare: () => Promise<readonly StoreWrite[]>): Promise<void> {
+  async #rewrite(prepare: () => Promise<Writes>): Promise<void> {
     if (this.#closing) throw closedError();
     if (this.#failure !== null) throw this.#failure;
-    const batch = RowBatch.of(await prepare());
+    const batch = asBatch(await prepare());
     await this.#writeBatches([batch]).catch((error: unknown) => {
       this.#failure ??= toDiskError(error, 'write');
       throw this.#failure;
     });
-    batch.release();
   }
 
   write(writes: Writes, done: Callback): void {
-    const batch = writes instanceof RowBatch ? writes : RowBatch.of(writes);
+    const batch = asBatch(writes);
     for (const range of this.#clearing) assertOutside(batch, range);
     this.#enqueueWrite(batch, done, true);
   }
@@ -398,7 +400,7 @@ export class LevelStore implements Store {
       valueLogBytes: set.bytes,
       valueLogBytesWritten: writtenBytes,
       valueLogFiles: set.byNumber.size,
-      mayHaveHeads: this.#collector.mayHaveHeads,
+      mayHaveLongPointers: this.#collector.mayHaveLongPointers,
     };
     return { ...this.#writer.stats(), ...stats, ...views, ...valueLog, queuedBytes: this.#queue.bytes };
   }

@@ -92,8 +92,13 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
    * Older builds cannot read such a pointer, so it must first make them refuse the directory.
    */
   readonly mayStoreHeads?: () => boolean;
-  /** If true, the store writes every value again whose pointer has a head. `mayStoreHeads` must then return false. */
-  readonly mergesHeads?: boolean;
+  /** Like `mayStoreHeads`, but returns whether a value of the value log may be compressed now. */
+  readonly mayCompress?: () => boolean;
+  /**
+   * If true, the store writes every value again that is compressed or whose pointer has a head. `mayStoreHeads` and
+   * `mayCompress` must then return false.
+   */
+  readonly shortensPointers?: boolean;
   /** If true, the store moves the values of its value log back into LevelDB. `maySeparate` must then return false. */
   readonly inlinesValues?: boolean;
   /**

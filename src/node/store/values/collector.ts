@@ -7,10 +7,11 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fromLatin1 } from '../../../common/bytes.ts';
+import { RowBatch } from '../../../common/row-batch.ts';
 import { flushRoomBytes, type LevelStoreOptions } from '../options.ts';
 import { applyHead, decodePointer, fileRow, type Pointer } from './format.ts';
-import { HeadMerger } from './heads.ts';
 import type { ValueHost } from './host.ts';
+import { PointerShortener } from './shortener.ts';
 import type { ValueFile, ValueRecord } from './value-file.ts';
 import type { ValueLog } from './value-log.ts';
 
@@ -73,26 +74,26 @@ export class Collector {
   #pauseOwedMs = 0;
   /** Resolves when the current step has ended. */
   idle: Promise<unknown> = Promise.resolve();
-  /** Null unless the store prepares for an older build, which cannot read pointers with heads. */
-  readonly #merger: HeadMerger | null;
-  /** True if the last step has merged heads, so that the next one should follow at once. */
-  #isMerging = false;
+  /** Null unless the store prepares for an older build, which cannot read long pointers. */
+  readonly #shortener: PointerShortener | null;
+  /** True if the last step has shortened pointers, so that the next one should follow at once. */
+  #isShortening = false;
 
   constructor(log: ValueLog, host: ValueHost, options: LevelStoreOptions) {
     this.#log = log;
     this.#host = host;
     this.#options = options;
-    this.#merger = options.mergesHeads ? new HeadMerger(log, host) : null;
+    this.#shortener = options.shortensPointers ? new PointerShortener(log, host) : null;
   }
 
-  /** False if no pointer has a head, and no crash can bring such a pointer back. */
-  get mayHaveHeads(): boolean {
-    return this.#log.set.byNumber.size > 0 && this.#merger?.isDone !== true;
+  /** False if no pointer is long, and no crash can bring such a pointer back. */
+  get mayHaveLongPointers(): boolean {
+    return this.#log.set.byNumber.size > 0 && this.#shortener?.isDone !== true;
   }
 
   /** Returns the time until `step` should be called again. */
   pauseMs(): number {
-    if (this.#isCollecting || this.#isMerging) return 0;
+    if (this.#isCollecting || this.#isShortening) return 0;
     const isIdle = performance.now() - this.#log.writtenAt > this.#options.collectPauseMs;
     return this.#options.collectPauseMs / (isIdle && this.#unchecked?.length === 0 ? 1 : STEPS_PER_PAUSE);
   }
@@ -123,7 +124,7 @@ export class Collector {
     let hasDeleted = false;
     try {
       await this.#probe();
-      await this.#mergeHeads();
+      await this.#shortenPointers();
       const collected = await (this.#options.inlinesValues ? this.#collectOldest() : this.#collectEmptiest());
       if (collected.length > 0) await this.#delete(collected);
       hasDeleted = collected.length > 0;
@@ -133,11 +134,11 @@ export class Collector {
     }
   }
 
-  async #mergeHeads(): Promise<void> {
-    this.#isMerging = false;
-    if (this.#merger === null || !this.mayHaveHeads || !this.#hasRoomFor(REWRITE_BYTES)) return;
-    await this.#merger.step();
-    this.#isMerging = true;
+  async #shortenPointers(): Promise<void> {
+    this.#isShortening = false;
+    if (this.#shortener === null || !this.mayHaveLongPointers || !this.#hasRoomFor(REWRITE_BYTES)) return;
+    await this.#shortener.step();
+    this.#isShortening = true;
   }
 
   async #probe(): Promise<void> {
@@ -221,27 +222,31 @@ export class Collector {
 
   /** Writes the live values of a file again. */
   async #rewrite(file: ValueFile): Promise<void> {
-    let live: ValueRecord[] = [];
-    let liveBytes = 0;
+    const values = new RowBatch();
+    const offsets: number[] = [];
     for await (const records of file.records(file.bytes)) {
-      for (const record of (await this.#liveAmong(file, records)).keys()) {
-        live.push(record);
-        liveBytes += record.value.length;
+      for (const [{ key, value, offset }, pointer] of await this.#liveAmong(file, records)) {
+        values.add({ key, value: file.expand(value, pointer) });
+        offsets.push(offset);
+        if (values.liveBytes >= REWRITE_BYTES) await this.#rewriteValues(file, values, offsets.splice(0));
       }
-      if (liveBytes < REWRITE_BYTES) continue;
-      await this.#rewriteRecords(file, live);
-      [live, liveBytes] = [[], 0];
     }
-    if (live.length > 0) await this.#rewriteRecords(file, live);
+    if (offsets.length > 0) await this.#rewriteValues(file, values, offsets);
   }
 
-  #rewriteRecords(file: ValueFile, records: readonly ValueRecord[]): Promise<void> {
-    return this.#host.rewrite(async () =>
-      Array.from(await this.#liveAmong(file, records), ([{ key, value }, pointer]) => ({
-        key,
-        value: applyHead(value, pointer),
-      })),
-    );
+  /** Writes those of the values that are still live, and empties their batch. `offsets` has the offset of each one's record. */
+  async #rewriteValues(file: ValueFile, values: RowBatch, offsets: readonly number[]): Promise<void> {
+    const records = offsets.map((offset, row) => ({ key: values.key(row), offset }));
+    await this.#host.rewrite(async () => {
+      const live = await this.#liveAmong(file, records);
+      for (const [row, record] of records.entries()) {
+        const pointer = live.get(record);
+        if (pointer === undefined) values.supersede(row);
+        else if (pointer.head !== null) applyHead(values.value(row)!, pointer);
+      }
+      return values;
+    });
+    values.release();
   }
 
   async #delete(files: readonly ValueFile[]): Promise<void> {

@@ -1,6 +1,14 @@
-/** Encodes the records of the value log, the pointers to them, and the rows that list its files (docs/internals/value-log.md). */
-import { asBuffer, copyBytes, readU32, writeU32 } from '../../../common/bytes.ts';
-import { crc32c } from '../../../common/crc32c.ts';
+/**
+ * Encodes the records of the value log, the pointers to them, and the rows that list its files (docs/internals/value-log.md).
+ *
+ *   record   u32 key length | u32 stored length | u32 CRC-32C of the rest | key | value, raw or Snappy
+ *   pointer  12 fixed bytes | u32 file | u32 offset of the record | u32 stored length | u32 CRC-32C
+ *            | only if the record is compressed: u32 length of the value | only for a renewed value: its head
+ *
+ * A pointer's length tells which of the optional fields it has. One that has any is a *long pointer*.
+ */
+import { asBuffer, copyBytes, equalAt, readU32, writeU32 } from '../../../common/bytes.ts';
+import { crc32cBetween } from '../../../common/crc32c.ts';
 import type { RowBatch } from '../../../common/row-batch.ts';
 import { HEAD_BYTES, type RowRange, type StoreWrite } from '../contract.ts';
 
@@ -8,6 +16,8 @@ import { HEAD_BYTES, type RowRange, type StoreWrite } from '../contract.ts';
 export const RECORD_HEADER_BYTES = 12;
 const POINTER_MAGIC = Buffer.from('f7a1c0de9b3e52d1ff00fe64', 'hex');
 const POINTER_BYTES = POINTER_MAGIC.length + 16;
+/** The pointer to a compressed record also has the value's own length. */
+const COMPRESSED_POINTER_BYTES = POINTER_BYTES + 4;
 const FILE_ROW_PREFIX = Buffer.concat([Buffer.alloc(63, 0xff), Buffer.of(0xfe)]);
 
 /** The keys of the rows that list the files. They sort after every key of the store's callers. */
@@ -24,52 +34,73 @@ export interface Pointer {
   /** Where the value's record begins. */
   readonly offset: number;
   readonly valueBytes: number;
+  /** The length of the value in its record. It is less than `valueBytes` if the record is compressed. */
+  readonly storedBytes: number;
   /** The checksum of the record, which does not cover `head`. */
   readonly checksum: number;
   /** The bytes that replace the head of the record's value. Null unless the value has been renewed. */
   readonly head: Uint8Array | null;
 }
 
-/** Returns the length of the value to which the bytes from `from` to `to` point, or -1 if they are no pointer. */
-export function pointedBytes(bytes: Uint8Array, from = 0, to = bytes.length): number {
-  if (to - from !== POINTER_BYTES && to - from !== POINTER_BYTES + HEAD_BYTES) return -1;
-  for (let at = 0; at < POINTER_MAGIC.length; at++) if (bytes[from + at] !== POINTER_MAGIC[at]) return -1;
-  return readU32(bytes, from + 20);
-}
-
 /** Returns whether the pointer from `from` to `to` has a head. */
 export function hasHead(from: number, to: number): boolean {
-  return to - from > POINTER_BYTES;
+  return to - from > COMPRESSED_POINTER_BYTES;
+}
+
+/** Returns the length of the pointer from `from` to `to` without its head. */
+function bytesBeforeHead(from: number, to: number): number {
+  return to - from - (hasHead(from, to) ? HEAD_BYTES : 0);
+}
+
+/** Returns the length of the value to which the bytes from `from` to `to` point, or -1 if they are no pointer. */
+export function pointedBytes(bytes: Uint8Array, from = 0, to = bytes.length): number {
+  const length = bytesBeforeHead(from, to);
+  if (length !== POINTER_BYTES && length !== COMPRESSED_POINTER_BYTES) return -1;
+  if (!equalAt(bytes, from, POINTER_MAGIC, 0, POINTER_MAGIC.length)) return -1;
+  return length === POINTER_BYTES ? storedBytesAt(bytes, from) : readU32(bytes, from + POINTER_BYTES);
+}
+
+/** Returns `storedBytes` of the pointer that begins at `at`. */
+export function storedBytesAt(bytes: Uint8Array, at: number): number {
+  return readU32(bytes, at + 20);
 }
 
 /** Decodes what LevelDB holds for a key. Returns null if it is the value itself. */
 export function decodePointer(stored: Uint8Array): Pointer | null {
   const valueBytes = pointedBytes(stored);
   if (valueBytes < 0) return null;
-  const bytes = asBuffer(stored);
   return {
-    file: bytes.readUInt32LE(12),
-    offset: bytes.readUInt32LE(16),
+    file: readU32(stored, 12),
+    offset: readU32(stored, 16),
     valueBytes,
-    checksum: bytes.readUInt32LE(24),
-    head: bytes.length === POINTER_BYTES ? null : bytes.subarray(POINTER_BYTES),
+    storedBytes: storedBytesAt(stored, 0),
+    checksum: readU32(stored, 24),
+    head: hasHead(0, stored.length) ? stored.subarray(-HEAD_BYTES) : null,
   };
+}
+
+/** Returns whether LevelDB holds a pointer for a key that only builds with data format 5 can read. */
+export function isLongPointer(stored: Uint8Array): boolean {
+  return stored.length > POINTER_BYTES && pointedBytes(stored) >= 0;
 }
 
 /** Returns a pointer to the same record as the pointer `stored`, with the head of `value`. */
 export function pointerWithHead(stored: Uint8Array, value: Uint8Array): Buffer {
-  return Buffer.concat([stored.subarray(0, POINTER_BYTES), value.subarray(0, HEAD_BYTES)]);
+  return Buffer.concat([
+    stored.subarray(0, bytesBeforeHead(0, stored.length)),
+    value.subarray(0, HEAD_BYTES),
+  ]);
 }
 
-/** Turns the verified value of a record into the value that its pointer stands for, in place, and returns it. */
+/** Turns the uncompressed value of a record into the value that its pointer stands for, in place, and returns it. */
 export function applyHead(value: Buffer, { head }: Pointer): Buffer {
   if (head !== null) value.set(head);
   return value;
 }
 
 /** Returns the size of a value's record. */
-export function recordBytes(key: Uint8Array, valueBytes: number): number {
-  return RECORD_HEADER_BYTES + key.length + valueBytes;
+export function recordBytes(key: Uint8Array, storedBytes: number): number {
+  return RECORD_HEADER_BYTES + key.length + storedBytes;
 }
 
 /** Encodes records that follow each other in a file, and the pointers to them. */
@@ -91,28 +122,36 @@ export class RecordWriter {
     return this.#target.subarray(0, this.bytes);
   }
 
-  /** Adds the record of a row of `source`, and adds a row with the pointer to it to `pointers`. */
-  add(source: RowBatch, row: number, pointers: RowBatch): void {
-    const keyAt = source.keyAt(row);
-    const keyBytes = source.valueAt(row) - keyAt;
-    const body = source.bytes.subarray(keyAt, source.endAt(row));
-    const valueBytes = body.length - keyBytes;
-    const checksum = crc32c(body);
+  /**
+   * Adds the record of a row of `source`, and adds a row with the pointer to it to `pointers`. If `compressed` is given,
+   * the record holds it in place of the value, which must be longer.
+   */
+  add(source: RowBatch, row: number, compressed: Uint8Array | null, pointers: RowBatch): void {
+    const target = this.#target;
     const at = this.bytes;
-    writeU32(this.#target, at, keyBytes);
-    writeU32(this.#target, at + 4, valueBytes);
-    writeU32(this.#target, at + 8, checksum);
-    this.#target.set(body, at + RECORD_HEADER_BYTES);
-    this.bytes += RECORD_HEADER_BYTES + body.length;
+    const keyAt = source.keyAt(row);
+    const valueAt = source.valueAt(row);
+    const keyBytes = valueAt - keyAt;
+    const valueBytes = source.endAt(row) - valueAt;
+    const storedBytes = compressed?.length ?? valueBytes;
+    const bodyAt = at + RECORD_HEADER_BYTES;
+    copyBytes(source.bytes, keyAt, compressed === null ? source.endAt(row) : valueAt, target, bodyAt);
+    if (compressed !== null) target.set(compressed, bodyAt + keyBytes);
+    this.bytes = bodyAt + keyBytes + storedBytes;
+    const checksum = crc32cBetween(target, bodyAt, this.bytes);
+    writeU32(target, at, keyBytes);
+    writeU32(target, at + 4, storedBytes);
+    writeU32(target, at + 8, checksum);
 
-    const pointerAt = pointers.valueAt(pointers.addPut(keyBytes, POINTER_BYTES));
+    const added = pointers.addPut(keyBytes, compressed === null ? POINTER_BYTES : COMPRESSED_POINTER_BYTES);
     const { bytes } = pointers;
-    copyBytes(body, 0, keyBytes, bytes, pointerAt - keyBytes);
+    const pointerAt = copyBytes(source.bytes, keyAt, valueAt, bytes, pointers.keyAt(added));
     bytes.set(POINTER_MAGIC, pointerAt);
     writeU32(bytes, pointerAt + 12, this.#file);
     writeU32(bytes, pointerAt + 16, this.#offset + at);
-    writeU32(bytes, pointerAt + 20, valueBytes);
+    writeU32(bytes, pointerAt + 20, storedBytes);
     writeU32(bytes, pointerAt + 24, checksum);
+    if (compressed !== null) writeU32(bytes, pointerAt + POINTER_BYTES, valueBytes);
   }
 }
 

@@ -1,5 +1,5 @@
 /** Defines what garbage collection and repair need from the store. They see pointers, where callers see values. */
-import type { Page, PageRange, RowRange, StoreWrite } from '../contract.ts';
+import type { Page, PageRange, RowRange, Writes } from '../contract.ts';
 
 /** The store below the value log. Every method rejects with DiskError. */
 export interface ValueHost {
@@ -8,7 +8,7 @@ export interface ValueHost {
   /** Reads a page of what LevelDB holds. */
   pageStored(range: PageRange): Promise<Page>;
   /** Calls `prepare` while no other write runs, and writes its result before any other write. */
-  rewrite(prepare: () => Promise<readonly StoreWrite[]>): Promise<void>;
+  rewrite(prepare: () => Promise<Writes>): Promise<void>;
   /** Returns whether an outgoing snapshot keeps files open, so that deleting them frees no space yet. */
   hasSnapshot(): boolean;
   /** Makes all finished writes durable. */

@@ -25,7 +25,7 @@ function extentsOf(rows: readonly StoreRow[]): Extent[] {
     const pointer = decodePointer(value);
     if (pointer === null) continue;
     const { file, offset } = pointer;
-    const end = offset + recordBytes(key, pointer.valueBytes);
+    const end = offset + recordBytes(key, pointer.storedBytes);
     const last = extents.at(-1);
     const adjoins = last?.file === file && (offset === last.end || end === last.start);
     if (adjoins && last.end - last.start + end - offset <= SHARED_BYTES_MAX) {

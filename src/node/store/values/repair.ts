@@ -119,7 +119,7 @@ class Repair {
   async #examine({ key, value }: StoreRow): Promise<Buffer | StoreDamage | undefined> {
     const pointer = decodePointer(value);
     if (pointer === null) return undefined;
-    const end = pointer.offset + recordBytes(key, pointer.valueBytes);
+    const end = pointer.offset + recordBytes(key, pointer.storedBytes);
     if (end <= (this.#intact.get(pointer.file)?.bytes ?? 0)) return undefined;
     return catchDamage((async () => this.#log.set.read(key, pointer, false))());
   }

@@ -5,6 +5,7 @@
  */
 import { compareAt } from '../../../common/bytes.ts';
 import { crc32cBetween } from '../../../common/crc32c.ts';
+import { decompress } from '../../../disk/snappy.ts';
 import { type OpenFile, StoreDamage } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import { RefCount } from '../ref-count.ts';
@@ -16,6 +17,7 @@ const READ_BYTES = 1024 * 1024;
 /** A record that was read in sequence. Its buffers are shared with its neighbours. */
 export interface ValueRecord {
   readonly key: Buffer;
+  /** As it is stored, which may be compressed. */
   readonly value: Buffer;
   readonly offset: number;
 }
@@ -73,18 +75,38 @@ export class ValueFile {
 
   /** Returns the value of a key from its record, which begins at `at` in `bytes` and may be changed. Throws StoreDamage. */
   verify(key: Uint8Array, pointer: Pointer, bytes: Buffer, at: number): Buffer {
-    const { offset, valueBytes, checksum } = pointer;
+    const { offset, storedBytes, checksum } = pointer;
     const keyAt = at + RECORD_HEADER_BYTES;
-    const end = keyAt + key.length + valueBytes;
+    const end = keyAt + key.length + storedBytes;
     if (crc32cBetween(bytes, keyAt, end) !== checksum || compareAt(bytes, keyAt, key.length, key) !== 0)
       throw this.#damageAt(offset);
-    return applyHead(bytes.subarray(keyAt + key.length, end), pointer);
+    return applyHead(this.expand(bytes.subarray(keyAt + key.length, end), pointer), pointer);
+  }
+
+  /** Returns the value of a verified record, decompressed if its pointer says so, without a new head. Throws StoreDamage. */
+  expand(stored: Buffer, { offset, valueBytes, storedBytes }: Pointer): Buffer {
+    if (storedBytes === valueBytes) return stored;
+    let cause: unknown;
+    try {
+      const value = decompress(stored);
+      if (value.length === valueBytes) return value;
+    } catch (error) {
+      cause = error;
+    }
+    throw new StoreDamage(
+      this.handle.name,
+      `the record at ${offset} does not decompress to its value`,
+      cause,
+    );
   }
 
   /** Reads the value of a key, synchronously if `blocking` is set or the disk has been fast. Throws StoreDamage. */
   read(key: Uint8Array, pointer: Pointer, loader: BlockLoader, blocking: boolean): Buffer | Promise<Buffer> {
     const verify = (bytes: Buffer): Buffer => this.verify(key, pointer, bytes, 0);
-    const bytes = loader.read(this.handle, pointer.offset, recordBytes(key, pointer.valueBytes), blocking);
+    const { offset, storedBytes, valueBytes } = pointer;
+    // Decompression copies the value, so its record may lie in a shared buffer.
+    const mayShare = storedBytes < valueBytes;
+    const bytes = loader.read(this.handle, offset, recordBytes(key, storedBytes), blocking, mayShare);
     return bytes instanceof Promise ? bytes.then(verify) : verify(bytes);
   }
 

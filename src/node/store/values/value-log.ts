@@ -10,6 +10,7 @@ import { StoreDamage, type StoreFiles } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import type { Batches, RowRange } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
+import { compressIfSmaller, seemsCompressible } from './compression.ts';
 import {
   fileRow,
   hasHead,
@@ -17,6 +18,7 @@ import {
   pointedBytes,
   RECORD_HEADER_BYTES,
   RecordWriter,
+  storedBytesAt,
   valueFileName,
 } from './format.ts';
 import { renewedPointer } from './heads.ts';
@@ -104,9 +106,9 @@ export class ValueLog {
   }
 
   /** Notes the next record of a file. Its key is in `[keyAt, keyEnd)` of `source`. */
-  addRecord(file: ValueFile, source: Buffer, keyAt: number, keyEnd: number, valueBytes: number): void {
+  addRecord(file: ValueFile, source: Buffer, keyAt: number, keyEnd: number, storedBytes: number): void {
     const offset = file.bytes;
-    file.bytes += RECORD_HEADER_BYTES + keyEnd - keyAt + valueBytes;
+    file.bytes += RECORD_HEADER_BYTES + keyEnd - keyAt + storedBytes;
     this.samples.addRecord(file.samples, offset, file.bytes, source, keyAt, keyEnd);
   }
 
@@ -143,11 +145,11 @@ export class ValueLog {
       if (batch.isSuperseded(row)) continue;
       const keyAt = batch.keyAt(row);
       const valueAt = batch.valueAt(row);
-      const valueBytes = pointedBytes(bytes, valueAt, batch.endAt(row));
+      const isPointer = looksLikePointer(batch, row);
       // The record of a renewed value stays live. Every other pointer leads to the next new record.
-      if (valueBytes >= 0 && hasHead(valueAt, batch.endAt(row))) continue;
+      if (isPointer && hasHead(valueAt, batch.endAt(row))) continue;
       this.samples.onWritten(bytes, keyAt, valueAt);
-      if (valueBytes >= 0) this.addRecord(this.#newest!.file, bytes, keyAt, valueAt, valueBytes);
+      if (isPointer) this.addRecord(this.#newest!.file, bytes, keyAt, valueAt, storedBytesAt(bytes, valueAt));
     }
   }
 
@@ -162,7 +164,7 @@ export class ValueLog {
         if (mayRenew && (await this.#renew(batch, row, separated, target))) continue;
         if (isTaken && (!target.isDiskFull || looksLikePointer(batch, row))) {
           writer ??= await this.#startRecords(batches);
-          writer.add(batch, row, separated);
+          writer.add(batch, row, this.#compress(batch, row), separated);
         } else separated.addFrom(batch, row);
       }
     }
@@ -173,6 +175,13 @@ export class ValueLog {
     this.writtenBytes += writer.bytes;
     this.writtenAt = performance.now();
     separated.add(fileRow(file.number, file.bytes + writer.bytes));
+  }
+
+  /** Returns the compressed value of a row, or null if the value is to be stored as it is. */
+  #compress(batch: RowBatch, row: number): Buffer | null {
+    // The option is asked second, because it raises the data format.
+    if (!seemsCompressible(batch.bytes, batch.valueAt(row), batch.endAt(row))) return null;
+    return this.#options.mayCompress?.() === true ? compressIfSmaller(batch.value(row)!) : null;
   }
 
   /** Adds a renewal to `separated` as a pointer with a head. Resolves with false if the value must be written in full. */
