@@ -1,13 +1,14 @@
 /** No kind of write takes a slow disk past its reserve, and nodes and `ringkeep up` start on a disk without a free byte. */
 import { type SpawnSyncOptions, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { missingTmpfsDisk, type TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { TamperedCalls } from '../../lab/chaos/os/system-calls.ts';
 import { missingTracing } from '../../lab/chaos/os/tools.ts';
 import { DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
+import { StoreFiles } from '../../src/disk/tables/index.ts';
 import { temporaryDirectory } from '../contract/callbacks.ts';
 import { faultTest } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
@@ -209,5 +210,23 @@ faultTest(
     closeSync(output);
     const lines = readFileSync(join(path, 'log'), 'utf8').trim().split('\n');
     expect(lines.map((line) => JSON.parse(line).event)).toEqual(['kept', 'written']);
+  },
+);
+
+faultTest(
+  missingTmpfsDisk(),
+  "replaces a store's list of tables on a disk that has filled since space was set aside",
+  async () => {
+    const { path, remove } = temporaryDirectory();
+    onTestFinished(remove);
+    const disk = await mount(path, MIB);
+    const files = new StoreFiles(join(disk.path, 'store'));
+    const contents = randomBytes(20_000);
+    await files.replace('CHECKED', randomBytes(10));
+    await files.reserveReplacement(32 * 1024);
+    writeFileSync(join(disk.path, 'ballast'), Buffer.alloc(freeBytesOf(disk)));
+    expect(freeBytesOf(disk)).toBe(0);
+    await files.replace('CHECKED', contents);
+    expect(await files.read('CHECKED')).toEqual(contents);
   },
 );

@@ -11,6 +11,8 @@ import { DiskError } from '../disk.ts';
 import { diskError, withDiskErrors } from '../node-disk.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
+/** The file in which `replace` prepares the new contents. */
+const TEMPORARY_NAME = 'NEXT.tmp';
 
 /** The error for a store file that is corrupted, missing or unreadable. */
 export class StoreDamage extends DiskError {
@@ -192,16 +194,37 @@ export class StoreFiles {
   }
 
   async remove(names: readonly string[]): Promise<void> {
-    for (const name of names)
-      await fs.promises.rm(join(this.directory, name), { force: true }).catch(throwDiskError);
+    const removals = names.map((name) => fs.promises.rm(join(this.directory, name), { force: true }));
+    for (const result of await Promise.allSettled(removals))
+      if (result.status === 'rejected') throwDiskError(result.reason);
+  }
+
+  /** Sets disk space aside, so that the next `replace` of up to `bytes` succeeds even if the disk is full by then. */
+  async reserveReplacement(bytes: number): Promise<void> {
+    if ((this.stat(TEMPORARY_NAME)?.size ?? 0) >= bytes) return;
+    await this.#overwriteTemporary(Buffer.alloc(bytes, 0xff)).catch((error) =>
+      throwDiskError(error, TEMPORARY_NAME),
+    );
+  }
+
+  /** Durably writes the temporary file. It is not emptied first, because that would give up its disk space. */
+  async #overwriteTemporary(contents: Uint8Array): Promise<void> {
+    const { O_WRONLY, O_CREAT } = fs.constants;
+    const file = await fs.promises.open(join(this.directory, TEMPORARY_NAME), O_WRONLY | O_CREAT);
+    try {
+      await file.writeFile(contents);
+      await file.truncate(contents.length);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
   }
 
   /** Replaces a file atomically. On success, the file and all entries of the directory are durable. */
   async replace(name: string, contents: Uint8Array): Promise<void> {
-    const temporary = join(this.directory, 'NEXT.tmp');
     try {
-      await fs.promises.writeFile(temporary, contents, { flush: true });
-      await fs.promises.rename(temporary, join(this.directory, name));
+      await this.#overwriteTemporary(contents);
+      await fs.promises.rename(join(this.directory, TEMPORARY_NAME), join(this.directory, name));
       await this.#syncDirectory();
     } catch (error) {
       throwDiskError(error, join(this.directory, name));

@@ -32,6 +32,14 @@ import { Table, type TableCaches } from './table.ts';
 import { openTableSet, TableSet } from './table-set.ts';
 
 /**
+ * While the disk is short of space, this many tables are verified at a time. Each read waits for a turn of the event
+ * loop, and on a busy node compactions would otherwise replace tables faster than their space is released.
+ */
+const URGENT_CHECKS_MAX = 16;
+/** The disk space that is then set aside for the next CHECKED file, beyond twice its present size. */
+const CHECKED_MARGIN_BYTES = 64 * 1024;
+
+/**
  * Maintains the set of verified tables of an open store. Methods reject with a DiskError (which includes
  * StoreDamage), and then leave the set unchanged.
  */
@@ -45,6 +53,7 @@ export class LiveTables {
   lost: readonly RowRange[];
   readonly #files: StoreFiles;
   readonly #caches: TableCaches;
+  readonly #isSpaceShort: () => boolean;
   #manifest: OpenFile | null = null;
   /**
    * The list of tables according to the part of the MANIFEST read so far. The next field holds the checksum
@@ -63,7 +72,13 @@ export class LiveTables {
    * Opens the tables that the startup inspection has verified. Call it before LevelDB is opened, because
    * LevelDB may start compacting immediately.
    */
-  constructor(files: StoreFiles, inspected: InspectionResult, caches: TableCaches) {
+  constructor(
+    files: StoreFiles,
+    inspected: InspectionResult,
+    caches: TableCaches,
+    isSpaceShort: () => boolean,
+  ) {
+    this.#isSpaceShort = isSpaceShort;
     this.#files = files;
     this.#caches = caches;
     this.lost = inspected.lost;
@@ -199,6 +214,11 @@ export class LiveTables {
   }
 
   async #refresh(): Promise<void> {
+    // Replaced tables are released only by writing the CHECKED file, so a compaction must not take the space for it.
+    if (this.#isSpaceShort())
+      await this.#files
+        .reserveReplacement(2 * this.#saved.length + CHECKED_MARGIN_BYTES)
+        .catch(ignoreFullDisk);
     const list = this.#readManifest();
     const old = this.set;
     if (list.manifest === old.list.manifest && list.end === old.list.end) return;
@@ -208,11 +228,12 @@ export class LiveTables {
     try {
       for (const entry of added) files.push(this.#files.open(tableName(entry)));
       await this.#pin(added);
-      for (const [at, entry] of added.entries())
+      await this.#checkEach([...added.entries()], async ([at, entry]) => {
         tables.set(
           entry.number,
           new Table(files[at]!, entry, await checkTable(files[at]!, entry), this.#caches),
         );
+      });
     } catch (error) {
       for (const file of files) file.close();
       const unopened = added[files.length];
@@ -223,11 +244,21 @@ export class LiveTables {
     await this.#switchTo(new TableSet(list, tables));
   }
 
+  /** Runs a check for each table. After a failure, it waits for the checks that are running, and starts no others. */
+  async #checkEach<T>(tables: readonly T[], check: (table: T) => Promise<void>): Promise<void> {
+    for (let at = 0; at < tables.length; ) {
+      const group = tables.slice(at, at + (this.#isSpaceShort() ? URGENT_CHECKS_MAX : 1));
+      for (const result of await Promise.allSettled(group.map(check)))
+        if (result.status === 'rejected') throw result.reason;
+      at += group.length;
+    }
+  }
+
   async #switchTo(next: TableSet): Promise<void> {
     const old = this.set;
     const removed = old.list.tables.filter(({ number }) => !next.byNumber.has(number));
     try {
-      for (const { number } of removed) await old.byNumber.get(number)!.check();
+      await this.#checkEach(removed, ({ number }) => old.byNumber.get(number)!.check());
       // Fsync the MANIFEST before writing the list of verified tables to the CHECKED file. Otherwise a power
       // failure could leave the MANIFEST older than CHECKED, which would look like damage.
       await this.#manifest!.sync();
@@ -249,10 +280,14 @@ export class LiveTables {
   }
 
   async #pin(tables: readonly TableEntry[]): Promise<void> {
-    for (const table of tables) await this.#files.link(tableName(table), tableName(table, 'kept'));
+    await Promise.all(tables.map((table) => this.#files.link(tableName(table), tableName(table, 'kept'))));
   }
 
   #unpin(tables: readonly TableEntry[]): Promise<void> {
     return this.#files.remove(tables.map((table) => tableName(table, 'kept')));
   }
+}
+
+function ignoreFullDisk(error: unknown): void {
+  if (!(error instanceof DiskError && error.code === 'ENOSPC')) throw error;
 }

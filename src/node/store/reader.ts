@@ -48,10 +48,14 @@ export class StoreReader {
     this.recent = new RecentRows(inspected.list.sequence);
     const loader = new BlockLoader();
     this.values = new ValueLog(files, loader, options);
-    this.tables = new LiveTables(files, inspected, {
+    const caches = {
       loader,
       rows: new BlockCache(options.cacheBytes, ROW_CACHE_ADMIT_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
+    };
+    this.tables = new LiveTables(files, inspected, caches, () => {
+      const space = options.diskSpace?.();
+      return space !== undefined && space.freeBytes < space.reserveBytes;
     });
     this.views = new OpenViews(options, () => this.state());
   }
