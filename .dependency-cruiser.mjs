@@ -187,7 +187,7 @@ export const PURE = [
   '^lab/check/transactions/',
   '^lab/chaos/(plan|stats|bounds|violations|verdict|sick-node-verdict|summary|text-report|cluster/health)\\.ts$',
   '^bench/(load/(arrivals|gaps|histogram|recorder|tail)|profile/cpu-shares|servers/sample)\\.ts$',
-  '^bench/compare/(etcd-requests|h2load-log|measurements|redis-benchmark|resp)\\.ts$',
+  '^bench/compare/(etcd-requests|measurements|redis-benchmark|resp)\\.ts$',
   '^bench/growth/(checks|dimensions|figures|memory)\\.ts$',
   '^bench/reads/(conditions|results)\\.ts$',
   '^bench/(sick/(figures|table)|steady/findings)\\.ts$',

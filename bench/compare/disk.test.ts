@@ -36,7 +36,7 @@ describe('overwriteUntilSteady', () => {
     expect(await overwriteUntilSteady(storeLimitedTo(4))).toBe(3.25);
   });
 
-  it('rejects if garbage is never collected', async () => {
-    await expect(overwriteUntilSteady(storeLimitedTo(Infinity))).rejects.toThrow(/still grows/);
+  it('gives up if garbage is never collected', async () => {
+    expect(await overwriteUntilSteady(storeLimitedTo(Infinity))).toBeNull();
   });
 });

@@ -1,17 +1,18 @@
 /**
- * Measures the disk use of Ringkeep's nodes from outside, through the kernel's I/O accounting and the file
+ * Measures the disk use of a system's nodes from outside, through the kernel's I/O accounting and the file
  * system. It also decides when the disk space of a store under overwrites has reached its steady state.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { RingkeepError } from '#src/common/errors.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 
 /** The process and the data directory of a node. */
 export interface NodeOnDisk {
   readonly pid: number | null;
   readonly directory: string;
+  /** The folder of the store within `directory`. Default: `store`. */
+  readonly store?: string;
 }
 
 /** The allocated bytes of a node's data directory, and of the store within it. */
@@ -57,7 +58,7 @@ function meanOver(nodes: readonly NodeOnDisk[], read: (node: NodeOnDisk) => numb
 export function readSpace(nodes: readonly NodeOnDisk[]): Space {
   return {
     allBytes: meanOver(nodes, ({ directory }) => allocatedBytes(directory)),
-    storeBytes: meanOver(nodes, ({ directory }) => allocatedBytes(join(directory, 'store'))),
+    storeBytes: meanOver(nodes, ({ directory, store = 'store' }) => allocatedBytes(join(directory, store))),
   };
 }
 
@@ -96,20 +97,17 @@ const GROWTH_MAX = 1.02;
 
 /**
  * Overwrites a store in steps until its disk space has stopped growing. `overwrite` writes the given fraction of
- * the data, and resolves with the store's size afterwards. Resolves with how many times the data was overwritten.
- * Rejects with NOT_READY if the store still grows after `OVERWRITES_MAX` times.
+ * the data, and resolves with the store's size afterwards. Resolves with how many times the data was overwritten,
+ * or with null if the store still grows after `OVERWRITES_MAX` times.
  */
 export async function overwriteUntilSteady(
   overwrite: (fraction: number) => Promise<number>,
-): Promise<number> {
+): Promise<number | null> {
   let peak = 0;
   for (let overwrites = STEP; overwrites <= OVERWRITES_MAX; overwrites += STEP) {
     const size = await overwrite(STEP);
     if (overwrites >= OVERWRITES_MIN && size <= GROWTH_MAX * peak) return overwrites;
     peak = Math.max(peak, size);
   }
-  throw new RingkeepError(
-    'NOT_READY',
-    `the store still grows after its data was overwritten ${OVERWRITES_MAX} times`,
-  );
+  return null;
 }

@@ -1,12 +1,11 @@
 /**
- * Encodes etcd requests as HTTP/2 POST bodies, for a load generator without gRPC support. A body holds one
- * message, and all of its fields are byte strings:
+ * Encodes etcd's puts and reads as gRPC bodies, and finds the value in the response to a read. A body holds one
+ * message:
  *
- *   frame:  0 (not compressed), length of the message (u32, big endian), message
- *   field:  number << 3 | 2 (length-delimited), length (varint), bytes
+ *   body:   0 (not compressed), length of the message (u32, big endian), message
+ *   field:  number << 3 | type, then a varint (type 0), or a length (varint) and that many bytes (type 2)
  *
- * Source: gRPC over HTTP/2, protobuf's encoding, etcd's rpc.proto (in PutRequest and RangeRequest field 1 is
- * the key; in PutRequest field 2 is the value).
+ * Source: gRPC over HTTP/2, protobuf's encoding, etcd's rpc.proto and kv.proto.
  */
 
 /** The HTTP path of etcd's Put method. */
@@ -15,31 +14,63 @@ export const PUT_PATH = '/etcdserverpb.KV/Put';
 export const RANGE_PATH = '/etcdserverpb.KV/Range';
 
 const LENGTH_DELIMITED = 2;
-const FRAME_HEADER_BYTES = 5;
+const BODY_HEADER_BYTES = 5;
+/** The field numbers in PutRequest and RangeRequest, in RangeResponse, and in KeyValue. */
+const FIELD = { key: 1, value: 2, keyValues: 2, storedValue: 5 } as const;
 
-function varint(value: number): Uint8Array {
-  const bytes: number[] = [];
-  let rest = value;
-  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes.push((rest % 0x80) | 0x80);
-  return Uint8Array.from([...bytes, rest]);
+function fieldBytes(length: number): number {
+  let bytes = 2 + length;
+  for (let rest = length >>> 7; rest > 0; rest >>>= 7) bytes += 1;
+  return bytes;
 }
 
-function field(number: number, bytes: Uint8Array): Uint8Array {
-  return Buffer.concat([varint(number * 8 + LENGTH_DELIMITED), varint(bytes.length), bytes]);
+/** Writes the number and the length of a field, and returns the offset of its bytes. */
+function beginField(to: Buffer, start: number, number: number, length: number): number {
+  let at = start;
+  let rest = length;
+  to[at++] = (number << 3) | LENGTH_DELIMITED;
+  for (; rest >= 0x80; rest >>>= 7) to[at++] = (rest & 0x7f) | 0x80;
+  to[at++] = rest;
+  return at;
 }
 
-function frame(message: Uint8Array): Uint8Array {
-  const header = Buffer.alloc(FRAME_HEADER_BYTES);
-  header.writeUInt32BE(message.length, 1);
-  return Buffer.concat([header, message]);
+/** Returns the size of the body of a put, or of a read if `value` is null. The key must be ASCII. */
+export function bodyBytes(key: string, value: Uint8Array | null): number {
+  return BODY_HEADER_BYTES + fieldBytes(key.length) + (value === null ? 0 : fieldBytes(value.length));
 }
 
-/** Encodes the HTTP body of an etcd put request. */
-export function putBody(key: Uint8Array, value: Uint8Array): Uint8Array {
-  return frame(Buffer.concat([field(1, key), field(2, value)]));
+/** Writes the body of a put, or of a linearizable read if `value` is null, at `start`. The key must be ASCII. */
+export function writeBody(to: Buffer, start: number, key: string, value: Uint8Array | null): void {
+  to[start] = 0;
+  to.writeUInt32BE(bodyBytes(key, value) - BODY_HEADER_BYTES, start + 1);
+  const keyAt = beginField(to, start + BODY_HEADER_BYTES, FIELD.key, key.length);
+  to.write(key, keyAt, 'latin1');
+  if (value !== null) to.set(value, beginField(to, keyAt + key.length, FIELD.value, value.length));
 }
 
-/** Encodes the HTTP body of a linearizable etcd read of one key. */
-export function rangeBody(key: Uint8Array): Uint8Array {
-  return frame(field(1, key));
+/** Returns the bytes of the first field with the given number. */
+function findField(message: Uint8Array, number: number): Uint8Array | undefined {
+  let at = 0;
+  const readVarint = (): number => {
+    let value = 0;
+    for (let factor = 1; ; factor *= 0x80) {
+      const byte = message[at++] ?? 0;
+      value += (byte & 0x7f) * factor;
+      if (byte < 0x80) return value;
+    }
+  };
+  while (at < message.length) {
+    const tag = readVarint();
+    const length = readVarint();
+    if ((tag & 7) !== LENGTH_DELIMITED) continue;
+    if (tag >>> 3 === number) return message.subarray(at, at + length);
+    at += length;
+  }
+  return undefined;
+}
+
+/** Returns the value in the body of a read's response, or undefined if the key does not exist. */
+export function valueIn(body: Uint8Array): Uint8Array | undefined {
+  const keyValue = findField(body.subarray(BODY_HEADER_BYTES), FIELD.keyValues);
+  return keyValue && findField(keyValue, FIELD.storedValue);
 }

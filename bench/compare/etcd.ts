@@ -1,193 +1,115 @@
 /**
- * Runs a three-member etcd cluster for the comparison, with default settings except for its quota. h2load sends requests for a
- * single key to the leader, using gRPC over HTTP/2 without TLS. h2load sees only the HTTP status, which is
- * 200 even for gRPC errors. Its counts are therefore checked against etcd's own: the revision for writes, and
- * the handled-calls metric for reads.
+ * The driver of etcd: three members with default settings except for their quota, and clients that send to the
+ * leader (etcd-client.ts).
  */
-import { randomBytes } from 'node:crypto';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join } from 'node:path';
-import { RingkeepError } from '#src/common/errors.ts';
-import { PUT_PATH, putBody, RANGE_PATH, rangeBody } from './etcd-requests.ts';
-import { parseLog, summarizeLog } from './h2load-log.ts';
-import { type Measurement, type MeasurementResult, VALUE_BYTES } from './measurements.ts';
+import { connect as connectTls } from 'node:tls';
+import { type CertificateFiles, certificateFiles } from '#src/disk/certificate-files.ts';
+import { initCa, issue } from '#src/tools/certs/index.ts';
+import { type Deployment, type Driver, type DriverContext, REQUEST_TIMEOUT_MS } from './driver.ts';
+import { EtcdClient } from './etcd-client.ts';
 import { freePorts } from './processes.ts';
-import {
-  type RunningSystem,
-  type SystemContext,
-  type SystemUnderTest,
-  versionOf,
-  waitFor,
-} from './system.ts';
+import { versionOf, waitFor } from './system.ts';
 
 const MEMBERS = 3;
-const REQUEST_TIMEOUT_MS = 5_000;
-/**
- * Maximum number of HTTP/2 streams per h2load connection in a closed-loop measurement, which keeps a fixed
- * number of requests in flight.
- */
-const STREAMS_MAX = 32;
-const OPEN_LOOP_CONNECTIONS = 8;
-const KEY = Buffer.from('compare');
+const HOST = '127.0.0.1';
 /** etcd keeps every revision, so puts of 16 KiB would reach its default quota of 2 GiB within a minute. */
 const QUOTA_BYTES = 64 * 1_024 ** 3;
+/** A filled etcd drops old revisions at this interval. Otherwise it would never reclaim space, as Ringkeep must. */
+const COMPACTION_FLAGS = ['--auto-compaction-mode', 'periodic', '--auto-compaction-retention', '10s'];
 
-interface MemberStatus {
-  readonly header: { readonly member_id: string; readonly revision: string };
-  readonly leader?: string;
-  /** Active alarms, such as an exceeded quota. */
-  readonly errors?: readonly string[];
+type EtcdContext = Pick<DriverContext, 'directory' | 'processes' | 'stopped'>;
+
+interface Member {
+  readonly pid: number;
+  readonly directory: string;
+  readonly clientPort: number;
+  /** The address of `/health` and `/metrics`, which never uses TLS. */
+  readonly metricsUrl: string;
 }
 
-async function post<T>(url: string, path: string, body: object): Promise<T> {
+async function isHealthyLeader({ metricsUrl }: Member): Promise<boolean> {
   const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-  const reply = await fetch(`${url}${path}`, { method: 'POST', body: JSON.stringify(body), signal });
-  if (!reply.ok) throw new RingkeepError('UNAVAILABLE', `${url}${path}: HTTP status ${reply.status}`);
-  return (await reply.json()) as T;
+  const read = async (path: string) => (await fetch(`${metricsUrl}${path}`, { signal })).text();
+  if (!(await read('/health')).includes('"true"')) throw new Error(`${metricsUrl} is not healthy`);
+  return /^etcd_server_is_leader 1$/m.test(await read('/metrics'));
 }
 
-function statusOf(url: string): Promise<MemberStatus> {
-  return post(url, '/v3/maintenance/status', {});
+function findLeader(members: readonly Member[], context: EtcdContext): Promise<Member> {
+  return waitFor('etcd to elect a leader', context, async () => {
+    const leads = await Promise.all(members.map(isHealthyLeader));
+    return members[leads.indexOf(true)] ?? null;
+  });
 }
 
-/** Resolves with the URL of the leader, or with null if the members do not yet agree on one. */
-async function findLeader(urls: readonly string[]): Promise<string | null> {
-  const members = await Promise.all(urls.map(statusOf));
-  const leader = members[0]?.leader ?? '0';
-  if (leader === '0' || members.some((member) => member.leader !== leader)) return null;
-  return urls[members.findIndex(({ header }) => header.member_id === leader)] ?? null;
+/** Creates a CA and one certificate, which all members and clients present. */
+async function createCertificate(directory: string): Promise<CertificateFiles> {
+  await initCa(directory);
+  await issue(directory, { role: 'etcd', name: 'member', hosts: [HOST] });
+  return certificateFiles(directory, 'etcd', 'member');
 }
 
-/**
- * Returns the h2load parameters for a measurement: connections, streams per connection, and requests per
- * second per connection (null in a closed loop). Connections times streams limits the requests in flight.
- */
-export function h2loadShape({ inFlight, rate, clients }: Measurement): {
-  readonly connections: number;
-  readonly streams: number;
-  readonly rate: number | null;
-} {
-  if (rate !== null) {
-    const connections = OPEN_LOOP_CONNECTIONS;
-    return { connections, streams: Math.ceil(inFlight / connections), rate: rate / connections };
-  }
-  if (clients !== undefined) return { connections: clients, streams: inFlight / clients, rate: null };
-  const streams = Math.min(STREAMS_MAX, inFlight);
-  return { connections: Math.ceil(inFlight / streams), streams, rate: null };
+function tlsFlags({ ca, cert, key }: CertificateFiles): string[] {
+  const files = { 'cert-file': cert, 'key-file': key, 'trusted-ca-file': ca, 'client-cert-auth': 'true' };
+  return Object.entries(files).flatMap(([flag, value]) => [`--${flag}=${value}`, `--peer-${flag}=${value}`]);
 }
 
-/** Returns the request body of a measurement. The value of a put consists of random bytes. */
-export function requestBodyOf({ operation, valueBytes = VALUE_BYTES }: Measurement): Uint8Array {
-  return operation === 'put' ? putBody(KEY, randomBytes(valueBytes)) : rangeBody(KEY);
-}
-
-class Etcd implements RunningSystem {
-  readonly #context: SystemContext;
-  readonly #leader: string;
-
-  constructor(context: SystemContext, leader: string) {
-    this.#context = context;
-    this.#leader = leader;
-  }
-
-  /** Writes the benchmark key and verifies it by reading it back. */
-  async load(): Promise<void> {
-    const key = KEY.toString('base64');
-    const value = randomBytes(VALUE_BYTES).toString('base64');
-    await post(this.#leader, '/v3/kv/put', { key, value });
-    type Range = { readonly kvs?: readonly { readonly value: string }[] };
-    const { kvs = [] } = await post<Range>(this.#leader, '/v3/kv/range', { key });
-    if (kvs[0]?.value !== value) {
-      throw new RingkeepError('INTERNAL', 'etcd did not return the value that was just written');
-    }
-  }
-
-  async measure(measurement: Measurement): Promise<MeasurementResult> {
-    const { directory, options, processes, stopped } = this.#context;
-    const isPut = measurement.operation === 'put';
-    const file = (name: string) => join(directory, `${measurement.name}.${name}`);
-    writeFileSync(file('body'), requestBodyOf(measurement));
-    const { connections, streams, rate } = h2loadShape(measurement);
-    const [warmUpMs, durationMs] = [options.warmUpSeconds * 1_000, options.seconds * 1_000];
-    const before = await this.#completedCount(isPut);
-    await processes.runTool(
-      'h2load',
-      [
-        ...['-c', `${connections}`, '-m', `${streams}`, '-D', `${warmUpMs + durationMs}ms`],
-        ...(rate === null ? [] : ['--rps', `${rate}`]),
-        ...['-H', 'content-type: application/grpc', '-H', 'te: trailers'],
-        ...['-d', file('body'), '--log-file', file('log')],
-        `${this.#leader}${isPut ? PUT_PATH : RANGE_PATH}`,
-      ],
-      stopped,
-    );
-    processes.checkServers();
-    const { errors = [] } = await statusOf(this.#leader);
-    if (errors.length > 0) throw new RingkeepError('UNAVAILABLE', `etcd reports: ${errors.join('; ')}`);
-    const confirmed = (await this.#completedCount(isPut)) - before;
-    const requests = parseLog(readFileSync(file('log'), 'utf8'));
-    for (const name of ['log', 'body']) rmSync(file(name));
-    return summarizeLog(requests, { warmUpMs, durationMs, confirmed });
-  }
-
-  stop(): Promise<void> {
-    return this.#context.processes.stopServers();
-  }
-
-  /**
-   * Resolves with etcd's count of completed writes (its revision), or of reads that the leader has served.
-   */
-  async #completedCount(isPut: boolean): Promise<number> {
-    if (isPut) return Number((await statusOf(this.#leader)).header.revision);
-    const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-    const metrics = await (await fetch(`${this.#leader}/metrics`, { signal })).text();
-    return parseReadCount(metrics);
-  }
-}
-
-/**
- * Extracts the number of successful reads from an etcd member's metrics.
- * @throws RingkeepError INTERNAL if the metric is missing
- */
-export function parseReadCount(metrics: string): number {
-  const line = /^grpc_server_handled_total\{grpc_code="OK",grpc_method="Range",[^}]*\} (\S+)$/m.exec(metrics);
-  if (line === null) throw new RingkeepError('INTERNAL', 'etcd reports no metric for successful Range calls');
-  return Number(line[1]);
+async function startMembers(
+  context: EtcdContext,
+  scheme: 'http' | 'https',
+  flags: readonly string[],
+): Promise<Member[]> {
+  const ports = await freePorts(3 * MEMBERS);
+  const names = Array.from({ length: MEMBERS }, (_, at) => `etcd-${at + 1}`);
+  const peerUrls = names.map((_, at) => `${scheme}://${HOST}:${ports[3 * at + 1]}`);
+  const cluster = names.map((name, at) => `${name}=${peerUrls[at]}`).join(',');
+  return names.map((name, at) => {
+    const directory = join(context.directory, name);
+    const clientPort = ports[3 * at]!;
+    const clientUrl = `${scheme}://${HOST}:${clientPort}`;
+    const metricsUrl = `http://${HOST}:${ports[3 * at + 2]}`;
+    const args = [
+      ...['--name', name, '--data-dir', directory, '--listen-metrics-urls', metricsUrl],
+      ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
+      ...['--listen-peer-urls', peerUrls[at]!, '--initial-advertise-peer-urls', peerUrls[at]!],
+      ...['--initial-cluster', cluster, '--initial-cluster-state', 'new'],
+      ...['--quota-backend-bytes', `${QUOTA_BYTES}`],
+      ...['--logger', 'zap', '--log-level', 'error', ...flags],
+    ];
+    const pid = context.processes.startServer(name, 'etcd', args, context.directory);
+    return { pid, directory, clientPort, metricsUrl };
+  });
 }
 
 /**
  * Starts the members in `context.directory`, and resolves with the leader's URL. The caller stops them through
  * `context.processes`.
  */
-export async function startEtcd(
-  context: Pick<SystemContext, 'directory' | 'processes' | 'stopped'>,
-): Promise<string> {
-  const ports = await freePorts(2 * MEMBERS);
-  const members = Array.from({ length: MEMBERS }, (_, at) => ({
-    name: `etcd-${at + 1}`,
-    client: `http://127.0.0.1:${ports[2 * at]}`,
-    peer: `http://127.0.0.1:${ports[2 * at + 1]}`,
-  }));
-  const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join(',');
-  for (const { name, client, peer } of members) {
-    const args = [
-      ...['--name', name, '--data-dir', join(context.directory, name)],
-      ...['--listen-client-urls', client, '--advertise-client-urls', client],
-      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
-      ...['--initial-cluster', cluster, '--initial-cluster-state', 'new'],
-      ...['--quota-backend-bytes', `${QUOTA_BYTES}`],
-      ...['--logger', 'zap', '--log-level', 'error'],
-    ];
-    context.processes.startServer(name, 'etcd', args, context.directory);
-  }
-  const urls = members.map(({ client }) => client);
-  return waitFor('etcd to elect a leader', context, () => findLeader(urls));
+export async function startEtcd(context: EtcdContext): Promise<string> {
+  const { clientPort } = await findLeader(await startMembers(context, 'http', []), context);
+  return `http://${HOST}:${clientPort}`;
 }
 
-async function start(context: SystemContext): Promise<RunningSystem> {
-  const etcd = new Etcd(context, await startEtcd(context));
-  await etcd.load();
-  return etcd;
+function connectClient(port: number, files: CertificateFiles | null): EtcdClient {
+  if (files === null) return new EtcdClient(connect(port, HOST), 'http');
+  const [ca, cert, key] = [files.ca, files.cert, files.key].map((file) => readFileSync(file));
+  return new EtcdClient(connectTls({ port, host: HOST, ca, cert, key, ALPNProtocols: ['h2'] }), 'https');
+}
+
+async function start(context: DriverContext): Promise<Deployment> {
+  const files = context.tls ? await createCertificate(join(context.directory, 'certs')) : null;
+  const flags = [...(files ? tlsFlags(files) : []), ...(context.isFilled ? COMPACTION_FLAGS : [])];
+  const members = await startMembers(context, files ? 'https' : 'http', flags);
+  await findLeader(members, context);
+  return {
+    servers: members.map(({ pid, directory }) => ({ role: 'node', pid, directory, store: 'member/snap' })),
+    async connect(count) {
+      const { clientPort } = await findLeader(members, context);
+      return Array.from({ length: count }, () => connectClient(clientPort, files));
+    },
+  };
 }
 
 /** Returns the version of the `etcd` on the PATH. */
@@ -195,15 +117,9 @@ export function etcdVersion(): string {
   return versionOf('etcd', /etcd Version: (\S+)/);
 }
 
-/** The definition of etcd as a system under test, with h2load as the load generator. */
-export const etcdSystem: SystemUnderTest = {
+/** The driver of etcd. */
+export const driver: Driver = {
   name: 'etcd',
-  programs: ['etcd', 'h2load'],
-  install: 'apt-get install etcd-server nghttp2-client (Debian, Ubuntu), brew install etcd nghttp2 (macOS)',
-  setting: `${MEMBERS} members with default settings and a quota of ${QUOTA_BYTES / 1_024 ** 3} GiB; h2load sends requests for one key to the leader`,
-  versions: () => ({
-    etcd: etcdVersion(),
-    h2load: versionOf('h2load', /nghttp2\/(\S+)/),
-  }),
+  setting: `${MEMBERS} members with default settings and a quota of ${QUOTA_BYTES / 1_024 ** 3} GiB; clients send to the leader`,
   start,
 };

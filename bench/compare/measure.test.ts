@@ -4,10 +4,27 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { type Context, measureSection } from '../study/sections.ts';
 import { planComparison } from './measure.ts';
-import { type MeasurementResult, NAMES, SYSTEMS, type SystemName } from './measurements.ts';
+import {
+  FILLED,
+  MEASUREMENTS,
+  type MeasurementResult,
+  NAMES,
+  runsOn,
+  SYSTEMS,
+  type SystemName,
+} from './measurements.ts';
 import type { SystemUnderTest } from './system.ts';
 
-const OPTIONS = { rounds: 3, seconds: 8, warmUpSeconds: 2, records: 100_000 };
+const OPTIONS = {
+  rounds: 3,
+  seconds: 8,
+  warmUpSeconds: 2,
+  coldSeconds: 5,
+  records: 100_000,
+  fillMegabytes: 1,
+  tls: false,
+};
+const UNFILLED = NAMES.filter((name) => name !== FILLED.name);
 
 type Change = (system: SystemName, measurement: string, round: number) => Partial<MeasurementResult>;
 
@@ -27,6 +44,7 @@ async function compare(
       install: '',
       setting: 'three replicas',
       versions: () => ({ [name]: '1.0' }),
+      supports: (measurement) => runsOn(measurement, name),
       async start({ seed: round }) {
         events.push(`start ${name}`);
         const speed = (name === 'ringkeep' ? 3 : 1) * round;
@@ -40,7 +58,11 @@ async function compare(
           p99: speed,
         };
         return {
-          measure: async (measurement) => ({ ...usual, ...change(name, measurement.name, round) }),
+          load: async () => void events.push(`load ${name}`),
+          async measure(measurement) {
+            events.push(`${measurement.name} ${name}`);
+            return { ...usual, ...change(name, measurement.name, round) };
+          },
           idle: async () => round,
           stop: async () => void events.push(`stop ${name}`),
         };
@@ -53,7 +75,9 @@ async function compare(
     log: () => {},
     failed: (_, error) => (error as Error).message,
   };
-  const results = await measureSection(planComparison(systems, names, OPTIONS, context), context);
+  const measurements = MEASUREMENTS.filter(({ name }) => names.includes(name));
+  const { stop, ...plan } = planComparison(systems, measurements, OPTIONS, context);
+  const results = await measureSection(plan, context).finally(stop);
   expect(readdirSync(directory)).toEqual([]);
   const caseOf = (name: string) => results.cases.find((each) => each.name === name)!;
   const ratios = Object.fromEntries(results.ratios.map(({ name, median }) => [name, median]));
@@ -61,9 +85,9 @@ async function compare(
 }
 
 it('measures every case, and computes each ratio from the metric that it names', async () => {
-  const { cases, ratios, notes, caseOf } = await compare(NAMES);
-  expect(cases).toHaveLength(9 + 4 + 17 + 1);
-  expect(Object.keys(ratios)).toHaveLength(16);
+  const { cases, ratios, notes, caseOf } = await compare(UNFILLED);
+  expect(cases).toHaveLength(13 + 4 + 20 + 1);
+  expect(Object.keys(ratios)).toHaveLength(21);
   expect(ratios).toMatchObject({
     put_quorum_256_vs_etcd: 3,
     put_quorum_64_vs_redis_wait_64: 3,
@@ -72,12 +96,16 @@ it('measures every case, and computes each ratio from the metric that it names',
   });
   expect(ratios.put_1_p50_vs_etcd).toBeCloseTo(1 / 3);
   expect(caseOf('etcd:put_256').summary.throughput).toEqual({ median: 4_000, min: 2_000, max: 6_000 });
+  expect(caseOf('ringkeep:put_256').comparison.throughput?.median).toBe(3);
   expect(caseOf('ringkeep:idle').summary).toEqual({ cpuPercent: { median: 2, min: 1, max: 3 } });
   expect(notes).toContain('etcd (etcd 1.0): three replicas');
 });
 
 it('omits the ratios to a system that was skipped', async () => {
-  expect((await compare(NAMES, undefined, ['ringkeep'])).ratios).toEqual({ routed_vs_direct: 1 });
+  expect((await compare(UNFILLED, undefined, ['ringkeep'])).ratios).toEqual({
+    routed_vs_direct: 1,
+    ringkeep_cold_vs_warm: 1,
+  });
 });
 
 it('counts a stalled round in the throughput but not in the latencies, and notes it', async () => {
@@ -100,7 +128,7 @@ it('notes errors and a rate that was not reached', async () => {
   ]);
 });
 
-it('runs one system at a time, and skips the rest of its round after a failure', async () => {
+it("skips the rest of a system's round after a failure", async () => {
   const failOnce: Change = (system, measurement, round) => {
     if (system === 'etcd' && measurement === 'put_256' && round === 2) throw new Error('no space');
     return {};
@@ -110,7 +138,27 @@ it('runs one system at a time, and skips the rest of its round after a failure',
     'ringkeep',
   ]);
   expect(failures).toEqual([{ name: 'etcd:put_256', round: 2, message: 'no space' }]);
-  expect(cases.map(({ samples }) => samples.length)).toEqual([3, 2, 2, 3, 3, 3]);
-  const order = ['etcd', 'ringkeep', 'ringkeep', 'etcd', 'etcd', 'ringkeep'];
-  expect(events).toEqual(order.flatMap((name) => [`start ${name}`, `stop ${name}`]));
+  expect(cases.map(({ samples }) => samples.length)).toEqual([3, 3, 2, 3, 2, 3]);
+  expect(events.filter((event) => event === 'stop etcd')).toHaveLength(3);
+});
+
+it('measures new servers cold before it loads them, and then lets the systems take turns', async () => {
+  const cold = 'routed_put_256_32_clients_cold';
+  const { events } = await compare([cold, 'put_256', 'put_1'], undefined, ['etcd', 'ringkeep']);
+  const round = (...order: string[]) => [
+    ...order.flatMap((name) => [`start ${name}`, `${cold} ${name}`, `load ${name}`]),
+    ...['put_256', 'put_1'].flatMap((measurement) => order.map((name) => `${measurement} ${name}`)),
+    'stop etcd',
+    'stop ringkeep',
+  ];
+  expect(events).toEqual([
+    ...round('etcd', 'ringkeep'),
+    ...round('ringkeep', 'etcd'),
+    ...round('etcd', 'ringkeep'),
+  ]);
+});
+
+it('fills a store once for all rounds', async () => {
+  const { events } = await compare([FILLED.name], undefined, ['etcd']);
+  expect(events).toEqual(['start etcd', 'load etcd', ...Array(3).fill(`${FILLED.name} etcd`), 'stop etcd']);
 });

@@ -1,25 +1,27 @@
 /**
- * Plans the section of a comparison. In every round, each system in turn is started in an empty directory,
- * loaded with records, measured and stopped, so that changes in machine conditions affect all systems alike.
- * INVARIANT: only one system runs at a time, and its processes and directory are removed even on failure.
+ * Plans the sections of a comparison. All systems run side by side and take turns at each measurement, so that the
+ * figures of a ratio are taken seconds apart, on a machine whose speed drifts.
+ * INVARIANT: only one system is under load at a time, and all processes and directories are removed even on failure.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   type Context,
+  type Measurement as Recorded,
   rotateForRound,
   type Sequence,
   type SequencePlan,
   type Table,
 } from '../study/index.ts';
+import { COST_TABLES } from './costs.ts';
 import {
   type CompareOptions,
   caseNameOf,
+  FILLED,
   IDLE,
   type Measurement,
   type MeasurementResult,
-  RATIOS,
-  selectMeasurements,
+  ratiosOf,
   VALUE_BYTES,
 } from './measurements.ts';
 import { Processes } from './processes.ts';
@@ -28,13 +30,14 @@ import type { RunningSystem, SystemUnderTest } from './system.ts';
 const TABLES: readonly Table[] = [
   {
     metrics: [
-      { key: 'throughput', label: 'ops/s' },
+      { key: 'throughput', label: 'ops/s', compare: 'ratio' },
       { key: 'mean', label: 'mean ms' },
       { key: 'p50', label: 'p50 ms' },
-      { key: 'p99', label: 'p99 ms' },
+      { key: 'p99', label: 'p99 ms', compare: 'ratio' },
       { key: 'errors', label: 'errors' },
     ],
   },
+  ...COST_TABLES,
   {
     title: 'disk',
     metrics: [
@@ -58,65 +61,137 @@ function notesOf({ rate }: Measurement, { errors, p50, throughput }: Measurement
   return notes;
 }
 
-function caseNamesOf({ name: system }: SystemUnderTest, names: readonly string[]): string[] {
-  const { measurements, idle } = selectMeasurements(system, names);
-  return [...measurements, ...(idle ? [IDLE] : [])].map(({ name }) => caseNameOf(system, name));
+async function measureOne(running: RunningSystem, measurement: Measurement): Promise<Recorded> {
+  if (measurement === IDLE) return { values: { cpuPercent: (await running.idle?.()) ?? null } };
+  const { costs, notes = [], ...result } = await running.measure(measurement);
+  return { values: { ...result, ...costs }, notes: [...notesOf(measurement, result), ...notes] };
 }
 
 function describeSystem({ name, versions, setting }: SystemUnderTest): string {
   const versionList = Object.entries(versions()).map(([program, version]) => `${program} ${version}`);
-  return `${name} (${versionList.join(', ')}): ${setting}`;
+  return `${name}${versionList.length > 0 ? ` (${versionList.join(', ')})` : ''}: ${setting}`;
+}
+
+/** A system with its measurements, and with its servers while they run. */
+class Contender {
+  readonly system: SystemUnderTest;
+  readonly measurements: readonly Measurement[];
+  /** Null before the start and after a failure. */
+  running: RunningSystem | null = null;
+  readonly #processes = new Processes();
+  #directory: string | null = null;
+
+  constructor(system: SystemUnderTest, measurements: readonly Measurement[]) {
+    this.system = system;
+    this.measurements = measurements;
+  }
+
+  async start(options: CompareOptions, round: number, context: Context): Promise<RunningSystem> {
+    this.#directory = mkdtempSync(join(context.directory, `${this.system.name}-`));
+    this.running = await this.system.start({
+      directory: this.#directory,
+      processes: this.#processes,
+      options,
+      isFilled: this.measurements.includes(FILLED),
+      seed: round,
+      stopped: context.stopped,
+      log: context.log,
+    });
+    return this.running;
+  }
+
+  /** Returns a sequence that runs `step`, and stops the system if that fails. */
+  sequence(measurements: readonly Measurement[], step: Sequence['run']): Sequence {
+    return {
+      names: measurements.map(({ name }) => caseNameOf(this.system.name, name)),
+      run: (record) =>
+        step(record).catch(async (error: unknown) => {
+          await this.stop();
+          throw error;
+        }),
+    };
+  }
+
+  async stop(): Promise<void> {
+    await this.running?.stop();
+    await this.#processes.stopServers();
+    if (this.#directory !== null) rmSync(this.#directory, { recursive: true, force: true, maxRetries: 3 });
+    this.running = null;
+    this.#directory = null;
+  }
+}
+
+/** The plan of a section. The caller must call `stop` when the section has ended or failed. */
+export interface Comparison extends SequencePlan {
+  readonly notes: readonly string[];
+  stop(): Promise<void>;
 }
 
 /**
- * Returns the plan that runs the measurements listed in `names`. If a system fails, its remaining measurements in
- * that round are skipped.
+ * Returns the plan that runs `measurements`, which are either `FILLED` alone or any of the others. Filled systems are
+ * kept for all rounds, and the others start empty in each. A system that fails sits out the rest of its round.
  */
 export function planComparison(
   systems: readonly SystemUnderTest[],
-  names: readonly string[],
+  measurements: readonly Measurement[],
   options: CompareOptions,
-  { directory: parent, stopped, log }: Context,
-): SequencePlan & { readonly notes: readonly string[] } {
-  const sequenceOf = (system: SystemUnderTest, round: number): Sequence => ({
-    names: caseNamesOf(system, names),
-    async run(record) {
-      const { measurements, idle } = selectMeasurements(system.name, names);
-      const directory = mkdtempSync(join(parent, `${system.name}-`));
-      const processes = new Processes();
-      let running: RunningSystem | null = null;
-      try {
-        running = await system.start({ directory, processes, options, seed: round, stopped, log });
-        for (const measurement of measurements) {
-          stopped.throwIfAborted();
-          const result = await running.measure(measurement);
-          record(caseNameOf(system.name, measurement.name), {
-            values: { ...result },
-            notes: notesOf(measurement, result),
-          });
-        }
-        if (idle)
-          record(caseNameOf(system.name, IDLE.name), {
-            values: { cpuPercent: (await running.idle?.()) ?? null },
-          });
-      } finally {
-        await running?.stop();
-        await processes.stopServers();
-        rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
-      }
-    },
-  });
-  const { rounds, seconds, fillMegabytes } = options;
-  const fill = fillMegabytes === undefined ? '' : `; large values on a store that holds ${fillMegabytes} MB`;
+  context: Context,
+): Comparison {
+  const { rounds, seconds, fillMegabytes, tls } = options;
+  const isFilled = measurements.includes(FILLED);
+  const contenders = systems
+    .map(
+      (system) =>
+        new Contender(
+          system,
+          measurements.filter((each) => system.supports(each, tls)),
+        ),
+    )
+    .filter((contender) => contender.measurements.length > 0);
+  const stop = async () => void (await Promise.all(contenders.map((contender) => contender.stop())));
+
+  const starting = (contender: Contender, round: number, isFirst: boolean): Sequence =>
+    contender.sequence(contender.measurements, async (record) => {
+      if (isFirst && !isFilled) await stop();
+      if (contender.running !== null) return;
+      const running = await contender.start(options, round, context);
+      const cold = contender.measurements.find(({ isCold }) => isCold);
+      if (cold) record(caseNameOf(contender.system.name, cold.name), await measureOne(running, cold));
+      if (contender.measurements.some(({ isCold }) => !isCold)) await running.load?.();
+    });
+  const measuring = (contender: Contender, measurement: Measurement): Sequence =>
+    contender.sequence([measurement], async (record) => {
+      const { system, running } = contender;
+      if (running) record(caseNameOf(system.name, measurement.name), await measureOne(running, measurement));
+    });
+  const takingPart = (order: readonly Contender[], measurement: Measurement) =>
+    order.filter((contender) => contender.measurements.includes(measurement));
+
+  const values = isFilled
+    ? `stores that hold ${fillMegabytes} MB`
+    : `values of ${VALUE_BYTES} bytes unless stated`;
   return {
-    name: 'comparison',
-    description: `measurements of ${seconds} s, values of ${VALUE_BYTES} bytes unless stated${fill}`,
+    name: `${isFilled ? 'filled stores' : 'comparison'}${tls ? ' with TLS' : ''}`,
+    description: `measurements of ${seconds} s, ${values}; a column named ratio compares with etcd`,
     tables: TABLES,
-    ratios: RATIOS,
-    notes: systems.map(describeSystem),
-    cases: systems.flatMap((system) => caseNamesOf(system, names)).map((name) => ({ name })),
+    ratios: ratiosOf(systems.map(({ name }) => name)),
+    notes: contenders.map(({ system }) => describeSystem(system)),
+    cases: measurements.flatMap((measurement) =>
+      takingPart(contenders, measurement).map(({ system: { name } }) => ({
+        name: caseNameOf(name, measurement.name),
+        baseline: name === 'etcd' ? undefined : caseNameOf('etcd', measurement.name),
+      })),
+    ),
     rounds,
     continueOnFailure: true,
-    sequences: (round) => rotateForRound(systems, round).map((system) => sequenceOf(system, round)),
+    sequences(round) {
+      const order = rotateForRound(contenders, round);
+      const warm = measurements.filter(({ isCold }) => !isCold);
+      return [
+        ...order.map((contender, at) => starting(contender, round, at === 0)),
+        ...warm.flatMap((each) => takingPart(order, each).map((contender) => measuring(contender, each))),
+      ];
+    },
+    stop,
   };
 }

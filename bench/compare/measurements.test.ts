@@ -4,43 +4,30 @@ import {
   APPLICATION_NAMES,
   caseNameOf,
   estimateSeconds,
+  FILLED,
   MEASUREMENTS,
-  RATIOS,
+  NAMES,
+  ratiosOf,
+  runsOn,
   SYSTEMS,
   type SystemName,
-  selectMeasurements,
-  systemsFor,
 } from './measurements.ts';
+
+const measurementsOf = (system: SystemName) => MEASUREMENTS.filter((each) => runsOn(each, system));
 
 describe('the plan', () => {
   it('includes every measurement that a ratio needs', () => {
     const cases = SYSTEMS.flatMap((system) =>
-      MEASUREMENTS[system].map(({ name }) => caseNameOf(system, name)),
+      measurementsOf(system).map(({ name }) => caseNameOf(system, name)),
     );
-    for (const { numerator, denominator } of RATIOS)
+    for (const { numerator, denominator } of ratiosOf(SYSTEMS))
       expect(cases).toEqual(expect.arrayContaining([numerator, denominator]));
+    expect(NAMES).toEqual(expect.arrayContaining([...APPLICATION_NAMES]));
   });
 
-  it('runs the selected measurements in a fixed order, and starts no unused system', () => {
-    const { measurements, idle } = selectMeasurements('ringkeep', ['put_1', 'set_256', 'get_256']);
-    expect([measurements.map(({ name }) => name), idle]).toEqual([['get_256', 'put_1'], false]);
-    expect(systemsFor(SYSTEMS, ['put_256'])).toEqual(['etcd', 'ringkeep']);
-    expect(systemsFor(SYSTEMS, ['idle'])).toEqual(['ringkeep']);
-  });
-
-  it('selects exactly the loads of applications, with the steady rate on warm servers', () => {
-    const selected = (system: SystemName) =>
-      selectMeasurements(system, APPLICATION_NAMES).measurements.map(({ name }) => name);
-    const shared = [
-      'routed_put_256_32_clients',
-      'routed_put_64_32_clients',
-      'put_at_2000',
-      'routed_put_256_1kib',
-      'routed_put_64_16kib',
-    ];
-    expect(selected('ringkeep')).toEqual(['routed_put_256', ...shared]);
-    expect(selected('etcd')).toEqual(['put_256', ...shared]);
-    expect(systemsFor(SYSTEMS, APPLICATION_NAMES)).toEqual(['etcd', 'ringkeep']);
+  it('reads records only before it overwrites them with longer values', () => {
+    const lastRead = MEASUREMENTS.findLastIndex(({ operation }) => ['get', 'a', 'b'].includes(operation));
+    expect(lastRead).toBeLessThan(MEASUREMENTS.findIndex(({ valueBytes }) => valueBytes !== undefined));
   });
 
   it('starts each round with a different system, and includes all systems', () => {
@@ -51,9 +38,11 @@ describe('the plan', () => {
   });
 
   it('takes less than thirty minutes with the default settings', () => {
-    const options = { rounds: 3, seconds: 8, warmUpSeconds: 5, records: 100_000 };
-    const seconds = estimateSeconds(SYSTEMS, options);
+    const times = { rounds: 5, seconds: 4, warmUpSeconds: 2, coldSeconds: 5 };
+    const options = { ...times, records: 100_000, fillMegabytes: 2_000, tls: false };
+    const lists = SYSTEMS.map((system) => measurementsOf(system).filter((each) => each !== FILLED));
+    const seconds = lists.reduce((sum, list) => sum + estimateSeconds(list, options), 0);
     expect(seconds).toBeLessThan(30 * 60);
-    expect(seconds).toBeGreaterThan(3 * 14 * 10);
+    expect(seconds).toBeGreaterThan(5 * 6 * lists.flat().length);
   });
 });

@@ -6,18 +6,18 @@
 import type { DependentWrite } from '../load/messages.ts';
 import type { Ratio } from '../study/index.ts';
 
-/** The systems, in the order in which the first round starts them. */
+/** The built-in systems, in the order in which they take turns in the first round. */
 export const SYSTEMS = ['etcd', 'redis', 'ringkeep'] as const;
 
 export type SystemName = (typeof SYSTEMS)[number];
 
 export const VALUE_BYTES = 100;
-/** The value size at which disk use is measured, and with which `--fill` fills Ringkeep. */
+/** The value size at which disk use is measured, and with which `--fill` fills the stores. */
 export const LARGE_VALUE_BYTES = 16 * 1_024;
 /** The target rate of the open-loop measurements, in operations per second. */
 const OPEN_LOOP_RATE = 2_000;
 
-/** One measurement of one system. */
+/** One load. The prefix `routed` of its name sends it through the router, if the system has one. */
 export interface Measurement {
   readonly name: string;
   /** The operation to run. etcd and Redis support only `put` and `get`; `a` and `b` are YCSB workloads. */
@@ -30,13 +30,19 @@ export interface Measurement {
   readonly clients?: number;
   /** The size of the values (default `VALUE_BYTES`). Redis ignores it. */
   readonly valueBytes?: number;
+  /** The systems that run it. Default: etcd and Ringkeep. */
+  readonly systems?: readonly SystemName[];
+  /** If true, it runs on servers and clients that have only just started, without a warm-up. */
+  readonly isCold?: boolean;
+  /** If true, the stores hold `--fill` megabytes, which the load overwrites. */
+  readonly isFilled?: boolean;
 }
 
-/** Ringkeep's use of the disk while values of `LARGE_VALUE_BYTES` are written. Each figure is a mean over the nodes. */
+/** The use of the disk while values of `LARGE_VALUE_BYTES` are written. Each figure is a mean over the nodes. */
 export interface DiskUse {
   /** The bytes written to storage per byte of acknowledged values. Absent if the kernel does not count them. */
   readonly writtenPerValueByte?: number;
-  /** The peak size of the data directory, divided by the bytes of the live values. Absent without `--fill`. */
+  /** The peak size of the data directory, divided by the bytes of the live values. Absent unless the store is filled. */
   readonly spaceOverLiveData?: number;
   /** The same for the store alone, without the WAL. */
   readonly storeOverLiveData?: number;
@@ -54,114 +60,81 @@ export interface MeasurementResult extends DiskUse {
   readonly mean: number | null;
   readonly p50: number | null;
   readonly p99: number | null;
+  /** The CPU time and heap per operation, by the keys of `COST_TABLES`. */
+  readonly costs?: Readonly<Record<string, number>>;
+  readonly notes?: readonly string[];
 }
 
-const closedLoop = (name: string, operation: Measurement['operation'], inFlight: number): Measurement => ({
+const closedLoop = (
+  name: string,
+  operation: Measurement['operation'],
+  inFlight: number,
+  rest: Partial<Measurement> = {},
+): Measurement => ({ name, operation, inFlight, rate: null, ...rest });
+
+/** The limit on operations in flight only bounds memory, and is far above the expected concurrency. */
+const openLoop = (name: string): Measurement => ({
   name,
-  operation,
-  inFlight,
-  rate: null,
+  operation: 'put',
+  inFlight: 4_096,
+  rate: OPEN_LOOP_RATE,
 });
-/**
- * The maximum number of operations in flight in a fixed-rate (open-loop) measurement. The limit only bounds
- * memory, and is far above the expected concurrency.
- */
-const OPEN_LOOP_IN_FLIGHT_MAX = 4_096;
 
-const THROUGHPUT: readonly Measurement[] = [
-  closedLoop('get_256', 'get', 256),
+const RINGKEEP_ONLY = { systems: ['ringkeep'] } as const;
+const REDIS_ONLY = { systems: ['redis'] } as const;
+
+/** The load of 32 clients with 8 puts in flight each, which also writes the initial records. */
+export const MANY_CLIENTS = closedLoop('routed_put_256_32_clients', 'put', 256, { clients: 32 });
+const COLD: Measurement = { ...MANY_CLIENTS, name: `${MANY_CLIENTS.name}_cold`, isCold: true };
+const PUT_16KIB = closedLoop('routed_put_64_16kib', 'put', 64, { valueBytes: LARGE_VALUE_BYTES });
+/** The puts of 16 KiB on filled stores. They have their own section of the report, and their own servers. */
+export const FILLED: Measurement = { ...PUT_16KIB, name: `${PUT_16KIB.name}_filled`, isFilled: true };
+/** The CPU usage of Ringkeep's servers without clients. */
+export const IDLE = closedLoop('idle', 'put', 0, RINGKEEP_ONLY);
+
+/** All measurements, in execution order. */
+export const MEASUREMENTS: readonly Measurement[] = [
+  COLD,
+  closedLoop('get_256', 'get', 256, { systems: SYSTEMS }),
+  closedLoop('routed_get_256', 'get', 256),
   closedLoop('put_256', 'put', 256),
+  closedLoop('set_256', 'put', 256, REDIS_ONLY),
+  closedLoop('set_wait_256', 'put', 256, REDIS_ONLY),
+  closedLoop('set_wait_64', 'put', 64, REDIS_ONLY),
+  closedLoop('put_64', 'put', 64, RINGKEEP_ONLY),
+  closedLoop('if_version_256', 'ifVersion', 256, RINGKEEP_ONLY),
+  closedLoop('increment_256', 'increment', 256, RINGKEEP_ONLY),
   closedLoop('put_1024', 'put', 1_024),
-];
-const MANY_CLIENTS: readonly Measurement[] = [
-  { ...closedLoop('routed_put_256_32_clients', 'put', 256), clients: 32 },
-  { ...closedLoop('routed_put_64_32_clients', 'put', 64), clients: 32 },
-];
-/** These run after the throughput measurements, so that the servers have been under load, as production servers have. */
-const LATENCY: readonly Measurement[] = [
+  closedLoop('routed_put_256', 'put', 256),
+  MANY_CLIENTS,
+  closedLoop('routed_put_64_32_clients', 'put', 64, { clients: 32 }),
+  // Latencies are measured after the throughputs, so that the servers have been under load, as in production.
   closedLoop('put_1', 'put', 1),
-  { name: 'put_at_2000', operation: 'put', inFlight: OPEN_LOOP_IN_FLIGHT_MAX, rate: OPEN_LOOP_RATE },
+  openLoop('put_at_2000'),
+  openLoop('routed_put_at_2000'),
+  // The next four show whether an optimization of Ringkeep also helps other loads.
+  closedLoop('put_256_10_clients', 'put', 256, { ...RINGKEEP_ONLY, clients: 10 }),
+  closedLoop('ycsb_a_256', 'a', 256, RINGKEEP_ONLY),
+  closedLoop('ycsb_b_256', 'b', 256, RINGKEEP_ONLY),
+  // From here on, records get longer values. Reads would take those for wrong, and the data slows other loads down.
+  closedLoop('put_256_1kib', 'put', 256, { ...RINGKEEP_ONLY, valueBytes: 1_024 }),
+  closedLoop('routed_put_256_1kib', 'put', 256, { valueBytes: 1_024 }),
+  PUT_16KIB,
+  IDLE,
+  FILLED,
 ];
-
-/** The measurement of puts of 1 KiB. `--fill` takes effect before it. */
-export const PUT_1KIB: Measurement = { ...closedLoop('routed_put_256_1kib', 'put', 256), valueBytes: 1_024 };
-/** The measurement of puts of 16 KiB, which also measures Ringkeep's disk use. `--fill` takes effect before it. */
-export const PUT_16KIB: Measurement = {
-  ...closedLoop('routed_put_64_16kib', 'put', 64),
-  valueBytes: LARGE_VALUE_BYTES,
-};
-/** These run last, so that the data that they leave behind slows down no other load. */
-export const LARGE_VALUES: readonly Measurement[] = [PUT_1KIB, PUT_16KIB];
-
-/**
- * The measurements of each system, in execution order. Measurements that are compared with each other run in
- * the same order on every system. The prefix `routed` sends Ringkeep's load through the router, and means
- * nothing to etcd.
- */
-export const MEASUREMENTS: Readonly<Record<SystemName, readonly Measurement[]>> = {
-  etcd: [...THROUGHPUT, ...MANY_CLIENTS, ...LATENCY, ...LARGE_VALUES],
-  redis: [
-    closedLoop('get_256', 'get', 256),
-    closedLoop('set_256', 'put', 256),
-    closedLoop('set_wait_256', 'put', 256),
-    closedLoop('set_wait_64', 'put', 64),
-  ],
-  ringkeep: [
-    ...THROUGHPUT,
-    closedLoop('routed_put_256', 'put', 256),
-    ...MANY_CLIENTS,
-    ...LATENCY,
-    closedLoop('put_64', 'put', 64),
-    closedLoop('if_version_256', 'ifVersion', 256),
-    closedLoop('increment_256', 'increment', 256),
-    // The next four measurements have no etcd or Redis counterpart. They show whether an optimization of
-    // Ringkeep also helps other loads.
-    { ...closedLoop('put_256_10_clients', 'put', 256), clients: 10 },
-    closedLoop('ycsb_a_256', 'a', 256),
-    closedLoop('ycsb_b_256', 'b', 256),
-    // This measurement overwrites records with longer values. It must run after all measurements that read,
-    // because those verify the values that they get.
-    { ...closedLoop('put_256_1kib', 'put', 256), valueBytes: 1_024 },
-    ...LARGE_VALUES,
-  ],
-};
-
-/** The idle measurement, which runs last: the CPU usage of Ringkeep's servers without clients. */
-export const IDLE = { name: 'idle', system: 'ringkeep' } as const;
 
 /** All measurement names that `--measure` accepts. */
-export const NAMES: readonly string[] = [
-  ...new Set(SYSTEMS.flatMap((system) => MEASUREMENTS[system].map(({ name }) => name))),
-  IDLE.name,
-];
+export const NAMES: readonly string[] = MEASUREMENTS.map(({ name }) => name);
 
-/** Returns the name that a measurement of a system has as a case of the report, and in `selectMeasurements`. */
-export function caseNameOf(system: SystemName, measurement: string): string {
+/** Returns whether a built-in system runs a measurement. */
+export function runsOn({ systems = ['etcd', 'ringkeep'] }: Measurement, system: SystemName): boolean {
+  return systems.includes(system);
+}
+
+/** Returns the name that a measurement of a system has as a case of the report. */
+export function caseNameOf(system: string, measurement: string): string {
   return `${system}:${measurement}`;
-}
-
-/**
- * Returns the measurements of a system that `names` selects, and whether to measure its idle CPU. A name of the
- * form `system:name` selects a measurement of one system only.
- */
-export function selectMeasurements(
-  system: SystemName,
-  names: readonly string[],
-): { readonly measurements: readonly Measurement[]; readonly idle: boolean } {
-  return {
-    measurements: MEASUREMENTS[system].filter(
-      ({ name }) => names.includes(name) || names.includes(caseNameOf(system, name)),
-    ),
-    idle: system === IDLE.system && names.includes(IDLE.name),
-  };
-}
-
-/** Returns the systems that have at least one of the measurements in `names`. */
-export function systemsFor(systems: readonly SystemName[], names: readonly string[]): SystemName[] {
-  return systems.filter((system) => {
-    const { measurements, idle } = selectMeasurements(system, names);
-    return idle || measurements.length > 0;
-  });
 }
 
 const ringkeep = (name: string): string => caseNameOf('ringkeep', name);
@@ -178,10 +151,32 @@ function ratio(
   return { name, label, metric, numerator, denominator };
 }
 
-/** Defines the ratio of Ringkeep's result of a measurement to etcd's result of the same measurement. */
-function toEtcd(measurement: string, label: string, name = measurement, metric?: string): Ratio {
-  return ratio(`${name}_vs_etcd`, `${label} / etcd`, ringkeep(measurement), etcd(measurement), metric);
-}
+/** A measurement in which Ringkeep is compared with every other system. `name` defaults to that of the measurement. */
+type Row = readonly [measurement: string, label: string, name?: string, metric?: string];
+
+/** The loads that applications typically have. */
+const APPLICATION_ROWS: readonly Row[] = [
+  [MANY_CLIENTS.name, 'routed puts, 32 clients with 8 in flight each'],
+  ['routed_put_64_32_clients', 'routed puts, 32 clients with 2 in flight each'],
+  ['routed_put_256', 'routed puts, 256 in flight'],
+  ['routed_put_256_1kib', 'routed puts of 1 KiB, 256 in flight'],
+  [PUT_16KIB.name, 'routed puts of 16 KiB, 64 in flight'],
+  ['routed_put_at_2000', 'p99 at 2,000 routed puts/s', 'routed_put_p99_at_2000', 'p99'],
+  [COLD.name, 'routed puts, 32 clients, on a cold cluster'],
+];
+const ROWS: readonly Row[] = [
+  ...APPLICATION_ROWS,
+  [FILLED.name, 'routed puts of 16 KiB, overwriting a filled store'],
+  ['routed_get_256', 'routed gets, 256 in flight'],
+  ['put_at_2000', 'p99 at 2,000 direct puts/s', 'put_p99_at_2000', 'p99'],
+  ['put_256', 'direct puts, 256 in flight', 'put_quorum_256'],
+  ['put_1024', 'direct puts, 1,024 in flight', 'put_quorum_1024'],
+  ['get_256', 'direct gets, 256 in flight', 'get_linearizable_256'],
+  ['put_1', 'p50 of one direct put at a time', 'put_1_p50', 'p50'],
+];
+
+/** The measurements that `--applications` selects. */
+export const APPLICATION_NAMES: readonly string[] = APPLICATION_ROWS.map(([measurement]) => measurement);
 
 /** Defines the ratio of Ringkeep's throughput in a measurement to etcd's with 256 puts in flight. */
 function toEtcdPuts(measurement: string, label: string): Ratio {
@@ -194,87 +189,81 @@ function toRedis(name: string, inFlight: number, connections: number): Ratio {
   return ratio(name, label, ringkeep(`put_${inFlight}`), redis(`set_wait_${connections}`));
 }
 
-/** The ratios of the loads that applications typically have. */
-const APPLICATION_RATIOS: readonly Ratio[] = [
-  toEtcd(PUT_16KIB.name, 'routed puts of 16 KiB, 64 in flight'),
-  toEtcd(PUT_1KIB.name, 'routed puts of 1 KiB, 256 in flight'),
-  toEtcd('routed_put_256_32_clients', 'routed puts, 32 clients with 8 in flight each'),
-  toEtcd('routed_put_64_32_clients', 'routed puts, 32 clients with 2 in flight each'),
-  toEtcdPuts('routed_put_256', 'routed puts, 256 in flight'),
-  toEtcd('put_at_2000', 'p99 at 2,000 direct puts/s', 'put_p99_at_2000', 'p99'),
-];
+/** Returns the ratios to compute among the given systems. A ratio whose cases were not measured is left out later. */
+export function ratiosOf(systems: readonly string[]): Ratio[] {
+  const driven = systems.filter((system) => system !== 'redis');
+  const toOther = (other: string) =>
+    ROWS.map(([measurement, label, name = measurement, metric]) =>
+      ratio(
+        `${name}_vs_${other}`,
+        `${label} / ${other}`,
+        ringkeep(measurement),
+        caseNameOf(other, measurement),
+        metric,
+      ),
+    );
+  const coldToWarm = (system: string) =>
+    ratio(
+      `${system}_cold_vs_warm`,
+      `${system}, cold / warm`,
+      caseNameOf(system, COLD.name),
+      caseNameOf(system, MANY_CLIENTS.name),
+    );
+  return [
+    ...driven.filter((system) => system !== 'ringkeep').flatMap(toOther),
+    ...driven.map(coldToWarm),
+    toRedis('put_quorum_256_vs_redis_wait', 256, 256),
+    toRedis('put_quorum_256_vs_redis_wait_64', 256, 64),
+    toRedis('put_quorum_64_vs_redis_wait_64', 64, 64),
+    ratio('routed_vs_direct', 'routed puts / direct puts', ringkeep('routed_put_256'), ringkeep('put_256')),
+    toEtcdPuts('if_version_256', 'direct ifVersion on one partition'),
+    toEtcdPuts('increment_256', 'direct increment on one partition'),
+  ];
+}
 
-/** The measurements that `--applications` selects, in the form that `selectMeasurements` takes. */
-export const APPLICATION_NAMES: readonly string[] = APPLICATION_RATIOS.flatMap(
-  ({ numerator, denominator }) => [numerator, denominator],
-);
-
-/** The ratios to compute. */
-export const RATIOS: readonly Ratio[] = [
-  ...APPLICATION_RATIOS,
-  toEtcd('put_256', 'direct puts, 256 in flight', 'put_quorum_256'),
-  toEtcd('put_1024', 'direct puts, 1,024 in flight', 'put_quorum_1024'),
-  toEtcd('get_256', 'direct gets, 256 in flight', 'get_linearizable_256'),
-  toEtcd('put_1', 'p50 of one direct put at a time', 'put_1_p50', 'p50'),
-  toRedis('put_quorum_256_vs_redis_wait', 256, 256),
-  toRedis('put_quorum_256_vs_redis_wait_64', 256, 64),
-  toRedis('put_quorum_64_vs_redis_wait_64', 64, 64),
-  ratio('routed_vs_direct', 'routed puts / direct puts', ringkeep('routed_put_256'), ringkeep('put_256')),
-  toEtcdPuts('if_version_256', 'direct ifVersion on one partition'),
-  toEtcdPuts('increment_256', 'direct increment on one partition'),
-];
-
-/** The options of a comparison: the number of rounds, the durations and the number of records. */
+/** The options of a comparison. */
 export interface CompareOptions {
   readonly rounds: number;
   /** The duration of each measurement in seconds, excluding the warm-up. */
   readonly seconds: number;
   readonly warmUpSeconds: number;
+  /** The duration of the measurement of a cold cluster. */
+  readonly coldSeconds: number;
   readonly records: number;
-  /** The megabytes of large values that Ringkeep holds during the `LARGE_VALUES` measurements. Default: no fill. */
-  readonly fillMegabytes?: number;
+  /** The megabytes of large values that each store holds during the measurement `FILLED`. */
+  readonly fillMegabytes: number;
+  readonly tls: boolean;
+}
+
+/** Returns the duration of a measurement in seconds, excluding the warm-up. */
+export function secondsOf({ isCold }: Measurement, options: CompareOptions): number {
+  return isCold ? options.coldSeconds : options.seconds;
 }
 
 /**
- * The time to wait before measuring idle CPU, as a multiple of the warm-up duration. Compactions and final
- * garbage collections take longer to finish than code takes to warm up.
+ * The time to wait for background work, as a multiple of the warm-up duration. Compactions and final garbage
+ * collections take longer to finish than code takes to warm up.
  */
 const SETTLE_WARM_UPS = 8;
 
-/** Returns how many seconds a cluster runs without load before its idle CPU is measured. */
+/** Returns how many seconds a system gets to finish its background work after a load. */
 export function settleSecondsOf({ warmUpSeconds }: CompareOptions): number {
   return SETTLE_WARM_UPS * warmUpSeconds;
 }
 
-/** Approximate seconds that each system takes to start and stop. */
-const START_SECONDS: Readonly<Record<SystemName, number>> = { etcd: 4, redis: 3, ringkeep: 6 };
-/** Approximate records loaded per second. The rate of etcd is infinite because it stores only one key. */
-const LOAD_RATE: Readonly<Record<SystemName, number>> = { etcd: Infinity, redis: 50_000, ringkeep: 6_000 };
-/** Approximate seconds that a load generator takes to start and stop, per measurement. */
-const MEASUREMENT_SECONDS = 1.5;
+/** Rough figures for `estimateSeconds`. A megabyte of the fill is written once and overwritten twice. */
+const ESTIMATES = { startSeconds: 4, recordsPerSecond: 15_000, pauseSeconds: 0.8, secondsPerMegabyte: 0.15 };
 
-/** Approximate seconds to write a megabyte of `--fill` and to overwrite it twice. */
-const FILL_SECONDS_PER_MEGABYTE = 0.15;
-
-/** Estimates the duration of a comparison in seconds. */
-export function estimateSeconds(
-  systems: readonly SystemName[],
-  options: CompareOptions,
-  names: readonly string[] = NAMES,
-): number {
-  const each = options.warmUpSeconds + options.seconds + MEASUREMENT_SECONDS;
-  const secondsPerSystem = systems.map((system) => {
-    const { measurements, idle } = selectMeasurements(system, names);
-    const idleSeconds = idle ? settleSecondsOf(options) + options.seconds : 0;
-    const isFilled = system === 'ringkeep' && measurements.some((item) => LARGE_VALUES.includes(item));
-    const fillSeconds = isFilled ? (options.fillMegabytes ?? 0) * FILL_SECONDS_PER_MEGABYTE : 0;
-    return (
-      START_SECONDS[system] +
-      fillSeconds +
-      options.records / LOAD_RATE[system] +
-      measurements.length * each +
-      idleSeconds
-    );
-  });
-  return options.rounds * secondsPerSystem.reduce((sum, seconds) => sum + seconds, 0);
+/** Estimates the seconds that one system takes for all rounds of `measurements`. */
+export function estimateSeconds(measurements: readonly Measurement[], options: CompareOptions): number {
+  const { rounds, warmUpSeconds, records, fillMegabytes } = options;
+  let seconds = 0;
+  for (const measurement of measurements) {
+    const before = measurement === IDLE ? settleSecondsOf(options) : measurement.isCold ? 0 : warmUpSeconds;
+    seconds += rounds * (before + secondsOf(measurement, options) + ESTIMATES.pauseSeconds);
+  }
+  if (measurements.includes(FILLED)) seconds += fillMegabytes * ESTIMATES.secondsPerMegabyte;
+  if (measurements.some((measurement) => measurement !== FILLED))
+    seconds += rounds * (ESTIMATES.startSeconds + records / ESTIMATES.recordsPerSecond);
+  return seconds;
 }

@@ -1,6 +1,6 @@
 /**
  * Owns the child processes for benchmarking etcd and Redis: servers, which run until stopped, and tools such
- * as h2load and redis-benchmark, which run to completion.
+ * as redis-benchmark, which run to completion.
  * INVARIANT: no child outlives this process unless this process is killed; `stopServers` stops all servers
  * and may be called repeatedly.
  */
@@ -39,31 +39,38 @@ async function killAndWait(child: ChildProcess): Promise<void> {
   await exit;
 }
 
+/** The running children of all instances of `Processes`. */
+const live = new Set<ChildProcess>();
+process.once('exit', () => {
+  for (const child of live) child.kill('SIGKILL');
+});
+
+function track(child: ChildProcess): void {
+  live.add(child);
+  child.once('exit', () => live.delete(child));
+  child.once('error', () => live.delete(child));
+}
+
+/** Starts servers and runs tools. */
 export class Processes {
   readonly #servers: Server[] = [];
-  readonly #live = new Set<ChildProcess>();
 
-  constructor() {
-    process.once('exit', () => {
-      for (const child of this.#live) child.kill('SIGKILL');
-    });
-  }
-
-  /** Starts a server that logs to a file in `directory`. `checkServers` reports a failure to start. */
-  startServer(name: string, program: string, args: readonly string[], directory: string): void {
+  /** Starts a server that logs to a file in `directory`, and returns its pid. `checkServers` reports a failure to start. */
+  startServer(name: string, program: string, args: readonly string[], directory: string): number {
     const log = join(directory, `${name}.log`);
     const descriptor = openSync(log, 'a');
     const child = spawn(program, args, { cwd: directory, stdio: ['ignore', descriptor, descriptor] });
     closeSync(descriptor);
     const server: Server = { name, child, log, exitReason: null };
     this.#servers.push(server);
-    this.#track(child);
+    track(child);
     child.on('error', (error) => {
       server.exitReason = error.message;
     });
     child.on('exit', (status, signal) => {
       server.exitReason = signal === null ? `status ${status}` : `${signal}`;
     });
+    return child.pid ?? Number.NaN;
   }
 
   /**
@@ -87,7 +94,7 @@ export class Processes {
   async runTool(program: string, args: readonly string[], stopped: AbortSignal): Promise<string> {
     stopped.throwIfAborted();
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-    this.#track(child);
+    track(child);
     const kill = () => child.kill('SIGKILL');
     stopped.addEventListener('abort', kill, { once: true });
     let stdout = '';
@@ -116,12 +123,6 @@ export class Processes {
   async stopServers(): Promise<void> {
     const servers = this.#servers.splice(0);
     await Promise.all(servers.map(({ child }) => killAndWait(child)));
-  }
-
-  #track(child: ChildProcess): void {
-    this.#live.add(child);
-    child.once('exit', () => this.#live.delete(child));
-    child.once('error', () => this.#live.delete(child));
   }
 }
 

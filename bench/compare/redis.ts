@@ -6,7 +6,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
-import { type Measurement, type MeasurementResult, VALUE_BYTES } from './measurements.ts';
+import { type Measurement, type MeasurementResult, runsOn, VALUE_BYTES } from './measurements.ts';
 import { freePorts } from './processes.ts';
 import { parseBenchmarkCsv } from './redis-benchmark.ts';
 import { loadRecords, measureSetWait, RedisConnection } from './redis-client.ts';
@@ -141,5 +141,6 @@ export const redisSystem: SystemUnderTest = {
     'redis-server': versionOf('redis-server', /v=(\S+)/),
     'redis-benchmark': versionOf('redis-benchmark', /redis-benchmark (\S+)/),
   }),
+  supports: (measurement, tls) => !tls && runsOn(measurement, 'redis'),
   start,
 };

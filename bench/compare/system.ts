@@ -1,6 +1,6 @@
 /**
  * Defines the interface of a compared system: the programs it requires, how it starts in an empty directory,
- * and how it runs one measurement. Each system implements the interface in its own file.
+ * and how it runs one measurement. driven-system.ts implements it for all systems except Redis.
  */
 import { execFileSync } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
@@ -8,25 +8,24 @@ import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { monotonicMs } from '../load/monotonic.ts';
-import type { CompareOptions, Measurement, MeasurementResult, SystemName } from './measurements.ts';
+import type { CompareOptions, Measurement, MeasurementResult } from './measurements.ts';
 import type { Processes } from './processes.ts';
 
 /** A system that was left out of the comparison because required programs are not installed. */
 export interface SkippedSystem {
-  readonly system: SystemName;
+  readonly system: string;
   readonly missing: readonly string[];
   readonly install: string;
 }
 
-/**
- * The resources and options that a compared system (etcd, Redis or Ringkeep) receives for one round of the
- * benchmark.
- */
+/** The resources and options that a compared system receives when it starts. */
 export interface SystemContext {
   /** An empty directory for the exclusive use of the system. */
   readonly directory: string;
   readonly processes: Processes;
   readonly options: CompareOptions;
+  /** Whether the store is to hold `options.fillMegabytes` of large values, instead of `options.records`. */
+  readonly isFilled: boolean;
   /** Seed of all random choices of the round. */
   readonly seed: number;
   /**
@@ -39,19 +38,19 @@ export interface SystemContext {
 
 /** A started system that is ready to be measured. */
 export interface RunningSystem {
+  /** Writes the records, unless the start has done that. A cold measurement comes before it, and all others after. */
+  load?(): Promise<void>;
   /** Runs one measurement. Rejects if the measurement could not be completed. */
   measure(measurement: Measurement): Promise<MeasurementResult>;
-  /**
-   * Closes the clients permanently and resolves with the servers' idle CPU usage in percent of one core, or
-   * with null if the usage cannot be read.
-   */
+  /** Resolves with the servers' idle CPU usage in percent of one core, or with null if it cannot be read. */
   idle?(): Promise<number | null>;
   /** Stops the system's processes. Never rejects, and may be called again. */
   stop(): Promise<void>;
 }
 
+/** A system that can take part in a comparison. */
 export interface SystemUnderTest {
-  readonly name: SystemName;
+  readonly name: string;
   /** The executables that must be on the PATH. */
   readonly programs: readonly string[];
   /** Instructions for installing the required programs. */
@@ -60,6 +59,8 @@ export interface SystemUnderTest {
   readonly setting: string;
   /** Returns the version of each program, by program name. */
   versions(): Readonly<Record<string, string>>;
+  /** Returns whether the system runs a measurement, with or without TLS. */
+  supports(measurement: Measurement, tls: boolean): boolean;
   /**
    * Starts the system. If the start fails, the caller stops any processes that were already started, through
    * `context.processes`.

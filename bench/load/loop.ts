@@ -81,10 +81,13 @@ export interface LoopTotals {
   readonly lastEnd: number;
 }
 
+/** Receives the results of the measured operations. */
+export type LoopRecorder = Pick<Recorder, 'succeeded' | 'failed' | 'tick'>;
+
 export class Loop {
   readonly #options: LoopOptions;
   readonly #dependencies: LoopDependencies;
-  readonly #recorder: Recorder;
+  readonly #recorder: LoopRecorder;
   /**
    * The `Slot` objects (each tracks one operation in flight) whose operation has completed, available for
    * reuse.
@@ -109,7 +112,7 @@ export class Loop {
   #finish: () => void = () => {};
   #throw: (error: unknown) => void = () => {};
 
-  constructor(options: LoopOptions, dependencies: LoopDependencies, recorder: Recorder) {
+  constructor(options: LoopOptions, dependencies: LoopDependencies, recorder: LoopRecorder) {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#recorder = recorder;

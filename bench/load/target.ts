@@ -6,6 +6,7 @@
 import type { Keyspace, ReadLevel, RingkeepClient } from '#src/client/index.ts';
 import { type Outcome, RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
+import { KEY_PREFIX } from '../workload/records.ts';
 import type { OperationGenerator } from '../workload/workload.ts';
 import type { Slot } from './loop.ts';
 import type { DependentWrite } from './messages.ts';
@@ -161,11 +162,14 @@ class ConditionFailed extends Error implements Failure {
  * unknown.
  */
 export function createDependentTarget(
-  { space, sequence }: Pick<TargetOptions, 'space' | 'sequence'>,
+  {
+    space,
+    sequence,
+  }: Pick<TargetOptions, 'space'> & { readonly sequence: Pick<OperationGenerator, 'value'> },
   write: DependentWrite,
   name: string,
 ): Target {
-  const key = `{dependent}${write}-${name}`;
+  const key = `${KEY_PREFIX}{dependent}${write}-${name}`;
   if (write === 'increment') return (slot) => void space.increment(key).then(slot.succeed, slot.fail);
   let known: number | null = null;
   return (slot) => {

@@ -47,6 +47,9 @@ interface CommonFlags {
   readonly output?: string;
 }
 
+/** The flags of any study whose values are local paths. */
+const PATH_FLAGS = ['data', 'output', 'checkout', 'baseline', 'system'];
+
 function parseFlags<F>({ name, command, quick }: Study<F>): F & CommonFlags {
   const flags = command
     .name(`bench:${name}`)
@@ -96,7 +99,7 @@ async function run<F>(study: Study<F>): Promise<number> {
   try {
     const file = outputFileOf(study, flags);
     // Reports get shared, so the flags recorded in them omit local paths.
-    const recorded = { ...flags, data: undefined, output: undefined, checkout: undefined };
+    const recorded = { ...flags, ...Object.fromEntries(PATH_FLAGS.map((flag) => [flag, undefined])) };
     const addSection = openReport(file, study.title, recorded, directory);
     const context: SectionContext = {
       directory,

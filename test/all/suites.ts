@@ -11,7 +11,7 @@ export interface Suite {
 
 const ETCD = ['etcd-server', 'etcd-client', 'openssl'] as const;
 const FAULTS = ['strace', 'faketime', 'util-linux'] as const;
-const PEERS = ['redis-server', 'redis-tools', 'nghttp2-client'] as const;
+const PEERS = ['redis-server', 'redis-tools'] as const;
 
 const vitest = (args: string) => (): string => `npx vitest run ${args}`;
 const range = (first: number, count: number): string => `${first}..${first + count - 1}`;

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import { RATIOS } from '../../bench/compare/measurements.ts';
+import { ratiosOf, SYSTEMS } from '../../bench/compare/measurements.ts';
 import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
 import { processesIn } from '../support/leftovers.ts';
@@ -21,7 +21,7 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 describe('the comparison', () => {
   it('measures every system, and leaves nothing behind', async () => {
-    requirePackages('etcd-server', 'nghttp2-client', 'redis-server', 'redis-tools');
+    requirePackages('etcd-server', 'redis-server', 'redis-tools');
     const data = join(root, 'data');
     const output = join(root, 'compare.json');
     const { status, stdout, stderr } = await runProgram(
@@ -41,24 +41,52 @@ describe('the comparison', () => {
       expect(summary.p99?.median, name).toBeGreaterThanOrEqual(summary.p50!.median);
       expect(summary.errors?.max ?? 0, name).toBe(0);
     }
-    const first = ['get_256', 'put_256', 'put_1024'];
-    const shared = ['routed_put_256_32_clients', 'routed_put_64_32_clients', 'put_1', 'put_at_2000'];
+    const first = ['routed_put_256_32_clients_cold', 'get_256', 'routed_get_256', 'put_256'];
+    const shared = [
+      ...['put_1024', 'routed_put_256', 'routed_put_256_32_clients', 'routed_put_64_32_clients'],
+      ...['put_1', 'put_at_2000', 'routed_put_at_2000'],
+    ];
     const large = ['routed_put_256_1kib', 'routed_put_64_16kib'];
     expect(Object.fromEntries(measured)).toEqual({
       etcd: [...first, ...shared, ...large],
       redis: ['get_256', 'set_256', 'set_wait_256', 'set_wait_64'],
       ringkeep: [
-        ...[...first, 'routed_put_256', ...shared],
-        ...['put_64', 'if_version_256', 'increment_256'],
+        ...[...first, 'put_64', 'if_version_256', 'increment_256', ...shared],
         ...['put_256_10_clients', 'ycsb_a_256', 'ycsb_b_256', 'put_256_1kib'],
         ...large,
       ],
     });
+    const { summary } = cases.find(({ name }) => name === 'ringkeep:routed_put_256')!;
+    for (const key of ['heapNode1', 'heapNode2', 'heapNode3', 'heapRouter', 'heapClient'])
+      expect(summary[key]?.median, key).toBeGreaterThan(0);
     if (process.platform === 'linux') expect(cases.at(-1)!.summary.cpuPercent?.median).toBeGreaterThan(0);
     // On a machine that is busy with other things, nothing at all may end within the second that is measured.
     const stalled = loads.some(({ summary }) => summary.throughput!.median === 0);
-    if (!stalled) expect(ratios.map(({ name }) => name)).toEqual(RATIOS.map(({ name }) => name));
+    const unfilled = ratiosOf(SYSTEMS).filter(({ name }) => !name.includes('filled'));
+    if (!stalled) expect(ratios.map(({ name }) => name)).toEqual(unfilled.map(({ name }) => name));
     expect(readFileSync(join(root, 'compare.html'), 'utf8')).toContain('ringkeep:put_256');
+    expect(readdirSync(data)).toEqual([]);
+    expect(processesIn(root)).toEqual([]);
+  });
+
+  it('fills and measures etcd and another checkout with TLS', async () => {
+    requirePackages('etcd-server');
+    const data = join(root, 'filled');
+    const output = join(root, 'filled.json');
+    const checkout = fileURLToPath(new URL('../..', import.meta.url));
+    const selection = ['--only', 'etcd', '--baseline', checkout, '--measure', 'routed_put_64_16kib_filled'];
+    const { status, stdout, stderr } = await runProgram(
+      process.execPath,
+      [PROGRAM, '--smoke', '--tls', ...selection, '--fill', '1', '--data', data, '--output', output],
+      { timeoutMs: TIMEOUT_MS },
+    );
+    expect(status, stderr + stdout).toBe(0);
+    const { name, cases } = (JSON.parse(readFileSync(output, 'utf8')) as Report).sections[0]!;
+    expect([name, cases.length]).toEqual(['filled stores with TLS', 2]);
+    for (const { summary } of cases) {
+      expect(summary.errors?.max).toBe(0);
+      expect(summary.spaceOverLiveData?.median).toBeGreaterThan(1);
+    }
     expect(readdirSync(data)).toEqual([]);
     expect(processesIn(root)).toEqual([]);
   });
@@ -66,7 +94,7 @@ describe('the comparison', () => {
   it.each(['etcd', 'ringkeep'])(
     'leaves nothing behind when %s is interrupted while it is measured',
     async (system) => {
-      requirePackages('etcd-server', 'nghttp2-client');
+      requirePackages('etcd-server');
       const data = join(root, `interrupted-${system}`);
       mkdirSync(data);
       const output = join(root, 'none.json');

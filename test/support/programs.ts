@@ -27,7 +27,6 @@ const PACKAGES = {
   tmux: ['tmux'],
   'redis-server': ['redis-server'],
   'redis-tools': ['redis-benchmark'],
-  'nghttp2-client': ['h2load'],
   'docker.io': ['dockerd'],
   'docker-compose': ['docker-compose'],
   chromium: ['chromium'],

@@ -1,0 +1,65 @@
+import { deflateRawSync } from 'node:zlib';
+import { expect, it } from 'vitest';
+import type { Client } from './driver.ts';
+import { prepareRun, type Run } from './generator.ts';
+import { MEASUREMENTS } from './measurements.ts';
+
+function createStore(clientCount = 1) {
+  const rows = new Map<string, Uint8Array>();
+  const puts: string[] = [];
+  const clients = Array.from(
+    { length: clientCount },
+    (_, client): Client => ({
+      put: async (key, value) => [rows.set(key, value), puts.push(`${client} ${key}`)],
+      get: async (key) => rows.get(key),
+    }),
+  );
+  const run = (name: string, rest: Partial<Run>) => {
+    const measurement = MEASUREMENTS.find((each) => each.name === name)!;
+    return prepareRun({ measurement, records: 500, seed: 1, ...rest }, clients)();
+  };
+  return { rows, puts, run };
+}
+
+it('gives every system the same random keys, spread over all clients', async () => {
+  const [one, other] = [createStore(32), createStore(32)];
+  for (const { run } of [one, other]) await run('routed_put_256_32_clients', { operations: 1_000 });
+  expect(one.puts).toEqual(other.puts);
+  expect(new Set(one.puts.map((put) => put.split(' ')[0])).size).toBe(32);
+  // 1,000 uniform choices hit about 432 of 500 keys.
+  expect(one.rows.size).toBeGreaterThan(400);
+  expect(one.rows.size).toBeLessThan(470);
+});
+
+it.each([
+  ['routed_put_256', 100],
+  ['routed_put_256_1kib', 1_024],
+  ['routed_put_64_16kib', 16_384],
+])('writes incompressible values in %s', async (name, bytes) => {
+  const { rows, run } = createStore();
+  await run(name, { operations: 50, isInOrder: true });
+  const values = Buffer.concat([...rows.values()]);
+  expect(values).toHaveLength(50 * bytes);
+  expect(deflateRawSync(values).length).toBeGreaterThan(0.95 * values.length);
+});
+
+it('counts a wrong or missing value as an error', async () => {
+  const { rows, run } = createStore();
+  const all = { operations: 500, isInOrder: true };
+  await run('put_256', all);
+  expect(await run('get_256', all)).toMatchObject({ count: 500, errors: 0 });
+  const [first, second, third] = rows.keys();
+  rows.set(first!, rows.get(second!)!).delete(third!);
+  expect(await run('get_256', all)).toMatchObject({
+    count: 498,
+    errors: 2,
+    firstError: `the value of ${first} is wrong or missing`,
+  });
+});
+
+it('starts exactly the scheduled operations of a steady rate', async () => {
+  expect(await createStore().run('routed_put_at_2000', { seconds: 0.0502 })).toMatchObject({
+    started: 101,
+    errors: 0,
+  });
+});
