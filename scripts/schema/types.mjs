@@ -24,7 +24,7 @@ const OPTIONAL = {
   Hello: ['router', 'forwardedFor'],
   Failure: ['rateLimit', 'rateUnit'],
   Welcome: ['term', 'standby'],
-  Heartbeat: ['security', 'vitals', 'condition'],
+  Heartbeat: ['security', 'vitals', 'condition', 'profiling'],
   NodeStatus: ['security', 'vitals'],
   NodeVitals: ['oldLocks', 'clockAheadMs', 'clockBehindMs', 'logAheadMs'],
   ServerMessage: ['routers'],

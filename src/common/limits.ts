@@ -876,6 +876,13 @@ export const SLOW_REQUEST_MS = 100;
 /** The number of entries in a process's slow-request log, and the number that is reported by default. */
 export const SLOW_REQUESTS_KEPT = 256;
 export const SLOW_REQUESTS_REPORTED_DEFAULT = 20;
+/** The default and the longest duration of a CPU profile. */
+export const PROFILE_MS_DEFAULT = 10_000;
+export const PROFILE_MS_MAX = 60_000;
+/** A CPU profile has at most about this many samples. A long one samples less often than once per ms. */
+export const PROFILE_SAMPLES_MAX = 10_000;
+/** While a node records a CPU profile, the controller tolerates a silence of this length before it fails the node over. */
+export const PROFILE_PAUSE_MS_MAX = 5_000;
 /** The number of cluster events that a router keeps, and the number that is reported by default. */
 export const EVENTS_KEPT = 1_000;
 export const EVENTS_REPORTED_DEFAULT = 100;

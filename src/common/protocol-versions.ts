@@ -62,6 +62,8 @@ export const CLOCK_PROTOCOL = 8;
 export const CONDITION_PROTOCOL = 8;
 /** The first protocol version whose request streams carry plain requests and replies as fixed-layout records. */
 export const PLAIN_PROTOCOL = 8;
+/** The first protocol version in which nodes and routers record CPU profiles on request. */
+export const PROFILE_PROTOCOL = 8;
 /** The first protocol version in which backup commands report to the cluster. */
 export const BACKUP_REPORT_PROTOCOL = 7;
 /** The protocol gate at which nodes begin to use the value log. From then on, going back needs preparation anyway. */

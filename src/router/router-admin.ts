@@ -3,6 +3,7 @@
  * with at most one hop, so an operator can use any router.
  */
 
+import { recordCpuProfile } from '../admin/cpu-profile.ts';
 import type { TokenFacts } from '../admin/health/index.ts';
 import type { OwnRouterJson, RouterHealthStats, RouterJson } from '../admin/model/index.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
@@ -273,6 +274,7 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
         ? reply
         : { ...reply, events: events.latest(Date.now(), 0, eventsAfter) };
     },
+    profile: (_peer, durationMs) => recordCpuProfile(durationMs),
     events: async (_peer, { after, limit }) => ({
       events: after === undefined ? events.latest(Date.now(), limit) : events.next(Date.now(), limit, after),
     }),

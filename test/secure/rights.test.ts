@@ -223,6 +223,7 @@ describe('the audit log', () => {
     await site
       .connector()
       .moves(site.address('r1'), CLIENT, { order: 'MOVES_MEMBERSHIP', node: 'n3' }, 5_000);
+    await site.connector().profile(site.address('r1'), CLIENT, 1, 15_000);
     await outcomeOf(site.accessCommand({ order: 'removeUser', name: 'admin' }));
     await outcomeOf(site.client('r1', ada).put('k', 'a secret value'));
     await outcomeOf(site.client('r1', { username: 'correct horse', password: 'ada' }).ready());
@@ -233,10 +234,11 @@ describe('the audit log', () => {
       .split('\n')
       .map((line) => JSON.parse(line));
     const by = { user: 'admin', host: '127.0.0.1', process: 'router r1', event: 'change' };
-    expect(lines.slice(-7)).toMatchObject([
+    expect(lines.slice(-8)).toMatchObject([
       { ...by, change: { order: 'setPassword', name: 'ada' }, outcome: 'applied' },
       { ...by, call: 'Admin/SetAck', change: { keyspace: 'shop', ack: 'ACK_ALL' } },
       { ...by, call: 'Admin/Moves', change: { order: 'MOVES_MEMBERSHIP', node: 'n3' } },
+      { ...by, call: 'Admin/Profile', change: { durationMs: 1 }, outcome: 'applied' },
       { ...by, change: { order: 'removeUser' }, outcome: 'not_applied' },
       { event: 'refusal', user: 'ada', code: 'PERMISSION_DENIED', keyspace: '' },
       { event: 'refusal', code: 'UNAUTHENTICATED' },

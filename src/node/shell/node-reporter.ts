@@ -1,4 +1,5 @@
 /** Builds everything that a node says about itself: in handshakes, heartbeats, status replies, probes and metrics. */
+import { isProfiling } from '../../admin/cpu-profile.ts';
 import type { NodeJson } from '../../admin/model/index.ts';
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../common/limits.ts';
 import { CONDITION_PROTOCOL } from '../../common/protocol-versions.ts';
@@ -117,6 +118,7 @@ export class NodeReporter {
       ...(vitals && { vitals }),
       ...(condition && { condition }),
       ...(security && { security }),
+      ...(isProfiling() && { profiling: true }),
     };
   }
 

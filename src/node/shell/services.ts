@@ -3,6 +3,7 @@
  * and administration.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { recordCpuProfile } from '../../admin/cpu-profile.ts';
 import { hotLimit } from '../../admin/reports/index.ts';
 import type { LocalSample } from '../../admin/samples/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -176,9 +177,9 @@ function listSaltedKeys(core: CoreRunner['core']): SaltedKey[] {
 
 /**
  * Creates the node's admin service, which handles status, partition hashes, hot keys, slow requests,
- * samples, transactions, scrubs, and an operator's acceptance that damaged keys are lost.
+ * samples, CPU profiles, transactions, scrubs, and an operator's acceptance that damaged keys are lost.
  */
-function adminService({ runner, store, reporter, damage, vitals }: ServedParts): AdminHandler {
+function adminService({ runner, store, reporter, damage, vitals, controllers }: ServedParts): AdminHandler {
   return {
     giveUp: async (_peer, partitions) => ({ ranges: await damage.abandonLostKeys(partitions) }),
     status: async () => ({
@@ -224,6 +225,7 @@ function adminService({ runner, store, reporter, damage, vitals }: ServedParts):
       const hot = hotKeys === 0 ? null : buildHotReply(runner, { limit: hotKeys });
       return { json: JSON.stringify(sample), hot, events: [] };
     },
+    profile: (_peer, durationMs) => recordCpuProfile(durationMs, () => controllers()?.heartbeat()),
     transactions: async ({ hello }, { limit, id }) => {
       requireRouter(hello, 'list the transactions of the cluster');
       return runner.core.transactions.report(hotLimit(limit), id);

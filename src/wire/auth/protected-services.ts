@@ -1,6 +1,6 @@
 /**
  * Wraps a server's services with authorization and auditing. Each user's stream passes through an
- * `AuthorizedStream`, and changes to membership or settings are written to the audit log.
+ * `AuthorizedStream`, and changes to membership or settings and CPU profiles are written to the audit log.
  */
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { AdminHandler, Caller, Peer, Services } from '../protocol/index.ts';
@@ -62,7 +62,7 @@ export async function auditChange<T>(
 
 function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   const { audit } = context;
-  const { backups, giveUp, moveTopology, raiseVersions, recover, settle } = admin;
+  const { backups, giveUp, moveTopology, profile, raiseVersions, recover, settle } = admin;
   const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
     auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
   return {
@@ -90,6 +90,9 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
     }),
     ...(giveUp && {
       giveUp: (peer, partitions) => record(peer, 'GiveUp', { partitions }, giveUp(peer, partitions)),
+    }),
+    ...(profile && {
+      profile: (peer, durationMs) => record(peer, 'Profile', { durationMs }, profile(peer, durationMs)),
     }),
     ...(settle && {
       settle: (peer, order) =>

@@ -52,6 +52,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Moves': ADMINISTER,
   'Admin/Hot': ADMINISTER,
   'Admin/Slow': ADMINISTER,
+  'Admin/Profile': { user: 'administer', members: [] },
   'Admin/Sample': ADMINISTER,
   'Admin/Events': ADMINISTER,
   'Admin/Transactions': ADMINISTER,

@@ -8,6 +8,7 @@ import {
   BACKUP_REPORT_PROTOCOL,
   CONDITION_PROTOCOL,
   EVENTS_PROTOCOL,
+  PROFILE_PROTOCOL,
   RECOVERY_PROTOCOL,
   SAMPLE_PROTOCOL,
   SCRUB_PROTOCOL,
@@ -154,6 +155,12 @@ export const ADMIN_CALLS = {
     field: 'unreachableNodes',
     since: CONDITION_PROTOCOL,
     ifUnhandled: 'a node moves no leaderships: send the report to the controller',
+  },
+  /** Records a CPU profile of a node or router for `durationMs`. Rejects with OVERLOADED while it records another. */
+  profile: {
+    field: 'durationMs',
+    since: PROFILE_PROTOCOL,
+    ifUnhandled: 'this process records no CPU profiles',
   },
 } as const satisfies { [Name in keyof Rpcs]?: AdminCall };
 

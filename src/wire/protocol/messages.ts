@@ -459,6 +459,7 @@ export interface Heartbeat {
   security?: Security | null; // Absent if the node uses plain text on loopback only.
   vitals?: NodeVitals | null; // Included about once a second, and absent in other heartbeats.
   condition?: NodeCondition | null; // Included about four times a second. Since protocol 8.
+  profiling?: boolean; // True while the node records a CPU profile, whose start and end pause it. Since protocol 8.
 }
 /** How well a node can write, run and reach the other nodes. The controller compares these figures to find sick nodes. The times of fsyncs and round trips exclude the pauses of the node's own event loop. */
 export interface NodeCondition {
@@ -846,6 +847,14 @@ export interface ReportReachRequest {
   unreachableNodes: readonly string[]; // Empty once the router reaches all nodes again.
 }
 export type ReportReachReply = Record<string, never>;
+export interface ProfileRequest {
+  hello: Hello | null;
+  durationMs: number; // From 1 to 60,000.
+}
+export interface ProfileReply {
+  json: string; // The contents of a .cpuprofile file: `Profile` of the Chrome DevTools Protocol.
+  pauseMs: number; // How long the start of the profiler paused the process.
+}
 export interface RecoverRequest {
   hello: Hello | null;
   lostNodes: readonly string[]; // The nodes that are stopped, and whose data is lost for good.
@@ -1242,4 +1251,5 @@ export interface Rpcs {
   storeAccess: { request: StoreAccessRequest; response: StoreAccessReply };
   tellAccess: { request: TellAccessRequest; response: TellAccessReply };
   reportReach: { request: ReportReachRequest; response: ReportReachReply };
+  profile: { request: ProfileRequest; response: ProfileReply };
 }

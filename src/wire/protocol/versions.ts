@@ -38,6 +38,7 @@
  *         which earlier versions ignore
  *         Also Append.packed_entries, which is unpacked for older peers
  *         Also Admin.ReportReach, which routers send only to a controller of this version
+ *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).

@@ -46,6 +46,15 @@ describe('FailureDetector', () => {
     expect(silence).toBeLessThan(800);
   });
 
+  it('tolerates an announced pause, but only until the next heartbeat', () => {
+    const detector = new FailureDetector();
+    detector.connected(0, 'n');
+    sendHeartbeats(detector, 0, 5_000, 100);
+    detector.heartbeat(5_000, 'n', 3_000);
+    expect(silenceUntilDeath(detector, 5_000)).toBe(3_000);
+    expect(silenceUntilDeath(detector, sendHeartbeats(detector, 8_000, 15_000, 100))).toBeLessThan(800);
+  });
+
   it('allows a quiescent node, whose heartbeats are rare, to stall as long as an active one', () => {
     const detector = new FailureDetector();
     detector.connected(0, 'n');

@@ -63,6 +63,8 @@ interface WatchedNode {
    * that interval began when the node connected or includes a stall of the controller.
    */
   skipsSample: boolean;
+  /** The silence that the node's last heartbeat has asked to be tolerated, or 0. */
+  announcedPauseMs: number;
   readonly intervals: number[];
 }
 
@@ -101,6 +103,7 @@ export class FailureDetector {
       watchedSince: now,
       disconnectedAt: now,
       skipsSample: false,
+      announcedPauseMs: 0,
       intervals: [],
     });
   }
@@ -113,6 +116,7 @@ export class FailureDetector {
     this.watch(now, node);
     const watched = this.#nodes.get(node)!;
     watched.connected = true;
+    watched.announcedPauseMs = 0;
     watched.lastSeenAt = now;
     watched.skipsSample = true;
   }
@@ -125,7 +129,8 @@ export class FailureDetector {
     watched.disconnectedAt = now;
   }
 
-  heartbeat(now: number, node: string): void {
+  /** Records a heartbeat. Until the next one, a silence shorter than `announcedPauseMs` is tolerated. */
+  heartbeat(now: number, node: string, announcedPauseMs = 0): void {
     const watched = this.#nodes.get(node);
     if (watched === undefined || !watched.connected) return;
     const stalled = this.#tickedAt !== null && now - this.#tickedAt > this.#gapMsMax;
@@ -137,6 +142,7 @@ export class FailureDetector {
     }
     watched.lastSeenAt = now;
     watched.skipsSample = stalled;
+    watched.announcedPauseMs = announcedPauseMs;
   }
 
   /**
@@ -196,7 +202,8 @@ export class FailureDetector {
     // A quiescent node sends heartbeats only once per slow tick. Extend the silence that is always tolerated
     // (`floorMs`) accordingly, so that such a node may stall as long as an active node.
     const isQuiescent = (watched.intervals.at(-1) ?? 0) > (HEARTBEAT_MS + SLOW_TICK_MS) / 2;
-    if (silenceMs < floorMs + (isQuiescent ? SLOW_TICK_MS - HEARTBEAT_MS : 0) || phi < phiThreshold)
+    const toleratedMs = floorMs + (isQuiescent ? SLOW_TICK_MS - HEARTBEAT_MS : 0);
+    if (silenceMs < Math.max(toleratedMs, watched.announcedPauseMs) || phi < phiThreshold)
       return { alive: true, reason: '', phi };
     return {
       alive: false,

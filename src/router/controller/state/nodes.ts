@@ -8,6 +8,7 @@
  * the replica's id no longer allows the node's current process to create it.
  */
 import { LOG_END_LOST } from '../../../common/damage.ts';
+import { PROFILE_PAUSE_MS_MAX } from '../../../common/limits.ts';
 import type { Random } from '../../../common/random.ts';
 import { makeReplicaId, mayCreateReplica } from '../../../common/replica-id.ts';
 import {
@@ -158,7 +159,7 @@ export class NodeRegistry {
   }
 
   heartbeat(now: number, id: string, heartbeat: Heartbeat): void {
-    this.#detector.heartbeat(now, id);
+    this.#detector.heartbeat(now, id, heartbeat.profiling ? PROFILE_PAUSE_MS_MAX : 0);
     const node = this.#nodes.get(id);
     if (node === undefined) return;
     node.heartbeat = heartbeat;

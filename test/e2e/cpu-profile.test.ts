@@ -1,0 +1,93 @@
+/** `ringkeep slow --profile` against the bundled servers, as real processes. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../src/client/index.ts';
+import { SUSPECT_FLOOR_MS } from '../../src/router/controller/state/failure-detector.ts';
+import { plainEndpoint } from '../../src/tools/shared/index.ts';
+import { runCommand } from '../support/command.ts';
+import { CLIENT } from '../support/in-process-cluster.ts';
+import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const profile = ({ url }: ProcessCluster, id: string, file: string, seconds = '1') =>
+  runCommand([
+    'slow',
+    '--url',
+    url,
+    '--json',
+    '--profile',
+    id,
+    '--seconds',
+    seconds,
+    '--output',
+    join(folder, file),
+  ]);
+
+it('writes profiles of a node and a router with readable names, and without data', async () => {
+  const cluster = await prepareCluster({ partitions: 1 });
+  await cluster.start();
+  const leader = (await cluster.whenHealthy()).records[0]!.leader!.node;
+  const db = await connect(cluster.url);
+  onTestFinished(() => db.close());
+  let isRunning = true;
+  const load = (async () => {
+    while (isRunning) await db.put('a-secret-key', 'a-secret-value');
+  })();
+  for (const id of [leader, 'router']) {
+    const { status, stdout, stderr } = await profile(cluster, id, id, '2');
+    expect([status, stderr]).toEqual([0, '']);
+    expect(JSON.parse(stdout)).toEqual({
+      id,
+      file: join(folder, id),
+      durationMs: 2_000,
+      pauseMs: expect.any(Number),
+    });
+    const text = readFileSync(join(folder, id), 'utf8');
+    expect(text).not.toContain('a-secret');
+    const { nodes } = JSON.parse(text) as { nodes: { callFrame: { url: string; functionName: string } }[] };
+    const own = nodes.filter(({ callFrame }) => callFrame.url.endsWith('servers.cjs'));
+    expect(own.map(({ callFrame }) => callFrame.functionName)).toContainEqual(
+      expect.stringMatching(/flush/i),
+    );
+  }
+  isRunning = false;
+  await load;
+});
+
+it('does not fail over a node that pauses during a profile, and lets it stop at once', async () => {
+  const cluster = await prepareCluster({ partitions: 1 });
+  await cluster.start();
+  const { leader } = (await cluster.whenHealthy()).records[0]!;
+  const node = cluster.node(leader!.node);
+  const { connector } = plainEndpoint(cluster.url);
+  const record = () => connector.profile(node.address, CLIENT, 60_000, 70_000).catch((error) => error.code);
+  // One of the two calls is refused, which shows that the other has begun.
+  const calls = [record(), record()];
+  expect(await Promise.race(calls)).toBe('OVERLOADED');
+  expect((await profile(cluster, node.name, 'second')).stderr).toMatch(
+    /another CPU profile .* try again in \d+ s/,
+  );
+  node.signal('SIGSTOP');
+  await delay(2 * SUSPECT_FLOOR_MS);
+  node.signal('SIGCONT');
+  expect((await cluster.whenHealthy()).records[0]!.leader).toEqual(leader);
+  node.signal('SIGTERM');
+  expect((await Promise.all(calls)).sort()).toEqual(['OVERLOADED', 'UNAVAILABLE']);
+});
+
+it('names an unknown id, an unwritable file and an old server, and writes nothing', async () => {
+  const cluster = await prepareCluster({ partitions: 1 });
+  cluster.node('n1').wrapLaunch((launch) => ({ ...launch, args: [...launch.args, '--protocol-max', '7'] }));
+  await cluster.start();
+  await cluster.whenHealthy();
+  const errorOf = async (id: string, file: string) => (await profile(cluster, id, file)).stderr;
+  expect(await errorOf('n9', 'failed')).toMatch(/no node or router .*n9.*; it has n1, n2, n3, router/);
+  expect(await errorOf('n2', 'none/failed')).toMatch(/cannot be written: there is no directory/);
+  expect(await errorOf('n1', 'failed')).toMatch(/CPU profile of n1 .* too old/);
+  expect(readdirSync(folder)).not.toContain('failed');
+});
