@@ -1,7 +1,7 @@
 import { crc32c as native } from '@node-rs/crc32';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { crc32c, crc32cBetween } from './crc32c.ts';
+import { copyWithCrc32c, crc32c, crc32cBetween } from './crc32c.ts';
 
 describe('crc32c', () => {
   test('agrees with the vectors of RFC 3720 B.4', () => {
@@ -34,6 +34,16 @@ describe('crc32c', () => {
       ),
       { numRuns: 20 },
     );
+  });
+
+  test('is the same if the bytes are copied meanwhile, which changes nothing around the copy', () => {
+    const bytes = Uint8Array.from({ length: 300 }, (_, at) => 1 + ((at * 97) % 255)).subarray(1);
+    for (let length = 0; length <= 200; length++) {
+      const part = bytes.subarray(3, 3 + length);
+      const target = Buffer.alloc(length + 9);
+      expect(copyWithCrc32c(bytes, 3, 3 + length, target, 5, -7)).toBe(native(part, -7 >>> 0) | 0);
+      expect(target.equals(Buffer.concat([Buffer.alloc(5), part], length + 9))).toBe(true);
+    }
   });
 
   test('is an unsigned 32-bit integer', () => {

@@ -6,6 +6,7 @@
  * 3720 appendix B.4 (test vectors).
  */
 import { crc32c as native } from '@node-rs/crc32';
+import { assert } from './errors.ts';
 
 /** Inputs up to this size are faster to checksum in JavaScript than through a call to the native library. */
 const SHORT_BYTES = 192;
@@ -32,13 +33,57 @@ export function crc32cBetween(bytes: Uint8Array, from: number, to: number, initi
     return native(to - from === bytes.length ? bytes : bytes.subarray(from, to), initial);
   let sum = ~initial;
   let at = from;
-  for (; at + 4 <= to; at += 4) {
-    sum =
-      TABLE[768 + ((sum ^ bytes[at]!) & 255)]! ^
-      TABLE[512 + (((sum >>> 8) ^ bytes[at + 1]!) & 255)]! ^
-      TABLE[256 + (((sum >>> 16) ^ bytes[at + 2]!) & 255)]! ^
-      TABLE[(sum >>> 24) ^ bytes[at + 3]!]!;
-  }
+  for (; at + 4 <= to; at += 4)
+    sum = addWord(sum, bytes[at]!, bytes[at + 1]!, bytes[at + 2]!, bytes[at + 3]!);
   for (; at < to; at++) sum = TABLE[(sum ^ bytes[at]!) & 255]! ^ (sum >>> 8);
   return ~sum >>> 0;
+}
+
+/**
+ * Copies the bytes in `[from, to)` of `source` to offset `at` of `target`, and returns their CRC-32C as a signed 32-bit
+ * integer. A short input is read only once, and no memory is allocated for it.
+ */
+export function copyWithCrc32c(
+  source: Uint8Array,
+  from: number,
+  to: number,
+  target: Uint8Array,
+  at: number,
+  initial: number,
+): number {
+  assert(to <= source.length && at + to - from <= target.length, 'a copy stays within bounds');
+  if (to - from > SHORT_BYTES) {
+    const part = new Uint8Array(source.buffer, source.byteOffset + from, to - from);
+    target.set(part, at);
+    return native(part, initial >>> 0) | 0;
+  }
+  let sum = ~initial;
+  let next = from;
+  let out = at;
+  for (; next + 4 <= to; next += 4, out += 4) {
+    const first = source[next]!;
+    const second = source[next + 1]!;
+    const third = source[next + 2]!;
+    const fourth = source[next + 3]!;
+    target[out] = first;
+    target[out + 1] = second;
+    target[out + 2] = third;
+    target[out + 3] = fourth;
+    sum = addWord(sum, first, second, third, fourth);
+  }
+  for (; next < to; next++, out++) {
+    target[out] = source[next]!;
+    sum = TABLE[(sum ^ source[next]!) & 255]! ^ (sum >>> 8);
+  }
+  return ~sum;
+}
+
+/** Advances a CRC remainder by four bytes. */
+function addWord(sum: number, first: number, second: number, third: number, fourth: number): number {
+  return (
+    TABLE[768 + ((sum ^ first) & 255)]! ^
+    TABLE[512 + (((sum >>> 8) ^ second) & 255)]! ^
+    TABLE[256 + (((sum >>> 16) ^ third) & 255)]! ^
+    TABLE[(sum >>> 24) ^ fourth]!
+  );
 }

@@ -31,7 +31,7 @@
  */
 
 import { asBuffer, copyBytes, NO_BYTES, readU64, writeU32, writeU64 } from '../../../common/bytes.ts';
-import { crc32c, crc32cBetween } from '../../../common/crc32c.ts';
+import { copyWithCrc32c, crc32c, crc32cBetween } from '../../../common/crc32c.ts';
 import { assert } from '../../../common/errors.ts';
 
 export const TABLE_VALUES = 1;
@@ -274,9 +274,21 @@ export function writeValueHeader(
   return at + VALUE_HEADER_BYTES;
 }
 
-/** Sets the checksum of the value in `[at, end)`, which follows its row key in `[keyAt, at)`. */
-export function sealValue(bytes: Uint8Array, keyAt: number, at: number, end: number): void {
-  writeU32(bytes, at + 4, crc32cBetween(bytes, keyAt, end) | 0);
+/**
+ * Completes the value whose header is at offset `at`, behind its row key in `[keyAt, at)`: copies its bytes from
+ * `[start, end)` of `source`, and sets its checksum.
+ */
+export function fillValue(
+  bytes: Uint8Array,
+  keyAt: number,
+  at: number,
+  source: Uint8Array,
+  start: number,
+  end: number,
+): void {
+  const valueAt = at + VALUE_HEADER_BYTES;
+  const headerCrc = crc32cBetween(bytes, keyAt, valueAt) | 0;
+  writeU32(bytes, at + 4, copyWithCrc32c(source, start, end, bytes, valueAt, headerCrc));
 }
 
 /** Returns a copy of the value in `[at, end)`, which this process has just encoded. Does not verify it. */

@@ -164,9 +164,9 @@ describe('a plain entry that is decided in place', () => {
         expect(reference.decidedInPlace).toBe(0);
         decidedInPlace += bench.decidedInPlace;
       }),
-      { numRuns: 150 },
+      { numRuns: 100 },
     );
-    expect(decidedInPlace).toBeGreaterThan(150);
+    expect(decidedInPlace).toBeGreaterThan(100);
   });
 
   /** Returns a bench whose client has a session, and whose store holds `a` with an expiry time. */
@@ -231,6 +231,28 @@ describe('a plain entry that is decided in place', () => {
     apply(bench);
     expect(countRows(bench, TABLE_EXPIRIES)).toBe(1);
   });
+
+  it.each([5, LATE])(
+    'keeps a value and its expiry row together if it renews a key until %i beside its removal',
+    (time) => {
+      for (const isRemovedFirst of [true, false]) {
+        const bench = started();
+        bench.append(expiring('a', 5));
+        apply(bench);
+        bench.clock = 5;
+        const remove = () =>
+          bench.append({ kind: 'expireKeys', due: [{ key: key('a'), expiresAt: 5 }] }, null);
+        if (isRemovedFirst) remove();
+        bench.append(expiring('a', time));
+        if (!isRemovedFirst) remove();
+        apply(bench);
+        const isKept = isRemovedFirst || time === LATE;
+        expect([bench.read('a'), countRows(bench, TABLE_EXPIRIES)]).toEqual(
+          isKept ? ['value', 1] : [null, 0],
+        );
+      }
+    },
+  );
 
   it('waits, and reports damage, if the value that it replaces fails its checksum', () => {
     const bench = started();

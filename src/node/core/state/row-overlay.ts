@@ -10,13 +10,13 @@ import { RowBatch } from '../../../common/row-batch.ts';
 import type { EntryReader } from './entry-reader.ts';
 import {
   EXPIRY_TIME_BYTES,
+  fillValue,
   KEY_PREFIX_BYTES,
   ROW_CHECKSUM_BYTES,
   readValue,
   readValueExpiry,
   type StoredValue,
   sealRow,
-  sealValue,
   TABLE_EXPIRIES,
   TABLE_VALUES,
   VALUE_HEADER_BYTES,
@@ -216,8 +216,8 @@ export class RowOverlay {
     if (stored !== null) {
       const { kind, codec, version, epoch, expiresAt, value } = stored;
       const at = rows.valueAt(row);
-      rows.bytes.set(value, writeValueHeader(rows.bytes, at, kind, codec, version, epoch, expiresAt));
-      sealValue(rows.bytes, keyAt, at, rows.endAt(row));
+      writeValueHeader(rows.bytes, at, kind, codec, version, epoch, expiresAt);
+      fillValue(rows.bytes, keyAt, at, value, 0, value.length);
     }
     batch.index(row, stored);
   }
@@ -237,9 +237,8 @@ export class RowOverlay {
     if (isPut) {
       const { index, epoch } = entry;
       const codec = items.codec(item);
-      const valueAt = writeValueHeader(rows.bytes, at, 'value', codec, index, epoch, items.expiry(item));
-      const end = copyBytes(bytes, items.valueStart(item), items.valueEnd(item), rows.bytes, valueAt);
-      sealValue(rows.bytes, keyAt, at, end);
+      writeValueHeader(rows.bytes, at, 'value', codec, index, epoch, items.expiry(item));
+      fillValue(rows.bytes, keyAt, at, bytes, items.valueStart(item), items.valueEnd(item));
     }
     batch.index(row, null);
   }
