@@ -120,9 +120,9 @@ export const CHAOS_MUTANTS: Readonly<Partial<Record<Guarantee, ChaosMutant>>> = 
       name: 'a follower leaves out one insert in five',
       edits: [
         {
-          in: 'Follower.appendEntries',
-          call: 'decodeEntry',
-          to: "index % 5 === 0 && Buffer.from(bytes).includes('insert-') ? { ...$, command: { kind: 'tick' } } : $",
+          in: 'Follower.accept',
+          first:
+            "if (entry.index % 5 === 0 && entry.toBytes().includes('insert-')) entry.bytes[entry.bytes.indexOf('insert-', entry.start)] = 0x5f",
         },
       ],
     },

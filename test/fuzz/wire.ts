@@ -10,6 +10,7 @@ import { RingkeepError } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { createHandle } from '../../src/node/core/open-requests.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/state/entry.ts';
+import { EntryReader } from '../../src/node/core/state/entry-reader.ts';
 import { splitByPartition, toPart, toReadSet } from '../../src/node/core/transactions/parts.ts';
 import { checkClient, checkPartitions, checkRequest } from '../../src/node/core/validation.ts';
 import { checkForwarded } from '../../src/router/proxy/proxy.ts';
@@ -19,8 +20,9 @@ import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
 import { partitionOfRequest } from '../../src/wire/protocol/index.ts';
 import type { Hello, Request } from '../../src/wire/protocol/messages.ts';
-import { entries } from '../support/generators/entry-arbitraries.ts';
+import { entries, plainEntries } from '../support/generators/entry-arbitraries.ts';
 import { failure, peerMessage, reply, request } from '../support/generators/wire-arbitraries.ts';
+import { expectPlainEntryDecodes } from '../support/plain-entries.ts';
 import { oneOf, type Target } from './target.ts';
 
 const { clientMessage, unaryRequest, serverMessage, peerBatch } = compiledCodecs;
@@ -215,7 +217,10 @@ export const messages = oneOf([
 
 /** The log entries that followers receive, and that WAL payloads contain. */
 export const logEntries: Target = {
-  samples: () => draw(entries, 60).map((entry) => encodeEntry(entry)),
-  read: decodeEntry,
+  samples: () => [...draw(entries, 60), ...draw(plainEntries, 30)].map((entry) => encodeEntry(entry)),
+  read: (bytes) => {
+    expectPlainEntryDecodes(new EntryReader().open(bytes, 0, bytes.length));
+    return decodeEntry(bytes);
+  },
   refusal: UnknownEntryError,
 };

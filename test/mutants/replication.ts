@@ -16,7 +16,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a conflicting entry is kept',
     breaks: ['G1', 2],
-    edits: [{ in: 'Follower.appendEntries', variable: 'localEpoch', to: 'head.epoch' }],
+    edits: [{ in: 'Follower.isInLog', variable: 'localEpoch', to: 'epoch' }],
     simulation: 'splits',
     reason: /invariant [27]:/,
   },
@@ -103,9 +103,9 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     breaks: ['recovery'],
     edits: [
       {
-        in: 'Follower.appendEntries',
-        call: 'decodeEntry',
-        to: "index % 100 === 0 ? { ...$, command: { kind: 'tick' } } : $",
+        in: 'Follower.accept',
+        variable: 'general',
+        to: "entry.index % 100 === 0 ? { ...entry.toEntry(), command: { kind: 'tick' } } : $",
       },
     ],
     simulation: 'splits',

@@ -1,10 +1,14 @@
 /** Arbitrary entries of a partition's log, as properties (fast-check) draw them. */
 import fc from 'fast-check';
+import { toLatin1 } from '../../../src/common/bytes.ts';
 import {
+  ACKS,
   type Entry,
   FINGERPRINT_BYTES,
+  NO_CONDITION,
   type TransactionCommand,
 } from '../../../src/node/core/state/entry.ts';
+import { userKey } from '../../../src/node/core/state/layout.ts';
 import type { CommitDecision, Lock } from '../../../src/node/core/state/transaction-state.ts';
 
 const safe = fc.nat({ max: Number.MAX_SAFE_INTEGER });
@@ -150,3 +154,40 @@ export const entries: fc.Arbitrary<Entry> = fields.map((entry) => ({
   ...entry,
   checksExpiry: entry.checksExpiry && entry.requestId !== null,
 }));
+
+const userKeys = fc
+  .tuple(fc.constantFrom('', 'users', 'größen'), fc.uint8Array({ minLength: 1, maxLength: 40 }))
+  .map(([keyspace, key]) => userKey(keyspace, key));
+const plainWrite = fc.oneof(
+  fc.record({
+    kind: fc.constant('put' as const),
+    key: userKeys,
+    codec: fc.nat({ max: 4 }),
+    expiresAt: fc.oneof(fc.constant(0), safe),
+    value: bytes,
+    condition: fc.constant(NO_CONDITION),
+  }),
+  fc.record({ kind: fc.constant('delete' as const), key: userKeys, condition: fc.constant(NO_CONDITION) }),
+);
+
+/** Entries that `EntryReader` can read in place. */
+export const plainEntries: fc.Arbitrary<Entry> = fc.record({
+  epoch: safe,
+  index: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+  timestamp: safe,
+  ack: fc.constantFrom(...ACKS),
+  requestId: fc.record({
+    client: fc.uint8Array({ minLength: 16, maxLength: 16 }).map(toLatin1),
+    sequence: safe,
+    lowWater: safe,
+    sessionTime: safe,
+  }),
+  command: fc.oneof(
+    plainWrite,
+    fc.record({
+      kind: fc.constant('batch' as const),
+      items: fc.array(plainWrite, { minLength: 1, maxLength: 5 }),
+    }),
+  ),
+  checksExpiry: fc.boolean(),
+});

@@ -1,6 +1,12 @@
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { plainEntries } from '../../../../test/support/generators/entry-arbitraries.ts';
+import { recordsOf } from '../../../../test/support/wal-records.ts';
+import { asBuffer } from '../../../common/bytes.ts';
 import { AssertionError } from '../../../common/errors.ts';
-import type { WalAppend } from '../../wal/contract.ts';
+import { packEntries, unpackEntries } from '../../../common/packed-entries.ts';
+import type { WalAppend, WalEntry } from '../../wal/contract.ts';
+import { encodeEntry } from './entry.ts';
 import { ReplicaLog } from './log.ts';
 
 function makeLog(): { log: ReplicaLog; wal: WalAppend[] } {
@@ -120,5 +126,73 @@ describe('a replica’s log', () => {
     dropped.rebase(20, 3, 5_000);
     expect([dropped.lastIndex, dropped.durableIndex, dropped.lastEpoch]).toEqual([20, 20, 3]);
     expect(dropped.lastTimestamp).toBe(5_000);
+  });
+});
+
+describe('the slabs of a log', () => {
+  const step = fc.record({
+    action: fc.constantFrom('append', 'append', 'receive', 'receive', 'truncate', 'evict'),
+    entries: fc.array(plainEntries, { minLength: 1, maxLength: 12 }),
+    share: fc.double({ min: 0, max: 1, noNaN: true }),
+  });
+
+  it('give the WAL, appends and readers the bytes of each entry, and never change bytes that they have given', () => {
+    fc.assert(
+      fc.property(fc.array(step, { minLength: 10, maxLength: 25 }), (steps) => {
+        const wal: WalAppend[] = [];
+        let lsn = 0;
+        const start = { baseIndex: 0, baseEpoch: 0, lastIndex: 0, commitIndex: 0, logTime: 0 };
+        const emit = (record: WalAppend): number => {
+          wal.push(record);
+          lsn += recordsOf(record).length;
+          return lsn;
+        };
+        const log = new ReplicaLog(7, emit, start, []);
+        const model: Buffer[] = [];
+        const appended: { index: number; epoch: number; payload: Buffer }[] = [];
+        let epoch = 1;
+        for (const { action, entries, share } of steps) {
+          const middle = log.commitIndex + Math.round(share * (log.lastIndex - log.commitIndex));
+          if (action === 'truncate') {
+            log.truncate(middle);
+            model.length = middle;
+          } else if (action === 'evict') {
+            log.advanceDurable(lsn);
+            expect(log.durableIndex).toBe(model.length);
+            log.commitIndex = middle;
+            log.evict(middle, 0);
+          } else {
+            const next = entries.map((entry, at) => {
+              epoch += entry.ack === 'all' ? 1 : 0;
+              return { ...entry, epoch, index: model.length + 1 + at, timestamp: 5 };
+            });
+            const encoded = next.map((entry) => encodeEntry(entry));
+            const packed = asBuffer(packEntries(encoded));
+            if (action === 'receive') log.appendPacked(packed, 0, packed.length, []);
+            else for (const entry of next) log.append(entry);
+            model.push(...encoded);
+            appended.push(...next.map(({ index, epoch }, at) => ({ index, epoch, payload: encoded[at]! })));
+          }
+          const sliced: Uint8Array[] = [];
+          while (log.firstInMemory + sliced.length <= log.lastIndex)
+            sliced.push(...unpackEntries(log.slice(log.firstInMemory + sliced.length, 7, 3_000).bytes));
+          const inMemory = model.slice(log.firstInMemory - 1);
+          expect(Buffer.concat(sliced).equals(Buffer.concat(inMemory))).toBe(true);
+          expect(
+            inMemory.every((bytes, at) =>
+              log
+                .read(log.firstInMemory + at)
+                .toBytes()
+                .equals(bytes),
+            ),
+          ).toBe(true);
+        }
+        const describeEntry = ({ index, epoch, payload }: WalEntry): string =>
+          `${index} ${epoch} ${asBuffer(payload).toString('hex')}`;
+        const written = wal.flatMap(recordsOf).filter((record) => record.type === 'entry');
+        expect(written.map(describeEntry)).toEqual(appended.map(describeEntry));
+      }),
+      { numRuns: 15 },
+    );
   });
 });
