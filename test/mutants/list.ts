@@ -12,6 +12,7 @@ import { ELECTION_MUTANTS } from './election.ts';
 import { EXPIRY_MUTANTS } from './expiry.ts';
 import type { Mutant } from './mutant.ts';
 import { PLAIN_ENTRY_MUTANTS } from './plain-entries.ts';
+import { PLAIN_WRITE_MUTANTS } from './plain-writes.ts';
 import { QUIESCENCE_MUTANTS } from './quiescence.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { RECOVERY_MUTANTS } from './recovery.ts';
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...READ_MUTANTS,
   ...COALESCING_MUTANTS,
   ...PLAIN_ENTRY_MUTANTS,
+  ...PLAIN_WRITE_MUTANTS,
   ...QUIESCENCE_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...SESSION_ARCHIVE_MUTANTS,

@@ -1,21 +1,37 @@
 /**
  * Takes a node's client requests from their arrival to their reply: admits them within the node's limits
  * (open-requests.ts), validates them (validation.ts), passes them to the replica of their partition, and sends the replies.
+ * A plain write that needs nothing unusual is appended from its bytes, and waits in a slot (host/write-slots.ts).
+ * INVARIANT: a request counts against the limits from its admission until its reply, in a slot or as a handle.
  */
+import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
 import type { TopologyCache } from '../../common/topology-cache.ts';
-import { partitionOfRequest, type Reply, type Request, toFailure } from '../../wire/protocol/index.ts';
+import {
+  type PlainRequests,
+  partitionOfRequest,
+  type Reply,
+  type Request,
+  toFailure,
+} from '../../wire/protocol/index.ts';
 import type { DiskStatus } from './disk-status.ts';
 import { announceHandover } from './full-leaders.ts';
-import type { Host, ReplyEffect, RequestHandle } from './host/index.ts';
+import {
+  type Host,
+  type ReplyEffect,
+  type RequestHandle,
+  type SlotRequests,
+  WriteSlots,
+} from './host/index.ts';
 import type { HotKeyFinder } from './hot-keys/index.ts';
-import { createHandle, OpenRequests } from './open-requests.ts';
+import { createHandle, OpenRequests, plainRequestBytes } from './open-requests.ts';
 import { type ReadViews, scanView, toWallTimes } from './reads/index.ts';
 import type { ReplicaSet } from './replica-set.ts';
 import { readClientId, userKey } from './state/index.ts';
 import type { ClusterSnapshots } from './transactions/index.ts';
 import { checkClient, checkPartitions, checkRequest } from './validation.ts';
+import { NO_PARTITION, partitionOfPlainWrite } from './validation-plain.ts';
 
 /** The parts of the node that its client requests use. */
 export interface RequestsNode extends Host {
@@ -26,10 +42,12 @@ export interface RequestsNode extends Host {
   readonly isDraining: boolean;
   wake(partition: number): void;
   sendReply(reply: ReplyEffect): void;
+  sendReceipt(slot: number): void;
 }
 
 /** The client requests of one node. */
-export class ClientRequests {
+export class ClientRequests implements SlotRequests {
+  readonly slots = new WriteSlots();
   readonly #node: RequestsNode;
   readonly #topology: TopologyCache;
   readonly #clusterSnapshots: ClusterSnapshots;
@@ -49,7 +67,8 @@ export class ClientRequests {
 
   /** Returns the age at `now` of the oldest open request, ignoring watches, or null if there is none. */
   oldestAgeMs(now: number): number | null {
-    return this.#open.oldestAgeMs(now);
+    const ageMs = Math.max(this.#open.oldestAgeMs(now) ?? -1, now - this.slots.oldestReceivedAt());
+    return ageMs < 0 ? null : ageMs;
   }
 
   /** Returns true if the request is still waiting for its reply. */
@@ -62,8 +81,64 @@ export class ClientRequests {
    * and request id. `queuedMs` is the time for which the request has waited for admission.
    */
   receive(connection: number, request: Request, clientId: Uint8Array, queuedMs = 0): void {
+    const { now, options } = this.#node;
+    this.#admit(createHandle(connection, request, now, options.valueBytesMax, queuedMs), request, clientId);
+  }
+
+  /**
+   * Like `receive`, for the current record of `request`. Its id must differ from those of the connection's open
+   * requests, as streams guarantee.
+   */
+  receivePlain(connection: number, request: PlainRequests): void {
+    if (request.isWrite && this.#appendInPlace(connection, request)) return;
+    const converted = request.toRequest();
+    const handle = createHandle(connection, converted, this.#node.now, this.#node.options.valueBytesMax);
+    handle.isPlain = true;
+    this.#admit(handle, converted, NO_BYTES);
+  }
+
+  /** Appends a plain write from its bytes. Returns false, and does nothing, if it might be refused or delayed. */
+  #appendInPlace(connection: number, request: PlainRequests): boolean {
+    const node = this.#node;
+    const { slots } = this;
+    const { partitionCount } = this.#topology;
+    if (partitionCount === 0 || slots.isFull) return false;
+    const partition = partitionOfPlainWrite(request, node.options.valueBytesMax, partitionCount);
+    const leadership = partition === NO_PARTITION ? null : node.replicas.drivers.get(partition)?.leadership;
+    if (!leadership?.writes.acceptsPlain(request)) return false;
+    const bytes = plainRequestBytes(request);
+    if (!this.#open.reserve(request.userId, bytes)) return false;
+    const slot = leadership.writes.appendPlain(request);
+    slots.connection[slot] = connection;
+    slots.bytes[slot] = bytes;
+    leadership.leader.requests += request.items.count;
+    node.hotKeys.recordPlainWrites(partition, request.items);
+    node.wake(partition);
+    return true;
+  }
+
+  acknowledge(slot: number): void {
+    const { slots } = this;
+    this.#open.release(slots.user[slot]!, slots.bytes[slot]!);
+    this.#node.transfers.recordLatency(this.#node.now - slots.receivedAt[slot]!);
+    this.#node.sendReceipt(slot);
+  }
+
+  convert(slot: number): RequestHandle {
+    const handle = this.slots.takeHandle(slot);
+    this.#open.register(handle);
+    return handle;
+  }
+
+  /** Gives every waiting plain write a handle, so that it can be found by its connection and id. */
+  #convertAll(): void {
+    if (this.slots.size === 0) return;
+    for (const { leadership } of this.#node.replicas.drivers.values()) leadership?.writes.convertPlain();
+  }
+
+  #admit(handle: RequestHandle, request: Request, clientId: Uint8Array): void {
+    const { connection } = handle;
     const { valueBytesMax } = this.#node.options;
-    const handle = createHandle(connection, request, this.#node.now, valueBytesMax, queuedMs);
     if (!this.#open.open(handle)) {
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       const error = new RingkeepError(
@@ -135,6 +210,7 @@ export class ClientRequests {
 
   /** Fails a request at its client's wish. A write may still take effect. */
   cancel(connection: number, id: number): void {
+    if (this.#open.find(connection, id) === undefined) this.#convertAll();
     const handle = this.#open.find(connection, id);
     if (handle === undefined) return;
     this.fail(handle, new RingkeepError('CANCELLED', 'cancelled by the client', 'unknown'));
@@ -142,6 +218,7 @@ export class ClientRequests {
 
   /** Forgets the requests of a connection without answering them. */
   onConnectionClosed(connection: number): void {
+    this.#convertAll();
     this.#open.closeConnection(connection);
   }
 

@@ -9,6 +9,7 @@ export {
   type Effects,
   type NodeCoreOptions,
   type RequestHandle,
+  type WriteSlots,
 } from './host/index.ts';
 export { Salting } from './hot-keys/index.ts';
 export { GENERATIONS_PER_BOOT, NodeCore } from './node-core.ts';

@@ -673,6 +673,10 @@ export class NodeCore implements Host {
   sendReply(reply: ReplyEffect): void {
     this.#effects.replies.push(reply);
   }
+
+  sendReceipt(slot: number): void {
+    this.#effects.receipts.push(slot);
+  }
 }
 
 /** Returns an empty set of effects. */
@@ -686,6 +690,7 @@ function emptyEffects(): Effects {
     sealReplies: [],
     reports: [],
     replies: [],
+    receipts: [],
     events: [],
     topologyChanged: null,
   };

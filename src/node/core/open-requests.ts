@@ -4,17 +4,21 @@
  * after a cancel, the new request never receives the reply to the old one.
  */
 
-import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import { NO_USER, UserUsage } from '../../common/user-shares.ts';
 import {
   calledOperation,
   countCalls,
   countCoalescedDeletes,
+  type PlainRequests,
+  plainMemoryBytes,
   type Request,
   requestMemoryBytes,
 } from '../../wire/protocol/index.ts';
-import type { RequestHandle } from './host/index.ts';
+import { type RequestHandle, timeoutOf } from './host/index.ts';
 import { pageBytes } from './reads/index.ts';
+
+/** The memory that every request counts with, besides its keys and values. */
+const REQUEST_BYTES = 64;
 
 /** Creates the handle for a request that arrived at `now` (monotonic time in ms). */
 export function createHandle(
@@ -24,14 +28,12 @@ export function createHandle(
   valueBytesMax: number,
   queuedMs = 0,
 ): RequestHandle {
-  const timeoutMs = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
-  const deadline = now + Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX);
   return {
     connection,
     id: request.id,
     user: request.userId ?? NO_USER,
     bytes: requestBytes(request, valueBytesMax),
-    deadline,
+    deadline: now + timeoutOf(request.timeLeftMs),
     receivedAt: request.watch ? null : now,
     queuedMs,
     calls: countCalls(request),
@@ -39,6 +41,7 @@ export function createHandle(
     deletes: countCoalescedDeletes(request),
     traceParent: request.traceParent,
     isTimed: request.timed === true,
+    isPlain: false,
     logAheadMs: 0,
     partition: request.scan?.partition ?? -1,
     appendedAt: 0,
@@ -55,7 +58,12 @@ export function createHandle(
 export function requestBytes(request: Request, valueBytesMax: number): number {
   const { scan, touch } = request;
   const readBytes = (scan ? pageBytes(scan.bytesMax) : 0) + (touch ? valueBytesMax : 0);
-  return 64 + requestMemoryBytes(request) + readBytes;
+  return REQUEST_BYTES + requestMemoryBytes(request) + readBytes;
+}
+
+/** Returns what `requestBytes` would return for the current record of `request`. */
+export function plainRequestBytes(request: PlainRequests): number {
+  return REQUEST_BYTES + plainMemoryBytes(request);
 }
 
 /**
@@ -84,17 +92,37 @@ export class OpenRequests {
    * them, or if the request id is already in use on the connection.
    */
   open(handle: RequestHandle): boolean {
-    const { connection, id, user, bytes } = handle;
+    return this.reserve(handle.user, handle.bytes) && this.register(handle);
+  }
+
+  /** Counts a request against the limits, or returns false if it does not fit. `release` or `register` must follow. */
+  reserve(user: number, bytes: number): boolean {
     if (!this.#count.fits(user, 1, this.#countMax) || !this.#bytes.fits(user, bytes, this.#bytesMax))
       return false;
+    this.#count.add(user, 1);
+    this.#bytes.add(user, bytes);
+    return true;
+  }
+
+  /** Reverses `reserve`. */
+  release(user: number, bytes: number): void {
+    this.#count.add(user, -1);
+    this.#bytes.add(user, -bytes);
+  }
+
+  /** Registers a request that is already counted. If its id is in use, releases it instead and returns false. */
+  register(handle: RequestHandle): boolean {
+    const { connection, id } = handle;
     let requests = this.#connections.get(connection);
     if (requests === undefined) {
       requests = new Map();
       this.#connections.set(connection, requests);
     }
-    if (requests.has(id)) return false;
+    if (requests.has(id)) {
+      this.release(handle.user, handle.bytes);
+      return false;
+    }
     requests.set(id, handle);
-    this.#account(handle, 1);
     return true;
   }
 
@@ -117,7 +145,7 @@ export class OpenRequests {
     if (requests === undefined || requests.get(handle.id) !== handle) return false;
     requests.delete(handle.id);
     if (requests.size === 0) this.#connections.delete(handle.connection);
-    this.#account(handle, -1);
+    this.release(handle.user, handle.bytes);
     return true;
   }
 
@@ -125,12 +153,7 @@ export class OpenRequests {
   closeConnection(connection: number): void {
     const requests = this.#connections.get(connection);
     if (requests === undefined) return;
-    for (const handle of requests.values()) this.#account(handle, -1);
+    for (const handle of requests.values()) this.release(handle.user, handle.bytes);
     this.#connections.delete(connection);
-  }
-
-  #account({ user, bytes }: RequestHandle, sign: 1 | -1): void {
-    this.#count.add(user, sign);
-    this.#bytes.add(user, sign * bytes);
   }
 }

@@ -298,8 +298,8 @@ export class ReplicaDriver {
   #onPlainDecided(entry: EntryReader): void {
     if (this.leadership === null) return;
     const { writes, salting } = this.leadership;
-    const { index, epoch } = entry;
-    writes.onDecided(this.replica.log.entryAt(index), { kind: 'applied', index, epoch, counter: null });
+    const { index } = entry;
+    writes.onPlainDecided(entry);
     if (salting.isActive) salting.onDecided(this.replica.log.entryAt(index));
   }
 

@@ -17,7 +17,6 @@ import type {
   PeerMessage,
   PeerPush,
   ReplicaReport,
-  Reply,
   ReplyStream,
   RequestSink,
   SealReply,
@@ -28,6 +27,7 @@ import type { Wal, WalAppend, WalListener } from '../wal/index.ts';
 import type { NodeLatency } from './node-latency.ts';
 import { NodeSampler } from './node-sample.ts';
 import type { NodeSpans } from './node-spans.ts';
+import { ReplySender } from './reply-sender.ts';
 
 /** Receives the core's effects that are not addressed to the WAL, the store or a stream. */
 export interface RunnerOutputs {
@@ -59,6 +59,7 @@ export class CoreRunner {
   readonly sampler = new NodeSampler();
   /** Records the spans of sampled requests. Null if tracing is off. Set it before the first stream is served. */
   spans: NodeSpans | null = null;
+  readonly #replySender: ReplySender;
   readonly #store: Store;
   readonly #outputs: RunnerOutputs;
   readonly #wallClock: () => number;
@@ -83,6 +84,7 @@ export class CoreRunner {
     this.latency = latency;
     this.#wallClock = wallClock;
     this.core = core;
+    this.#replySender = new ReplySender(this, core.requests.slots);
     this.#store = store;
     this.#outputs = outputs;
   }
@@ -137,7 +139,7 @@ export class CoreRunner {
     const clientId = hello.role === 'router' ? NO_BYTES : hello.clientId;
     this.streams.set(streamId, stream);
     if (hello.role !== 'router') this.sampler.directStreams.add(streamId);
-    return {
+    const sink: RequestSink = {
       onRequests: (requests, queuedMs) =>
         this.run((core) => {
           this.latency.stalls.poll(core.now);
@@ -157,6 +159,14 @@ export class CoreRunner {
         this.run((core) => core.requests.onConnectionClosed(streamId));
       },
     };
+    // The request of a direct client may begin a trace here, for which it must be an object.
+    if (this.spans !== null && hello.role !== 'router') return sink;
+    sink.onPlainRequests = (requests) =>
+      this.run((core) => {
+        this.latency.stalls.poll(core.now);
+        while (requests.next()) core.requests.receivePlain(streamId, requests);
+      });
+    return sink;
   }
 
   /**
@@ -271,7 +281,8 @@ export class CoreRunner {
     this.#sendPeers(effects.peers);
     const { sealReplies, reports } = effects;
     if (sealReplies.length > 0 || reports.length > 0) outputs.sendController({ sealReplies, reports });
-    this.#reply(effects.replies);
+    if (effects.replies.length + effects.receipts.length > 0)
+      this.#replySender.send(effects, performance.now());
     for (const event of effects.events) outputs.event(event);
     if (effects.topologyChanged !== null) outputs.topologyChanged(effects.topologyChanged);
   }
@@ -286,24 +297,6 @@ export class CoreRunner {
       else batch.push(message);
     }
     for (const [node, batch] of batches) this.peers.get(node)?.push(batch);
-  }
-
-  #reply(replies: Effects['replies']): void {
-    if (replies.length === 0) return;
-    const batches = new Map<number, Reply[]>();
-    const now = performance.now();
-    this.latency.stalls.poll(now);
-    for (const { connection, reply, calls, handle } of replies) {
-      this.latency.onReply(handle, reply, calls, now);
-      this.sampler.onReply(handle, reply, calls, now);
-      this.spans?.onReply(handle, reply, now);
-      const result = reply.failure?.code ?? (reply.values ? 'value' : reply.result);
-      this.replies.set(result, (this.replies.get(result) ?? 0) + calls);
-      const batch = batches.get(connection);
-      if (batch === undefined) batches.set(connection, [reply]);
-      else batch.push(reply);
-    }
-    for (const [connection, batch] of batches) this.streams.get(connection)?.reply(batch);
   }
 
   #performStore(effect: StoreEffect): void {

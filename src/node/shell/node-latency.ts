@@ -60,6 +60,17 @@ function splitIntoStages(
   return stages;
 }
 
+/** Plain writes that were appended on arrival, and then went through each stage together. */
+export interface WriteGroup {
+  /** The number of their calls, of which `deletes` are deletes and the others are puts. */
+  calls: number;
+  deletes: number;
+  fsyncMs: number;
+  replicationMs: number;
+  applyMs: number;
+  totalMs: number;
+}
+
 /** The latency histograms and the slow-request log of one node. */
 export class NodeLatency {
   readonly requests = new LatencyRecorder();
@@ -119,6 +130,22 @@ export class NodeLatency {
       this.#heldBatches.add(startedAt, now);
   }
 
+  /** Returns true if a request that is answered at `now` was neither slow nor delayed by a stall. */
+  isOrdinary(arrivedAt: number, now: number): boolean {
+    return now - arrivedAt < this.#thresholdMs && !this.stalls.mayHaveDelayed(arrivedAt);
+  }
+
+  /** Records successful writes for which `isOrdinary` is true. */
+  onWriteGroup(group: WriteGroup): void {
+    const { calls } = group;
+    const { queue, fsync, replication, apply } = this.writeStages;
+    this.requests.record('put', calls, group.deletes, group.totalMs);
+    queue.record(0, calls);
+    fsync.record(group.fsyncMs, calls);
+    replication.record(group.replicationMs, calls);
+    apply.record(group.applyMs, calls);
+  }
+
   /** Records a request that is answered at `now`, and adds the timing to `reply` if the caller asked for it. */
   onReply(handle: RequestHandle, reply: Reply, calls: number, now: number): void {
     const { receivedAt } = handle;
@@ -127,7 +154,7 @@ export class NodeLatency {
     const stages = splitIntoStages(handle, receivedAt, now, elapsed);
     if (!reply.failure) this.#record(handle, stages, calls, now - arrivedAt);
     const { follower } = handle;
-    if (now - arrivedAt < this.#thresholdMs && !this.stalls.mayHaveDelayed(arrivedAt)) {
+    if (this.isOrdinary(arrivedAt, now)) {
       if (handle.isTimed)
         reply.timing = toTiming({ stages, causes: NO_CAUSES, stalledProcess: '', follower });
       return;

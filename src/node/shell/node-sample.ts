@@ -8,6 +8,7 @@ import { callCounters, isCountedError, type LocalSample } from '../../admin/samp
 import { LatencyRecorder } from '../../common/latency/index.ts';
 import type { NodeStatus, Reply } from '../../wire/protocol/index.ts';
 import type { RequestHandle } from '../core/index.ts';
+import type { WriteGroup } from './node-latency.ts';
 
 function add(counts: Map<string, number>, name: string, calls: number): void {
   counts.set(name, (counts.get(name) ?? 0) + calls);
@@ -34,6 +35,12 @@ export class NodeSampler {
       add(this.#errors, operation, calls);
       if (isDirect) add(this.#directErrors, operation, calls);
     }
+  }
+
+  /** Counts successful writes of one connection. */
+  onWriteGroup(connection: number, group: WriteGroup): void {
+    if (this.directStreams.has(connection))
+      this.#direct.record('put', group.calls, group.deletes, group.totalMs);
   }
 
   /** Returns the node's sample. `requests` holds the latencies of all its successful calls. */

@@ -6,7 +6,7 @@
  */
 
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
+import { PLAIN_PROTOCOL, PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import { HEARTBEAT_MS, TICK_MS } from '../../../src/common/ticks.ts';
 import type { Topology } from '../../../src/common/topology.ts';
@@ -20,6 +20,7 @@ import type { Wal } from '../../../src/node/wal/contract.ts';
 import { type OpenedWal, type OpenWalOptions, openWal } from '../../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
 import type { PeerMessage, Reply, Request } from '../../../src/wire/protocol/messages.ts';
+import { asPlainRequest, takePlainReceipt } from '../../support/plain-records.ts';
 import { recordsOf } from '../../support/wal-records.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
 import type { RowChecks } from '../checks/row-checks.ts';
@@ -33,6 +34,8 @@ import { describeMessage, type PeerLinks } from './peer-links.ts';
 import { buildRegister, type NodePlacement } from './register.ts';
 import { type DirectoryDeps, SimDirectory, WAL_DIRECTORY } from './sim-directory.ts';
 
+/** The share of the requests that reach the core as plain records, among those that can. */
+const PLAIN_SHARE = 0.8;
 /** Ticks are up to so much late now and then, so that copies give way. */
 const LATE_MS_MAX = 100;
 /** How long a graceful stop waits for its checkpoint. */
@@ -97,6 +100,8 @@ export class SimNode {
   private readonly tickMs: number;
   /** A separate generator, so that runs without transfers are the same with and without it. */
   private readonly lateness: Random;
+  /** Chooses the form of each request. It is separate for the same reason. */
+  private readonly forms: Random;
 
   constructor(id: string, place: NodePlacement, deps: NodeDeps) {
     const { world } = deps;
@@ -107,6 +112,7 @@ export class SimNode {
     this.wallOffsetMs = Math.floor(world.between(-2_000, 2_000));
     this.tickMs = TICK_MS * world.between(0.7, 2);
     this.lateness = createRandom(world.seed * 1_000 + Buffer.from(id).reduce((sum, byte) => sum + byte));
+    this.forms = createRandom(world.seed);
     this.sessions = new NodeSessions(id, world, deps.clients);
     const later = (delayMs: number, run: () => void): void => this.later(delayMs, run);
     this.directory = new SimDirectory(id, deps, later);
@@ -240,11 +246,19 @@ export class SimNode {
     return this.running ? this.sessions.open(clientId, reply) : null;
   }
 
+  /** Passes a request to the core. If it can be a plain record, it usually is one, however it has traveled. */
   request(connection: number, request: Request): void {
     if (!this.sessions.has(connection)) return;
-    this.dispatch((core) =>
-      core.requests.receive(connection, request, this.sessions.begin(connection, request)),
-    );
+    const isPlainWanted = this.protocol >= PLAIN_PROTOCOL && this.forms.next() < PLAIN_SHARE;
+    this.dispatch((core) => {
+      const sessionId = this.sessions.begin(connection, request);
+      const clientId = request.clientId.length > 0 ? request.clientId : sessionId;
+      const plain = isPlainWanted ? asPlainRequest({ ...request, clientId }) : null;
+      if (plain === null) return core.requests.receive(connection, request, sessionId);
+      core.requests.receivePlain(connection, plain);
+      // A stream reuses the memory, so the core must not have kept it.
+      plain.bytes.fill(0xee, plain.start, plain.end);
+    });
   }
 
   cancel(connection: number, id: number): void {
@@ -570,6 +584,11 @@ export class SimNode {
     for (const reply of effects.sealReplies) invariants.onSealReply(this.id, reply);
     if (effects.sealReplies.length > 0) control.toControllers(this.id, { sealReplies: effects.sealReplies });
     if (effects.reports.length > 0) control.toControllers(this.id, { reports: effects.reports });
+    for (const slot of effects.receipts) {
+      const { slots } = core.requests;
+      world.count('plain receipt');
+      this.sessions.sendReply(slots.connection[slot]!, takePlainReceipt(slots, slot), wal);
+    }
     for (const { connection, reply, handle } of effects.replies) {
       // The checks compare expiry times with those in the log.
       const inLogTime =

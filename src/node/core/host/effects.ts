@@ -98,6 +98,8 @@ export interface Effects {
   /** Reports of the state of this node's replicas, to be sent to the controller. */
   readonly reports: ReplicaReport[];
   readonly replies: ReplyEffect[];
+  /** The slots of plain writes that have taken effect. Take the receipt of each from `WriteSlots`, which frees it. */
+  readonly receipts: number[];
   readonly events: CoreEvent[];
   /** The topology changes to persist and to push to subscribers. Null if nothing has changed. */
   topologyChanged: Topology | null;

@@ -13,6 +13,7 @@ import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
 import type { RequestHandle } from './request-handle.ts';
+import type { SlotRequests } from './write-slots.ts';
 
 /** A peer message without the addressing fields, which `Host.send` adds. */
 export type PeerBody = Omit<PeerMessage, 'partition' | 'from' | 'to' | 'epoch'>;
@@ -128,6 +129,7 @@ export interface Host {
 
   /** Returns the cluster's default acknowledgement level for writes to a keyspace that specify no level. */
   defaultAck(keyspace: string): AckLevel;
+  readonly requests: SlotRequests;
   /** Returns true if the request is still waiting for its reply. */
   isOpen(handle: RequestHandle): boolean;
   /** Sends the final reply to a request. Does nothing if the request has been cancelled. */

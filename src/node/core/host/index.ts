@@ -10,4 +10,5 @@ export {
 export type { Host, PeerBody } from './host.ts';
 export type { NodeCoreOptions, RestoreInput } from './options.ts';
 export { PeerProtocols } from './peer-protocols.ts';
-export { markAwaitingQuorum, markReplicated, type RequestHandle } from './request-handle.ts';
+export { markAwaitingQuorum, markReplicated, type RequestHandle, timeoutOf } from './request-handle.ts';
+export { NO_SLOT, type SlotRequests, WRITE_SLOTS, WriteSlots } from './write-slots.ts';

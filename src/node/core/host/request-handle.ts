@@ -1,4 +1,5 @@
 /** Defines what a node keeps about a client request until it has answered it. */
+import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../../common/limits.ts';
 import type { Request } from '../../../wire/protocol/index.ts';
 
 /**
@@ -48,8 +49,15 @@ export interface RequestHandle extends RequestMarks {
   readonly traceParent: string;
   /** True if the caller has asked for `Reply.timing`. */
   readonly isTimed: boolean;
+  /** True if the request has arrived as a plain record, so that its caller prefers a plain reply. */
+  isPlain: boolean;
   /** For a read: how far its partition's log was ahead of the cluster's time on arrival (reads/wall-times.ts). */
   logAheadMs: number;
+}
+
+/** Returns how long a node works on a request with this `timeLeftMs`, in ms. */
+export function timeoutOf(timeLeftMs: number): number {
+  return Math.min(timeLeftMs > 0 ? timeLeftMs : REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX);
 }
 
 /** Marks that a read starts to wait for the replies of other replicas. */

@@ -10,7 +10,7 @@
 
 import type { PartitionCounts } from '../../../admin/samples/index.ts';
 import { toLatin1 } from '../../../common/bytes.ts';
-import { isDeduplicatedOperation, type Request } from '../../../wire/protocol/index.ts';
+import { isDeduplicatedOperation, type PlainItems, type Request } from '../../../wire/protocol/index.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
 import { TopKeys } from './top-keys.ts';
 
@@ -125,6 +125,21 @@ export class HotKeyFinder {
         this.#count(partition, keyspace, item.key, 0, 1, 0, item.increment != null);
   }
 
+  /** Like `record`, for the items of a plain write. */
+  recordPlainWrites(partition: number, items: PlainItems): void {
+    this.#countsOf(partition).writes += items.count;
+    for (let item = 0; item < items.count; item++) {
+      if (!this.#isSampled()) continue;
+      this.#addSample(
+        items.bytes.toString('latin1', items.userKeyStart(item), items.keyEnd(item)),
+        0,
+        1,
+        0,
+        false,
+      );
+    }
+  }
+
   #count(
     partition: number,
     keyspace: string,
@@ -134,20 +149,34 @@ export class HotKeyFinder {
     leaderReads: number,
     isIncrement = false,
   ): void {
+    const counts = this.#countsOf(partition);
+    counts.reads += reads;
+    counts.writes += writes;
+    if (this.#isSampled())
+      this.#addSample(toLatin1(userKey(keyspace, key)), reads, writes, leaderReads, isIncrement);
+  }
+
+  #countsOf(partition: number): Counts {
     let counts = this.#partitions.get(partition);
     if (counts === undefined) {
       counts = { reads: 0, writes: 0 };
       this.#partitions.set(partition, counts);
       if (!this.#faded.has(partition)) this.#faded.set(partition, { reads: 0, writes: 0 });
     }
-    counts.reads += reads;
-    counts.writes += writes;
+    return counts;
+  }
+
+  /** Counts an operation towards the node's rate, and returns true if its key is to be sampled. */
+  #isSampled(): boolean {
     this.#rateWindowCount += 1;
     this.#skip -= 1;
-    if (this.#skip > 0) return;
+    if (this.#skip > 0) return false;
     this.#skip = this.#drawSkip();
+    return true;
+  }
+
+  #addSample(name: string, reads: number, writes: number, leaderReads: number, isIncrement: boolean): void {
     const weight = this.#sampleInterval;
-    const name = toLatin1(userKey(keyspace, key));
     this.#samples.push({
       name,
       reads: reads * weight,

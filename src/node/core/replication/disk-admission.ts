@@ -66,3 +66,9 @@ export function checkDiskSpace(leader: Leader, command: Command): string | null 
 export function hasRoomNow({ replica: { host } }: Leader, command: Command): boolean {
   return !host.diskReserve.isExhausted && host.diskLedger.admitsWrite(command);
 }
+
+/** Returns true if `checkDiskSpace` and `hasRoomNow` would admit any command. */
+export function hasAmpleSpace(leader: Leader): boolean {
+  const { diskReserve, diskLedger } = leader.replica.host;
+  return !diskReserve.isInUse && diskLedger.admitsAnyWrite && findFullQuorum(leader, true) === null;
+}

@@ -15,7 +15,7 @@ import { QUORUM_LOST_MS } from '../../../common/limits.ts';
 import { EXPIRY_PROTOCOL, QUIESCENCE_PROTOCOL, RENEWAL_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
-import type { AppendReply, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
+import type { AppendReply, PlainRequests, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
 import type { Host, PeerBody } from '../host/index.ts';
 import {
   type Ack,
@@ -79,6 +79,8 @@ export class Leader {
   /** The log index of the newest snapshot that this leader has started to send. 0 if there is none. */
   snapshotIndex = 0;
   readonly gates = new Gates();
+  /** Reused for each plain entry. */
+  readonly #plainHeader = { epoch: 0, timestamp: 0, ack: 'quorum' as const, checksExpiry: false };
   /** Returns false if the partition's expiry table is known to be empty. `Expiry` replaces it. */
   mayHaveExpiryRows = (): boolean => true;
   /** The number of calls of `holdCommits` that have not been released. */
@@ -166,16 +168,37 @@ export class Leader {
       removesExpiryRows,
     };
     this.#host.diskLedger.onAppended(replica.partition, entry, replica.log.append(entry));
-    if (isRemoval(command)) {
-      this.removalIndex = index;
-      this.#host.diskReserve.onRemoval(this.#host.now);
-    }
+    if (isRemoval(command)) this.#onRemovalAppended(index);
     this.gates.onAppended(command, index);
     const appended = replica.log.read(index);
     if (appended.isPlain) replica.machine.prefetchPlain(appended);
     else replica.machine.prefetch(entry);
     replica.markDirty();
     return index;
+  }
+
+  /** Like `append`, for the current record of `request`: a plain write at the level `quorum`. No gate may be active. */
+  appendPlain(request: PlainRequests): number {
+    const { replica } = this;
+    assert(this.epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
+    assert(!this.gates.isActive, 'an active gate sees every entry');
+    const { items } = request;
+    const header = this.#plainHeader;
+    header.epoch = this.epoch;
+    header.timestamp = this.clock;
+    header.checksExpiry = items.hasExpiry && this.checksExpiry;
+    const entry = replica.log.appendPlain(request, header);
+    const index = replica.log.lastIndex;
+    this.#host.diskLedger.onPlainAppended(entry.end - entry.start);
+    if (items.deletes === items.count) this.#onRemovalAppended(index);
+    replica.machine.prefetchPlain(entry);
+    replica.markDirty();
+    return index;
+  }
+
+  #onRemovalAppended(index: number): void {
+    this.removalIndex = index;
+    this.#host.diskReserve.onRemoval(this.#host.now);
   }
 
   /**

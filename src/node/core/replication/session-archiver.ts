@@ -102,12 +102,23 @@ export class SessionArchiver {
    */
   isNearlyFull(client: string, undecided: number): boolean {
     const { dedup } = this.#replica.machine;
-    if (dedup.requests + this.#restoringRequests + undecided >= REQUESTS_REMEMBERED_MAX) return true;
+    if (this.#lacksRoomForRequest(undecided)) return true;
     if (dedup.has(client) || this.#entering.has(client)) return false;
     if (dedup.size + this.#entering.size >= SESSIONS_MAX) return true;
     // The node's memory may be taken by partitions that it only follows and therefore cannot archive. A table
     // that stays near its share must not be refused clients because of them.
     return this.#host.dedupFull && !(this.#mayArchive && dedup.memoryBytes <= 2 * this.#host.dedupShareBytes);
+  }
+
+  #lacksRoomForRequest(undecided: number): boolean {
+    return (
+      this.#replica.machine.dedup.requests + this.#restoringRequests + undecided >= REQUESTS_REMEMBERED_MAX
+    );
+  }
+
+  /** Returns true if neither `intercept` nor `isNearlyFull` would stop a write of any client that is in the dedup table. */
+  passesKnownClients(undecided: number): boolean {
+    return !this.#isArchiving && this.#loading.size === 0 && !this.#lacksRoomForRequest(undecided);
   }
 
   /** Reserves a place in the dedup table for a new client whose write has been appended at `index`. */

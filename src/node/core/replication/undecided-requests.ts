@@ -1,5 +1,6 @@
 /** Finds the log entry of a request that is not yet decided, so that a retry waits for it instead of adding another. */
-import type { RequestId } from '../state/index.ts';
+import type { PlainRequests } from '../../../wire/protocol/index.ts';
+import { type RequestId, readClientId } from '../state/index.ts';
 
 /** The log indexes of a leader's undecided entries, by their request ids. */
 export class UndecidedRequests {
@@ -9,6 +10,11 @@ export class UndecidedRequests {
 
   get({ client, sequence }: RequestId): number | undefined {
     return this.#byClient.get(client)?.get(sequence);
+  }
+
+  /** Returns true if `get` would find the request id of a plain write. */
+  hasPlain({ bytes, clientIdAt, sequence }: PlainRequests): boolean {
+    return this.size > 0 && this.#byClient.get(readClientId(bytes, clientIdAt))?.has(sequence) === true;
   }
 
   set({ client, sequence }: RequestId, index: number): void {

@@ -5,6 +5,9 @@
  * The acknowledgement level determines when the reply is sent: `quorum` in `onDecided`; `all` and `leader` in
  * `acknowledgeFsynced`. A failover may lose a write acknowledged at `leader` (docs/internals/protocol.md,
  * "Writes"). commands.ts translates the request into the entry's command.
+ * A plain write at the level `quorum` takes a shortcut without objects, from `appendPlain` to `onPlainDecided`.
+ * `convertPlain` returns waiting ones to the general path, which alone handles retries, timeouts and failures.
+ * INVARIANT: `acceptsPlain` is true only for a write that `submit` would append at once.
  * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement is
  * sent only for a blind write that is locally durable, and only if a quorum has responded within the lease.
  */
@@ -18,13 +21,14 @@ import {
 } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import { isSampled } from '../../../common/trace-parent.ts';
-import type { Receipt, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
+import type { PlainRequests, Receipt, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
 import { type Host, markReplicated, type RequestHandle } from '../host/index.ts';
 import {
   type Ack,
   dependsOnLostKey,
   describeFullDisk,
   type Entry,
+  type EntryReader,
   type ItemResult,
   isBlind,
   lostKeyError,
@@ -34,9 +38,10 @@ import {
 } from '../state/index.ts';
 import type { WriteThrottle } from '../transfers/index.ts';
 import { buildCommand, resolveAck } from './commands.ts';
-import { checkDiskSpace, hasRoomNow } from './disk-admission.ts';
+import { checkDiskSpace, hasAmpleSpace, hasRoomNow } from './disk-admission.ts';
 import type { CommitGate, DecidedWrite, Proposal } from './gates.ts';
 import type { Leader } from './leader.ts';
+import { hashOfId, hashOfPlainId, PlainWaiters } from './plain-waiters.ts';
 import type { Replica } from './replica.ts';
 import { SessionArchiver } from './session-archiver.ts';
 import { UndecidedRequests } from './undecided-requests.ts';
@@ -88,6 +93,8 @@ export class WritePath {
   /** The requests that wait for an entry to be decided, keyed by the entry's index. */
   readonly #waiters = new Map<number, Waiter[]>();
   readonly #undecided = new UndecidedRequests();
+  /** The waiting plain writes, which are in neither `#waiters` nor `#undecided`. */
+  readonly #plain: PlainWaiters;
   /**
    * The indexes of the writes with the acknowledgement level `leader` that wait for the local fsync, in
    * ascending order.
@@ -118,6 +125,7 @@ export class WritePath {
     this.#host = replica.host;
     this.#replica = replica;
     this.#leader = leader;
+    this.#plain = new PlainWaiters(replica.host.requests.slots);
     this.#markedDurable = replica.log.durableIndex;
     this.#markedCommitted = replica.log.commitIndex;
     this.#archiver = new SessionArchiver(replica, leader, {
@@ -200,6 +208,7 @@ export class WritePath {
       );
     }
     const timestamp = this.#leader.clock;
+    if (this.#plain.size > 0 && this.#plain.hasHash(hashOfId(id))) this.convertPlain();
     const pendingIndex = this.#undecided.get(id);
     if (pendingIndex !== undefined) {
       return this.#wait(pendingIndex, {
@@ -263,7 +272,7 @@ export class WritePath {
   #checkCapacity({ handle, id, command }: Proposal): boolean {
     const noSpace = checkDiskSpace(this.#leader, command);
     if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-    else if (this.#archiver.isNearlyFull(id.client, this.#undecided.size)) this.#refuseTableFull(handle);
+    else if (this.#archiver.isNearlyFull(id.client, this.#undecidedCount)) this.#refuseTableFull(handle);
     else if (noSpace !== null) this.#refuse(handle, 'DISK_FULL', noSpace, 1_000);
     else if (this.#host.overloaded) {
       const text = 'too many writes are waiting to be applied; retry later';
@@ -275,6 +284,10 @@ export class WritePath {
       this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     else return true;
     return false;
+  }
+
+  get #undecidedCount(): number {
+    return this.#undecided.size + this.#plain.size;
   }
 
   #refuseTableFull(handle: RequestHandle): void {
@@ -313,6 +326,76 @@ export class WritePath {
 
   #refuse(handle: RequestHandle, code: ErrorCode, message: string, retryAfterMs?: number): void {
     this.#fail(handle, code, 'not_applied', message, { retryAfterMs });
+  }
+
+  // ---------------------------------------------------------------- plain writes
+
+  /** Returns true if the current record of `request`, a valid write, may be passed to `appendPlain`. */
+  acceptsPlain(request: PlainRequests): boolean {
+    const { ack } = request;
+    const level = ack === 'ACK_DEFAULT' ? this.#host.defaultAck(request.keyspace) : ack;
+    return level === 'ACK_QUORUM' && this.#isUnhindered && this.#isNew(request);
+  }
+
+  /** True if nothing delays or refuses the new writes of clients that are in the dedup table. */
+  get #isUnhindered(): boolean {
+    const leader = this.#leader;
+    if (leader.isPaused || leader.gates.isActive || !leader.hasQuorumContact()) return false;
+    if (this.throttle !== null || this.#throttled.length > 0) return false;
+    if (this.#host.overloaded || !this.#host.clock.isSettled() || !hasAmpleSpace(leader)) return false;
+    return this.#replica.meta.lost === undefined && this.#archiver.passesKnownClients(this.#undecidedCount);
+  }
+
+  #isNew(request: PlainRequests): boolean {
+    const { machine, meta } = this.#replica;
+    const { sequence, lowWater, sessionTime } = request;
+    if (sessionTime <= (meta.forgotAt ?? -1) || sequence - lowWater >= SESSION_SEQUENCES_MAX * 2)
+      return false;
+    if (this.#undecided.hasPlain(request) || this.#plain.hasHash(hashOfPlainId(request))) return false;
+    return machine.dedup.isNew(request.bytes, request.clientIdAt, sequence, lowWater, sessionTime);
+  }
+
+  /** Appends a write that `acceptsPlain` has accepted, and returns the slot in which it waits. One must be free. */
+  appendPlain(request: PlainRequests): number {
+    const { slots } = this.#host.requests;
+    const slot = slots.take(request, hashOfPlainId(request), this.#host.now);
+    slots.partition[slot] = this.#replica.partition;
+    slots.epoch[slot] = this.#leader.epoch;
+    slots.index[slot] = this.#leader.appendPlain(request);
+    this.#plain.push(slot);
+    return slot;
+  }
+
+  /** Like `onDecided`, for a plain entry whose write was new and has been applied. */
+  onPlainDecided(entry: EntryReader): void {
+    const { index } = entry;
+    const { log, machine } = this.#replica;
+    if (index !== this.#plain.firstIndex || this.#sessionTimeWaiters.length > 0)
+      return this.onDecided(log.entryAt(index), {
+        kind: 'applied',
+        index,
+        epoch: entry.epoch,
+        counter: null,
+      });
+    assert(index <= log.commitIndex, 'a decided entry is committed');
+    const { requests } = this.#host;
+    const slot = this.#plain.shift();
+    requests.slots.logTime[slot] = machine.logTime;
+    requests.acknowledge(slot);
+  }
+
+  /** Makes the waiting plain writes up to the entry at `index` ordinary waiters. */
+  convertPlain(index = this.#replica.log.lastIndex): void {
+    while (this.#plain.firstIndex <= index) {
+      const entry = this.#replica.log.entryAt(this.#plain.firstIndex);
+      const id = entry.requestId!;
+      const handle = this.#host.requests.convert(this.#plain.shift());
+      assert(!this.#waiters.has(entry.index), 'a retry has not waited for an entry whose write is in a slot');
+      this.#undecided.set(id, entry.index);
+      this.#waiters.set(entry.index, [
+        { handle, ack: 'quorum', id, resultlessIncrementKey: null, commitGate: undefined, acksEarly: false },
+      ]);
+    }
   }
 
   // ---------------------------------------------------------------- session times
@@ -357,6 +440,7 @@ export class WritePath {
   /** Replies to the requests that wait for an entry that has just been decided. */
   onDecided(entry: Entry, result: WriteResult | null): void {
     assert(entry.index <= this.#replica.log.commitIndex, 'a decided entry is committed');
+    this.convertPlain(entry.index);
     if (entry.command.kind === 'tick') this.#tickPending = false;
     if (this.#leader.serving && this.#sessionTimeWaiters.length > 0 && this.#isUsableAsSessionTime(entry)) {
       for (const handle of this.#sessionTimeWaiters.splice(0)) this.#sendSessionTime(handle);
@@ -462,11 +546,18 @@ export class WritePath {
   #markProgress(follower: string): void {
     const { now } = this.#host;
     const { durableIndex, commitIndex } = this.#replica.log;
-    while (this.#markedDurable < durableIndex)
-      for (const { handle } of this.#waiters.get(++this.#markedDurable) ?? NO_WAITERS) handle.durableAt = now;
-    while (this.#markedCommitted < commitIndex)
-      for (const { handle } of this.#waiters.get(++this.#markedCommitted) ?? NO_WAITERS)
-        markReplicated(handle, now, follower);
+    if (this.#markedDurable < durableIndex) this.#plain.markDurable(this.#markedDurable, durableIndex, now);
+    if (this.#markedCommitted < commitIndex)
+      this.#plain.markReplicated(this.#markedCommitted, commitIndex, now, follower);
+    if (this.#waiters.size > 0) {
+      for (let index = this.#markedDurable + 1; index <= durableIndex; index++)
+        for (const { handle } of this.#waiters.get(index) ?? NO_WAITERS) handle.durableAt = now;
+      for (let index = this.#markedCommitted + 1; index <= commitIndex; index++)
+        for (const { handle } of this.#waiters.get(index) ?? NO_WAITERS)
+          markReplicated(handle, now, follower);
+    }
+    this.#markedDurable = Math.max(this.#markedDurable, durableIndex);
+    this.#markedCommitted = Math.max(this.#markedCommitted, commitIndex);
   }
 
   /**
@@ -544,6 +635,7 @@ export class WritePath {
       code === 'NO_QUORUM' || isLate(proposal) || !this.#host.isOpen(proposal.handle);
     for (const { handle } of this.#archiver.take(isOver))
       this.#refuse(handle, code, "the client's deduplication session could not be loaded in time");
+    if (this.#plain.hasLate(now)) this.convertPlain();
     for (const [index, waiters] of this.#waiters) {
       if (!waiters.some(isLate)) continue;
       for (const { handle } of this.#takeWaiters(index, isLate))
@@ -571,6 +663,7 @@ export class WritePath {
    * appended but undecided, `applied` for a decided write, and `not_applied` otherwise.
    */
   end(): void {
+    this.convertPlain();
     for (const waiters of this.#waiters.values()) {
       for (const waiter of waiters) {
         this.#fail(

@@ -96,10 +96,15 @@ export class DiskLedger {
     return this.#owedBytes + this.#addedBytes + renewals * this.#valueBytesMax;
   }
 
+  /** True if `admitsWrite` returns true for every command. */
+  get admitsAnyWrite(): boolean {
+    return this.#debtBytes(this.#renewals) <= this.#roomBytes * LEADER_SHARE;
+  }
+
   /** Returns whether a leader may append a client's write, or a part of a transaction, now. */
   admitsWrite(command: Command): boolean {
+    if (this.admitsAnyWrite) return true;
     const debtBytes = this.#debtBytes(this.#renewals);
-    if (debtBytes <= this.#roomBytes * LEADER_SHARE) return true;
     const reserveBytes = storesNoValue(command) ? this.#usableReserveBytes : 0;
     // A transaction that waited for its own parts would never commit.
     const ownBytes =

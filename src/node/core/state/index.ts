@@ -15,7 +15,7 @@ export {
 } from './apply-expiry.ts';
 export { canBeSalted } from './apply-salts.ts';
 export { endsLock, footprintOfPrepare } from './apply-transactions.ts';
-export { readClientId } from './client-ids.ts';
+export { readClientId, writeClientId } from './client-ids.ts';
 export { type DedupLimits, DedupTable, dedupLimits, requestCount } from './dedup-table.ts';
 export { DiskLedger } from './disk-ledger.ts';
 export { DiskReserve, describeFullDisk, isRemoval, storesNoValue } from './disk-reserve.ts';

@@ -1,0 +1,229 @@
+/** Sends the same writes to two clusters, as objects and as plain records, and compares everything that they cause. */
+import { describe, expect, it } from 'vitest';
+import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { QUORUM_LOST_MS, SESSION_SEQUENCES_MAX, TTL_MS_MAX } from '../../common/limits.ts';
+import type { BatchItem, Request } from '../../wire/protocol/index.ts';
+import { WRITE_SLOTS } from './host/index.ts';
+
+const NAMES = Array.from({ length: 20 }, (_, at) => `key${at}`);
+/** Keys of partition 0, which `a` leads, and one of partition 1. */
+const [A, B] = NAMES.filter((key) => partitionOf(Buffer.from(key), 2) === 0) as [string, string];
+const ELSEWHERE = NAMES.find((key) => partitionOf(Buffer.from(key), 2) === 1)!;
+
+function put(key: string, ttlMs = 0, value = Buffer.from(key)): BatchItem {
+  return { key: Buffer.from(key), operation: 'put', put: { value, codec: 1, ttlMs } };
+}
+
+function remove(key: string): BatchItem {
+  return { key: Buffer.from(key), operation: 'delete', delete: {}, put: null };
+}
+
+function coalesced(...items: BatchItem[]): Partial<Request> {
+  return { key: items[0]!.key, operation: 'batch', batch: { items, run: true }, put: null };
+}
+
+type Options = ConstructorParameters<typeof CoreBench>[1];
+
+/** A cluster in which the client has a session. It collects the ids of its requests. */
+class Scene extends CoreBench {
+  readonly a = this.node('a');
+  readonly ids: number[] = [];
+  #sequence = 1;
+
+  constructor(sendsPlain: boolean, options: Options = {}) {
+    super(['a', 'b', 'c'], { partitions: 2, ...options });
+    this.lead('a', 1);
+    this.put('a', { sequence: 1, key: Buffer.from(A) });
+    this.pump();
+    this.sendsPlain = sendsPlain;
+  }
+
+  write(fields: Partial<Request> | BatchItem = put(A), more: Partial<Request> = {}): number {
+    const id = this.put('a', { sequence: ++this.#sequence, ...(fields as Partial<Request>), ...more });
+    this.ids.push(id);
+    return id;
+  }
+
+  /** Returns all that must not depend on the form of the requests. */
+  observe(): unknown {
+    const { core, replies, wal, rows } = this.a;
+    const entries = wal.map(({ payload }) => Buffer.from(payload).toString('latin1'));
+    return {
+      entries,
+      rows: [...rows].map(([key, value]) => [key, Buffer.from(value).toString('latin1')]).sort(),
+      replies: replies.toSorted((one, other) => one.id - other.id),
+      stats: core.stats(),
+      hotKeys: core.hotKeys.report(10),
+      calls: core.leadershipOf(0)?.leader.requests,
+      removalIndex: core.leadershipOf(0)?.leader.removalIndex,
+    };
+  }
+}
+
+/** Runs a script in both forms. `inPlace` is how many of its writes never become objects. */
+function compare(
+  script: (scene: Scene) => void,
+  outcomes: readonly string[],
+  inPlace: number,
+  options?: Options,
+): void {
+  const [objects, plain] = [false, true].map((sendsPlain) => {
+    const scene = new Scene(sendsPlain, options);
+    script(scene);
+    scene.advance(140);
+    return scene;
+  }) as [Scene, Scene];
+  expect(plain.observe()).toEqual(objects.observe());
+  expect(plain.ids.map((id) => plain.outcome('a', id))).toEqual(outcomes);
+  const { requests } = plain.a.core;
+  expect([plain.a.plainReceipts, requests.size, requests.slots.size]).toEqual([inPlace, 0, 0]);
+}
+
+describe('a plain write', () => {
+  it('has the entry and the receipt of an object, whatever it contains', () => {
+    const script = (scene: Scene): void => {
+      scene.write(put(A), { keyspace: 'größe', ack: 'ACK_DEFAULT' });
+      scene.write(put(B, 60));
+      scene.write(coalesced(put(A, 5_000), remove(B)), { lowWater: 2 });
+      scene.write(put(A), { condition: { kind: 'CONDITION_EXISTS', version: 0 } });
+      scene.write(put(A, 0, Buffer.alloc(0)));
+      scene.write(remove(A));
+      scene.write(coalesced(put(B), remove(A)));
+    };
+    compare(script, new Array(7).fill('quorum'), 6);
+  });
+
+  it.each<[string, Partial<Request> | BatchItem, string]>([
+    ['a value that is too large', put(A, 0, Buffer.alloc(8 * 2 ** 20 + 1)), 'VALUE_TOO_LARGE'],
+    ['a time to live that is too long', coalesced(put(A), put(B, TTL_MS_MAX + 1)), 'INVALID_ARGUMENT'],
+    ['a key twice', coalesced(put(A), put(B), remove(A)), 'INVALID_ARGUMENT'],
+    ['keys of two partitions', coalesced(put(ELSEWHERE), put(A)), 'CROSS_PARTITION'],
+    ['a key of a partition that another node leads', put(ELSEWHERE), 'NOT_LEADER'],
+    ['the sequence number 0', { sequence: 0, lowWater: 0 }, 'INVALID_ARGUMENT'],
+    ['a low-water mark above its sequence number', { sequence: 5, lowWater: 6 }, 'INVALID_ARGUMENT'],
+    ['a sequence number far ahead', { sequence: 2 * SESSION_SEQUENCES_MAX, lowWater: 0 }, 'INVALID_ARGUMENT'],
+    ['no session time', { sessionTime: 0 }, 'SESSION_TIME'],
+    ['an expired session time', { sessionTime: 1 }, 'SESSION_EXPIRED'],
+    ['a new client', { clientId: Buffer.alloc(16, 2) }, 'quorum'],
+    ['the id of a decided write', { sequence: 1 }, 'quorum'],
+    ['the level all', { ack: 'ACK_ALL' }, 'all'],
+    ['the level leader', { ack: 'ACK_LEADER' }, 'leader'],
+  ])('is left to the general path with %s', (_, fields, outcome) => {
+    compare((scene) => scene.write(put(A), fields as Partial<Request>), [outcome], 0);
+  });
+
+  it.each<[string, (scene: Scene) => void, string]>([
+    ['is paused', ({ a }) => a.core.pauseLeaderships(), 'NOT_LEADER'],
+    ['has a full disk', ({ a }) => a.core.disk.setFull(true, true), 'DISK_FULL'],
+    ['has promised its free space', ({ a }) => a.core.disk.onRoom(-1, 0), 'OVERLOADED'],
+    ['is overloaded', ({ a }) => Object.assign(a.core, { overloaded: true }), 'OVERLOADED'],
+    ['has lost its quorum', (scene) => scene.skipTime(QUORUM_LOST_MS + 100), 'NO_QUORUM'],
+    ['has an active gate', ({ a }) => a.driver.leadership!.transactions.control.trackWrites(), 'quorum'],
+    [
+      'has lost the session through damage',
+      ({ a: { replica } }) => replica.setMeta({ ...replica.meta, forgotAt: replica.log.lastTimestamp }),
+      'SESSION_EXPIRED',
+    ],
+  ])('is left to the general path of a leader that %s', (_, prepare, outcome) => {
+    const script = (scene: Scene): void => {
+      prepare(scene);
+      scene.write();
+    };
+    compare(script, [outcome], 0);
+  });
+
+  it('is appended once if it is retried while undecided, in either form', () => {
+    const script = (scene: Scene): void => {
+      const { sendsPlain } = scene;
+      for (const [sequence, isFirstPlain, isSecondPlain] of [
+        [2, true, true],
+        [3, true, false],
+        [4, false, true],
+      ] as const)
+        for (const isPlain of [isFirstPlain, isSecondPlain]) {
+          scene.sendsPlain = sendsPlain && isPlain;
+          scene.write(put(A), { sequence });
+        }
+    };
+    compare(script, new Array(6).fill('quorum'), 0);
+  });
+
+  it('waits while its session is being archived', () => {
+    const script = (scene: Scene): void => {
+      scene.tick(20);
+      expect(scene.a.replica.log.entryAt(scene.a.replica.log.lastIndex).command.kind).toBe('archiveSessions');
+      scene.write();
+    };
+    compare(script, ['quorum'], 0, { residentSessionsMax: 0 });
+  });
+
+  it("counts against its user's share of the limits, until it is answered", () => {
+    const script = (scene: Scene): void => {
+      for (const userId of [7, 7, 7, 7, 8, 0]) scene.write(put(A), { userId });
+      scene.pump();
+      scene.write(put(A), { userId: 7 });
+    };
+    const outcomes = ['quorum', 'quorum', 'quorum', 'OVERLOADED', 'quorum', 'OVERLOADED', 'quorum'];
+    compare(script, outcomes, 5, { requestsMax: 4 });
+  });
+
+  it('can be cancelled while it waits', () => {
+    const script = (scene: Scene): void => {
+      const [, second] = [scene.write(), scene.write()];
+      scene.a.core.requests.cancel(1, second);
+      scene.write();
+    };
+    compare(script, ['quorum', 'CANCELLED', 'quorum'], 1);
+  });
+
+  it('is not answered after its connection has closed', () => {
+    const script = (scene: Scene): void => {
+      scene.write();
+      scene.a.core.requests.onConnectionClosed(1);
+      expect(scene.a.core.requests.size).toBe(0);
+    };
+    compare(script, ['none'], 0);
+  });
+
+  it('fails at its deadline, also behind a write that has more time', () => {
+    const script = (scene: Scene): void => {
+      scene.latencyMs = 40;
+      scene.write();
+      scene.write(put(B), { timeLeftMs: 30 });
+      scene.advance(20);
+      expect(scene.a.core.requests.oldestAgeMs(scene.now)).toBe(20);
+    };
+    compare(script, ['quorum', 'DEADLINE_EXCEEDED'], 0);
+  });
+
+  it('fails with an unknown outcome when its leader steps down', () => {
+    const script = (scene: Scene): void => {
+      scene.write();
+      scene.lead('b', 2);
+      expect(scene.a.replies.at(-1)!.failure!.outcome).toBe('unknown');
+    };
+    compare(script, ['NOT_LEADER'], 0);
+  });
+
+  it('is seen by a transaction that begins to read while it waits', () => {
+    const script = (scene: Scene): void => {
+      const { control } = scene.a.driver.leadership!.transactions;
+      const reads = { keys: new Map([[`\0${A}`, scene.a.replica.machine.decidedIndex]]), ranges: [] };
+      scene.write();
+      expect(control.checkReads(reads)?.reason).toBe('written');
+    };
+    compare(script, ['quorum'], 1);
+  });
+
+  it('waits as an object once all slots are taken', () => {
+    const scene = new Scene(true);
+    for (let sequence = 2; sequence < WRITE_SLOTS + 3; sequence++)
+      scene.write(remove(A), { sequence, lowWater: Math.max(1, sequence - 100) });
+    const { requests } = scene.a.core;
+    expect([requests.size, requests.slots.size]).toEqual([WRITE_SLOTS + 1, WRITE_SLOTS]);
+    scene.pump();
+    expect(scene.a.replies.filter(({ receipt }) => receipt)).toHaveLength(WRITE_SLOTS + 2);
+    expect([requests.size, requests.slots.size]).toEqual([0, 0]);
+  });
+});
