@@ -30,6 +30,12 @@ export const PLAIN_ENTRY_MUTANTS: readonly Mutant[] = [
     test: 'outdates a read of its key that a later entry has started',
   },
   {
+    name: 'a running read does not learn of a plain delete',
+    breaks: ['session', 10],
+    edits: [{ in: 'DecidedValues.tracksWrites', call: 'isAffected', to: 'false' }],
+    test: 'is the entry that a running read names, if the read finds the key deleted',
+  },
+  {
     name: 'a replaced expiry time stays as it was fetched',
     breaks: ['G9'],
     edits: [{ in: 'ReplacedExpiries.onBatchWritten', returns: 'undefined' }],

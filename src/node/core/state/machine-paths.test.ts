@@ -204,8 +204,23 @@ describe('a plain entry that is decided in place', () => {
     bench.machine.advance(bench.log, 2);
     bench.machine.flush();
     bench.store(true);
+    bench.store();
     apply(bench);
     expect(bench.results[2]).toEqual({ kind: 'refused', code: 'NOT_A_COUNTER' });
+  });
+
+  it('is the entry that a running read names, if the read finds the key deleted', () => {
+    const bench = started();
+    bench.append({ kind: 'delete', key: key('a'), condition: NO_CONDITION });
+    let seen: unknown;
+    bench.machine.read(key('a'), null, (_, stored, index) => {
+      seen = { stored, index };
+    });
+    bench.advance();
+    // A read that waits in the queue can be overtaken by the batch with the deletion.
+    bench.rows.delete(storeKey(1, 1, TABLE_VALUES, key('a')).toString('latin1'));
+    bench.store();
+    expect([seen, bench.decidedInPlace]).toEqual([{ stored: null, index: 2 }, 1]);
   });
 
   it('removes the expiry row of a value that reached the store while the key was being read', () => {
