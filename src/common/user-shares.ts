@@ -25,6 +25,8 @@ export function fitsShare(user: number, held: number, freeAfter: number): boolea
 /** Counts how much of one resource each user holds. */
 export class UserUsage {
   readonly #byUser = new Map<number, number>();
+  /** The only user whose entry may be 0. A user with one request at a time then does not make the map reallocate. */
+  #lastIdleUser = NO_USER;
   #total = 0;
 
   get total(): number {
@@ -39,9 +41,11 @@ export class UserUsage {
   add(user: number, amount: number): void {
     const held = this.heldBy(user) + amount;
     assert(held >= 0, 'a user releases no more of a resource than it holds');
-    if (held === 0) this.#byUser.delete(user);
-    else this.#byUser.set(user, held);
+    this.#byUser.set(user, held);
     this.#total += amount;
+    if (held > 0 || user === this.#lastIdleUser) return;
+    if (this.heldBy(this.#lastIdleUser) === 0) this.#byUser.delete(this.#lastIdleUser);
+    this.#lastIdleUser = user;
   }
 
   /** Returns whether a user may take `amount` more of a resource whose limit is `max`. */

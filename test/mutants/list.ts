@@ -17,6 +17,7 @@ import { QUIESCENCE_MUTANTS } from './quiescence.ts';
 import { READ_MUTANTS } from './reads.ts';
 import { RECOVERY_MUTANTS } from './recovery.ts';
 import { REPLICATION_MUTANTS } from './replication.ts';
+import { ROUTER_BYTE_MUTANTS } from './router-bytes.ts';
 import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { SICKNESS_MUTANTS } from './sickness.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
@@ -41,4 +42,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...RECOVERY_MUTANTS,
   ...BACKUP_MUTANTS,
   ...SICKNESS_MUTANTS,
+  ...ROUTER_BYTE_MUTANTS,
 ];

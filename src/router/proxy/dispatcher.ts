@@ -20,6 +20,7 @@ import {
   isWaitingForTransfer,
   isWrite,
   overloadedReply,
+  PROGRESS_NOTICE_MS,
   targetPartition,
   targetsKeyCopy,
   unsentReply,
@@ -27,17 +28,14 @@ import {
 import { HeldRequests } from './held-requests.ts';
 import type { NodeObservation, NodeReach } from './node-reach.ts';
 import type { ProxySettings, ProxyStats } from './options.ts';
+import { PlainPath } from './plain-path.ts';
 import type { RequestCounters } from './request-counters.ts';
 import { type PipelineEvents, RequestPipeline } from './request-pipeline.ts';
+import type { RouterLoad } from './router-load.ts';
 import { type Route, Routing } from './routing.ts';
 import { SaltedReads } from './salted-reads.ts';
+import type { SingleFlight } from './single-flight.ts';
 import { VoterReads } from './voter-reads.ts';
-
-/**
- * How often a router tells a client that a late request or its reply is still crossing the link to a node. It
- * is less than half of the shortest attempt of a client.
- */
-export const PROGRESS_NOTICE_MS = 200;
 
 /**
  * Extra time in ms that the router waits for a sent request after its deadline, because the node's own error
@@ -50,12 +48,8 @@ export const STUCK_AFTER_MS = 500;
 
 /** Callbacks through which the dispatcher lists and completes the requests that the proxy has admitted. */
 export interface DispatchEvents {
-  /** Returns all requests that have not been answered yet. */
+  /** Returns all requests that have not been answered yet, except those on the byte path. */
   list(): Iterable<ForwardedRequest>[];
-  /** Returns whether a request may enter a queue that has `free` places, given its user's share of them. */
-  mayQueue(forward: ForwardedRequest, free: number): boolean;
-  /** Returns whether other requests use half of a limit that this request counts against. */
-  isHalfFull(forward: ForwardedRequest): boolean;
   /**
    * Completes a request that is not in flight to any node. Sends `reply` unless the client was already
    * answered.
@@ -84,11 +78,22 @@ export interface DispatchEvents {
   onConnectivity(connected: number, nodes: number): void;
 }
 
+/** The state that the dispatcher shares with the proxy. */
+export interface SharedState {
+  readonly counters: RequestCounters;
+  readonly reach: NodeReach;
+  readonly load: RouterLoad;
+  readonly singleFlight: SingleFlight;
+}
+
 /**
  * Owns the request pipelines (a connection and its queue) to all nodes, and the requests that are waiting for
  * a route to a node.
  */
 export class Dispatcher {
+  /** The byte path, which uses the same routes and pipelines. */
+  readonly plain: PlainPath;
+  readonly #load: RouterLoad;
   readonly #options: ProxySettings;
   readonly #counters: RequestCounters;
   readonly #requests: DispatchEvents;
@@ -110,7 +115,9 @@ export class Dispatcher {
   readonly #saltedReads: SaltedReads;
   #stopped = false;
 
-  constructor(options: ProxySettings, counters: RequestCounters, reach: NodeReach, requests: DispatchEvents) {
+  constructor(options: ProxySettings, shared: SharedState, requests: DispatchEvents) {
+    const { counters, reach, load, singleFlight } = shared;
+    this.#load = load;
     this.#options = options;
     this.#counters = counters;
     this.#requests = requests;
@@ -130,6 +137,16 @@ export class Dispatcher {
       availablePipeline,
       isNear: this.#voterReads.isNear,
       clock,
+    });
+    this.plain = new PlainPath({
+      settings: options,
+      counters,
+      load,
+      routing: this.#routing,
+      leaderRoute: (partition) => this.#leaderRoute(partition),
+      pipelines: this.#pipelines,
+      singleFlight,
+      saltedReads: this.#saltedReads,
     });
   }
 
@@ -205,9 +222,9 @@ export class Dispatcher {
    * Returns whether a request may enter a queue of `length` requests. A queue that is stuck takes none while the router
    * is half full, which keeps the other half for the nodes that answer. If no node answers, there is no such reserve.
    */
-  #mayQueue(forward: ForwardedRequest, length: number, isStuck: boolean): boolean {
-    if (!this.#requests.mayQueue(forward, this.#options.limits.nodeRequestsMax - length)) return false;
-    if (!isStuck || !this.#requests.isHalfFull(forward)) return true;
+  #mayQueue({ user, bytes, owner }: ForwardedRequest, length: number, isStuck: boolean): boolean {
+    if (!this.#load.mayQueue(user, length)) return false;
+    if (!isStuck || !this.#load.isHalfFull(bytes, (owner?.openCount ?? 1) - 1)) return true;
     return [...this.#pipelines.values()].every((pipeline) => pipeline.isStuck);
   }
 
@@ -336,6 +353,7 @@ export class Dispatcher {
   applyTopology(topology: Topology): void {
     if (this.#stopped || !this.#routing.apply(topology)) return;
     this.#leaders.clear();
+    this.plain.handOverAll();
     const now = this.#options.clock.now();
     for (const node of topology.nodes) this.#syncPipeline(node.id, now);
     if (topology.nodes.length > 0) this.#reportConnectivity();
@@ -389,6 +407,7 @@ export class Dispatcher {
       connector,
       hello,
       events,
+      plain: this.plain,
       log,
       clock,
       record: () => this.#routing.node(id),
@@ -468,6 +487,7 @@ export class Dispatcher {
    * a new leader refused because it had not yet learned that it leads.
    */
   sweep(now: number): void {
+    this.plain.sweep(now);
     const deferred = this.#deferred;
     this.#deferred = [];
     for (const forward of deferred) this.dispatch(forward);

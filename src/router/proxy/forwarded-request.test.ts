@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { putRequest } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
-import { copyBuffers, decideReforward, FORWARDS_MAX } from './forwarded-request.ts';
-import { createForward } from './proxy.ts';
+import { copyBuffers, createForward, decideReforward, FORWARDS_MAX } from './forwarded-request.ts';
 import type { Route } from './routing.ts';
 
 const sent = { attempts: 1, node: 'n1', epoch: 5, deadline: 1_000 };

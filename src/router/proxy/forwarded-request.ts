@@ -9,7 +9,12 @@
  * FORWARDS_MAX times.
  */
 import type { ErrorCode, Outcome } from '../../common/errors.ts';
-import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
+import {
+  OVERLOADED_RETRY_AFTER_MS,
+  REQUEST_TIMEOUT_MS,
+  REQUEST_TIMEOUT_MS_MAX,
+} from '../../common/limits.ts';
+import { NO_USER } from '../../common/user-shares.ts';
 import {
   type Failure,
   isWriteOperation,
@@ -17,6 +22,7 @@ import {
   type Reply,
   type Request,
   type RequestSpan,
+  requestMemoryBytes,
   viewOfRequest,
 } from '../../wire/protocol/index.ts';
 import type { Bound, RequestCounters } from './request-counters.ts';
@@ -26,6 +32,18 @@ import type { Route } from './routing.ts';
 export const FORWARDS_MAX = 5;
 /** A refused request is not forwarded again if less than this many ms remain until its deadline. */
 const FORWARD_TIME_MIN_MS = 5;
+/**
+ * A request that could not be sent is failed this many ms before its deadline (at most a tenth of its
+ * timeout), so that the error reaches the client before the client times out.
+ */
+const REPLY_MARGIN_MS = 50;
+/** Estimated memory overhead of one request in bytes, excluding its keys and values. */
+export const REQUEST_BYTES = 256;
+/**
+ * How often a router tells a client that a late request or its reply is still crossing the link to a node. It
+ * is less than half of the shortest attempt of a client.
+ */
+export const PROGRESS_NOTICE_MS = 200;
 
 /**
  * The state of a request in the router.
@@ -44,6 +62,8 @@ export type ForwardState = 'joined' | 'held' | 'queued' | 'sent' | 'done';
  * several clients' gets of the same key.
  */
 export interface ForwardOwner {
+  /** The number of requests that are open on the recipient's stream. Absent if it is not a stream. */
+  readonly openCount?: number;
   /** Delivers a reply to the request `forward`. The recipient passes it on under the client's request id. */
   answer(forward: ForwardedRequest, reply: Reply): void;
   /**
@@ -125,6 +145,48 @@ export interface ForwardedRequest {
   ownsBuffers: boolean;
   /** The router's span, if the request is sampled and has not been answered yet. Null otherwise. */
   span: RequestSpan | null;
+}
+
+/** Returns the time in ms that the router gives a request with this `timeLeftMs`. */
+export function timeoutOf(timeLeftMs: number): number {
+  return Math.min(timeLeftMs > 0 ? timeLeftMs : REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX);
+}
+
+/** Creates the router's tracking record for a request that is admitted at `now`, after waiting `queuedMs`. */
+export function createForward(
+  owner: ForwardOwner | null,
+  request: Request,
+  partition: number,
+  now: number,
+  queuedMs = 0,
+): ForwardedRequest {
+  const timeMs = timeoutOf(request.timeLeftMs);
+  return {
+    owner,
+    clientRequestId: request.id,
+    user: request.userId ?? NO_USER,
+    request,
+    partition,
+    bytes: REQUEST_BYTES + requestMemoryBytes(request),
+    receivedAt: now - queuedMs,
+    sentAt: 0,
+    hasNodeReplied: false,
+    isTimed: request.timed === true,
+    deadline: now + timeMs,
+    replyDeadline: now + timeMs,
+    sendDeadline: now + timeMs - Math.min(REPLY_MARGIN_MS, timeMs / 10),
+    state: 'held',
+    node: '',
+    epoch: 0,
+    attempts: 0,
+    credits: 0,
+    sharedKey: null,
+    isInFlight: false,
+    sharedGet: null,
+    slowNode: '',
+    ownsBuffers: false,
+    span: null,
+  };
 }
 
 /** Returns whether the request is a get that is routed to a copy of a salted key. */

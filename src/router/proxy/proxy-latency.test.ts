@@ -6,8 +6,7 @@ import { type Cause, emptyStages, type StageTimes } from '../../common/latency/i
 import { silentLog } from '../../common/log.ts';
 import type { Topology } from '../../common/topology.ts';
 import { type Reply, toTiming } from '../../wire/protocol/index.ts';
-import { failureReply } from './forwarded-request.ts';
-import { createForward } from './proxy.ts';
+import { createForward, failureReply } from './forwarded-request.ts';
 import { ProxyLatency } from './proxy-latency.ts';
 
 const open = (stalls = pausedDuring()) => new ProxyLatency('r1', 100, stalls, silentLog);

@@ -82,6 +82,12 @@ export class ProxyLatency {
     }
   }
 
+  /** Returns whether a request that is answered at `now` may belong in the slow-request log. */
+  isSlow(receivedAt: number, now: number): boolean {
+    this.stalls.poll(now);
+    return now - this.stalls.waitedSince(receivedAt) >= this.#thresholdMs;
+  }
+
   /**
    * Records a request that is answered at `now`. Completes the timing in `reply` if the client asked for it,
    * and otherwise removes it.
@@ -91,12 +97,12 @@ export class ProxyLatency {
     const fromNode = reply.timing ?? null;
     reply.timing = null;
     if (request.watch) return;
-    this.stalls.poll(now);
+    const isSlow = this.isSlow(receivedAt, now);
     const operation = calledOperation(request);
     const calls = reply.values?.values.length ?? countCalls(request);
     if (!reply.failure)
       this.requests.record(operation, calls, countCoalescedDeletes(request), now - receivedAt);
-    if (!isTimed && now - this.stalls.waitedSince(receivedAt) < this.#thresholdMs) return;
+    if (!isTimed && !isSlow) return;
     const measured = this.#measure(forward, fromNode, Boolean(reply.failure), now);
     if (isTimed) {
       reply.timing = toTiming(this.#explain(measured, now));

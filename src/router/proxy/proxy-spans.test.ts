@@ -3,13 +3,14 @@ import { get } from '../../../test/support/fixtures/router.ts';
 import { systemClock } from '../../common/clock.ts';
 import { KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { Tracer } from '../../common/tracer.ts';
-import { createForward } from './proxy.ts';
+import { createForward } from './forwarded-request.ts';
 import { ProxySpans } from './proxy-spans.ts';
 
 /** Returns the span of a get that is admitted at 1,000, after waiting 150 ms. */
 function spanOf(keyspace: string) {
   const forward = createForward(null, { ...get(1, 3), keyspace }, 3, 1_000, 150);
-  new ProxySpans(new Tracer({ followsParent: true, ratio: 1 }, () => {}), systemClock).begin(forward);
+  const spans = new ProxySpans(new Tracer({ followsParent: true, ratio: 1 }, () => {}), systemClock);
+  spans.begin(forward, spans.sample(forward.request)!);
   return forward.span!;
 }
 

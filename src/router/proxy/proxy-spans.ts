@@ -4,8 +4,14 @@
  */
 import type { Clock } from '../../common/clock.ts';
 import { parseTraceParent } from '../../common/trace-parent.ts';
-import type { Tracer } from '../../common/tracer.ts';
-import { describeFailure, describeRequest, isTraceable, type Reply } from '../../wire/protocol/index.ts';
+import type { SpanIdentity, Tracer } from '../../common/tracer.ts';
+import {
+  describeFailure,
+  describeRequest,
+  isTraceable,
+  type Reply,
+  type Request,
+} from '../../wire/protocol/index.ts';
 import type { ForwardedRequest } from './forwarded-request.ts';
 
 /** Samples a router's requests and records their spans. */
@@ -18,11 +24,19 @@ export class ProxySpans {
     this.#clock = clock;
   }
 
-  /** Sets `forward.span` if the request is sampled. The span includes the wait for admission. */
-  begin(forward: ForwardedRequest): void {
+  /** Returns the identity of a request's span, or null if the request is not sampled. */
+  sample(request: Request): SpanIdentity | null {
+    return isTraceable(request) ? this.#tracer.sample(request.traceParent, true) : null;
+  }
+
+  /** Like `sample`, for a plain request, which has no parent. */
+  samplePlain(): SpanIdentity | null {
+    return this.#tracer.sample('', true);
+  }
+
+  /** Sets `forward.span` for a sampled request. The span includes the wait for admission. */
+  begin(forward: ForwardedRequest, identity: SpanIdentity): void {
     const { request } = forward;
-    const identity = isTraceable(request) ? this.#tracer.sample(request.traceParent, true) : null;
-    if (identity === null) return;
     forward.span = describeRequest('router', request, identity, forward.receivedAt);
     request.traceParent = identity.traceParent;
     // The router's span has the links, so the node's span need not repeat them.

@@ -1,31 +1,33 @@
 /**
  * Tracks client requests in a router: admits each request within the limits on count and bytes (guarantee G9)
  * and makes sure that it gets one final reply. `dispatcher.ts` forwards admitted requests to the nodes.
+ * Plain requests take the byte path (plain-path.ts) for as long as nothing unusual happens to them.
  * INVARIANT: every request gets exactly one reply with `end` set, unless its client stream has ended.
  * INVARIANT: a request and its bytes count against the limits until no node can still answer it.
  */
 import { every, systemClock } from '../../common/clock.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { CLIENT_ID_BYTES, REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { CLIENT_ID_BYTES } from '../../common/limits.ts';
 import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
-import { fitsShare, NO_USER, UserUsage } from '../../common/user-shares.ts';
+import type { SpanIdentity } from '../../common/tracer.ts';
 import {
   countCoalescedDeletes,
   type KeyValueHandler,
   namedPartition,
   type Peer,
+  type PlainRequests,
   partitionOfRequest,
   type Reply,
   type ReplyStream,
   type Request,
   type RequestSink,
-  requestMemoryBytes,
 } from '../../wire/protocol/index.ts';
-import { Dispatcher, PROGRESS_NOTICE_MS } from './dispatcher.ts';
+import { ClientStream } from './client-stream.ts';
+import { Dispatcher } from './dispatcher.ts';
 import {
+  createForward,
   type ForwardedRequest,
-  type ForwardOwner,
   failureReply,
   isWrite,
   overloadedReply,
@@ -34,8 +36,9 @@ import {
 import { NodeReach } from './node-reach.ts';
 import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
 import { ProxySpans } from './proxy-spans.ts';
-import { type Bound, type CallKind, RequestCounters } from './request-counters.ts';
+import { type CallKind, RequestCounters } from './request-counters.ts';
 import { RouterListPublisher } from './router-list-publisher.ts';
+import { RouterLoad } from './router-load.ts';
 import { SharedGet, SingleFlight, sharedKey, sharedRequest } from './single-flight.ts';
 
 /**
@@ -44,64 +47,6 @@ import { SharedGet, SingleFlight, sharedKey, sharedRequest } from './single-flig
  */
 const SWEEP_MS = TICK_MS;
 const NOT_READY_RETRY_MS = 200;
-/**
- * A request that could not be sent is failed this many ms before its deadline (at most a tenth of its
- * timeout), so that the error reaches the client before the client times out.
- */
-const REPLY_MARGIN_MS = 50;
-/** Estimated memory overhead of one request in bytes, excluding its keys and values. */
-const REQUEST_BYTES = 256;
-
-/** The router's state for one client stream. A unary call is treated as a stream with one request. */
-class ClientStream implements ForwardOwner {
-  /** The requests that still need their final reply (`end` set), keyed by the client's request id. */
-  readonly open = new Map<number, ForwardedRequest>();
-  readonly #connection: ReplyStream;
-  readonly #scheduleFlush: () => void;
-  /** Replies to this client that have not been sent yet. The next call of `flush` sends them together. */
-  #replies: Reply[] = [];
-  /**
-   * The time at which this client was last sent a progress notice, in monotonic ms. The notice is an empty
-   * message. It tells the client that a late request or its reply is still crossing the link to a node.
-   */
-  #progressSentAt = Number.NEGATIVE_INFINITY;
-
-  constructor(connection: ReplyStream, scheduleFlush: () => void) {
-    this.#connection = connection;
-    this.#scheduleFlush = scheduleFlush;
-  }
-
-  answer(forward: ForwardedRequest, reply: Reply): void {
-    reply.id = forward.clientRequestId;
-    if (reply.end) this.open.delete(forward.clientRequestId);
-    this.queue(reply);
-  }
-
-  onReplaced(replacement: ForwardedRequest): void {
-    this.open.set(replacement.clientRequestId, replacement);
-  }
-
-  reportProgress(now: number): boolean {
-    if (this.#connection.sendProgress === undefined) return false;
-    if (now - this.#progressSentAt >= PROGRESS_NOTICE_MS) {
-      this.#progressSentAt = now;
-      this.#connection.sendProgress();
-    }
-    return true;
-  }
-
-  /** Queues a reply until the next call of `flush`. The reply must already carry the client's request id. */
-  queue(reply: Reply): void {
-    if (this.#replies.length === 0) this.#scheduleFlush();
-    this.#replies.push(reply);
-  }
-
-  flush(): void {
-    const replies = this.#replies;
-    this.#replies = [];
-    this.#connection.reply(replies);
-  }
-}
 
 /** The key-value service of a router. It refuses streams with NOT_READY until it has a topology. */
 export class RequestProxy implements KeyValueHandler {
@@ -116,8 +61,7 @@ export class RequestProxy implements KeyValueHandler {
   readonly #singleFlight = new SingleFlight();
   /** The shared gets in progress. Each is one forwarded request that answers several client gets of a key. */
   readonly #sharedGets = new Set<ForwardedRequest>();
-  /** The number and estimated size of the requests that currently count against the router's limits. */
-  readonly #used = { requests: new UserUsage(), requestBytes: new UserUsage() };
+  readonly #load: RouterLoad;
   #stopSweep: (() => void) | null = null;
   #stopped = false;
   #acceptsWatches = true;
@@ -127,10 +71,15 @@ export class RequestProxy implements KeyValueHandler {
     this.#options = { ...options, clock, limits: { ...PROXY_LIMITS, ...options.limits } };
     this.#spans = options.tracer ? new ProxySpans(options.tracer, clock) : null;
     this.#routerList = new RouterListPublisher(options.id ?? '');
-    this.#dispatcher = new Dispatcher(this.#options, this.counters, this.#reach, {
-      list: () => [[...this.#sharedGets], ...[...this.#streams].map(({ open }) => open.values())],
-      mayQueue: (forward, free) => this.#mayQueue(forward, free),
-      isHalfFull: (forward) => this.#isHalfFull(forward),
+    this.#load = new RouterLoad(this.#options.limits);
+    const shared = {
+      counters: this.counters,
+      reach: this.#reach,
+      load: this.#load,
+      singleFlight: this.#singleFlight,
+    };
+    this.#dispatcher = new Dispatcher(this.#options, shared, {
+      list: () => this.#listOpen(),
       finish: (forward, reply) => this.#finish(forward, reply),
       answer: (forward, reply) => this.#answer(forward, reply),
       endSharedGet: (forward) => this.#endSharedGet(forward),
@@ -140,26 +89,35 @@ export class RequestProxy implements KeyValueHandler {
     });
   }
 
+  #listOpen(): Iterable<ForwardedRequest>[] {
+    const lists: Iterable<ForwardedRequest>[] = [[...this.#sharedGets]];
+    for (const { open } of this.#streams) if (open.size > 0) lists.push(open.values());
+    return lists;
+  }
+
   /**
    * Starts the timer that periodically fails overdue requests, unless it is running. The timer stops itself
    * when no request is open.
    */
   #startSweep(): void {
-    const { clock, latency } = this.#options;
     if (this.#stopped || this.#stopSweep !== null) return;
+    const { clock, latency } = this.#options;
     latency?.stalls.onTick(clock.now(), true);
-    this.#stopSweep = every(clock, SWEEP_MS, () => {
-      this.#dispatcher.sweep(clock.now());
-      const isNeeded = this.#used.requests.total > 0 || this.#sharedGets.size > 0;
-      latency?.stalls.onTick(clock.now(), isNeeded);
-      if (isNeeded) return;
-      this.#stopSweep?.();
-      this.#stopSweep = null;
-    });
+    this.#stopSweep = every(clock, SWEEP_MS, this.#sweep);
   }
 
+  readonly #sweep = (): void => {
+    const { clock, latency } = this.#options;
+    this.#dispatcher.sweep(clock.now());
+    const isNeeded = this.#load.requests > 0 || this.#sharedGets.size > 0;
+    latency?.stalls.onTick(clock.now(), isNeeded);
+    if (isNeeded) return;
+    this.#stopSweep?.();
+    this.#stopSweep = null;
+  };
+
   stats(): ProxyStats {
-    const used = { requests: this.#used.requests.total, requestBytes: this.#used.requestBytes.total };
+    const used = { requests: this.#load.requests, requestBytes: this.#load.bytes };
     return { sessions: this.#streams.size, ...used, ...this.#dispatcher.stats() };
   }
 
@@ -220,6 +178,7 @@ export class RequestProxy implements KeyValueHandler {
     for (const stream of this.#streams) {
       for (const forward of [...stream.open.values()]) this.#finish(forward, stoppingReply());
     }
+    for (const forward of [...this.#sharedGets]) this.#finish(forward, stoppingReply());
     this.#flush();
   }
 
@@ -242,12 +201,14 @@ export class RequestProxy implements KeyValueHandler {
         this.#options.latency?.stalls.poll(now);
         for (const request of requests) {
           if (request.clientId.length === 0) request.clientId = peer.hello.clientId;
-          this.#admit(stream, request, now, queuedMs?.get(request));
+          this.#admit(stream, request, this.#spans?.sample(request) ?? null, now, queuedMs?.get(request));
         }
         this.#dispatcher.flush(now);
       },
+      onPlainRequests: (requests) => this.#onPlainRequests(stream, requests),
       onCancels: (ids) => {
         for (const id of ids) {
+          if (!stream.open.has(id)) this.#dispatcher.plain.handOverFrom(stream);
           const forward = stream.open.get(id);
           if (forward !== undefined) this.#dispatcher.cancel(forward, 'cancelled by the caller');
         }
@@ -262,6 +223,7 @@ export class RequestProxy implements KeyValueHandler {
       onEnd: () => {
         this.#streams.delete(stream);
         this.#routerList.remove(connection);
+        this.#dispatcher.plain.handOverFrom(stream);
         for (const forward of stream.open.values()) {
           forward.owner = null;
           this.#dispatcher.cancel(forward, 'the caller has disconnected');
@@ -271,7 +233,20 @@ export class RequestProxy implements KeyValueHandler {
     };
   }
 
-  #admit(stream: ClientStream, request: Request, now: number, queuedMs = 0): void {
+  #onPlainRequests(stream: ClientStream, requests: PlainRequests): void {
+    const now = this.#options.clock.now();
+    this.#options.latency?.stalls.poll(now);
+    this.#startSweep();
+    while (requests.next()) {
+      const span = this.#spans?.samplePlain() ?? null;
+      if (span === null && this.#dispatcher.plain.forward(stream, requests, now)) continue;
+      this.#admit(stream, requests.toRequest(), span, now);
+    }
+    this.#dispatcher.flush(now);
+  }
+
+  /** Admits or refuses a request. `span` is null unless the request is sampled. */
+  #admit(stream: ClientStream, request: Request, span: SpanIdentity | null, now: number, queuedMs = 0): void {
     // Only routers may set `sharedReads` and `saltIn`, so the client's values are discarded. The exception is
     // an increment of a sub-counter, for which the client chooses the partition through `saltIn`.
     request.sharedReads = 0;
@@ -282,8 +257,8 @@ export class RequestProxy implements KeyValueHandler {
       return this.#refuse(stream, request, failureReply('INVALID_ARGUMENT', 'not_applied', problem));
     if (request.watch && !this.#acceptsWatches) return this.#refuse(stream, request, stoppingReply());
     const forward = createForward(stream, request, partitionFor(request, partitions), now, queuedMs);
-    this.#spans?.begin(forward);
-    const bound = this.#exceededBound(forward);
+    if (span !== null) this.#spans?.begin(forward, span);
+    const bound = this.#load.exceededBound(forward.user, forward.bytes);
     if (bound !== null) {
       const refusal = overloadedReply(this.counters, bound, 'the router');
       this.#spans?.end(forward, refusal);
@@ -293,41 +268,18 @@ export class RequestProxy implements KeyValueHandler {
     this.#charge(forward);
     const { beside: hedgedId = 0 } = request;
     request.beside = 0;
-    if (request.get && this.#joinSharedGet(forward, hedgedId === 0 ? undefined : stream.open.get(hedgedId)))
-      return;
+    if (request.get) {
+      this.#dispatcher.plain.handOverGetsOf(request.key);
+      if (this.#joinSharedGet(forward, hedgedId === 0 ? undefined : stream.open.get(hedgedId))) return;
+    }
     this.#dispatcher.dispatch(forward);
-  }
-
-  #exceededBound({ user, bytes }: ForwardedRequest): Bound | null {
-    const { requestsMax, requestBytesMax } = this.#options.limits;
-    if (!this.#used.requests.fits(user, 1, requestsMax)) return 'requests';
-    return this.#used.requestBytes.fits(user, bytes, requestBytesMax) ? null : 'bytes';
-  }
-
-  /**
-   * Returns whether an admitted request may enter a queue that has `free` places. The queues keep no counts
-   * per user, so all other requests of the user in this router count as if they were in that queue.
-   */
-  #mayQueue({ user }: ForwardedRequest, free: number): boolean {
-    return fitsShare(user, this.#used.requests.heldBy(user) - 1, free - 1);
-  }
-
-  /** Returns whether the other open requests use half of a limit of the router, or of the request's stream. */
-  #isHalfFull({ owner, bytes }: ForwardedRequest): boolean {
-    const { requestsMax, requestBytesMax, streamRequestsMax } = this.#options.limits;
-    return (
-      2 * (this.#used.requests.total - 1) >= requestsMax ||
-      2 * (this.#used.requestBytes.total - bytes) >= requestBytesMax ||
-      (owner instanceof ClientStream && 2 * (owner.open.size - 1) >= streamRequestsMax)
-    );
   }
 
   /** Counts a request against the limits, and asks the node to time it. */
   #charge({ user, bytes, request }: ForwardedRequest): void {
     this.#startSweep();
     if (this.#options.latency !== undefined) request.timed = true;
-    this.#used.requests.add(user, 1);
-    this.#used.requestBytes.add(user, bytes);
+    this.#load.charge(user, bytes);
   }
 
   #refuse(stream: ClientStream, request: Request, reply: Reply): void {
@@ -339,8 +291,7 @@ export class RequestProxy implements KeyValueHandler {
   #finish(forward: ForwardedRequest, reply: Reply): void {
     this.#answer(forward, reply);
     forward.state = 'done';
-    this.#used.requests.add(forward.user, -1);
-    this.#used.requestBytes.add(forward.user, -forward.bytes);
+    this.#load.release(forward.user, forward.bytes);
     if (forward.sharedKey !== null) this.#endSharedGet(forward);
   }
 
@@ -459,44 +410,6 @@ export function checkForwarded(request: Request, partitions: number): string {
     return `there is no partition ${request.saltIn! - 1}`;
   const anonymous = request.clientId.length !== CLIENT_ID_BYTES && isWrite(request);
   return anonymous ? `a write needs a client id of ${CLIENT_ID_BYTES} bytes` : '';
-}
-
-/** Creates the router's tracking record for a request that is admitted at `now`, after waiting `queuedMs`. */
-export function createForward(
-  owner: ForwardOwner | null,
-  request: Request,
-  partition: number,
-  now: number,
-  queuedMs = 0,
-): ForwardedRequest {
-  const requestedMs = request.timeLeftMs > 0 ? request.timeLeftMs : REQUEST_TIMEOUT_MS;
-  const timeMs = Math.min(requestedMs, REQUEST_TIMEOUT_MS_MAX);
-  return {
-    owner,
-    clientRequestId: request.id,
-    user: request.userId ?? NO_USER,
-    request,
-    partition,
-    bytes: REQUEST_BYTES + requestMemoryBytes(request),
-    receivedAt: now - queuedMs,
-    sentAt: 0,
-    hasNodeReplied: false,
-    isTimed: request.timed === true,
-    deadline: now + timeMs,
-    replyDeadline: now + timeMs,
-    sendDeadline: now + timeMs - Math.min(REPLY_MARGIN_MS, timeMs / 10),
-    state: 'held',
-    node: '',
-    epoch: 0,
-    attempts: 0,
-    credits: 0,
-    sharedKey: null,
-    isInFlight: false,
-    sharedGet: null,
-    slowNode: '',
-    ownsBuffers: false,
-    span: null,
-  };
 }
 
 /**

@@ -34,6 +34,7 @@ function levelsOf(...steps: [now: number, code: ErrorCode, record?: Partial<Node
       onUnsent: ignore,
       onConnectionChange: ignore,
     },
+    plain: { answer: () => false, flushAnswers: ignore, handOver: ignore, handOverSentOn: ignore },
     log: createLog({ process: 'router', level: 'info', destination }),
     record: () => record,
     clock: { ...systemClock, now: () => now },

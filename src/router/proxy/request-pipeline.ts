@@ -8,12 +8,18 @@
  * could apply a sub-counter increment to the home partition, or report keys outside the requested range.
  * INVARIANT: a request is written to a stream only after the node's welcome message. A queued request has not
  * left this process.
+ * INVARIANT: a plain request is sent only while the queue is empty, so it overtakes no other request.
  */
 
 import type { Clock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
-import { COALESCING_PROTOCOL, PROTOCOL_MAX, TRANSACTION_PROTOCOL } from '../../common/protocol-versions.ts';
+import {
+  COALESCING_PROTOCOL,
+  PLAIN_PROTOCOL,
+  PROTOCOL_MAX,
+  TRANSACTION_PROTOCOL,
+} from '../../common/protocol-versions.ts';
 import { type NodeRecord, STOP_ANNOUNCED } from '../../common/topology.ts';
 import { UserUsage } from '../../common/user-shares.ts';
 import { type ConnectionSignals, keepConnected, Outage, type Reconnecting } from '../../wire/dial/index.ts';
@@ -21,6 +27,8 @@ import {
   type Connector,
   describeOlderServer,
   type Hello,
+  type PlainReplies,
+  type PlainRequests,
   type Reply,
   type RequestStream,
   requiredProtocol,
@@ -29,6 +37,7 @@ import {
 } from '../../wire/protocol/index.ts';
 import { type ForwardedRequest, failureReply } from './forwarded-request.ts';
 import type { NodeObservation } from './node-reach.ts';
+import { NO_SLOT, SlotIndex } from './plain-slots.ts';
 import { UserQueues } from './user-queues.ts';
 
 /** Callbacks through which a pipeline reports the progress of its requests and its connection. */
@@ -54,12 +63,28 @@ export interface PipelineEvents {
   onConnectionChange(): void;
 }
 
+/** Callbacks for the requests that are slots of the byte path (plain-path.ts). */
+export interface PlainEvents {
+  /**
+   * Answers a slot's request with the cursor's current reply, which `flushAnswers` sends at the latest. Returns false, and
+   * changes nothing, if the general code must handle the reply.
+   */
+  answer(slot: number, reply: PlainReplies, now: number): boolean;
+  /** Sends the answers that still lie in the cursor's bytes. */
+  flushAnswers(replies: PlainReplies): void;
+  /** Turns a slot into a `ForwardedRequest`, which its pipeline gets through `adopt`. */
+  handOver(slot: number): void;
+  /** Hands over all slots of a pipeline. */
+  handOverSentOn(pipeline: RequestPipeline): void;
+}
+
 interface PipelineOptions {
   readonly node: string;
   readonly address: string;
   readonly connector: Pick<Connector, 'openStream'>;
   readonly hello: Hello;
   readonly events: PipelineEvents;
+  readonly plain: PlainEvents;
   readonly log: Log;
   /** Returns the node's record in the current topology. */
   readonly record: () => NodeRecord | undefined;
@@ -94,7 +119,9 @@ export class RequestPipeline {
   #valueBytesMax = 0;
   /** The requests that were sent and have no final reply yet, by their id on the node's stream. */
   readonly #sent = new Map<number, ForwardedRequest>();
-  /** The number of requests in `#sent` for each user. */
+  /** Likewise, the requests that are slots. */
+  readonly #sentSlots = new SlotIndex();
+  /** The number of requests in `#sent` and `#sentSlots` for each user. */
   #sentByUser = new UserUsage();
   readonly #queue = new UserQueues();
   /** The number of requests waiting in `#queue`, excluding finished ones that have not been removed yet. */
@@ -146,12 +173,12 @@ export class RequestPipeline {
   }
 
   get sent(): number {
-    return this.#sent.size;
+    return this.#sent.size + this.#sentSlots.size;
   }
 
   /** The number of requests that are queued for the node or in flight to it. */
   get load(): number {
-    return this.#queued + this.#sent.size;
+    return this.#queued + this.sent;
   }
 
   /** The reason why the node accepts no requests. Empty while `ready` is true. */
@@ -191,10 +218,49 @@ export class RequestPipeline {
    */
   pump(now: number): void {
     const stream = this.#stream;
-    if (stream === null || this.#goneAway) return;
+    if (stream === null || this.#goneAway || this.#queued === 0) return;
     this.#queue.drain(
       (forward) => this.#sentByUser.fits(forward.user, 1, this.#credit) && this.#send(stream, forward, now),
     );
+  }
+
+  /** Returns whether a plain request of this user can be sent at once, and as it is. */
+  acceptsPlain(user: number): boolean {
+    if (this.#stream?.sendPlain === undefined || this.#protocol < PLAIN_PROTOCOL) return false;
+    if (this.#goneAway || this.#queued > 0) return false;
+    return this.#sentByUser.fits(user, 1, this.#credit) && this.#sentSlots.hasPlaceFor(this.#nextId);
+  }
+
+  /**
+   * Gives the cursor's current request the next id, and sends it. Returns false if the stream takes no more bytes.
+   * Call `acceptsPlain` before, and `trackPlain` after a success.
+   */
+  sendPlain(request: PlainRequests, memoryBytes: number): boolean {
+    request.id = this.#nextId;
+    if (!this.#stream!.sendPlain!(request.bytes, request.start, request.end)) return false;
+    this.#transfers?.recordSent(this.#nextId, memoryBytes);
+    this.#nextId += 1;
+    return true;
+  }
+
+  /** Counts the plain request `id` as in flight, and remembers its slot for the reply. */
+  trackPlain(id: number, slot: number, user: number): void {
+    this.#sentSlots.add(id, slot);
+    this.#sentByUser.add(user, 1);
+  }
+
+  /** Forgets a plain request that has been answered. */
+  endPlain(id: number, user: number): void {
+    this.#sentSlots.delete(id);
+    this.#sentByUser.add(user, -1);
+    this.#transfers?.recordReply(id);
+  }
+
+  /** Takes `forward` in place of the slot with the same request id, which was sent at `sentAt`. */
+  adopt(forward: ForwardedRequest, sentAt: number): void {
+    this.#sentSlots.delete(forward.request.id);
+    forward.node = this.node;
+    this.#markSent(forward, sentAt);
   }
 
   /** Removes the requests that match `predicate` from the queue and returns them. */
@@ -284,14 +350,18 @@ export class RequestPipeline {
     this.#nextId += 1;
     this.#transfers?.recordRequest(request);
     this.#queued -= 1;
-    forward.state = 'sent';
-    forward.sentAt = now;
-    forward.hasNodeReplied = false;
-    forward.attempts += 1;
-    this.#sent.set(id, forward);
+    this.#markSent(forward, now);
     this.#sentByUser.add(forward.user, 1);
     if (forward.credits > 0) stream.credit(id, forward.credits);
     return true;
+  }
+
+  #markSent(forward: ForwardedRequest, sentAt: number): void {
+    forward.state = 'sent';
+    forward.sentAt = sentAt;
+    forward.hasNodeReplied = false;
+    forward.attempts += 1;
+    this.#sent.set(forward.request.id, forward);
   }
 
   #reject(forward: ForwardedRequest, code: ErrorCode, text: string): true {
@@ -308,6 +378,7 @@ export class RequestPipeline {
         this.#onWelcome(stream, welcome);
       },
       onReplies: (replies) => this.#onReplies(replies),
+      onPlainReplies: (replies) => this.#onPlainReplies(replies),
       onGoaway: () => {
         this.#goneAway = true;
         this.#stoppingRun = this.#options.record()?.run ?? null;
@@ -340,25 +411,43 @@ export class RequestPipeline {
   }
 
   #onReplies(replies: Reply[]): void {
-    const { events } = this.#options;
-    for (const reply of replies) {
-      const forward = this.#sent.get(reply.id);
-      if (forward === undefined) continue;
-      this.#transfers?.recordReply(reply.id);
-      forward.hasNodeReplied = true;
-      if (reply.end) {
-        this.#sent.delete(reply.id);
-        this.#sentByUser.add(forward.user, -1);
-      }
-      events.onReply(forward, reply);
+    for (const reply of replies) this.#onReply(reply);
+    this.#afterReplies();
+  }
+
+  #onPlainReplies(replies: PlainReplies): void {
+    const { plain, clock } = this.#options;
+    const now = clock.now();
+    while (replies.next()) {
+      const slot = this.#sentSlots.get(replies.id);
+      if (slot === NO_SLOT || !plain.answer(slot, replies, now)) this.#onReply(replies.toReply());
     }
-    this.pump(this.#options.clock.now());
+    plain.flushAnswers(replies);
+    this.#afterReplies();
+  }
+
+  #onReply(reply: Reply): void {
+    const slot = this.#sentSlots.get(reply.id);
+    if (slot !== NO_SLOT) this.#options.plain.handOver(slot);
+    const forward = this.#sent.get(reply.id);
+    if (forward === undefined) return;
+    this.#transfers?.recordReply(reply.id);
+    forward.hasNodeReplied = true;
+    if (reply.end) {
+      this.#sent.delete(reply.id);
+      this.#sentByUser.add(forward.user, -1);
+    }
+    this.#options.events.onReply(forward, reply);
+  }
+
+  #afterReplies(): void {
+    if (this.#queued > 0) this.pump(this.#options.clock.now());
     this.#closeWhenIdle();
-    events.onRepliesEnd();
+    this.#options.events.onRepliesEnd();
   }
 
   #closeWhenIdle(): void {
-    if (this.#goneAway && this.#sent.size === 0) this.#stream?.close();
+    if (this.#goneAway && this.sent === 0) this.#stream?.close();
   }
 
   #onEnd(error: RingkeepError): void {
@@ -385,11 +474,13 @@ export class RequestPipeline {
   }
 
   #failInFlight(reason: string): void {
+    if (this.#sentSlots.size > 0) this.#options.plain.handOverSentOn(this);
     this.#lastError = reason;
     this.#stream = null;
     this.#transfers = null;
     this.#goneAway = false;
-    const lost = [...this.#sent.values()];
+    // Adopted requests are not in the order in which they were sent.
+    const lost = [...this.#sent.values()].sort((one, other) => one.request.id - other.request.id);
     this.#sent.clear();
     this.#sentByUser = new UserUsage();
     for (const forward of lost) {

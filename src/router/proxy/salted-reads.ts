@@ -6,8 +6,10 @@
  * has the value chosen here, regardless of what the client sent.
  */
 import type { Clock } from '../../common/clock.ts';
+import { SALT_HINT_MS } from '../../common/limits.ts';
 import { chooseSaltedTarget, type Reply, SaltHints, shouldRetryAtHome } from '../../wire/protocol/index.ts';
 import { type ForwardedRequest, targetPartition } from './forwarded-request.ts';
+import { bucketOf } from './key-buckets.ts';
 import type { RequestCounters } from './request-counters.ts';
 import type { RequestPipeline } from './request-pipeline.ts';
 import type { Route, Routing } from './routing.ts';
@@ -26,9 +28,16 @@ export interface SaltedReadsOptions {
 export class SaltedReads {
   readonly #options: SaltedReadsOptions;
   readonly #hints = new SaltHints();
+  /** For each bucket of keys (key-buckets.ts) that has had a hint, the time at which the latest one expires. */
+  readonly #hintedUntil = new Map<number, number>();
 
   constructor(options: SaltedReadsOptions) {
     this.#options = options;
+  }
+
+  /** Returns false if no key in this bucket is known to be salted. */
+  mayHaveKeyIn(bucket: number, now: number): boolean {
+    return this.#hints.size > 0 && now < (this.#hintedUntil.get(bucket) ?? now);
   }
 
   /**
@@ -72,6 +81,7 @@ export class SaltedReads {
     }
     if (value && (this.#hints.size > 0 || value.salts))
       this.#hints.set(sharedKey!, value.salts?.partitions ?? [], now);
+    if (value?.salts) this.#hintedUntil.set(bucketOf(request.key), now + SALT_HINT_MS);
     return true;
   }
 

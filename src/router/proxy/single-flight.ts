@@ -13,11 +13,13 @@ import { combineTraceParents } from '../../common/trace-parent.ts';
 import { NO_USER } from '../../common/user-shares.ts';
 import { LINEARIZABLE_GET, type Reply, type Request } from '../../wire/protocol/index.ts';
 import { copyBuffers, type ForwardedRequest, type ForwardOwner } from './forwarded-request.ts';
+import { bucketOf, KEY_BUCKETS } from './key-buckets.ts';
 
 /** The maximum number of gets of one key that are in flight at a time. Further gets wait and are combined. */
 export const KEY_IN_FLIGHT_MAX = 4;
 
 interface KeyState {
+  readonly bucket: number;
   inFlight: number;
   waiting: ForwardedRequest[];
 }
@@ -37,6 +39,13 @@ export function sharedKey({ get, keyspace, key, attempt, tracked }: Request): st
 /** Tracks, for each key, the number of gets in flight and the gets that are waiting. */
 export class SingleFlight {
   readonly #keys = new Map<string, KeyState>();
+  /** The number of those keys in each bucket. */
+  readonly #keysInBucket = new Int32Array(KEY_BUCKETS);
+
+  /** Returns whether a registered get of some key in this bucket (key-buckets.ts) is in flight. */
+  hasKeyIn(bucket: number): boolean {
+    return this.#keysInBucket[bucket] !== 0;
+  }
 
   /**
    * Registers a get that has a `sharedKey`. Returns true if the get must wait (its state becomes `joined`),
@@ -44,8 +53,11 @@ export class SingleFlight {
    */
   join(forward: ForwardedRequest): boolean {
     const key = this.#keys.get(forward.sharedKey!);
-    if (key === undefined) this.#keys.set(forward.sharedKey!, { inFlight: 1, waiting: [] });
-    else if (key.inFlight < KEY_IN_FLIGHT_MAX) key.inFlight += 1;
+    if (key === undefined) {
+      const bucket = bucketOf(forward.request.key);
+      this.#keys.set(forward.sharedKey!, { bucket, inFlight: 1, waiting: [] });
+      this.#keysInBucket[bucket]! += 1;
+    } else if (key.inFlight < KEY_IN_FLIGHT_MAX) key.inFlight += 1;
     else {
       key.waiting.push(forward);
       forward.state = 'joined';
@@ -68,9 +80,10 @@ export class SingleFlight {
     const key = this.#keys.get(name)!;
     const waiters = key.waiting.filter(({ state }) => state === 'joined');
     key.waiting = [];
-    if (waiters.length === 0) {
-      key.inFlight -= 1;
-      if (key.inFlight === 0) this.#keys.delete(name);
+    if (waiters.length === 0) key.inFlight -= 1;
+    if (key.inFlight === 0) {
+      this.#keys.delete(name);
+      this.#keysInBucket[key.bucket]! -= 1;
     }
     return waiters;
   }

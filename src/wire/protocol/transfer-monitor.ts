@@ -43,11 +43,16 @@ export class TransferMonitor {
 
   /** Records a request that the stream has accepted. Request ids must increase. */
   recordRequest(request: Request): void {
+    this.recordSent(request.id, requestMemoryBytes(request));
+  }
+
+  /** Like `recordRequest`, given the request's id and its `requestMemoryBytes`. */
+  recordSent(id: number, bytes: number): void {
     if (this.#arrivedId === this.#lastSentId) this.#laterBytes = 0;
-    this.#lastSentId = request.id;
-    this.#laterBytes += requestMemoryBytes(request);
+    this.#lastSentId = id;
+    this.#laterBytes += bytes;
     if (this.#laterBytes < UPLOAD_BYTES_MIN) return;
-    this.#uploadEndId = request.id;
+    this.#uploadEndId = id;
     this.#laterBytes = 0;
   }
 

@@ -7,7 +7,7 @@
  */
 import { ByteBuffer } from '../../../src/common/byte-buffer.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
-import { PROGRESS_NOTICE_MS } from '../../../src/router/proxy/dispatcher.ts';
+import { PROGRESS_NOTICE_MS } from '../../../src/router/proxy/forwarded-request.ts';
 import type {
   Connector,
   KeyValueHandler,
@@ -217,6 +217,7 @@ export class RouterChecks {
       },
       replyPlain: (bytes, start, end) => {
         for (const reply of seenReplies.open(bytes, start, end).toReplies()) this.onClientReply(open, reply);
+        this.world.count('router passed an answer on as bytes');
         replyPlainTo(connection, bytes, start, end);
       },
       sendProgress: () => {
