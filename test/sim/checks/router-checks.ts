@@ -339,9 +339,11 @@ export class RouterChecks {
     if (isRouterError) world.count(`router said ${failure.code} ${failure.outcome}`);
   }
 
-  private checkTime({ name, sends, deadline }: TrackedRequest): void {
+  private checkTime({ name, sends, deadline, write, content }: TrackedRequest): void {
     const world: World = this.world;
-    const graceMs = (sends.at(-1)?.repliedAt ?? 0) > deadline ? GRACE_MS : 0;
+    // A plain read also lists the sends of equal reads, so its own last send can be any of them.
+    const lastSends = content !== '' && !write ? sends : sends.slice(-1);
+    const graceMs = lastSends.some(({ repliedAt }) => repliedAt > deadline) ? GRACE_MS : 0;
     const lateMs = world.now - deadline;
     // Virtual time adds up with rounding errors.
     world.check(lateMs < graceMs + SWEEP_MS + 1, () => `${this.router} answers ${name} ${lateMs} ms late`);
