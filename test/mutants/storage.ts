@@ -118,7 +118,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'a value is served regardless of its checksum',
     breaks: ['G8'],
-    edits: [{ in: 'decodeValue', variable: 'actual', to: 'expected' }],
+    edits: [{ in: 'verifyValue', variable: 'actual', to: 'expected' }],
     test: 'reports damage instead of serving a bad value',
   },
   {

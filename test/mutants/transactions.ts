@@ -162,7 +162,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'a new leader says "aborted" before it has decided its first entry',
     breaks: ['G11'],
-    edits: [{ in: 'Coordinator.onAsk', read: 'mark.epoch', to: 'leader.epoch' }],
+    edits: [{ in: 'Coordinator.onAsk', read: 'decidedEpoch', to: 'leader.epoch' }],
     test: 'if a participant asks a new leader that has not decided the commit entry yet',
   },
   // Commits and snapshots match the vote.

@@ -407,7 +407,7 @@ export class WritePath {
    */
   #provideSessionTime(handle: RequestHandle): void {
     const recent =
-      this.#leader.clock - this.#replica.machine.mark.logTime <= this.#host.options.sessionWindowMs / 4;
+      this.#leader.clock - this.#replica.machine.logTime <= this.#host.options.sessionWindowMs / 4;
     if (recent && this.#leader.serving) return this.#sendSessionTime(handle);
     if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
@@ -431,7 +431,7 @@ export class WritePath {
   }
 
   #sendSessionTime(handle: RequestHandle): void {
-    const { logTime } = this.#replica.machine.mark;
+    const { logTime } = this.#replica.machine;
     this.#fail(handle, 'SESSION_TIME', 'not_applied', 'resend with this log time', { logTime });
   }
 
@@ -516,7 +516,7 @@ export class WritePath {
       epoch: result.kind === 'applied' ? result.epoch : this.#leader.epoch,
       version: result.kind === 'applied' ? result.index : result.version,
       durability,
-      logTime: this.#replica.machine.mark.logTime,
+      logTime: this.#replica.machine.logTime,
       duplicate,
       counter: returnsCounter ? narrowBigInt(result.counter!) : 0,
       conditionFailed: result.kind === 'condition',

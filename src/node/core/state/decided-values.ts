@@ -13,9 +13,9 @@ import type { EntryReader } from './entry-reader.ts';
 import {
   type DueKey,
   decodeValue,
+  decodeValueExpiry,
   isBookkeepingKey,
   KEY_PREFIX_BYTES,
-  rowKey,
   type StoredValue,
   storeKey,
   TABLE_VALUES,
@@ -95,10 +95,7 @@ export class DecidedValues {
         return key;
       },
       read: (read) => hooks.read(read),
-      decode: (key, bytes) => {
-        const stored = decodeOrReportDamage(hooks, decodeValue, rowKey(key), bytes);
-        return stored === 'damaged' ? null : (stored?.expiresAt ?? 0);
-      },
+      decode: (key, bytes) => decodeOrReportDamage(hooks, decodeValueExpiry, key, bytes),
       onReadError,
       onRead,
     });

@@ -30,7 +30,15 @@
  * key.
  */
 
-import { asBuffer, copyBytes, NO_BYTES, readU64, writeU32, writeU64 } from '../../../common/bytes.ts';
+import {
+  asBuffer,
+  copyBytes,
+  NO_BYTES,
+  readU32,
+  readU64,
+  writeU32,
+  writeU64,
+} from '../../../common/bytes.ts';
 import { copyWithCrc32c, crc32c, crc32cBetween } from '../../../common/crc32c.ts';
 import { assert } from '../../../common/errors.ts';
 
@@ -313,15 +321,9 @@ export function readValueExpiry(bytes: Uint8Array, at: number): number {
 /** Decodes and verifies a value; throws `DamagedRowError`. `value` is a view on `bytes`. */
 export function decodeValue(row: Uint8Array, bytes: Uint8Array): StoredValue {
   const buffer = asBuffer(bytes);
-  const kind = KINDS[buffer[1] ?? 0];
-  if (buffer.length < VALUE_HEADER_BYTES || buffer[0] !== VALUE_FORMAT || !kind) {
-    throw new DamagedRowError('a value row has no valid header');
-  }
-  const expected = buffer.readUInt32LE(4);
-  const actual = crcOfValue(row, buffer);
-  if (actual !== expected) throw new DamagedRowError('a value row fails its checksum');
+  verifyValue(row, 0, buffer);
   return {
-    kind,
+    kind: KINDS[buffer[1]!] as StoredValue['kind'],
     codec: buffer.readUInt8(2),
     version: readU64(buffer, 8),
     epoch: readU64(buffer, 16),
@@ -344,10 +346,21 @@ export function checksumOf(bytes: Uint8Array): number {
 export const ROW_CHECKSUM_BYTES = 4;
 const NO_CHECKSUM = Buffer.alloc(4);
 
-/** Computes the CRC of a row key and its encoded value, treating the value's checksum field as zero. */
-function crcOfValue(row: Uint8Array, value: Buffer): number {
-  const headerCrc = crc32c(NO_CHECKSUM, crc32cBetween(value, 0, 4, crc32c(row)));
-  return crc32cBetween(value, 8, value.length, headerCrc);
+/** Verifies an encoded value, whose row key is `key` from offset `rowAt` on. Throws `DamagedRowError`. */
+function verifyValue(key: Uint8Array, rowAt: number, value: Uint8Array): void {
+  if (value.length < VALUE_HEADER_BYTES || value[0] !== VALUE_FORMAT || !KINDS[value[1]!])
+    throw new DamagedRowError('a value row has no valid header');
+  // The checksum treats its own field as zero.
+  const headerCrc = crc32c(NO_CHECKSUM, crc32cBetween(value, 0, 4, crc32cBetween(key, rowAt, key.length)));
+  const expected = readU32(value, 4);
+  const actual = crc32cBetween(value, 8, value.length, headerCrc);
+  if (actual !== expected) throw new DamagedRowError('a value row fails its checksum');
+}
+
+/** Verifies the value that is stored under a store key, and returns its expiry time. Throws `DamagedRowError`. */
+export function decodeValueExpiry(key: Uint8Array, bytes: Uint8Array): number {
+  verifyValue(key, KEY_PREFIX_BYTES, bytes);
+  return readValueExpiry(bytes, 0);
 }
 
 /**

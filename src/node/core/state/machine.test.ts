@@ -214,6 +214,16 @@ describe('the state machine', () => {
     expect([bench.results.length, bench.reads]).toEqual([3, 3]);
   });
 
+  it('bounds the size of a batch while the store is stalled, also if one key is overwritten', () => {
+    const value = 'x'.repeat(1024 * 1024);
+    for (let write = 0; write < 12; write++) {
+      bench.append(put('a', value));
+      bench.advance();
+      bench.machine.flushIfLarge();
+    }
+    expect(bench.pendingBatches.map(({ usedBytes }) => usedBytes >> 20)).toEqual([1, 8]);
+  });
+
   it('reports damage instead of serving a bad value', () => {
     bench.append(put('a', 'one'));
     bench.advance();
@@ -226,6 +236,18 @@ describe('the state machine', () => {
     expect(bench.read('a')).toBe('EIO');
     expect(bench.damage).toHaveLength(1);
   });
+});
+
+it('does not store the deduplication table with every few large values', () => {
+  const indexes = new Set<number>();
+  for (let index = 1; index <= 24; index++) {
+    bench.append(put(`k${index}`, 'x'.repeat(16_384)), { lowWater: index });
+    bench.advance();
+    bench.machine.flush();
+    bench.store();
+    indexes.add(bench.machine.checkpointIndex);
+  }
+  expect([...indexes]).toEqual([0, 7, 14, 21]);
 });
 
 it('stores the deduplication table between checkpoints, less often as it grows', () => {

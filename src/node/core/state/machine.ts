@@ -103,6 +103,11 @@ interface Batch {
  */
 const BATCH_ROWS_MIN = 1_024;
 const BATCH_BYTES_MIN = 256 * 1024;
+/**
+ * A batch of this size is submitted even while the store is still writing another. Its buffer would otherwise keep
+ * doubling during a stall of the store. Rewritten values do not count, because `ValueBudget` limits them.
+ */
+const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 
 /**
  * Startup must replay the log from the index at which the dedup table was last stored. To shorten that
@@ -457,6 +462,8 @@ export class Machine {
    * recovery replays missing writes from the WAL.
    */
   flushIfLarge(): void {
+    if (this.#overlay.waitingBytes - this.#rewritten.dirtyBytes >= BATCH_BYTES_MAX)
+      return this.submitDecided();
     const rows = this.#overlay.waitingRows + this.#results.waiting.size;
     if (rows >= BATCH_ROWS_MIN || this.#decided.dirtyBytes >= BATCH_BYTES_MIN) this.flush();
   }

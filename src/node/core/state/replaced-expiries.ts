@@ -18,8 +18,8 @@ export interface ReplacedExpiriesHooks {
   /** Returns the store key of the user key in `[start, end)`. */
   keyOf(bytes: Uint8Array, start: number, end: number): Uint8Array;
   read(read: StoreRead): void;
-  /** Verifies a value that was read, and returns its expiry time. Reports a damaged value, and returns null for it. */
-  decode(key: Uint8Array, bytes: Uint8Array): number | null;
+  /** Returns the expiry time of a value that was read, and reports it if it is damaged. Returns null for an absent key. */
+  decode(key: Uint8Array, bytes: Uint8Array | undefined): number | null | 'damaged';
   onReadError(error: DiskError): void;
   /** Called when the last read of an entry has ended. */
   onRead(): void;
@@ -82,8 +82,8 @@ export class ReplacedExpiries {
         this.release(index);
         return this.#hooks.onReadError(error);
       }
-      const expiresAt = bytes === undefined ? 0 : this.#hooks.decode(value.storeKey, bytes);
-      if (expiresAt === null) return;
+      const expiresAt = this.#hooks.decode(value.storeKey, bytes) ?? 0;
+      if (expiresAt === 'damaged') return;
       // A batch that has finished during the read may be newer than the result.
       if (value.expiresAt === UNKNOWN_EXPIRY) value.expiresAt = expiresAt;
       if (--reads.pendingReads === 0) this.#hooks.onRead();

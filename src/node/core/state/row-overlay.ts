@@ -166,6 +166,11 @@ export class RowOverlay {
     return this.#batches[0]!.rows.liveRows;
   }
 
+  /** The size of the next batch, including the rows that later ones have superseded. */
+  get waitingBytes(): number {
+    return this.#batches[0]!.rows.usedBytes;
+  }
+
   // ---------------------------------------------------------------- lookups
 
   /** Returns a key's newest unwritten value: null if it is deleted, and undefined if the store has its state. */

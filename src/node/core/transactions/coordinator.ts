@@ -397,7 +397,7 @@ export class Coordinator {
     const { epoch } = parseTransactionId(id);
     // Until its first entry is decided, a leader may not have decided a predecessor's `commit`. And a deposed
     // leader knows nothing about the transactions of its successors.
-    if (machine.mark.epoch !== leader.epoch || epoch > leader.epoch) return;
+    if (machine.decidedEpoch !== leader.epoch || epoch > leader.epoch) return;
     const isPending = this.#running.has(id) || machine.transactions.decisions.has(id);
     // Only a state that began with a salvage, or with another replica's snapshot, can lack a decision.
     if (isPending || meta.baseIndex === 0)

@@ -77,7 +77,7 @@ export class Transactions implements LockedReads {
    */
   get mayGetUnconfirmed(): boolean {
     const { leader, replica } = this.#context;
-    return replica.machine.mark.epoch === leader.epoch && leader.hasQuorumContact();
+    return replica.machine.decidedEpoch === leader.epoch && leader.hasQuorumContact();
   }
 
   #refuse(handle: RequestHandle, code: 'VERSION_MISMATCH' | 'COUNTER_SALTED'): void {
