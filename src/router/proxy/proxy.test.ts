@@ -14,7 +14,9 @@ import {
 } from '../../../test/support/fixtures/router.ts';
 import { receiptReply } from '../../../test/support/fixtures/wire.ts';
 import { eventually } from '../../../test/support/wait.ts';
+import { ByteBuffer } from '../../common/byte-buffer.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
+import { writePlainRequest } from '../../wire/protocol/plain-requests.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
 import { FORWARDS_MAX } from './forwarded-request.ts';
 
@@ -67,6 +69,20 @@ describe('routing', () => {
     expect(client.replies.get(11)?.receipt?.version).toBe(11);
     expect(n1.sessions[0]?.peer.hello.role).toBe('router');
     for (const { clientId } of n1.requests()) expect(Buffer.from(clientId)).toEqual(CLIENT_ID);
+  });
+
+  it('keeps the order of plain and ordinary requests on real streams, and resends a refused record whole', async () => {
+    const { n1, n2, client } = await start((request) => refusal(request, { leader: 'n2', epoch: 2 }));
+    const requests = [1, 2, 3, 4].map((id) => put(id, 0, { clientId: CLIENT_ID }));
+    for (const request of requests) {
+      const record = new ByteBuffer();
+      if (request.id === 2) client.session.send(request);
+      else if (writePlainRequest(record, request)) client.session.sendPlain!(record.bytes, 0, record.length);
+    }
+    for (const { id } of requests) expect((await replyTo(client, id)).receipt?.version).toBe(id);
+    const valuesOf = (seen: Request[]) => seen.map((request) => `${request.put!.value}`);
+    for (const node of [n1, n2]) expect(valuesOf(node.requests())).toEqual(valuesOf(requests));
+    expect(router.proxy.stats()).toMatchObject({ requests: 0, requestBytes: 0 });
   });
 
   it('sends the reads of a read view to the node that holds it, regardless of the leader', async () => {
