@@ -417,7 +417,7 @@ class NodeShell {
     const arriving = this.#peers.pollArriving();
     this.#runner.run(({ condition }) => {
       condition.cpuMs = (user + system) / 1_000;
-      for (const peer of arriving) condition.onReceived(peer, []);
+      for (const peer of arriving) condition.onReceived(peer, 0);
     });
   }
 

@@ -3,11 +3,13 @@
  * cluster ends at one of its servers, so this covers all traffic, including that of clients in other
  * processes. Handshakes and pings happen at a lower layer and are not intercepted.
  */
+import { NO_BYTES } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
 import {
   type AdminHandler,
   deliverPlainRequests,
   type Peer,
+  type PeerPush,
   PlainRequests,
   type ReplyStream,
   type RequestSink,
@@ -35,6 +37,17 @@ function proxyThrough<T extends object>(send: Send, target: () => T | undefined)
           const copy = Buffer.from(bytes.subarray(start, end));
           send(() => replyPlainTo(target() as ReplyStream, copy, 0, copy.length));
         };
+      if (name === 'push')
+        return ((messages, records) => {
+          const { bytes = NO_BYTES, length = 0 } = records ?? {};
+          const copy = { bytes: Buffer.from(bytes.subarray(0, length)), length };
+          const kept = [...messages];
+          let isAccepted = true;
+          send(() => {
+            isAccepted = (target() as PeerPush).push(kept, copy);
+          });
+          return isAccepted;
+        }) satisfies PeerPush['push'];
       if (name === 'onPlainRequests')
         return ({ bytes, end, limit }: PlainRequests) => {
           const copy = Buffer.from(bytes.subarray(end, limit));

@@ -4,11 +4,12 @@ import { imports } from './imports.ts';
 import type { Targets } from './target.ts';
 import { rows, tokens, values } from './values.ts';
 import { resealedWal, wal } from './wal.ts';
-import { logEntries, messages, requests } from './wire.ts';
+import { logEntries, messages, peerRecords, requests } from './wire.ts';
 
 export const TARGETS: Targets = {
   requests,
   messages,
+  'peer-records': peerRecords,
   entries: logEntries,
   values,
   rows,

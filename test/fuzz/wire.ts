@@ -6,6 +6,7 @@
 import { fileURLToPath } from 'node:url';
 import { loadSync } from '@grpc/proto-loader';
 import fc from 'fast-check';
+import { ByteBuffer } from '../../src/common/byte-buffer.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { createHandle } from '../../src/node/core/open-requests.ts';
@@ -19,9 +20,16 @@ import { services } from '../../src/wire/codecs/services.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
 import { partitionOfRequest } from '../../src/wire/protocol/index.ts';
-import type { Hello, Request } from '../../src/wire/protocol/messages.ts';
+import type { Hello, PeerMessage, Request } from '../../src/wire/protocol/messages.ts';
+import { PeerRecords, writePeerRecord } from '../../src/wire/protocol/peer-records.ts';
 import { entries, plainEntries } from '../support/generators/entry-arbitraries.ts';
-import { failure, peerMessage, reply, request } from '../support/generators/wire-arbitraries.ts';
+import {
+  failure,
+  peerMessage,
+  recordablePeerMessage,
+  reply,
+  request,
+} from '../support/generators/wire-arbitraries.ts';
 import { expectPlainEntryDecodes } from '../support/plain-entries.ts';
 import { oneOf, type Target } from './target.ts';
 
@@ -214,6 +222,26 @@ export const messages = oneOf([
   },
   ...everyMethod(),
 ]);
+
+function toPeerRecords(sent: readonly PeerMessage[]): Buffer {
+  const out = new ByteBuffer();
+  for (const message of sent) writePeerRecord(out, message, message);
+  return out.bytes.subarray(0, out.length);
+}
+
+/** A frame of peer records. */
+export const peerRecords: Target = {
+  samples: () =>
+    draw(fc.array(recordablePeerMessage, { minLength: 1, maxLength: 3 }), 40)
+      .map(toPeerRecords)
+      .filter(isShort),
+  // Whatever is accepted is a valid message, which protobuf can carry too.
+  read: (bytes) => {
+    const messages = new PeerRecords().open(bytes, 0, bytes.length).toMessages();
+    toPeerRecords(messages);
+    peerBatch.deserialize(peerBatch.serialize({ welcome: null, failure: null, messages }));
+  },
+};
 
 /** The log entries that followers receive, and that WAL payloads contain. */
 export const logEntries: Target = {

@@ -6,7 +6,7 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
   {
     name: 'quiescent replicas miss the idle heartbeat',
     breaks: [13],
-    edits: [{ in: 'NodeCore.tick', variable: 'drivers', to: 'this.#awakeDrivers()' }],
+    edits: [{ in: 'NodeCore.tick', variable: 'drivers', to: 'this.#driversOf(awake)' }],
     test: 'sends one heartbeat to each follower with every beat',
   },
   {

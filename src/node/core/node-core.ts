@@ -10,26 +10,29 @@ import { hexId } from '../../common/random.ts';
 import { IDLE_HEARTBEAT_MS } from '../../common/ticks.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
 import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
-import type {
-  PeerMessage,
-  Prepare,
-  Receipt,
-  ReplicaReport,
-  Reply,
-  Seal,
-  SealReply,
+import {
+  type PeerBody,
+  type PeerMessage,
+  type PeerRecords,
+  type Prepare,
+  type Receipt,
+  type ReplicaReport,
+  type Reply,
+  type Seal,
+  type SealReply,
+  toPeerMessage,
 } from '../../wire/protocol/index.ts';
 import type { WalAppend } from '../wal/index.ts';
 import { ClientRequests } from './client-requests.ts';
-import { ConditionMeter } from './condition/index.ts';
+import { ConditionMeter, payloadBytes } from './condition/index.ts';
 import { DiskStatus } from './disk-status.ts';
 import {
   ClusterClock,
   type CoreEvent,
+  EffectLists,
   type Effects,
   type Host,
   type NodeCoreOptions,
-  type PeerBody,
   PeerProtocols,
   type ReplyEffect,
   type RequestHandle,
@@ -39,6 +42,7 @@ import {
 import { HotKeyFinder, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
+import { PartitionSet } from './partition-set.ts';
 import { ReadLimiter, ReadViews, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
@@ -94,7 +98,11 @@ export class NodeCore implements Host {
   applyBehind = false;
   dedupFull = false;
   dedupShareBytes = Number.POSITIVE_INFINITY;
-  #effects: Effects = emptyEffects();
+  #effects = new EffectLists();
+  /** The effects that `takeEffects` has last returned. */
+  #takenEffects = new EffectLists();
+  /** The address of the message that is being sent. */
+  readonly #address = { partition: 0, from: '', to: '', epoch: 0 };
   /** The LSN of the last record appended to the WAL, which may not be durable yet. */
   #lastLsn = 0;
   #nextGenerationOffset = 1;
@@ -118,18 +126,15 @@ export class NodeCore implements Host {
   #admitted = false;
   /** Undelivered messages between replicas that are both on this node. */
   #localMessages: PeerMessage[] = [];
-  /**
-   * The partitions whose replicas have pending work for `ReplicaDriver.flush`. The set is replaced instead of
-   * cleared, because V8 allocates the new hash table of a long-lived set in its old heap generation.
-   */
-  #dirty = new Set<number>();
+  /** The partitions whose replicas have pending work for `ReplicaDriver.flush`. */
+  readonly #dirty = new PartitionSet();
   /** The partitions that have WAL records waiting for an fsync. */
-  #awaitingDurable = new Set<number>();
+  readonly #awaitingDurable = new PartitionSet();
   /**
    * The partitions whose replicas receive every timer tick, because they are not quiescent or had activity
    * since the last tick.
    */
-  #awake = new Set<number>();
+  readonly #awake = new PartitionSet();
   readonly #pressure = new MemoryPressure();
   readonly #reads = new StoreReadQueue(STORE_READS_MAX, (read) => this.store(read));
   readonly #walReads = new ReadLimiter(WAL_READS_MAX);
@@ -219,8 +224,8 @@ export class NodeCore implements Host {
     if (this.isIdleHeartbeatTick)
       this.#nextIdleHeartbeatAt = this.now + IDLE_HEARTBEAT_MS - IDLE_HEARTBEAT_SLACK_MS;
     this.clock.tick(this.isIdleHeartbeatTick);
-    const drivers = this.isIdleHeartbeatTick ? [...this.replicas.drivers.values()] : this.#awakeDrivers();
-    this.#awake = new Set();
+    const awake = this.#awake.take();
+    const drivers = this.isIdleHeartbeatTick ? [...this.replicas.drivers.values()] : this.#driversOf(awake);
     for (const driver of drivers) {
       driver.tick();
       if (!driver.isQuiescent) this.#awake.add(driver.replica.partition);
@@ -245,8 +250,13 @@ export class NodeCore implements Host {
     for (const partition of this.replicas.byPartition.keys()) this.markDirty(partition);
   }
 
-  #awakeDrivers(): ReplicaDriver[] {
-    return [...this.#awake].flatMap((partition) => this.replicas.drivers.get(partition) ?? []);
+  #driversOf(partitions: readonly number[]): ReplicaDriver[] {
+    const drivers: ReplicaDriver[] = [];
+    for (const partition of partitions) {
+      const driver = this.replicas.drivers.get(partition);
+      if (driver !== undefined) drivers.push(driver);
+    }
+    return drivers;
   }
 
   /** Handles a new connection to the peer `node`. Messages sent to it earlier may have been lost. */
@@ -264,7 +274,7 @@ export class NodeCore implements Host {
   }
 
   onPeerMessages(node: string, messages: readonly PeerMessage[]): void {
-    this.condition.onReceived(node, messages);
+    this.condition.onReceived(node, payloadBytes(messages));
     for (const message of messages) {
       if (message.body === 'ping') this.condition.onPing(node, message.ping!);
       else if (message.body === 'pong') this.condition.onPong(node, message.pong!);
@@ -272,6 +282,17 @@ export class NodeCore implements Host {
       else if (message.body === 'clockReply') this.clock.onReply(node, message.clockReply!);
       else if (this.#admitted) this.#onReplicaMessage(node, message);
     }
+  }
+
+  /** Like `onPeerMessages`, for the records behind a cursor. */
+  onPeerRecords(node: string, records: PeerRecords): void {
+    let entryBytes = 0;
+    while (records.next()) {
+      const { message } = records;
+      entryBytes += message.append?.packedEntries?.length ?? 0;
+      if (this.#admitted) this.replicas.drivers.get(message.partition)?.onMessage(node, message);
+    }
+    this.condition.onReceived(node, entryBytes);
   }
 
   #onReplicaMessage(node: string, message: PeerMessage): void {
@@ -285,7 +306,7 @@ export class NodeCore implements Host {
   }
 
   relay(node: string, message: PeerMessage): void {
-    this.#effects.peers.push({ node, message });
+    this.#effects.queueFor(node).add(message, message);
   }
 
   /**
@@ -350,9 +371,7 @@ export class NodeCore implements Host {
     if (lsn > this.durableLsn) this.condition.onDurable(lsn < this.#lastLsn);
     this.durableLsn = lsn;
     if (this.replicas.pendingDrops.length > 0) this.#effects.reports.push(...this.replicas.onDurable());
-    const awaiting = this.#awaitingDurable;
-    this.#awaitingDurable = new Set();
-    for (const partition of awaiting) {
+    for (const partition of this.#awaitingDurable.take()) {
       const driver = this.replicas.drivers.get(partition);
       driver?.onDurable();
       if (driver?.replica.awaitsDurable) this.#awaitingDurable.add(partition);
@@ -382,7 +401,7 @@ export class NodeCore implements Host {
 
   /**
    * Does the pending work of all replicas that have some, and returns the effects that have accumulated since
-   * the last call.
+   * the last call. They are valid until the next call.
    */
   takeEffects(): Effects {
     this.#flushReplicas();
@@ -392,7 +411,9 @@ export class NodeCore implements Host {
     }
     this.condition.endTurn(this);
     const effects = this.#effects;
-    this.#effects = emptyEffects();
+    this.#effects = this.#takenEffects;
+    this.#effects.clear();
+    this.#takenEffects = effects;
     return effects;
   }
 
@@ -403,14 +424,13 @@ export class NodeCore implements Host {
       // Replicas that take turns can need a round for each entry of their backlogs.
       const turns = this.valueBudget.grantedTurns - turnsBefore;
       assert(round < 1_000 + turns, 'flushing the dirty replicas terminates');
-      const partitions = this.#dirty;
-      this.#dirty = new Set();
-      for (const partition of partitions) {
+      for (const partition of this.#dirty.take()) {
         const driver = this.replicas.drivers.get(partition);
-        driver?.flush();
-        if (driver?.isQuiescent === false) this.#awake.add(partition);
-        const report = driver?.takeReport(this.now, this.replicas.drivers.size);
-        if (report) this.#effects.reports.push(report);
+        if (driver === undefined) continue;
+        driver.flush();
+        if (!this.#awake.has(partition) && !driver.isQuiescent) this.#awake.add(partition);
+        const report = driver.mayHaveReport ? driver.takeReport(this.now, this.replicas.drivers.size) : null;
+        if (report !== null) this.#effects.reports.push(report);
       }
       this.#deliverLocalMessages();
     }
@@ -584,9 +604,13 @@ export class NodeCore implements Host {
   }
 
   send(partition: number, epoch: number, from: string, to: ReplicaName, body: PeerBody): void {
-    const message = { partition, epoch, from, to: to.id, ...body };
-    if (to.node === this.options.nodeId) this.#localMessages.push(message);
-    else this.#effects.peers.push({ node: to.node, message });
+    const address = this.#address;
+    address.partition = partition;
+    address.from = from;
+    address.to = to.id;
+    address.epoch = epoch;
+    if (to.node === this.options.nodeId) this.#localMessages.push(toPeerMessage(address, body));
+    else this.#effects.queueFor(to.node).add(address, body);
   }
 
   /**
@@ -677,21 +701,4 @@ export class NodeCore implements Host {
   sendReceipt(slot: number): void {
     this.#effects.receipts.push(slot);
   }
-}
-
-/** Returns an empty set of effects. */
-function emptyEffects(): Effects {
-  return {
-    wal: [],
-    walReads: [],
-    walFloors: null,
-    store: [],
-    peers: [],
-    sealReplies: [],
-    reports: [],
-    replies: [],
-    receipts: [],
-    events: [],
-    topologyChanged: null,
-  };
 }

@@ -155,21 +155,24 @@ export class ReplicaDriver {
     else this.#localReads.read(handle, key, get);
   }
 
-  /** Dispatches a message from another replica to the responsible component. */
+  /** Dispatches a message from another replica to the responsible component. The caller may reuse a record's message. */
   onMessage(node: string, message: PeerMessage): void {
     const { replica, follower, leadership } = this;
     if (!replica.usable || this.#isLeftBehind || message.to !== replica.meta.replica) return;
     const { epoch } = message;
-    const from = { id: message.from, node };
     const epochLeadership = leadership?.leader.epoch === epoch ? leadership : null;
+    if (message.body === 'appendReply') {
+      if (epochLeadership?.leader.onAppendReply(message.from, message.appendReply!))
+        epochLeadership.writes.acknowledgeFsynced(node);
+      return;
+    }
+    const { currentLeader } = replica;
+    const isFromLeader = currentLeader?.id === message.from && currentLeader.node === node;
+    const from = isFromLeader ? currentLeader : { id: message.from, node };
     switch (message.body) {
       case 'append':
         assert(epochLeadership === null, 'one leader per epoch');
         return follower.onAppend(from, epoch, message.append!);
-      case 'appendReply':
-        if (epochLeadership?.leader.onAppendReply(from.id, message.appendReply!))
-          epochLeadership.writes.acknowledgeFsynced(node);
-        return;
       case 'confirm':
         return follower.onConfirm(from, epoch, message.confirm!);
       case 'confirmReply':
@@ -201,6 +204,7 @@ export class ReplicaDriver {
   /** Handles a newer topology record of the partition, which still includes this replica. */
   onRecord(record: PartitionRecord): void {
     this.replica.record = record;
+    this.replica.isReportDue = true;
     this.replica.markDirty();
     if (!this.replica.usable) return;
     const { meta } = this.replica;
@@ -236,6 +240,7 @@ export class ReplicaDriver {
   tick(): void {
     const { replica } = this;
     const { now } = replica.host;
+    replica.isReportDue = true;
     replica.logTime.read();
     if (replica.usable && now >= this.#nextStoreFlushAt && replica.machine.flush())
       this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
@@ -260,28 +265,31 @@ export class ReplicaDriver {
    * serves waiting reads, and sends entries and replies to other replicas.
    */
   flush(): void {
-    const { replica } = this;
+    const { replica, follower } = this;
     if (!replica.usable) return;
     if (this.#jump?.advance()) this.#endJump(this.#jump);
     if (!replica.usable) return;
-    this.follower.flushSeal();
-    this.#tryLead();
+    follower.flushSeal();
+    // A replica that follows a leader of its promised epoch cannot lead in that epoch.
+    if (this.leadership === null && replica.currentLeader === null) this.#tryLead();
     const { decidedIndex } = replica.machine;
     replica.decide();
-    if (replica.hasReads) {
-      this.leadership?.readIndex.serve();
-      this.#localReads.serve();
-      this.#quorumReads.serve();
-      this.#quorumReads.flush();
-    }
+    if (replica.hasReads) this.#serveReads();
     this.leadership?.transactions.flush();
     this.leadership?.leader.flush();
     if (replica.hasReads) {
       this.leadership?.readIndex.flush();
       if (replica.machine.decidedIndex > decidedIndex) this.leadership?.watches.serve();
     }
-    this.follower.flush();
+    follower.flush();
     if (replica.hasReads) this.#gets.flush();
+  }
+
+  #serveReads(): void {
+    this.leadership?.readIndex.serve();
+    this.#localReads.serve();
+    this.#quorumReads.serve();
+    this.#quorumReads.flush();
   }
 
   #onDecided(entry: Entry, result: WriteResult | null): void {
@@ -337,6 +345,7 @@ export class ReplicaDriver {
     this.leadership = new Leadership(replica, record, this.#shared, this.#keptWrites);
     this.#keptWrites = null;
     replica.leaderRole = this.leadership.leader;
+    replica.isReportDue = true;
     replica.event('info', 'leader_started', { epoch: record.epoch });
   }
 
@@ -378,12 +387,19 @@ export class ReplicaDriver {
     return buildReport(this.replica, this.leadership?.leader);
   }
 
+  /** False if `takeReport` need not be called. A paused leader or one with learners reports the progress of other replicas. */
+  get mayHaveReport(): boolean {
+    const leader = this.leadership?.leader;
+    return this.replica.isReportDue || (leader !== undefined && (leader.isPaused || leader.hasLearners));
+  }
+
   /**
    * Returns a report for the controller if the replica's status has changed or a periodic report is due, and
    * null otherwise. `replicas` is the number of replicas on this node.
    */
   takeReport(now: number, replicas: number): ReplicaReport | null {
     const last = this.#lastReport;
+    this.replica.isReportDue = false;
     if (last === null || !hasSameStatus(last.report, this.replica, this.leadership?.leader))
       this.#repeats = 0;
     else if (now - last.at < Math.max(REPORT_INTERVAL_MS, replicas * REPORT_MS_PER_REPLICA)) return null;
@@ -431,8 +447,8 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
 
 /**
  * Returns true if the fields that must be reported to the controller immediately are unchanged since the
- * report `last`. Changes of log indexes alone wait for the periodic report. This function runs after every
- * event of a replica, so it compares the fields directly instead of building a new report.
+ * report `last`. Changes of log indexes alone wait for the periodic report. This function runs after most
+ * ticks, so it compares the fields directly instead of building a new report.
  */
 function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | undefined): boolean {
   const { meta } = replica;

@@ -14,12 +14,13 @@ import type { Topology } from '../../common/topology.ts';
 import type {
   EndSink,
   Peer,
-  PeerMessage,
   PeerPush,
+  PeerRecords,
   ReplicaReport,
   ReplyStream,
   RequestSink,
   SealReply,
+  SubscribeHandlers,
 } from '../../wire/protocol/index.ts';
 import type { CoreEvent, Effects, NodeCore, StoreEffect } from '../core/index.ts';
 import type { Store } from '../store/index.ts';
@@ -41,6 +42,10 @@ export interface RunnerOutputs {
   walDamaged(problem: string): void;
   /** Reports a fatal error of the node. It is called at most once. */
   failed(error: Error): void;
+}
+
+function onDurable(core: NodeCore, lsn: number): void {
+  core.onDurable(lsn);
 }
 
 /** Runs one node core in real time and performs its I/O. */
@@ -69,6 +74,8 @@ export class CoreRunner {
   #isWalFull = false;
   #isSpaceLow = false;
   #isBelowFloor = false;
+  /** The wall clock minus the monotonic clock. The wall clock is read only for the first event of a turn. */
+  #wallOffsetMs = 0;
   #scheduled = false;
   #stopped = false;
   #ticker: Ticker | null = null;
@@ -94,18 +101,25 @@ export class CoreRunner {
     this.#wal = wal;
   }
 
-  /** Feeds one event to the core. The resulting effects are executed at the end of this event loop turn. */
-  run(event: (core: NodeCore) => void): void {
+  /**
+   * Feeds one event to the core. The resulting effects are executed at the end of this event loop turn. A frequent event
+   * passes its data as `argument`, so that it needs no closure.
+   */
+  run(event: (core: NodeCore) => void): void;
+  run<Argument>(event: (core: NodeCore, argument: Argument) => void, argument: Argument): void;
+  run(event: (core: NodeCore, argument?: unknown) => void, argument?: unknown): void {
     if (this.#stopped) return;
     try {
-      this.core.advanceClock(performance.now(), this.#wallClock());
-      event(this.core);
+      const now = performance.now();
+      if (!this.#scheduled) this.#wallOffsetMs = this.#wallClock() - now;
+      this.core.advanceClock(now, Math.round(now + this.#wallOffsetMs));
+      event(this.core, argument);
     } catch (error) {
       return this.fail(error);
     }
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => this.#flushEffects());
+    setImmediate(this.#flushEffects);
   }
 
   /**
@@ -184,20 +198,24 @@ export class CoreRunner {
     };
   }
 
-  /** Returns a callback that feeds the messages received from `node` to the core. */
-  receiveFrom(node: string): (messages: PeerMessage[]) => void {
-    return (messages) =>
-      this.run((core) => {
-        this.spans?.follower.onReceived(messages, core.now);
-        core.onPeerMessages(node, messages);
-      });
+  /** Returns the handlers that feed what is received from `node` to the core. */
+  receiveFrom(node: string): Pick<SubscribeHandlers, 'onMessages' | 'onRecords'> {
+    const onRecords = (core: NodeCore, records: PeerRecords): void => core.onPeerRecords(node, records);
+    return {
+      onMessages: (messages) =>
+        this.run((core) => {
+          this.spans?.follower.onReceived(messages, core.now);
+          core.onPeerMessages(node, messages);
+        }),
+      onRecords: (records) => this.run(onRecords, records),
+    };
   }
 
   readonly walListener: WalListener = {
     durable: (lsn) => {
       // Before `attachWal` is called, only the damage repair at startup writes to the WAL. The core did not
       // append those records, so it is not notified of them.
-      if (this.#wal !== null) this.run((core) => core.onDurable(lsn));
+      if (this.#wal !== null) this.run(onDurable, lsn);
     },
     progressed: () => {
       if (this.#wal !== null) this.run((core) => core.condition.onDurable(true));
@@ -248,7 +266,7 @@ export class CoreRunner {
     this.#ticker?.stop();
   }
 
-  #flushEffects(): void {
+  readonly #flushEffects = (): void => {
     this.#scheduled = false;
     if (this.#stopped) return;
     try {
@@ -258,7 +276,7 @@ export class CoreRunner {
     } catch (error) {
       this.fail(error);
     }
-  }
+  };
 
   #perform(effects: Effects): void {
     const wal = this.#wal;
@@ -290,13 +308,7 @@ export class CoreRunner {
   #sendPeers(peers: Effects['peers']): void {
     if (peers.length === 0) return;
     this.spans?.follower.onSent(peers);
-    const batches = new Map<string, PeerMessage[]>();
-    for (const { node, message } of peers) {
-      const batch = batches.get(node);
-      if (batch === undefined) batches.set(node, [message]);
-      else batch.push(message);
-    }
-    for (const [node, batch] of batches) this.peers.get(node)?.push(batch);
+    for (const { node, messages, records } of peers) this.peers.get(node)?.push(messages, records);
   }
 
   #performStore(effect: StoreEffect): void {

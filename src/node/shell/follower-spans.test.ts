@@ -17,7 +17,9 @@ function setUp() {
     spans.onReceived([{ partition: 0, epoch, append } as PeerMessage], now);
   };
   const reply = (epoch: number, matchIndex: number, success = true) =>
-    spans.onSent([{ message: { partition: 0, epoch, appendReply: { success, matchIndex } } as PeerMessage }]);
+    spans.onSent([
+      { toMessages: () => [{ partition: 0, epoch, appendReply: { success, matchIndex } } as PeerMessage] },
+    ]);
   return { recorded, receive, reply };
 }
 

@@ -41,9 +41,9 @@ export class FollowerSpans {
   }
 
   /** Records the spans of the entries that these outgoing messages acknowledge. */
-  onSent(peers: readonly { readonly message: PeerMessage }[]): void {
+  onSent(peers: readonly { toMessages(): PeerMessage[] }[]): void {
     if (this.#pending.size === 0) return;
-    for (const { message } of peers) {
+    for (const message of peers.flatMap((queue) => queue.toMessages())) {
       const { partition, epoch, appendReply } = message;
       const pending = appendReply?.success ? this.#pending.get(partition) : undefined;
       if (pending === undefined || pending.epoch > epoch) continue;

@@ -80,7 +80,7 @@ export class PeerLinks {
           log.info('peer_link_up', { peer: node, address, protocol });
           runner.run((core) => core.setPeerProtocol(node, protocol));
         },
-        onMessages: runner.receiveFrom(node),
+        ...runner.receiveFrom(node),
         onEnd: (error) => {
           if (isAuthError(error)) log.error('peer_refused', { peer: node, address, error });
           else if (outage.shouldWarn(performance.now(), error, this.#running.has(node)))

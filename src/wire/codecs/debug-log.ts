@@ -12,6 +12,8 @@ import { textOf } from '../../common/text.ts';
 import type { MessageCodec } from './protobuf.ts';
 
 const debug = debuglog('ringkeep-wire');
+/** True if messages are logged. Only protobuf messages can be, so a stream should then convert its records. */
+export const logsMessages: boolean = debug.enabled;
 const ONE_LINE = { depth: null, compact: true, breakLength: Number.POSITIVE_INFINITY, maxStringLength: 200 };
 
 /**

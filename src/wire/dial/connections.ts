@@ -32,6 +32,7 @@ import {
   type NodeMessage,
   type NodePart,
   type OpenOptions,
+  PeerRecords,
   PlainReplies,
   PlainRequests,
   PUSH_SEND_BYTES_MAX,
@@ -39,6 +40,7 @@ import {
   type RequestStream,
   type RequestStreamHandlers,
   STREAM_SEND_BYTES_MAX,
+  type SubscribeHandlers,
   sizeOfNodePart,
   sizeOfRequest,
   type Welcome,
@@ -73,7 +75,7 @@ interface SendOptions<Item, Message>
 class Connection<Item = never> {
   /** The time from opening the connection until the welcome, in ms. 0 before the welcome. */
   handshakeMs = 0;
-  /** Receives the plain records of a request stream. */
+  /** Receives the records of a request stream or a replication stream. */
   protected onRecords?(bytes: Buffer, start: number, end: number): void;
   readonly #openedAt = performance.now();
   readonly #address: string;
@@ -85,6 +87,7 @@ class Connection<Item = never> {
   #call: Call<StreamName> | undefined;
   #outbox: Outbox<Item> | undefined;
   #welcomed = false;
+  #carriesRecords = false;
   #ended = false;
 
   constructor(
@@ -163,7 +166,7 @@ class Connection<Item = never> {
 
   /** True if the handshake has shown that both the server and the transport accept plain records. */
   get carriesRecords(): boolean {
-    return this.#outbox!.recordWriter !== null;
+    return this.#carriesRecords;
   }
 
   /** Works like `send` for plain records, if the connection carries them. */
@@ -240,8 +243,10 @@ class Connection<Item = never> {
   #handleWelcome(welcome: Welcome): void {
     const mismatch = checkWelcome(welcome, this.#hello);
     if (mismatch !== undefined) return this.#end(mismatch);
-    if (this.onRecords !== undefined && welcome.protocol >= PLAIN_PROTOCOL)
-      this.#outbox!.recordWriter = this.#call!.recordWriter;
+    const { recordWriter } = this.#call!;
+    this.#carriesRecords =
+      this.onRecords !== undefined && welcome.protocol >= PLAIN_PROTOCOL && recordWriter !== null;
+    if (this.#carriesRecords && this.#outbox !== undefined) this.#outbox.recordWriter = recordWriter;
     this.markWelcomed();
     this.#handlers.onWelcome?.(welcome);
   }
@@ -340,6 +345,37 @@ class RequestConnection extends Connection<RequestItem> implements RequestStream
     }
     if (end > start) deliverPlainReplies(this.#handlers, receivedReplies.open(bytes, start, end));
     receivedReplies.close();
+  }
+}
+
+/** The caller's end of Replication.Subscribe. */
+class PeerConnection extends Connection {
+  readonly #handlers: SubscribeHandlers;
+  readonly #records = new PeerRecords();
+
+  constructor(
+    credentials: Credentials | null,
+    address: string,
+    hello: Hello,
+    handlers: SubscribeHandlers,
+    options?: OpenOptions,
+  ) {
+    super(credentials, address, hello, handlers, options);
+    this.#handlers = handlers;
+    this.openServerStream('subscribe', ({ messages }) => {
+      if (messages.length > 0) handlers.onMessages(messages);
+    });
+  }
+
+  protected override onRecords(bytes: Buffer, start: number, end: number): void {
+    if (!this.carriesRecords) return this.refuse('peer records that the handshake did not allow');
+    try {
+      this.#records.open(bytes, start, end);
+    } catch (cause) {
+      return this.refuse('a malformed peer record', cause);
+    }
+    if (this.#handlers.onRecords !== undefined) this.#handlers.onRecords(this.#records);
+    else if (end > start) this.#handlers.onMessages(this.#records.toMessages());
   }
 }
 
@@ -443,12 +479,7 @@ export function createConnector(credentials: Credentials | null): Connector {
     },
 
     subscribePeer(address, hello, handlers, options) {
-      return new Connection(credentials, address, hello, handlers, options).openServerStream(
-        'subscribe',
-        ({ messages }) => {
-          if (messages.length > 0) handlers.onMessages(messages);
-        },
-      );
+      return new PeerConnection(credentials, address, hello, handlers, options);
     },
   };
 }

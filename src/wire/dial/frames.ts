@@ -7,10 +7,10 @@
  *   caller   preface of the method, 24 bytes of ASCII | frames
  *   server   the same preface                         | frames
  *   frame    u32 BE length | message
- *            u32 BE 0x80000000 + length | plain requests or plain replies, one after the other
+ *            u32 BE 0x80000000 + length | records, one after the other
  *
- * Only a request stream of protocol 8 or later has frames of records (protocol/plain-requests.ts and
- * plain-replies.ts), and only after its handshake.
+ * Only request streams (protocol/plain-requests.ts and plain-replies.ts) and replication streams (peer-records.ts) of
+ * protocol 8 or later have frames of records, and only after their handshake.
  * The length 0xffffffff marks a ping, which has no message. A server answers a ping with a ping.
  * A preface is as long as the HTTP/2 preface and ends like an HTTP/1 request, so a server that does not know
  * it refuses it immediately.

@@ -9,6 +9,7 @@
  * INVARIANT: after a handler that announces a stream (`onWelcome`, `onStream` and the like), exactly one
  * `onEnd` follows, whichever side ended the stream, and no handler is called after it.
  */
+import type { ByteBuffer } from '../../common/byte-buffer.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { AdminCaller, AdminHandlerFor } from './admin-calls.ts';
@@ -24,6 +25,7 @@ import type {
   Request,
   Welcome,
 } from './messages.ts';
+import type { PeerRecords } from './peer-records.ts';
 import type { PlainReplies } from './plain-replies.ts';
 import type { PlainRequests } from './plain-requests.ts';
 
@@ -175,6 +177,11 @@ export interface Attachment {
 export interface SubscribeHandlers extends EndHandler {
   onWelcome(welcome: Welcome): void;
   onMessages(messages: PeerMessage[]): void;
+  /**
+   * Receives messages that arrived as records. The cursor is valid only during the call. If the handler is absent, they are
+   * converted and passed to `onMessages`.
+   */
+  onRecords?(records: PeerRecords): void;
 }
 
 /** A connection that only receives. */
@@ -385,10 +392,11 @@ export interface ControlHandler {
 
 export interface PeerPush extends StreamHandle {
   /**
-   * Queues either all of the messages or none.
+   * Sends the peer records (peer-records.ts), which are copied before the call returns, and then the messages: either all
+   * of them or none. If the subscriber cannot receive records, the stream converts them.
    * @returns false if the byte limit is reached or the stream has ended
    */
-  push(messages: PeerMessage[]): boolean;
+  push(messages: PeerMessage[], records?: Pick<ByteBuffer, 'bytes' | 'length'>): boolean;
 }
 export interface ReplicationHandler {
   /** @throws RingkeepError to refuse the subscriber */

@@ -36,7 +36,8 @@
  *         Also PeerMessage.ping and pong, which nodes send only to peers of this version; and Heartbeat.condition,
  *         NodeRecord.avoided, MoveSettings.ignore_sick_nodes and MovesReply.avoids_sick_nodes,
  *         which earlier versions ignore
- *         Also Append.packed_entries, which is unpacked for older peers
+ *         Also Append.packed_entries, which is unpacked for older peers; and peer records (peer-records.ts) on a
+ *         framed replication stream, which are converted for older peers
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *

@@ -1,10 +1,19 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { IDENTITY, listen } from '../../../test/support/fixtures/wire.ts';
 import { eventually } from '../../../test/support/wait.ts';
+import { ByteBuffer } from '../../common/byte-buffer.ts';
 import type { RingkeepError } from '../../common/errors.ts';
+import { packEntries, unpackEntries } from '../../common/packed-entries.ts';
 import type { Topology } from '../../common/topology.ts';
 import { grpcConnector } from '../dial/connections.ts';
-import type { AttachOpening, ControlPush, Peer, PeerPush, TopologyPush } from '../protocol/contract.ts';
+import type {
+  AttachOpening,
+  ControlPush,
+  Peer,
+  PeerPush,
+  SubscribeHandlers,
+  TopologyPush,
+} from '../protocol/contract.ts';
 import { makeHello } from '../protocol/handshake.ts';
 import type {
   ControllerMessage,
@@ -13,6 +22,7 @@ import type {
   ReplicaReport,
   Welcome,
 } from '../protocol/messages.ts';
+import { emptyAppend, writePeerRecord } from '../protocol/peer-records.ts';
 import type { WireServer } from './server.ts';
 
 const cleanups: (() => unknown)[] = [];
@@ -351,6 +361,64 @@ describe('Subscribe', () => {
       expect(got[1]).toMatchObject({ body: 'append', partition: 2 });
     },
   );
+
+  async function subscribed(protocolMax: number) {
+    const pushes: PeerPush[] = [];
+    const onSubscribe = (_: Peer, push: PeerPush) => {
+      pushes.push(push);
+      return { onEnd: () => {} };
+    };
+    const server = stopLater(await listen({ replication: { onSubscribe } }));
+    const got: [form: string, message: PeerMessage][] = [];
+    const errors: RingkeepError[] = [];
+    const handlers: SubscribeHandlers = {
+      onWelcome: () => {},
+      onMessages: (messages) => messages.forEach((message) => void got.push(['message', message])),
+      onRecords: (records) => records.toMessages().forEach((message) => void got.push(['record', message])),
+      onEnd: (error) => errors.push(error),
+    };
+    later(grpcConnector.subscribePeer(server.address, { ...NODE, protocolMax }, handlers));
+    await eventually('the subscription', () => pushes.length === 1);
+    return { push: pushes[0]!, got, errors };
+  }
+
+  function writeAppendRecord(records: ByteBuffer, partition: number): void {
+    const packedEntries = packEntries([Buffer.alloc(3_000, partition)]);
+    const address = { partition, from: 'r1', to: 'r2', epoch: 4 };
+    writePeerRecord(records, address, { body: 'append', append: { ...emptyAppend(), packedEntries } });
+  }
+
+  it.each([
+    [8, 'record'],
+    [7, 'message'],
+    [4, 'message'],
+  ])('gives a subscriber of version %i each record as a %s, in order and intact', async (protocol, form) => {
+    const { push, got } = await subscribed(protocol);
+    const records = new ByteBuffer();
+    // Together the records exceed the subscriber's read buffer, so later ones overwrite earlier ones there.
+    const partitions = Array.from({ length: 200 }, (_, at) => at);
+    for (let at = 0; at < partitions.length; at += 2) {
+      records.clear();
+      writeAppendRecord(records, at);
+      expect(push.push([append(at + 1, Buffer.alloc(3_000, at + 1))], records)).toBe(true);
+    }
+    await eventually('all of them', () => got.length === partitions.length);
+    const seen = got.map(([arrivedAs, { partition, append }]) => {
+      const [entry] = arrivedAs === 'record' ? unpackEntries(append!.packedEntries!) : append!.entries;
+      return [arrivedAs, partition, Buffer.alloc(3_000, partition).equals(entry!)];
+    });
+    expect(seen).toEqual(partitions.map((at) => [at % 2 === 0 ? form : 'message', at, true]));
+  });
+
+  it('ends at a malformed record, and delivers nothing of its frame', async () => {
+    const { push, got, errors } = await subscribed(8);
+    const records = new ByteBuffer();
+    writeAppendRecord(records, 1);
+    records.append(Buffer.alloc(40, 9));
+    push.push([], records);
+    await eventually('the end', () => errors.length === 1);
+    expect([errors[0]!.message, got]).toEqual([expect.stringContaining('a malformed peer record'), []]);
+  });
 
   it('coalesces pushed messages, and refuses a whole push beyond its bound', async () => {
     const pushes: PeerPush[] = [];

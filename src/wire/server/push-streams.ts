@@ -8,8 +8,9 @@
  * is disconnected instead, and reconnects to get the full topology.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
+import { PLAIN_PROTOCOL, PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import { stripAccess, type Topology } from '../../common/topology.ts';
+import { logsMessages } from '../codecs/index.ts';
 import {
   type AttachSink,
   type ControlHandler,
@@ -21,6 +22,8 @@ import {
   type Peer,
   type PeerBatch,
   type PeerMessage,
+  type PeerPush,
+  PeerRecords,
   type ReplicationHandler,
   type StreamHandle,
   sizeOfControllerPart,
@@ -54,13 +57,23 @@ export function serveSubscribe(
   stream.acceptReceiveOnlyCaller((peer, welcome) => {
     stream.writeWelcome(welcome);
     const isOlder = peer.protocol < PROTOCOL_MAX;
-    const push = (messages: PeerMessage[]): boolean => {
-      // The byte limit is checked once per call, so that either all messages are queued or none.
-      if (stream.ended || stream.bufferedBytes > context.limits.peerBytesMax) return false;
+    const { outbox } = stream;
+    if (peer.protocol >= PLAIN_PROTOCOL && !logsMessages) outbox.recordWriter = call.recordWriter ?? null;
+    const cursor = new PeerRecords();
+    const queue = (messages: readonly PeerMessage[]): void => {
       for (const message of messages) {
         const downgraded = isOlder ? downgradeMessage(peer.protocol, message) : message;
-        if (downgraded !== null) stream.outbox.push(downgraded);
+        if (downgraded !== null) outbox.push(downgraded);
       }
+    };
+    const push: PeerPush['push'] = (messages, records) => {
+      // The byte limit is checked once per call, so that either all messages are queued or none.
+      if (stream.ended || stream.bufferedBytes > context.limits.peerBytesMax) return false;
+      if (records !== undefined && records.length > 0) {
+        if (outbox.recordWriter !== null) outbox.pushRecords(records.bytes, 0, records.length);
+        else queue(cursor.open(records.bytes, 0, records.length).toMessages());
+      }
+      queue(messages);
       return true;
     };
     return handler.onSubscribe(peer, Object.assign(stream, { push }));

@@ -5,23 +5,34 @@
  */
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import { unpackEntries } from '../../../src/common/packed-entries.ts';
+import { PLAIN_PROTOCOL } from '../../../src/common/protocol-versions.ts';
+import { PeerQueue } from '../../../src/node/core/host/peer-queue.ts';
 import type { PeerMessage } from '../../../src/wire/protocol/messages.ts';
 import { sizeOfPeerMessage } from '../../../src/wire/protocol/sizes.ts';
+import { downgradeMessage } from '../../../src/wire/protocol/versions.ts';
 import type { Connection, Network } from '../network.ts';
+
+/** What a link delivers at once: peer records, and then messages. */
+export interface PeerPacket {
+  readonly records: Uint8Array;
+  readonly messages: readonly PeerMessage[];
+}
 
 /** The node's end of a link. */
 export interface PeerEnd {
   readonly id: string;
   /** The process runs (it may be paused). */
   readonly running: boolean;
+  /** The highest protocol version of the process. */
+  readonly protocol: number;
   peerConnected(node: string): void;
-  peerMessages(node: string, messages: readonly PeerMessage[]): void;
+  peerMessages(node: string, packet: PeerPacket): void;
 }
 
 interface Link {
   readonly from: PeerEnd;
   readonly to: PeerEnd;
-  connection: Connection<readonly PeerMessage[], never> | null;
+  connection: Connection<PeerPacket, never> | null;
   dialing: boolean;
 }
 
@@ -30,6 +41,7 @@ export class PeerLinks {
   private readonly network: Network;
   private readonly links = new Map<string, Link>();
   private readonly ends: PeerEnd[] = [];
+  private readonly datagram = new PeerQueue('');
 
   constructor(network: Network) {
     this.network = network;
@@ -58,24 +70,38 @@ export class PeerLinks {
     }
   }
 
-  /** Sends a batch; it is lost while the link is down. */
-  send(from: string, to: string, messages: readonly PeerMessage[]): void {
+  /** Sends the content of a queue, which equals `messages`. It is lost while the link is down. */
+  send(from: string, queue: PeerQueue, messages: readonly PeerMessage[]): void {
+    const to = queue.node;
     const link = this.links.get(`${from}>${to}`);
     if (link === undefined) return;
-    const copies = messages.map(copyMessage);
     if (!this.network.profile.datagrams) {
-      const sized = this.network.isLimited(from, to) ? copies : [];
+      const sized = this.network.isLimited(from, to) ? messages : [];
       link.connection?.sendRight(
-        copies,
+        this.pack(link, queue),
         sized.reduce((bytes, message) => bytes + sizeOfPeerMessage(message), 0),
       );
       return;
     }
-    for (const message of copies) {
+    for (const message of messages) {
       this.network.datagram(from, to, () => {
-        if (link.to.running) link.to.peerMessages(from, [copyMessage(message)]);
+        if (!link.to.running) return;
+        this.datagram.clear();
+        this.datagram.add(message, message);
+        link.to.peerMessages(from, this.pack(link, this.datagram));
       });
     }
+  }
+
+  /** Copies a queue. If either end is old, it gets neither records nor packed entries, as on a real stream. */
+  private pack({ from, to }: Link, queue: PeerQueue): PeerPacket {
+    const { bytes, length } = queue.records;
+    if (Math.min(from.protocol, to.protocol) >= PLAIN_PROTOCOL) {
+      if (length > 0) this.network.world.count('packets with peer records');
+      return { records: Buffer.from(bytes.subarray(0, length)), messages: queue.messages.map(copyMessage) };
+    }
+    const messages = queue.toMessages().map((message) => downgradeMessage(PLAIN_PROTOCOL - 1, message)!);
+    return { records: NO_BYTES, messages: messages.map(copyMessage) };
   }
 
   private dial(link: Link): void {
@@ -97,17 +123,17 @@ export class PeerLinks {
       return;
     }
     link.dialing = false;
-    const connection: Connection<readonly PeerMessage[], never> = this.network.connect(
+    const connection: Connection<PeerPacket, never> = this.network.connect(
       from.id,
       to.id,
       { message: () => {}, closed: () => this.closed(link, connection) },
-      { message: (messages) => to.peerMessages(from.id, messages), closed: () => {} },
+      { message: (packet) => to.peerMessages(from.id, packet), closed: () => {} },
     );
     link.connection = connection;
     from.peerConnected(to.id);
   }
 
-  private closed(link: Link, connection: Connection<readonly PeerMessage[], never>): void {
+  private closed(link: Link, connection: Connection<PeerPacket, never>): void {
     if (link.connection === connection) link.connection = null;
     this.dial(link);
   }

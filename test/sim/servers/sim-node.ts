@@ -19,7 +19,8 @@ import { readCheckpointIndex } from '../../../src/node/core/state/recovery.ts';
 import type { Wal } from '../../../src/node/wal/contract.ts';
 import { type OpenedWal, type OpenWalOptions, openWal } from '../../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
-import type { PeerMessage, Reply, Request } from '../../../src/wire/protocol/messages.ts';
+import type { Reply, Request } from '../../../src/wire/protocol/messages.ts';
+import { PeerRecords } from '../../../src/wire/protocol/peer-records.ts';
 import { asPlainRequest, takePlainReceipt } from '../../support/plain-records.ts';
 import { recordsOf } from '../../support/wal-records.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
@@ -30,7 +31,7 @@ import type { ControlLinks, ToNode } from './control-links.ts';
 import { buildHeartbeat } from './heartbeat.ts';
 import { NodeStore } from './node-store.ts';
 import { NodeSessions } from './node-streams.ts';
-import { describeMessage, type PeerLinks } from './peer-links.ts';
+import { describeMessage, type PeerLinks, type PeerPacket } from './peer-links.ts';
 import { buildRegister, type NodePlacement } from './register.ts';
 import { type DirectoryDeps, SimDirectory, WAL_DIRECTORY } from './sim-directory.ts';
 
@@ -81,6 +82,7 @@ export class SimNode {
   private readonly deps: NodeDeps;
   /** The highest protocol version of this process, as reported to the controller. */
   protocol = 0;
+  private readonly peerRecords = new PeerRecords();
   private startId = 0;
   private startedAt = 0;
   private inbox: (() => void)[] = [];
@@ -277,10 +279,16 @@ export class SimNode {
     });
   }
 
-  peerMessages(node: string, messages: readonly PeerMessage[]): void {
+  peerMessages(node: string, { records, messages }: PeerPacket): void {
     this.dispatch((core) => {
       core.protocols.set(node, PROTOCOL_MAX);
-      core.onPeerMessages(node, messages);
+      if (records.length > 0) {
+        const readBuffer = Buffer.from(records);
+        core.onPeerRecords(node, this.peerRecords.open(readBuffer, 0, readBuffer.length));
+        // As in production, the next read overwrites the buffer.
+        readBuffer.fill(0xee);
+      }
+      if (messages.length > 0) core.onPeerMessages(node, messages);
     });
   }
 
@@ -604,18 +612,15 @@ export class SimNode {
 
   private sendPeers(sent: Effects['peers']): void {
     const { invariants, clients, peers, world } = this.deps;
-    const batches = new Map<string, PeerMessage[]>();
-    for (const { node, message } of sent) {
-      invariants.onSent(this.id, message);
-      clients.transactions.onSent(message);
-      world.count(`peer ${message.body}`);
-      const batch = batches.get(node);
-      if (batch === undefined) batches.set(node, [message]);
-      else batch.push(message);
-    }
-    for (const [node, batch] of batches) {
-      world.trace(`${this.id} -> ${node}: ${batch.map(describeMessage).join(', ')}`);
-      peers.send(this.id, node, batch);
+    for (const queue of sent) {
+      const messages = queue.toMessages();
+      for (const message of messages) {
+        invariants.onSent(this.id, message);
+        clients.transactions.onSent(message);
+        world.count(`peer ${message.body}`);
+      }
+      world.trace(`${this.id} -> ${queue.node}: ${messages.map(describeMessage).join(', ')}`);
+      peers.send(this.id, queue, messages);
     }
   }
 }

@@ -1,5 +1,6 @@
 /** Arbitrary messages (fast-check) for the property tests of the wire codecs. */
 import fc from 'fast-check';
+import { PARTITIONS_MAX } from '../../../src/common/limits.ts';
 import type {
   AckName,
   BatchItem,
@@ -558,3 +559,27 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     }),
   }),
 );
+
+const replicaId = fc.oneof(
+  fc.constantFrom('n1.i.1.a', 'n1.i.1.b'),
+  fc.string({ maxLength: 255, size: 'max' }),
+);
+
+/** The messages that a peer record can express. */
+export const recordablePeerMessage: fc.Arbitrary<PeerMessage> = fc
+  .tuple(
+    fc.record({
+      partition: fc.oneof(fc.nat(2), fc.nat(PARTITIONS_MAX - 1)),
+      from: replicaId,
+      to: replicaId,
+      epoch: uint64,
+    }),
+    peerMessage.filter(({ body }) => ['append', 'appendReply', 'confirm', 'confirmReply'].includes(body)),
+    fc.boolean(),
+  )
+  .map(([address, { relayed: _, append, appendReply, ...rest }, readsStale]) => ({
+    ...rest,
+    ...address,
+    ...(append && { append: { ...append, entries: [], voters: [], previousVoters: [], traces: [] } }),
+    ...(appendReply && { appendReply: { ...appendReply, readsStale } }),
+  }));

@@ -6,11 +6,14 @@ import { Rate, Window } from './windows.ts';
 /** The shortest round trip is remembered for one to two such periods, so a lasting change of route becomes normal. */
 const NORMAL_PERIOD_MS = 3_600_000;
 
-/** Returns the bytes of the entries or rows in a message. Other messages are too small to fill a link. */
-function payloadBytes({ append, snapshotChunk }: PeerMessage): number {
-  let bytes = append?.packedEntries?.length ?? 0;
-  const parts = append?.entries ?? snapshotChunk?.values;
-  if (parts !== undefined) for (const part of parts) bytes += part.length;
+/** Returns the bytes of the entries and rows in messages. Other messages are too small to fill a link. */
+export function payloadBytes(messages: readonly PeerMessage[]): number {
+  let bytes = 0;
+  for (const { append, snapshotChunk } of messages) {
+    bytes += append?.packedEntries?.length ?? 0;
+    const parts = append?.entries ?? snapshotChunk?.values;
+    if (parts !== undefined) for (const part of parts) bytes += part.length;
+  }
   return bytes;
 }
 
@@ -31,14 +34,14 @@ export class LinkMeter {
     this.#node = node;
     this.#clock = clock;
     this.#periodEndsAt = clock.read(now) + NORMAL_PERIOD_MS;
-    this.onReceived(now, []);
+    this.onReceived(now, 0);
   }
 
-  /** Notes that something has arrived: these messages, or a part of a large one. */
-  onReceived(now: number, messages: readonly PeerMessage[]): void {
+  /** Notes that something has arrived, with this many bytes of entries and rows. */
+  onReceived(now: number, bytes: number): void {
     this.#heard.time = this.#clock.read(now);
     this.#heard.now = now;
-    for (const message of messages) this.#receivedBytes += payloadBytes(message);
+    this.#receivedBytes += bytes;
   }
 
   onRoundTrip(tookMs: number): void {

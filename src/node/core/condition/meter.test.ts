@@ -202,7 +202,7 @@ describe('a link', () => {
   it('is not silent while a large message arrives', () => {
     const node = new Node();
     node.run(1_920);
-    node.meter.onReceived('n2', []);
+    node.meter.onReceived('n2', 0);
     expect(node.run(240).links.map(({ silentMs }) => silentMs)).toEqual([240, 2_160]);
   });
 });

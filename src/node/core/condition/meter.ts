@@ -90,9 +90,9 @@ export class ConditionMeter {
     this.#disk.onDurable(this.#node.now, hasMore);
   }
 
-  /** Notes that messages have arrived from `peer`. The list is empty if only a part of a large one has. */
-  onReceived(peer: string, messages: readonly PeerMessage[]): void {
-    this.#links.get(peer)?.onReceived(this.#node.now, messages);
+  /** Notes that messages have arrived from `peer`, or a part of a large one. `bytes` is their `payloadBytes`. */
+  onReceived(peer: string, bytes: number): void {
+    this.#links.get(peer)?.onReceived(this.#node.now, bytes);
   }
 
   onPing(peer: string, ping: Ping): void {

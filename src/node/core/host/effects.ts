@@ -9,9 +9,10 @@
 
 import type { Topology } from '../../../common/topology.ts';
 import type { DiskError } from '../../../disk/disk.ts';
-import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../../wire/protocol/index.ts';
+import type { ReplicaReport, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend, WalEntry, WantedEntries } from '../../wal/index.ts';
 import type { StoreEffect } from '../state/index.ts';
+import type { PeerQueue } from './peer-queue.ts';
 import type { RequestHandle } from './request-handle.ts';
 
 /** A request to read log entries from the WAL because they are no longer in memory. */
@@ -79,7 +80,10 @@ export interface CoreEvent {
   readonly [field: string]: unknown;
 }
 
-/** The effects of one or more events. Each list is in execution order. */
+/**
+ * The effects of one or more events. Each list is in execution order. The next call of `takeEffects` empties the lists
+ * for reuse; only `sealReplies`, `reports` and a peer's `messages` may be kept.
+ */
 export interface Effects {
   readonly wal: WalAppend[];
   readonly walReads: WalReadEffect[];
@@ -93,7 +97,8 @@ export interface Effects {
     readonly wanted?: WantedEntries | undefined;
   } | null;
   readonly store: StoreEffect[];
-  readonly peers: { readonly node: string; readonly message: PeerMessage }[];
+  /** One queue for each node that gets messages. */
+  readonly peers: readonly PeerQueue[];
   readonly sealReplies: SealReply[];
   /** Reports of the state of this node's replicas, to be sent to the controller. */
   readonly reports: ReplicaReport[];

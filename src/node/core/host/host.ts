@@ -4,7 +4,7 @@
  */
 import type { RingkeepError } from '../../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
-import type { PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
+import type { PeerBody, PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
 import type { DiskLedger, DiskReserve, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
 import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
@@ -14,9 +14,6 @@ import type { NodeCoreOptions } from './options.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
 import type { RequestHandle } from './request-handle.ts';
 import type { SlotRequests } from './write-slots.ts';
-
-/** A peer message without the addressing fields, which `Host.send` adds. */
-export type PeerBody = Omit<PeerMessage, 'partition' | 'from' | 'to' | 'epoch'>;
 
 /** The services that a node provides to its replicas. */
 export interface Host {
@@ -84,6 +81,7 @@ export interface Host {
    * (store-queue.ts).
    */
   read(read: StoreRead, isWanted?: () => boolean): void;
+  /** Sends a message to a replica. The caller may reuse the body of an append or an append reply. */
   send(partition: number, epoch: number, from: string, to: ReplicaName, body: PeerBody): void;
   /** Forwards another replica's message to `node`. */
   relay(node: string, message: PeerMessage): void;

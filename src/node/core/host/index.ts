@@ -1,5 +1,6 @@
 /** Defines the contracts between a node and its replicas: options, effects and the `Host` interface. */
 export { ClusterClock, NO_ADDRESS } from './cluster-clock.ts';
+export { EffectLists } from './effect-lists.ts';
 export {
   CORE_EVENTS,
   type CoreEvent,
@@ -7,7 +8,7 @@ export {
   type ReplyEffect,
   type WalReadEffect,
 } from './effects.ts';
-export type { Host, PeerBody } from './host.ts';
+export type { Host } from './host.ts';
 export type { NodeCoreOptions, RestoreInput } from './options.ts';
 export { PeerProtocols } from './peer-protocols.ts';
 export { markAwaitingQuorum, markReplicated, type RequestHandle, timeoutOf } from './request-handle.ts';

@@ -13,13 +13,13 @@ import { asBuffer } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { ENTRY_PREFIX_BYTES, packEntries, packedEntryEnd } from '../../../common/packed-entries.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
-import type {
-  Append,
-  AppendReply,
-  Confirm,
-  Seal,
-  SnapshotChunk,
-  SnapshotOffer,
+import {
+  type Append,
+  type Confirm,
+  emptyAppendReply,
+  type Seal,
+  type SnapshotChunk,
+  type SnapshotOffer,
 } from '../../../wire/protocol/index.ts';
 import {
   type Entry,
@@ -95,6 +95,8 @@ export class Follower {
   /** The time at which the leader reported `#catchUpIndex`. */
   #catchUpReportedAt = Number.NEGATIVE_INFINITY;
   #caughtUpAt = Number.NEGATIVE_INFINITY;
+  /** The body of every append reply, which `Host.send` does not keep. */
+  readonly #replyBody = { body: 'appendReply', appendReply: emptyAppendReply() } as const;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -443,8 +445,7 @@ export class Follower {
   // ---------------------------------------------------------------- replies
 
   #sendRefusal(leader: ReplicaName, epoch: number, sentAt: number): void {
-    if (this.#replica.promiseDurable)
-      this.#send(leader, epoch, { ...this.#buildReply(sentAt), success: false });
+    if (this.#replica.promiseDurable) this.#reply(leader, epoch, sentAt, false, 0);
   }
 
   /**
@@ -459,25 +460,22 @@ export class Follower {
     this.#replica.markDirty();
   }
 
-  #buildReply(sentAt: number, matchIndex = 0): AppendReply {
-    const { meta, machine, host } = this.#replica;
-    return {
-      success: true,
-      matchIndex,
-      promiseEpoch: meta.promiseEpoch,
-      hintIndex: 0,
-      sentAt,
-      appliedIndex: machine.appliedIndex,
-      diskFull: this.#isBlocked || (this.#hasRejected && this.#rejectsWrites),
-      diskState: host.diskReserve.stateAt(host.now),
-      clock: Math.floor(this.#replica.host.now * 1_000),
-      boot: this.#replica.host.options.boot,
-      readsStale: this.#replica.freshness.hasRecentStaleRead(this.#replica.host.now),
-    };
-  }
-
-  #send(leader: ReplicaName, epoch: number, appendReply: AppendReply): void {
-    this.#replica.send(leader, epoch, { body: 'appendReply', appendReply });
+  /** Sends an append reply. `index` is the index that matches if `success` is true, and otherwise the hint. */
+  #reply(leader: ReplicaName, epoch: number, sentAt: number, success: boolean, index: number): void {
+    const { meta, machine, host, freshness } = this.#replica;
+    const reply = this.#replyBody.appendReply;
+    reply.success = success;
+    reply.matchIndex = success ? index : 0;
+    reply.hintIndex = success ? 0 : index;
+    reply.promiseEpoch = meta.promiseEpoch;
+    reply.sentAt = sentAt;
+    reply.appliedIndex = machine.appliedIndex;
+    reply.diskFull = this.#isBlocked || (this.#hasRejected && this.#rejectsWrites);
+    reply.diskState = host.diskReserve.stateAt(host.now);
+    reply.clock = Math.floor(host.now * 1_000);
+    reply.boot = host.options.boot;
+    reply.readsStale = freshness.hasRecentStaleRead(host.now);
+    this.#replica.send(leader, epoch, this.#replyBody);
   }
 
   /**
@@ -507,7 +505,7 @@ export class Follower {
     if (!isFullyDurable && match <= this.#acknowledgedIndex) return;
     this.#ackPending = !isFullyDurable;
     this.#acknowledgedIndex = match;
-    this.#send(replica.currentLeader, replica.meta.promiseEpoch, this.#buildReply(this.#leaderSentAt, match));
+    this.#reply(replica.currentLeader, replica.meta.promiseEpoch, this.#leaderSentAt, true, match);
   }
 
   #flushMismatch(): void {
@@ -515,7 +513,7 @@ export class Follower {
     this.#mismatch = null;
     if (mismatch === null || mismatch.epoch < this.#replica.meta.promiseEpoch) return;
     const { leader, epoch, sentAt, hintIndex } = mismatch;
-    this.#send(leader, epoch, { ...this.#buildReply(sentAt), success: false, hintIndex });
+    this.#reply(leader, epoch, sentAt, false, hintIndex);
   }
 
   #flushConfirms(): void {

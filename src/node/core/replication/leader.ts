@@ -15,8 +15,14 @@ import { QUORUM_LOST_MS } from '../../../common/limits.ts';
 import { EXPIRY_PROTOCOL, QUIESCENCE_PROTOCOL, RENEWAL_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
-import type { AppendReply, PlainRequests, Prepare, SnapshotPull } from '../../../wire/protocol/index.ts';
-import type { Host, PeerBody } from '../host/index.ts';
+import type {
+  AppendReply,
+  PeerBody,
+  PlainRequests,
+  Prepare,
+  SnapshotPull,
+} from '../../../wire/protocol/index.ts';
+import type { Host } from '../host/index.ts';
 import {
   type Ack,
   type Command,
@@ -112,6 +118,10 @@ export class Leader {
 
   get isPaused(): boolean {
     return this.pauseTarget !== '';
+  }
+
+  get hasLearners(): boolean {
+    return this.followers.length > this.voters.followers.length;
   }
 
   /**
@@ -274,6 +284,7 @@ export class Leader {
     log.commitIndex = index;
     if (!this.serving) {
       this.serving = true;
+      this.replica.isReportDue = true;
       this.replica.event('info', 'leader_established', { epoch: this.epoch });
     }
     this.replica.markDirty();
@@ -340,7 +351,7 @@ export class Leader {
 
   /** Returns the ids of the learners that have caught up and could be promoted to voters. */
   caughtUpLearners(): readonly string[] {
-    if (this.followers.length === this.voters.followers.length) return EMPTY;
+    if (!this.hasLearners) return EMPTY;
     const result: string[] = [];
     for (const progress of this.followers) {
       if (progress.isVoter || progress.match + CAUGHT_UP_ENTRIES < this.replica.log.commitIndex) continue;

@@ -8,8 +8,9 @@ import { NO_BYTES } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { packEntries } from '../../../common/packed-entries.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
+import { emptyAppend, type PeerBody } from '../../../wire/protocol/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
-import type { Host, PeerBody } from '../host/index.ts';
+import type { Host } from '../host/index.ts';
 import type { PackedEntries } from '../state/index.ts';
 import { isMove } from '../transfers/index.ts';
 import { findFullQuorum } from './disk-admission.ts';
@@ -59,6 +60,8 @@ export class LogSender {
   readonly #replica: Replica;
   readonly #host: Host;
   readonly #sendConfirmRequest: (to: ReplicaName) => void;
+  /** The body of every append, which `Host.send` does not keep. */
+  readonly #body = { body: 'append', append: emptyAppend() } as const;
   /** The number of upcoming timer ticks on which heartbeats are sent even if none is due. */
   #eagerHeartbeats = 0;
 
@@ -128,29 +131,28 @@ export class LogSender {
     const { log, meta } = this.#replica;
     const prevEpoch = log.epochAt(prevIndex);
     assert(prevEpoch !== undefined, 'the epoch of the previous entry is known');
-    const sentAt = Math.floor(this.#host.now * 1_000);
-    const { echo, echoBoot } = this.#leader.serving
-      ? progress.clock.echoFor(this.#leader.voters.contactAt(this.#host.now))
+    const { now, archiveTargets } = this.#host;
+    const leader = this.#leader;
+    const { append } = this.#body;
+    append.configuration = meta.configuration;
+    append.prevIndex = prevIndex;
+    append.prevEpoch = prevEpoch;
+    append.packedEntries = entries.bytes;
+    append.commitIndex = log.commitIndex;
+    append.voters = progress.knowsEpoch ? EMPTY : meta.voters;
+    append.previousVoters = progress.knowsEpoch ? EMPTY : meta.previousVoters;
+    append.sentAt = Math.floor(now * 1_000);
+    const { echo, echoBoot } = leader.serving
+      ? progress.clock.echoFor(leader.voters.contactAt(now))
       : NO_ECHO;
-    this.#leader.send(progress.replica, {
-      body: 'append',
-      append: {
-        configuration: meta.configuration,
-        prevIndex,
-        prevEpoch,
-        entries: EMPTY,
-        packedEntries: entries.bytes,
-        commitIndex: log.commitIndex,
-        voters: progress.knowsEpoch ? EMPTY : meta.voters,
-        previousVoters: progress.knowsEpoch ? EMPTY : meta.previousVoters,
-        sentAt,
-        echo,
-        echoBoot,
-        traces: this.#leader.traces.of(prevIndex, entries.count),
-        archivedIndex: this.#host.archiveTargets.length > 0 ? this.#replica.archivedIndex : 0,
-        reserveIndex: progress.diskState === 'DISK_WRITABLE' ? 0 : this.#reserveIndex(),
-      },
-    });
+    append.echo = echo;
+    append.echoBoot = echoBoot;
+    append.traces = leader.traces.of(prevIndex, entries.count);
+    append.archivedIndex = archiveTargets.length > 0 ? this.#replica.archivedIndex : 0;
+    append.reserveIndex = progress.diskState === 'DISK_WRITABLE' ? 0 : this.#reserveIndex();
+    leader.send(progress.replica, this.#body);
+    // The view would keep its slab in memory.
+    append.packedEntries = NO_BYTES;
     progress.lastSentAt = this.#host.now;
     progress.commitSent = log.commitIndex;
     if (progress.state === 'probe') progress.probeOutstanding = true;

@@ -175,7 +175,7 @@ export class Progress {
   reservedBytes = 0;
 
   /** Lists the last index and the size of each append with unacknowledged entries, oldest first. */
-  #inFlight: { index: number; bytes: number }[] = [];
+  readonly #inFlight = { indexes: [] as number[], sizes: [] as number[] };
 
   /**
    * The appends in `#inFlight` add up to this many bytes. The leader stops sending entries while the sum is
@@ -195,7 +195,8 @@ export class Progress {
 
   /** Records that an append of `bytes` bytes, with entries up to `index`, was sent to the follower. */
   recordSent(index: number, bytes: number): void {
-    this.#inFlight.push({ index, bytes });
+    this.#inFlight.indexes.push(index);
+    this.#inFlight.sizes.push(bytes);
     this.inFlightBytes += bytes;
     this.next = index + 1;
   }
@@ -204,12 +205,11 @@ export class Progress {
    * Records that the follower's log matches and is durable up to `index`. Returns true if `match` advanced.
    */
   acknowledge(index: number): boolean {
-    let done = 0;
-    while (done < this.#inFlight.length && this.#inFlight[done]!.index <= index) {
-      this.inFlightBytes -= this.#inFlight[done]!.bytes;
-      done++;
+    const { indexes, sizes } = this.#inFlight;
+    while (indexes.length > 0 && indexes[0]! <= index) {
+      indexes.shift();
+      this.inFlightBytes -= sizes.shift()!;
     }
-    if (done > 0) this.#inFlight.splice(0, done);
     if (index <= this.match) return false;
     this.match = index;
     this.resumeIndex = index + 1;
@@ -226,7 +226,8 @@ export class Progress {
     this.next = Math.max(next, this.match + 1);
     this.resumeIndex = this.next;
     this.probeOutstanding = false;
-    this.#inFlight = [];
+    this.#inFlight.indexes.length = 0;
+    this.#inFlight.sizes.length = 0;
     this.inFlightBytes = 0;
   }
 

@@ -17,9 +17,10 @@ import {
 import type { WithoutReservedFields } from '../../../common/log-fields.ts';
 import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { DiskError } from '../../../disk/disk.ts';
+import type { PeerBody } from '../../../wire/protocol/index.ts';
 import type { Page, PageRange } from '../../store/index.ts';
 import type { ReplicaMeta } from '../../wal/index.ts';
-import type { CoreEvent, Host, PeerBody, RequestHandle } from '../host/index.ts';
+import type { CoreEvent, Host, RequestHandle } from '../host/index.ts';
 import {
   type Entry,
   type EntryReader,
@@ -108,6 +109,11 @@ export class Replica {
    * after a restart it is 0, which keeps the whole log, until a leader or a service reports it.
    */
   archivedIndex = 0;
+  /**
+   * True if the replica's status may have changed since it was last compared with its report to the controller. Each timer
+   * tick sets it too, so a change that does not set it is only reported a little later.
+   */
+  isReportDue = true;
   readonly #events: ReplicaEvents;
   /** The bytes of log entries that this replica has received as a learner. */
   #receivedLogBytes = 0;
@@ -182,6 +188,7 @@ export class Replica {
     assert(meta.promiseEpoch >= this.meta.promiseEpoch, 'a promise never decreases');
     assert(!this.isDropped, 'a dropped replica writes no metadata');
     this.meta = meta;
+    this.isReportDue = true;
     this.#metaLsn = this.host.appendWal({ type: 'meta', partition: this.partition, meta });
     this.markDirty();
   }
@@ -191,6 +198,7 @@ export class Replica {
     if (this.leaderRole === null) return;
     const { epoch } = this.leaderRole;
     this.leaderRole = null;
+    this.isReportDue = true;
     this.#events.onDeposed();
     this.event('info', 'leader_stepped_down', { epoch, reason });
     this.markDirty();

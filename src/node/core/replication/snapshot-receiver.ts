@@ -7,9 +7,9 @@
  * never installed.
  */
 import { bytesEqual, NO_BYTES } from '../../../common/bytes.ts';
-import type { SnapshotChunk, SnapshotOffer } from '../../../wire/protocol/index.ts';
+import type { PeerBody, SnapshotChunk, SnapshotOffer } from '../../../wire/protocol/index.ts';
 import type { StoreWrite } from '../../store/index.ts';
-import type { Host, PeerBody } from '../host/index.ts';
+import type { Host } from '../host/index.ts';
 import {
   type AppliedMark,
   absoluteKey,
