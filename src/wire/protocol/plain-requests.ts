@@ -21,7 +21,6 @@
  * INVARIANT: `toRequest` returns a request that means the same as the one from which the record was written, so any
  * layer can hand a plain request to its general code.
  */
-import { isUtf8 } from 'node:buffer';
 import type { ByteBuffer } from '../../common/byte-buffer.ts';
 import {
   bytesEqual,
@@ -160,9 +159,11 @@ export class PlainRequests {
     const length = items.keyStart(0) - at;
     if (!equalAt(bytes, at, this.#keyspacePrefix, 0, length)) {
       const prefix = Buffer.from(bytes.subarray(at, at + length));
-      if (!isUtf8(prefix.subarray(1))) return false;
+      const keyspace = prefix.toString('utf8', 1);
+      // Bytes that are not UTF-8 would be stored under another name than the one whose rights are checked.
+      if (!bytesEqual(Buffer.from(keyspace), prefix.subarray(1))) return false;
       this.#keyspacePrefix = prefix;
-      this.keyspace = prefix.toString('utf8', 1);
+      this.keyspace = keyspace;
     }
     for (let item = 1; item < items.count; item++)
       if (!equalAt(bytes, at, bytes, items.userKeyStart(item), length)) return false;
