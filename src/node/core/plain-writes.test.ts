@@ -201,7 +201,7 @@ describe('a plain write', () => {
     const script = (scene: Scene): void => {
       scene.write();
       scene.lead('b', 2);
-      expect(scene.a.replies.at(-1)!.failure!.outcome).toBe('unknown');
+      expect(scene.a.replies.at(-1)?.failure?.outcome).toBe('unknown');
     };
     compare(script, ['NOT_LEADER'], 0);
   });
