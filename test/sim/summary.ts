@@ -86,6 +86,7 @@ export const PATHS: readonly string[] = [
   'old copy put back',
   'operation notApplied',
   'operation unknown',
+  'plain receipt',
   'reply ACK_NOT_REACHED',
   'reply DISK_FULL',
   'reply NOT_LEADER',

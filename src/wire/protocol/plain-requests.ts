@@ -255,7 +255,50 @@ export class PlainRequests {
 
   /** Converts the current record into a request that owns its bytes. */
   toRequest(): Request {
-    const { items, start, isWrite, kind } = this;
+    return this.isWrite ? this.#toWrite() : this.#toRead();
+  }
+
+  /** A node converts every get, so this must be as fast as decoding protobuf. */
+  #toRead(): Request {
+    const isSingle = this.kind === PLAIN_GET;
+    const key = this.#copyKey(0);
+    const request: Request = {
+      id: this.id,
+      timeLeftMs: this.timeLeftMs,
+      keyspace: this.keyspace,
+      key,
+      clientId: NO_BYTES,
+      sequence: 0,
+      lowWater: 0,
+      sessionTime: 0,
+      attempt: this.attempt,
+      ack: this.ack,
+      traceParent: '',
+      condition: null,
+      operation: isSingle ? 'get' : 'gets',
+      userId: this.userId,
+      timed: this.isTimed,
+      sharedReads: this.sharedReads,
+    };
+    if (isSingle) request.get = LINEARIZABLE_GET;
+    else {
+      const keys = [key];
+      for (let item = 1; item < this.items.count; item++) keys.push(this.#copyKey(item));
+      request.gets = { keys };
+    }
+    return request;
+  }
+
+  #copyKey(item: number): Buffer {
+    const start = this.items.keyStart(item);
+    const end = this.items.keyEnd(item);
+    const key = Buffer.allocUnsafe(end - start);
+    copyBytes(this.bytes, start, end, key, 0);
+    return key;
+  }
+
+  #toWrite(): Request {
+    const { items, start, kind } = this;
     const own = Buffer.allocUnsafe(this.end - start);
     copyBytes(this.bytes, start, this.end, own, 0);
     const keyOf = (item: number): Buffer =>
@@ -274,10 +317,10 @@ export class PlainRequests {
       timeLeftMs: this.timeLeftMs,
       keyspace: this.keyspace,
       key: keyOf(0),
-      clientId: isWrite ? own.subarray(HEADER_BYTES, HEADER_BYTES + CLIENT_ID_BYTES) : NO_BYTES,
-      sequence: isWrite ? this.sequence : 0,
-      lowWater: isWrite ? this.lowWater : 0,
-      sessionTime: isWrite ? this.sessionTime : 0,
+      clientId: own.subarray(HEADER_BYTES, HEADER_BYTES + CLIENT_ID_BYTES),
+      sequence: this.sequence,
+      lowWater: this.lowWater,
+      sessionTime: this.sessionTime,
       attempt: this.attempt,
       ack: this.ack,
       traceParent: '',
@@ -289,10 +332,7 @@ export class PlainRequests {
     const length = items.count;
     if (kind === PLAIN_PUT) request.put = putOf(0);
     else if (kind === PLAIN_DELETE) request.delete = {};
-    else if (kind === PLAIN_BATCH) request.batch = { items: Array.from({ length }, itemOf), run: true };
-    else if (kind === PLAIN_GET) request.get = LINEARIZABLE_GET;
-    else request.gets = { keys: Array.from({ length }, (_, item) => keyOf(item)) };
-    if (!isWrite) request.sharedReads = this.sharedReads;
+    else request.batch = { items: Array.from({ length }, itemOf), run: true };
     return request;
   }
 }
@@ -301,8 +341,6 @@ const OPERATIONS: Readonly<Record<number, Request['operation']>> = {
   [PLAIN_PUT]: 'put',
   [PLAIN_DELETE]: 'delete',
   [PLAIN_BATCH]: 'batch',
-  [PLAIN_GET]: 'get',
-  [PLAIN_GETS]: 'gets',
 };
 
 /** The fields of a plain request that precede its items. */
