@@ -68,7 +68,7 @@ function answer(form: 'slots' | 'objects', isPlain = false) {
   for (const { handle } of replies) handle.isPlain = isPlain;
   new ReplySender(targets, slots).send({ replies, receipts }, 1_010);
   expect(slots.size).toBe(0);
-  const { calls, directCalls } = sampler.sample(latency.requests, { diskBytes: 0 } as never);
+  const { calls, directCalls } = sampler.sample(latency.requests, { diskBytes: 0 } as never).counters;
   const stages = Object.values(latency.writeStages).map((stage) => stage.toData());
   const slow = latency.slow.latest(10).map(({ time: _time, ...request }) => request);
   sent.sort(([, one], [, other]) => one.id - other.id);
@@ -80,6 +80,7 @@ it('sends, times and counts the receipts of slots as it does those of objects', 
   expect(observed).toEqual(answer('objects').observed);
   expect(plainIds).toEqual([1, 2, 3, 4, 5, 6]);
   expect(observed.counts.get('receipt')).toBe(9);
+  expect(observed.directCalls).toMatchObject({ put: { sumMs: 219 }, delete: { sumMs: 9 } });
   expect(observed.sent[0]![1].timing).toMatchObject({ fsyncUs: 2_000, replicationUs: 3_000, applyUs: 5_000 });
   expect(observed.slow).toMatchObject([{ stage: 'replication', follower: 'n2' }]);
 });
