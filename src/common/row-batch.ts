@@ -5,7 +5,7 @@
  *   bytes    key 0 | value 0 | key 1 | value 1 | …      a deletion has an empty value
  *   offsets  keyAt(0), valueAt(0), endAt(0) = keyAt(1), valueAt(1), …
  *
- * INVARIANT: a row keeps its number and its offsets until `release`.
+ * INVARIANT: a row keeps its number and its offsets until `release` or `clear`.
  */
 import { copyBytes } from './bytes.ts';
 import { assert } from './errors.ts';
@@ -172,11 +172,16 @@ export class RowBatch implements Iterable<StoreWrite> {
   release(): void {
     const memory = { bytes: this.bytes, offsets: this.#offsets, flags: this.#flags };
     const size = sizeOf(memory);
-    if (this.rows > 0 && size <= SPARE_BYTES_MAX / 8 && spareBytes + size <= SPARE_BYTES_MAX) {
+    if (this.#flags.length > 0 && size <= SPARE_BYTES_MAX / 8 && spareBytes + size <= SPARE_BYTES_MAX) {
       spares.push(memory);
       spareBytes += size;
     }
     this.#use(NO_MEMORY);
+    this.clear();
+  }
+
+  /** Like `release`, but keeps the memory for the next rows of this batch. */
+  clear(): void {
     this.rows = this.liveRows = this.liveBytes = 0;
   }
 
@@ -203,7 +208,7 @@ export class RowBatch implements Iterable<StoreWrite> {
   /** Makes room for one more row, which ends at offset `end`. */
   #grow(end: number): void {
     assert(end < 2 ** 31, 'the offsets of a batch fit into 31 bits');
-    const spare = this.rows === 0 ? spares.pop() : undefined;
+    const spare = this.#flags.length === 0 ? spares.pop() : undefined;
     if (spare !== undefined) {
       spareBytes -= sizeOf(spare);
       this.#use(spare);

@@ -28,8 +28,8 @@ export const LEVEL_STORE_DEFAULTS = {
   writeBufferBytes: 16 * 1024 * 1024,
   tableBytesMax: 8 * 1024 * 1024,
   openFilesMax: 512,
-  /** Queued batches are merged into one up to this size. */
-  mergeBytesMax: 1024 * 1024,
+  /** Queued batches are merged into one up to this size. A write with large values costs an fsync. */
+  mergeBytesMax: 4 * 1024 * 1024,
   /** The bytes of batches that may wait in memory for disk space. This covers a replay of the WAL since a checkpoint. */
   heldBytesMax: 128 * 1024 * 1024,
   /**

@@ -35,7 +35,8 @@ const LOOKUPS_PER_TURN = 256;
 const DELETE_FRACTION = 1 / 48;
 /** While values are appended, the collector takes this many steps per `collectPauseMs`. */
 const STEPS_PER_PAUSE = 16;
-const REWRITE_BYTES = 1024 * 1024;
+/** Live values are written again in batches of this size. Each costs an fsync, during which other writes wait. */
+const REWRITE_BYTES = 2 * 1024 * 1024;
 
 function pauseMsPerByte(excess: number): number {
   const { min, max, span } = PAUSE_MS_PER_MIB;
@@ -68,6 +69,8 @@ export class Collector {
    */
   #unchecked: ValueFile[] | null = null;
   #lookups = 0;
+  /** The live values that wait to be written again. The batch keeps its memory while files are being collected. */
+  readonly #values = new RowBatch();
   /** True while a step collects files, and after it until a step finds nothing to collect. */
   #isCollecting = false;
   /** The pause that writes have incurred and that is still too short for a timer. */
@@ -131,6 +134,7 @@ export class Collector {
       return hasDeleted;
     } finally {
       this.#isCollecting = hasDeleted;
+      if (!hasDeleted) this.#values.release();
     }
   }
 
@@ -222,20 +226,21 @@ export class Collector {
 
   /** Writes the live values of a file again. */
   async #rewrite(file: ValueFile): Promise<void> {
-    const values = new RowBatch();
+    const values = this.#values;
     const offsets: number[] = [];
     for await (const records of file.records(file.bytes)) {
       for (const [{ key, value, offset }, pointer] of await this.#liveAmong(file, records)) {
         values.add({ key, value: file.expand(value, pointer) });
         offsets.push(offset);
-        if (values.liveBytes >= REWRITE_BYTES) await this.#rewriteValues(file, values, offsets.splice(0));
+        if (values.liveBytes >= REWRITE_BYTES) await this.#rewriteValues(file, offsets.splice(0));
       }
     }
-    if (offsets.length > 0) await this.#rewriteValues(file, values, offsets);
+    if (offsets.length > 0) await this.#rewriteValues(file, offsets);
   }
 
-  /** Writes those of the values that are still live, and empties their batch. `offsets` has the offset of each one's record. */
-  async #rewriteValues(file: ValueFile, values: RowBatch, offsets: readonly number[]): Promise<void> {
+  /** Writes those of `#values` that are still live, and empties it. `offsets` has the offset of each one's record. */
+  async #rewriteValues(file: ValueFile, offsets: readonly number[]): Promise<void> {
+    const values = this.#values;
     const records = offsets.map((offset, row) => ({ key: values.key(row), offset }));
     await this.#host.rewrite(async () => {
       const live = await this.#liveAmong(file, records);
@@ -246,7 +251,7 @@ export class Collector {
       }
       return values;
     });
-    values.release();
+    values.clear();
   }
 
   async #delete(files: readonly ValueFile[]): Promise<void> {

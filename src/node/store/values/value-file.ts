@@ -12,9 +12,12 @@ import { RefCount } from '../ref-count.ts';
 import { applyHead, type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';
 import { FileSamples } from './samples.ts';
 
-const READ_BYTES = 1024 * 1024;
+/** Each read waits for a turn of the event loop, so this limits the collector's rate on a busy node. */
+const READ_BYTES = 2 * 1024 * 1024;
+/** The buffer of the last finished pass through a file, which the next pass uses. */
+let spareBuffer: Buffer | null = null;
 
-/** A record that was read in sequence. Its buffers are shared with its neighbours. */
+/** A record that was read in sequence. Its buffers are valid until the next records of its file are read. */
 export interface ValueRecord {
   readonly key: Buffer;
   /** As it is stored, which may be compressed. */
@@ -39,8 +42,12 @@ export class ValueFile {
 
   /** Reads and verifies the records from offset `from` to offset `length`, in batches. Throws StoreDamage. */
   async *records(length: number, from = 0): AsyncGenerator<ValueRecord[]> {
+    // A fresh buffer for each read would cause a full garbage collection for every few dozen of them.
+    let buffer = spareBuffer ?? Buffer.allocUnsafeSlow(READ_BYTES);
+    spareBuffer = null;
     for (let start = from, wanted = READ_BYTES; start < length; ) {
-      const chunk = await this.handle.read(Buffer.allocUnsafe(Math.min(wanted, length - start)), start);
+      if (wanted > buffer.length) buffer = Buffer.allocUnsafeSlow(wanted);
+      const chunk = await this.handle.read(buffer.subarray(0, Math.min(wanted, length - start)), start);
       const records: ValueRecord[] = [];
       let at = 0;
       wanted = READ_BYTES;
@@ -67,6 +74,7 @@ export class ValueFile {
       start += at;
       yield records;
     }
+    if (buffer.length === READ_BYTES) spareBuffer = buffer;
   }
 
   #damageAt(offset: number): StoreDamage {

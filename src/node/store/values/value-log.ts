@@ -29,7 +29,7 @@ import { ValueFile, ValueFileSet } from './value-file.ts';
 /** A file holds about this fraction of the value log, because the newest one cannot be collected. */
 const FILE_FRACTION = 1 / 64;
 /** Records are encoded into a reused buffer of this size, which holds a merged batch of the store. */
-const BUFFER_BYTES = 2 * 1024 * 1024;
+const BUFFER_BYTES = 5 * 1024 * 1024;
 
 /** What a write of the value log needs from the store below it. */
 export interface WriteTarget extends Pick<ValueHost, 'getStored'> {
