@@ -419,6 +419,70 @@ describe('a worker', () => {
     expect(attempts).toEqual(phase === 'complete' ? [1, 1] : [1]);
   });
 
+  it.each(['succeeds', 'is lost to another process', 'meets a full disk'])(
+    'acknowledges a message together with the next claim, and alone unless that claim %s',
+    async (fate) => {
+      const db = connect();
+      const rows = connect().keyspace('@queue:jobs');
+      const row = { attempts: 0, time: 0, group: '', sequence: 0, error: '', change: null };
+      const dues = ['a', 'b'].map((id) => keysOf(0).due(1_000, id));
+      for (const id of dues)
+        await rows.put(id, packRow({ ...row, id, body: { codec: 0, value: Buffer.of(1) } }));
+      const { runner } = db.context;
+      const submit = runner.submit.bind(runner);
+      const commits: string[] = [];
+      vi.spyOn(runner, 'submit').mockImplementation(async (spec) => {
+        const deleted =
+          spec.batch?.filter((item) => item.delete).map(({ key }) => `${Buffer.from(key)}`) ?? [];
+        const commit = deleted.map((key) => (key.includes(':due:') ? 'claim' : 'acknowledge')).join();
+        if (commit !== '' && commits.push(commit) === 2 && fate !== 'succeeds') {
+          await rows.delete(dues[1]!);
+          if (fate === 'meets a full disk') throw new RingkeepError('DISK_FULL', 'refused by the test');
+        }
+        return submit(spec);
+      });
+      const handled: string[] = [];
+      const errors: unknown[] = [];
+      const worker = db
+        .queue('jobs')
+        .consume(({ id }) => handled.push(id), { onError: (error) => errors.push(error) });
+      await statsReach(db.queue('jobs'));
+      await worker.close();
+      // After an error, the worker also gives back the claim that it may have made, which deletes a claim row too.
+      const last = fate === 'meets a full disk' ? 'acknowledge,acknowledge' : 'acknowledge';
+      expect(commits.slice(0, 3)).toEqual(['claim', 'claim,acknowledge', last]);
+      expect(handled).toEqual(fate === 'succeeds' ? dues : dues.slice(0, 1));
+      expect(errors).toMatchObject(fate === 'meets a full disk' ? [{ code: 'DISK_FULL' }] : []);
+    },
+  );
+
+  it('spaces its long polls while it works through old messages', async () => {
+    const db = connect();
+    const row = { attempts: 0, time: 0, group: '', sequence: 0, error: '', change: null };
+    const stored = (id: string) => packRow({ ...row, id, body: { codec: 0, value: Buffer.of(1) } });
+    const rows = db.keyspace('@queue:jobs');
+    await rows.putMany(
+      numbers(100).map((number) => [keysOf(0).due(1_000, `${number}`), stored(`${number}`)]),
+    );
+    const { runner } = db.context;
+    const submit = runner.submit.bind(runner);
+    const pauses: number[] = [];
+    let answeredAt: number | null = null;
+    let handled = 0;
+    vi.spyOn(runner, 'submit').mockImplementation(async (spec) => {
+      if (!spec.watch?.from || !Buffer.from(spec.watch.from).includes(keysOf(0).schedule))
+        return submit(spec);
+      if (answeredAt !== null) pauses.push(performance.now() - answeredAt);
+      const changes = await submit(spec);
+      answeredAt = handled > 0 && handled < 99 ? performance.now() : null;
+      return changes;
+    });
+    db.queue('jobs').consume(() => handled++);
+    await soon(() => expect(pauses.length).toBeGreaterThan(0));
+    // The pause is 10 ms, but a timer counts from the start of its turn.
+    expect(Math.max(...pauses)).toBeGreaterThan(5);
+  });
+
   it('makes no requests while it is idle', async () => {
     const queue = connect().queue('jobs');
     let handled = 0;

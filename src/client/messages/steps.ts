@@ -163,10 +163,10 @@ export function extendStep({ key, row }: Located, claimMs: number): Step<void> {
 /** Returns the step that removes a claimed message for good. */
 export function acknowledgeStep(claim: Located): Step<void> {
   const { shard, key, row } = claim;
-  const apply = async (scope: StepScope): Promise<void> => {
+  const apply = (scope: StepScope): Promise<void> | undefined => {
     scope.rows.delete(key, 'exists');
     if (typeof row.body === 'number') scope.rows.delete(keysOf(shard).body(row.id));
-    if (row.group !== '') await leaveGroup(scope, row);
+    return row.group === '' ? undefined : leaveGroup(scope, row);
   };
   return { guard: key, reads: readsToLeave(claim), bytes: 0, apply };
 }

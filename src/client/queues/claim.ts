@@ -56,7 +56,7 @@ export class Claim implements Located {
 
   /** Removes the message. Resolves with false if the claim had ended. */
   acknowledge(): Promise<boolean> {
-    return this.#commit(acknowledgeStep(this));
+    return this.#settle(this.#writer.acknowledge(this.shard, acknowledgeStep(this)));
   }
 
   /** Makes the claim expire `claimMs` from now. Resolves with false if it had ended. */
@@ -78,9 +78,18 @@ export class Claim implements Located {
     await this.#commit(retryStep({ shard, key, row: { ...row, attempts: row.attempts - 1 } }, delayMs));
   }
 
-  async #commit(step: Step): Promise<boolean> {
-    const writer = this.#writer;
-    return (await writer.context.calls.track(writer.commit('settle', this.shard, step))) !== REFUSED;
+  #commit(step: Step): Promise<boolean> {
+    return this.#settle(this.#writer.commit('settle', this.shard, step));
+  }
+
+  /** Resolves with whether a step has taken effect. The client does not close before that. */
+  async #settle(committing: Promise<unknown>): Promise<boolean> {
+    const release = this.#writer.context.calls.hold();
+    try {
+      return (await committing) !== REFUSED;
+    } finally {
+      release();
+    }
   }
 }
 

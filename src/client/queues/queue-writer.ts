@@ -1,6 +1,7 @@
 /**
  * Commits one client's steps in one queue. Each shard has separate batchers for sends, claims and the ends of
- * claims, so that a contended claim delays neither a send nor an acknowledgement.
+ * claims, so that a contended claim delays neither a send nor an acknowledgement. While nobody contends for
+ * messages, acknowledgements join the claim that follows them, which saves a transaction and its round of replication.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -8,7 +9,7 @@ import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../..
 import { noteSideWrite } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { type Outgoing, type SendReceipt, type Step, sendStep } from '../messages/index.ts';
-import { type REFUSED, StepBatcher } from './step-batcher.ts';
+import { type Pending, type REFUSED, StepBatcher } from './step-batcher.ts';
 
 /** A sender changes its shard after this many messages. Neighbouring messages can then be claimed together. */
 const SENDS_PER_SHARD = 64;
@@ -23,6 +24,8 @@ export class QueueWriter {
   /** The context of the queue's keyspace. */
   readonly context: KeyspaceContext;
   readonly #batchers: Record<Lane, StepBatcher[]> = { send: [], claim: [], settle: [] };
+  /** The acknowledgements of this turn of the event loop, by shard. They wait for a claim that they can join. */
+  readonly #acknowledgements = new Map<number, Pending[]>();
   #shard = Math.floor(Math.random() * QUEUE_SHARDS);
   #sendsToShard = 0;
   /** For each shard in which a send has failed, the time until which it is avoided. */
@@ -45,13 +48,42 @@ export class QueueWriter {
 
   /** Commits a step, like `StepBatcher.add`. */
   commit<R>(lane: Lane, shard: number, step: Step<R>): Promise<R | typeof REFUSED> {
+    return this.#batcher(lane, shard).add(step);
+  }
+
+  #batcher(lane: Lane, shard: number): StepBatcher {
     // Only a send follows the client's level. With `all`, one missing replica would stop every worker.
     this.#batchers[lane][shard] ??= new StepBatcher(
       this.context,
       shard,
       lane === 'send' ? {} : { ack: 'quorum' },
     );
-    return this.#batchers[lane][shard].add(step);
+    return this.#batchers[lane][shard];
+  }
+
+  /** Commits an acknowledgement at the end of this turn, unless `addAcknowledgementsToClaim` takes it earlier. */
+  acknowledge(shard: number, step: Step): Promise<unknown> {
+    // The reads of a step would delay the claim.
+    if (step.reads.length > 0) return this.commit('settle', shard, step);
+    // A worker has already scheduled its next claim, so that runs first.
+    if (this.#acknowledgements.size === 0) setImmediate(() => this.#commitAcknowledgements());
+    const waiting = this.#acknowledgements.get(shard) ?? [];
+    this.#acknowledgements.set(shard, waiting);
+    const home = this.#batcher('settle', shard);
+    return new Promise((resolve, reject) => void waiting.push({ step, home, resolve, reject }));
+  }
+
+  /** Adds a shard's waiting acknowledgements to the claim that is about to be committed, as far as they fit. */
+  addAcknowledgementsToClaim(shard: number): void {
+    const batcher = this.#batcher('claim', shard);
+    for (const pending of this.#acknowledgements.get(shard)?.splice(0, batcher.room) ?? [])
+      batcher.enqueue(pending);
+  }
+
+  #commitAcknowledgements(): void {
+    for (const waiting of this.#acknowledgements.values())
+      for (const pending of waiting) pending.home!.enqueue(pending);
+    this.#acknowledgements.clear();
   }
 
   /** Implements `Queue.send`. */

@@ -23,7 +23,7 @@ import { isFatal, pause, RETRY_PAUSE_MS, retryTransient } from './background.ts'
 import { Claim, type Delivery, readBody } from './claim.ts';
 import { HeldClaims, isClaim } from './held-claims.ts';
 import type { QueueWriter } from './queue-writer.ts';
-import { ShardFeed } from './shard-feed.ts';
+import { type FeedListener, ShardFeed } from './shard-feed.ts';
 import type { Candidate } from './shard-window.ts';
 import { REFUSED } from './step-batcher.ts';
 
@@ -37,6 +37,12 @@ const CLAIMS_PER_HEAD = 256;
 const HEAD_MARGIN_MS = 1_000;
 /** A sweep can take a second, so it waits until there is nothing to take, but no longer than this. */
 const SWEEP_WITHIN_MS = 60_000;
+/**
+ * While workers claim messages that have waited for `BACKLOG_MS`, each feed pauses between its long polls. A poll costs
+ * the leader a round of confirmation, and would only bring messages whose turn has not come.
+ */
+const BACKLOG_MS = 20;
+const BACKLOG_POLL_MS = BACKLOG_MS / 2;
 /** The longest timer. When it ends, the estimate of the cluster's time is renewed. */
 const TIMER_MS_MAX = 5 * 60_000;
 
@@ -73,6 +79,8 @@ export class Receiver {
   readonly #awaited: { readonly time: number; readonly since: number }[] = [];
   #startedAt: number | null = null;
   #contendedUntil = 0;
+  /** True if the last call of `take` has filled all slots of a worker with messages that had waited. */
+  #hasBacklog = false;
   /** The time at which the shards are swept even if the consumers are busy. Infinity during a sweep. */
   #sweepBy = performance.now() + SWEEP_WITHIN_MS;
   #timer: { readonly at: number; cancel(): void } | null = null;
@@ -83,7 +91,12 @@ export class Receiver {
     this.#writer = writer;
     this.#context = writer.context;
     this.#clocks = shardClocksOf(writer.context);
-    const listener = { onChange: () => this.#notify(), onError: (error: unknown) => this.#report(error) };
+    const listener: FeedListener = {
+      onChange: () => this.#notify(),
+      onError: (error) => this.#report(error),
+      // With competitors, an outdated window would lose more races.
+      pollPauseMs: () => (this.#hasBacklog && !this.#isContended ? BACKLOG_POLL_MS : 0),
+    };
     this.#feeds = Array.from(
       { length: shards },
       (_, shard) => new ShardFeed(writer.context, shard, signal, listener),
@@ -127,6 +140,7 @@ export class Receiver {
       deliveries.length < count && bytesLeft > 0;
     ) {
       const rows = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length), policy);
+      this.#hasBacklog = hold && rows.length > 0 && this.#waitedMs(rows.at(-1)!) >= BACKLOG_MS;
       if (rows.length === 0) {
         this.#wakeForNextRow();
         if (deliveries.length === 0) void this.#sweep();
@@ -140,10 +154,16 @@ export class Receiver {
         deliveries.push(this.#deliver(candidate, policy, hold));
       }
       this.#moveHead(this.#feeds[rows[0]!.shard]!, deliveries.length - before);
+      if (!this.#isContended) this.#writer.addAcknowledgementsToClaim(rows[0]!.shard);
       // If the claim is slow, all subscribers skip its shard until it ends.
       void deliveries.at(-1)!.then(() => this.#notify());
     }
     return deliveries;
+  }
+
+  /** Returns how long ago a row was made, or became due, at least. */
+  #waitedMs({ shard, key }: Candidate): number {
+    return this.#clocks.of(shard).earliest() - keysOf(shard).timeOf(key);
   }
 
   /** Lets this process take a claim over like any other, if it still exists when it expires. */
@@ -224,16 +244,19 @@ export class Receiver {
 
   async #claim(candidate: Candidate, key: string, policy: ClaimPolicy): Promise<Delivery | null> {
     const { shard, row, version } = candidate;
-    // A body never changes, so it can be read during the claim, unless that claim is likely to fail.
-    const [claimed, earlyBody] = await Promise.all([
-      this.#writer.commit('claim', shard, claimStep(candidate, version, key, policy.claimMs)),
-      this.#isContended ? undefined : readBody(this.#context, candidate).catch(() => undefined),
-    ]);
+    const claiming = this.#writer.commit('claim', shard, claimStep(candidate, version, key, policy.claimMs));
+    // A body row never changes, so it can be read during the claim, unless that claim is likely to fail.
+    const readsEarly = typeof row.body === 'number' && !this.#isContended;
+    const reading = readsEarly ? readBody(this.#context, candidate).catch(() => undefined) : undefined;
+    const claimed = await claiming;
     if (claimed === REFUSED) {
       this.#contendedUntil = performance.now() + CONTENDED_MS;
       return null;
     }
-    const body = earlyBody ?? (await readBody(this.#context, candidate));
+    const body =
+      typeof row.body === 'number'
+        ? ((await reading) ?? (await readBody(this.#context, candidate)))
+        : row.body;
     const isExhausted = isClaim(candidate) && row.attempts >= policy.attemptsMax;
     if (body !== null && !isExhausted) return { claim: new Claim(this.#writer, claimed), body };
     const error = isExhausted

@@ -42,6 +42,8 @@ export interface FeedListener {
   onChange(): void;
   /** A request has failed, and the feed starts again. */
   onError(error: unknown): void;
+  /** Returns how long the feed should wait before its next long poll, in ms. */
+  pollPauseMs(): number;
 }
 
 /** The feed of one shard. */
@@ -126,6 +128,8 @@ export class ShardFeed {
       // A watch that stays the same remembers its backoff from a node that has too many long polls.
       if (end !== window.end) watch = this.#watch(watch.position, window.end);
       end = window.end;
+      const pauseMs = this.#listener.pollPauseMs();
+      if (pauseMs > 0) await pause(pauseMs, this.#controller.signal);
       for (const { change } of await watch.next()) {
         if (change.deleted) window.delete(asBuffer(change.key).toString());
         else if (!change.touched) this.#put(window, change);

@@ -5,7 +5,7 @@
  * INVARIANT: a transaction has at most one step for each guard, because it can require a key's state only once.
  */
 
-import { assert } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
@@ -21,8 +21,11 @@ export const SLOW_COMMIT_MS = 1_000;
 /** The result of a step whose requirement did not hold. */
 export const REFUSED: unique symbol = Symbol('refused');
 
-interface Pending {
+/** A step that waits for its commit. */
+export interface Pending {
   readonly step: Step;
+  /** For a step that has only joined the steps of another batcher: its own batcher. */
+  readonly home?: StepBatcher;
   resolve(result: unknown): void;
   reject(error: unknown): void;
 }
@@ -54,13 +57,30 @@ export class StepBatcher {
 
   /** Resolves with the step's result once it is committed, or with `REFUSED`. Rejects like a transaction. */
   add<R>(step: Step<R>): Promise<R | typeof REFUSED> {
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ step, resolve: resolve as Pending['resolve'], reject });
-      if (this.#state !== 'idle') return;
-      this.#state = 'collecting';
-      // This callback runs after all promise callbacks of the current turn, which may add further steps.
-      queueMicrotask(() => process.nextTick(() => void this.#drain()));
-    });
+    return new Promise((resolve, reject) =>
+      this.enqueue({ step, resolve: resolve as Pending['resolve'], reject }),
+    );
+  }
+
+  /** Works like `add`, but reports the result to the callbacks of `pending`. */
+  enqueue(pending: Pending): void {
+    this.#waiting.push(pending);
+    if (this.#state !== 'idle') return;
+    this.#state = 'collecting';
+    // This callback runs after all promise callbacks of the current turn, which may add further steps.
+    queueMicrotask(() => process.nextTick(() => void this.#drain()));
+  }
+
+  /** The number of further steps that fit into a transaction that is about to start. Zero if there is none. */
+  get room(): number {
+    return this.#state === 'collecting' ? Math.max(0, BATCH_DEPENDENT_MAX - this.#waiting.length) : 0;
+  }
+
+  /** Returns the steps that have only joined to their own batchers, and the others to the caller. */
+  #sendHome(steps: readonly Pending[]): Pending[] {
+    const isOwn = ({ home = this }: Pending): boolean => home === this;
+    for (const pending of steps) if (!isOwn(pending)) pending.home!.enqueue(pending);
+    return steps.filter(isOwn);
   }
 
   async #drain(): Promise<void> {
@@ -71,7 +91,10 @@ export class StepBatcher {
       try {
         await this.#commit(batch);
       } catch (error) {
-        for (const { reject } of batch) reject(error);
+        // A full disk refuses a claim, but accepts the deletions of an acknowledgement.
+        const isDiskFull =
+          error instanceof RingkeepError && error.code === 'DISK_FULL' && error.outcome === 'not_applied';
+        for (const { reject } of isDiskFull ? this.#sendHome(batch) : batch) reject(error);
         const unsent = asNotApplied(error);
         for (const { reject } of this.#waiting.splice(0)) reject(unsent);
       }
@@ -107,7 +130,10 @@ export class StepBatcher {
       const scope = { rows: new RowEditor(attempt, context.name), shard, clocks };
       await Promise.all(batch.flatMap(({ step }) => step.reads.map((key) => scope.rows.get(key))));
       const results: unknown[] = [];
-      for (const { step } of batch) results.push(await step.apply(scope));
+      for (const { step } of batch) {
+        const result = step.apply(scope);
+        results.push(result instanceof Promise ? await result : result);
+      }
       return { attempt, results };
     };
     const { value, receipt } = await runAttempts(context, run, this.#options);
@@ -122,6 +148,6 @@ export class StepBatcher {
     const others = batch.filter(({ step }) => !guards.has(step.guard));
     assert(others.length < batch.length, 'a failed requirement belongs to a step');
     for (const { step, resolve } of batch) if (guards.has(step.guard)) resolve(REFUSED);
-    this.#waiting.unshift(...others);
+    this.#waiting.unshift(...this.#sendHome(others));
   }
 }
