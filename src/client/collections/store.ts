@@ -84,7 +84,7 @@ export class TransactionStore implements Reader {
     this.attempt = attempt;
   }
 
-  get(key: Uint8Array): Promise<StoredEntry> {
+  async get(key: Uint8Array): Promise<StoredEntry> {
     return this.attempt.get(this.context.name, key);
   }
 

@@ -174,22 +174,30 @@ export class Attempt {
     return this.#submit(spec);
   }
 
-  async #submit<R>(spec: OperationSpec<R>): Promise<R> {
+  #submit<R>(spec: OperationSpec<R>): Promise<R> {
     spec.transactional = TRACKED;
-    try {
-      return await this.#context.runner.submit(spec);
-    } catch (error) {
-      this.readErrors.add(error);
-      throw error;
-    }
+    return this.#context.runner.submit(spec);
   }
 
-  /** Reads a key as the transaction sees it at the time of the call, including its own writes. */
-  async get(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
+  readonly #onReadError = (error: unknown): never => {
+    this.readErrors.add(error);
+    throw error;
+  };
+
+  /**
+   * Reads a key as the transaction sees it at the time of the call, including its own writes. It is not an async
+   * function, because every promise is costly while a transaction's function runs (engine/side-writes.ts).
+   * @throws RingkeepError BATCH_TOO_LARGE, or INVALID_ARGUMENT after the end
+   */
+  get(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
     this.checkOpen();
     const name = nameOf(keyspace, key);
     const write = this.writes.get(name);
-    if (write === undefined) return this.#readStored(name, keyspace, key);
+    return write === undefined ? this.#readStored(name, keyspace, key) : this.#readWritten(name, write);
+  }
+
+  async #readWritten(name: string, write: TransactionItem): Promise<StoredEntry> {
+    const { keyspace, key } = write;
     const stored = write.increment ? await this.#readStored(name, keyspace, key) : ABSENT;
     const content = patchOf(write).apply(stored.found ? stored : undefined);
     const partition = partitionOf(key, this.#context.cluster.partitions);
@@ -203,7 +211,7 @@ export class Attempt {
     const result = (this.#prefetched.get(name) ?? this.#sendGet(keyspace, key)).then((stored) => {
       if (!this.#hasEnded) this.reads.push({ keyspace, key, index: stored.seenIndex });
       return stored;
-    });
+    }, this.#onReadError);
     this.#results.set(name, result);
     return result;
   }
@@ -221,7 +229,8 @@ export class Attempt {
       this.checkOpen();
       const { keyspace, scan } = spec;
       const { signal = null, timeoutMs = 0 } = this.#deadline.nextOptions;
-      const page: ScanPage = await this.#submit({ ...spec, signal, deadline: performance.now() + timeoutMs });
+      const deadline = performance.now() + timeoutMs;
+      const page: ScanPage = await this.#submit({ ...spec, signal, deadline }).catch(this.#onReadError);
       const span = spanOfPage(keyspace, scan!, page);
       const { from, to } = boundsOf(keyspace, span);
       const read = { keyspace, key: from, to, isRange: true, partition: scan!.partition, index: page.index };

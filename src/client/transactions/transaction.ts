@@ -107,7 +107,8 @@ export class Transaction<T = unknown> {
   }
 
   async #readValue<V>(key: Key): Promise<V | undefined> {
-    return (await this.#readEntry<V>(key))?.value;
+    return decodeEntry<V>(await this.#attempt.get(this.#context.name, encodeKey(key)), 'READ_LINEARIZABLE')
+      ?.value;
   }
 
   /**

@@ -58,18 +58,19 @@ export interface TransactionSize {
   readonly keyBytes: number;
 }
 
-const LIMITS: readonly (readonly [measure: keyof TransactionSize, limit: number, unit: string])[] = [
-  ['reads', TRANSACTION_READS_MAX, 'reads of keys and ranges'],
-  ['items', BATCH_OPERATIONS_MAX, 'writes and checks'],
-  ['dependentItems', BATCH_DEPENDENT_MAX, 'increments and conditions'],
-  ['itemBytes', BATCH_BYTES_MAX, 'bytes of written keys and values'],
-  ['keyBytes', TRANSACTION_KEY_BYTES_MAX, 'bytes of keys'],
+const LIMITS: readonly { measure: keyof TransactionSize; limit: number; unit: string }[] = [
+  { measure: 'reads', limit: TRANSACTION_READS_MAX, unit: 'reads of keys and ranges' },
+  { measure: 'items', limit: BATCH_OPERATIONS_MAX, unit: 'writes and checks' },
+  { measure: 'dependentItems', limit: BATCH_DEPENDENT_MAX, unit: 'increments and conditions' },
+  { measure: 'itemBytes', limit: BATCH_BYTES_MAX, unit: 'bytes of written keys and values' },
+  { measure: 'keyBytes', limit: TRANSACTION_KEY_BYTES_MAX, unit: 'bytes of keys' },
 ];
 
 /** Returns a `BATCH_TOO_LARGE` error that names a limit which the transaction exceeds, or null. */
 export function checkTransactionLimits(size: TransactionSize): RingkeepError | null {
-  const [, limit, unit] = LIMITS.find(([each, max]) => size[each] > max) ?? [];
-  if (limit === undefined) return null;
+  const exceeded = LIMITS.find(({ measure, limit }) => size[measure] > limit);
+  if (exceeded === undefined) return null;
+  const { limit, unit } = exceeded;
   // The message omits the actual size, because the SDK stops counting at the first excess.
   const text = `a transaction has at most ${limit} ${unit}; split it into smaller ones`;
   return new RingkeepError('BATCH_TOO_LARGE', text);

@@ -145,10 +145,15 @@ function applyCommit(
   if (transaction.conflict !== null || votes.some((vote) => vote.index === 0))
     return { kind: 'condition', index, version: 0, transaction };
   const result = applyBatch(command.items, index, epoch, values);
-  if (result.kind !== 'applied' && result.kind !== 'condition') return result;
+  if (result.kind === 'condition') return { ...result, transaction };
+  if (result.kind !== 'applied') return result;
   const writers = votes.filter(({ writes }) => writes);
-  if (result.kind === 'applied' && writers.length > 0) state.decide({ id, index, timestamp, votes: writers });
-  return { ...result, transaction };
+  if (writers.length > 0) state.decide({ id, index, timestamp, votes: writers });
+  // A spread that adds a field is slow, and every commit comes here.
+  const { items } = result;
+  return items === undefined
+    ? { kind: 'applied', index, epoch, counter: null, transaction }
+    : { kind: 'applied', index, epoch, counter: null, items, transaction };
 }
 
 function applyFinish(

@@ -79,8 +79,10 @@ export function applyBatch(
   const decisions = items.map((item) => decide(item, index, epoch, currentFor(item, values)));
   const result = resultOfBatch(decisions, index, epoch);
   if (result.kind !== 'applied') return result;
-  for (const [at, decision] of decisions.entries())
+  for (let at = 0; at < decisions.length; at++) {
+    const decision = decisions[at]!;
     if (decision.kind === 'write') values.write(items[at]!.key, decision.stored);
+  }
   return result;
 }
 
@@ -103,12 +105,8 @@ export function decide(
     return { kind: 'condition', version: current?.version ?? 0 };
   }
   switch (command.kind) {
-    case 'put': {
-      const { codec, expiresAt, value } = command;
-      if (codec === CODEC_COUNTER)
-        return writeDecision({ ...encodeCounterDigits(value), version: index, epoch, expiresAt });
-      return writeDecision({ kind: 'value', codec, value, version: index, epoch, expiresAt });
-    }
+    case 'put':
+      return writeDecision(valueOfPut(command, index, epoch));
     case 'delete':
       return writeDecision(null);
     case 'check':
@@ -131,6 +129,16 @@ export function decide(
       };
     }
   }
+}
+
+/** Returns the value that a put stores at a log position. */
+export function valueOfPut(
+  { codec, expiresAt, value }: Extract<KeyCommand, { kind: 'put' }>,
+  index: number,
+  epoch: number,
+): StoredValue {
+  if (codec === CODEC_COUNTER) return { ...encodeCounterDigits(value), version: index, epoch, expiresAt };
+  return { kind: 'value', codec, value, version: index, epoch, expiresAt };
 }
 
 function writeDecision(stored: StoredValue | null): Decision {

@@ -457,8 +457,10 @@ function readNested(bytes: Buffer): WriteCommand[] {
     }
     const nestedCondition = readCondition(bytes, offset + 6, condition);
     const body = offset + NESTED_HEADER_BYTES;
-    // Puts of coalesced requests are the most common commands, so decode them without allocating a subarray.
+    // Puts and deletes are the most common commands, so decode them without allocating a subarray.
     if (kind === 'put') commands.push(readPut(bytes, body, end, nestedCondition));
+    else if (kind === 'delete')
+      commands.push({ kind, key: readKey(bytes, body, end), condition: nestedCondition });
     else
       commands.push(
         decodeBody(
@@ -507,12 +509,12 @@ export function decodeItems(bytes: Uint8Array): KeyCommand[] {
   return items;
 }
 
-function readStep(kind: TransactionStep['kind'], bytes: Buffer): TransactionCommand {
+function readStep(kind: TransactionStep['kind'], bytes: Buffer, offset: number): TransactionCommand {
   const end = bytes.length - 4;
   const start = end - bytes.readUInt32LE(end);
-  if (start < 0) throw new RangeError('the fields of a step begin before its entry');
-  const step = decodeStep(kind, bytes.subarray(start, end));
-  return Object.assign(step, { items: decodeItems(bytes.subarray(0, start)) });
+  if (start < offset) throw new RangeError('the fields of a step begin before its entry');
+  const items = start === offset ? [] : decodeItems(bytes.subarray(offset, start));
+  return decodeStep(kind, bytes.subarray(start, end), items);
 }
 
 function readOnce(bytes: Buffer): Command {
@@ -558,9 +560,9 @@ function putKey(buffer: Buffer, offset: number, key: Uint8Array): number {
   return offset + 4 + key.length;
 }
 
-function readKey(buffer: Buffer, offset: number): Buffer {
+function readKey(buffer: Buffer, offset: number, endMax = buffer.length): Buffer {
   const end = offset + 4 + buffer.readUInt32LE(offset);
-  if (end > buffer.length) throw new UnknownEntryError('a key extends beyond the end of its entry');
+  if (end > endMax) throw new UnknownEntryError('a key extends beyond the end of its entry');
   return buffer.subarray(offset + 4, end);
 }
 
@@ -666,7 +668,7 @@ function decodeBody(
   if (kind === 'restoreSession') return readRestoreSession(buffer.subarray(offset));
   if (kind === 'expireKeys') return { kind, due: readDue(buffer, offset) };
   if (kind === 'batch') return { kind, items: decodeItems(buffer.subarray(offset)) };
-  if (isStepKind(kind)) return readStep(kind, buffer.subarray(offset));
+  if (isStepKind(kind)) return readStep(kind, buffer, offset);
   if (kind === 'once') return readOnce(buffer.subarray(offset));
   if (kind === 'salt') return readSalt(buffer.subarray(offset));
   if (kind === 'sub') return readSub(buffer.subarray(offset));

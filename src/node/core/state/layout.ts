@@ -213,7 +213,12 @@ export const PREPARED_ROWS_RANGE = {
 
 /** Returns the user key under which the future values of a transaction's prepared part are stored. */
 export function preparedRowKey(id: string): Buffer {
-  return Buffer.concat([PREPARED_ROWS_RANGE.from, Buffer.from(id, 'latin1')]);
+  const prefix = PREPARED_ROWS_RANGE.from;
+  const key = Buffer.allocUnsafe(prefix.length + id.length);
+  key.set(prefix);
+  // An id has a few characters, for which a loop is faster than a native call.
+  for (let at = 0; at < id.length; at++) key[prefix.length + at] = id.charCodeAt(at);
+  return key;
 }
 
 /** Returns true if a user key holds a copy of other data: an archived session or future values. */

@@ -7,7 +7,7 @@
  * INVARIANT: only entries that are committed and locally durable are decided; decidedIndex >= appliedIndex.
  * INVARIANT: the bytes of stored values that entries read or copy count towards the node's `ValueBudget`.
  */
-import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+import { NO_BYTES } from '../../../common/bytes.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import {
   SESSION_ARCHIVE_PROTOCOL,
@@ -318,7 +318,7 @@ export class Machine {
       this.#countRewritten(this.#decided.dirtyBytes - dirtyBefore);
       this.endTurn();
     }
-    for (const { key } of dependencies) prefetcher.release(toLatin1(key));
+    for (const { key } of dependencies) prefetcher.release(key);
     this.#hooks.onDecided(entry, result);
     return true;
   }
@@ -345,7 +345,7 @@ export class Machine {
   /** Returns the keys whose values the next entry to be decided needs. */
   #dependenciesOf(entry: Entry): readonly Dependency[] {
     const named = entryDependencies(entry);
-    return entry.command.kind === 'finish'
+    return entry.command.kind === 'finish' && entry.removesExpiryRows === true
       ? [...named, ...lockedDependencies(entry, this.transactions)]
       : named;
   }

@@ -22,8 +22,8 @@
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
 import { VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
 import type { RowBatch } from '../../../common/row-batch.ts';
-import { decide, hasImplicitOutcome } from './apply.ts';
-import { type Entry, type KeyCommand, keyCommands, NO_CONDITION } from './entry.ts';
+import { hasImplicitOutcome, valueOfPut } from './apply.ts';
+import { type Entry, type KeyCommand, keyCommands } from './entry.ts';
 import {
   DamagedRowError,
   decodeValue,
@@ -62,12 +62,13 @@ export function outcomeRow(index: number): Buffer {
  * needed. `effects` lists the entry's writes in order.
  */
 export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
-  const visible = effects.filter(({ key }) => key[0] !== INTERNAL_KEY_PREFIX);
-  if (visible.length === 0) return null;
   const commands = keyCommands(entry.command);
-  const parts: Buffer[] = [];
+  // Each part is the position of a command, or an encoded effect.
+  const parts: (number | Buffer)[] = [];
+  let bytes = 0;
   let at = 0;
-  for (const { key, stored } of visible) {
+  for (const { key, stored } of effects) {
+    if (key[0] === INTERNAL_KEY_PREFIX) continue;
     // The effects are in the order of the commands, and use the same key objects as the commands, so keys are
     // compared by identity.
     let position = at;
@@ -78,16 +79,17 @@ export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buff
     // log. If the key of a put or touch was removed instead, because it had expired, the row must contain the
     // effect itself.
     const matchesCommand = stored === null ? kind === 'delete' : kind === 'put' || kind === 'touch';
-    if (matchesCommand) parts.push(u16(position));
-    else parts.push(encodeExplicitEffect(key, stored));
+    const part = matchesCommand ? position : encodeExplicitEffect(key, stored);
+    parts.push(part);
+    bytes += typeof part === 'number' ? 2 : part.length;
   }
-  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
-}
-
-function u16(number: number): Buffer {
-  const bytes = Buffer.allocUnsafe(2);
-  bytes.writeUInt16LE(number, 0);
-  return bytes;
+  if (parts.length === 0) return null;
+  if (parts.length === 1 && typeof parts[0] !== 'number') return parts[0]!;
+  const row = Buffer.allocUnsafe(bytes);
+  let end = 0;
+  for (const part of parts)
+    end = typeof part === 'number' ? row.writeUInt16LE(part, end) : end + part.copy(row, end);
+  return row;
 }
 
 function encodeExplicitEffect(key: Uint8Array, stored: StoredValue | null): Buffer {
@@ -164,9 +166,7 @@ function effectOfCommand(command: KeyCommand, { index, epoch }: Entry): KeyEffec
     const stored = { kind: 'value', codec: 0, version: index, epoch, expiresAt, value: NO_BYTES } as const;
     return { key, stored, touched: true };
   }
-  const blind = 'condition' in command ? { ...command, condition: NO_CONDITION } : command;
-  const decision = decide(blind, index, epoch, null);
-  return { key, stored: decision.kind === 'write' ? decision.stored : null };
+  return { key, stored: command.kind === 'put' ? valueOfPut(command, index, epoch) : null };
 }
 
 /**

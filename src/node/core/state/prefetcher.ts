@@ -50,7 +50,9 @@ interface Fetch {
  * and increments only a counter's bytes.
  */
 function stripValueBytes(stored: StoredValue | null): StoredValue | null {
-  return stored === null || stored.kind === 'counter' ? stored : { ...stored, value: NO_BYTES };
+  if (stored === null || stored.kind === 'counter') return stored;
+  const { kind, codec, version, epoch, expiresAt } = stored;
+  return { kind, codec, value: NO_BYTES, version, epoch, expiresAt };
 }
 
 /** Fetches values for one state machine. A key's `name` is its bytes as Latin-1 text. */
@@ -97,7 +99,7 @@ export class Prefetcher {
     for (const { key, needsBytes } of entryDependencies(entry)) {
       const name = toLatin1(key);
       this.#dependentCounts.set(name, (this.#dependentCounts.get(name) ?? 0) + 1);
-      this.#ensureFetched(name, key, needsBytes, false);
+      if (!this.#overlay.has(key)) this.#ensureFetched(name, key, needsBytes, false);
     }
   }
 
@@ -152,7 +154,9 @@ export class Prefetcher {
    * Records that one entry fewer depends on a key, and evicts the key's prefetched value if no other entry
    * needs it.
    */
-  release(name: string): void {
+  release(key: Uint8Array): void {
+    if (this.#dependentCounts.size + this.#fetched.size === 0) return;
+    const name = toLatin1(key);
     const left = (this.#dependentCounts.get(name) ?? 1) - 1;
     if (left > 0) this.#dependentCounts.set(name, left);
     else {
@@ -165,12 +169,12 @@ export class Prefetcher {
   ensureAllFetched(dependencies: readonly Dependency[]): boolean {
     let allFetched = true;
     for (const { key, needsBytes } of dependencies)
-      if (!this.#ensureFetched(toLatin1(key), key, needsBytes, needsBytes)) allFetched = false;
+      if (!this.#overlay.has(key) && !this.#ensureFetched(toLatin1(key), key, needsBytes, needsBytes))
+        allFetched = false;
     return allFetched;
   }
 
   #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): boolean {
-    if (this.#overlay.has(key)) return true;
     const fetched = this.#fetched.get(name);
     if (fetched !== undefined && (!needsBytes || fetched === null || fetched.value !== NO_BYTES)) return true;
     this.#fetch(name, key, needsBytes, isAwaited);

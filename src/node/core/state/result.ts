@@ -132,32 +132,23 @@ export function unpackTransaction([id, votes, conflict]: PackedTransaction): Tra
   };
 }
 
-function packOptionalFields({
-  items,
-  repeated,
-  transaction,
-}: DecidedResult): [PackedItem[] | null, boolean, PackedTransaction?] {
-  const packed = items === undefined ? null : packItems(items);
-  // The results of other writes keep the encoding of earlier releases, because scrubs compare replicas.
-  if (transaction === undefined) return [packed, repeated === true];
-  return [packed, false, packTransaction(transaction)];
-}
-
 function counterText(counter: bigint | null): string | null {
   return counter === null ? null : String(counter);
 }
 
 function packResult(result: WriteResult): Packed {
-  switch (result.kind) {
-    case 'applied':
-      return [1, result.index, result.epoch, counterText(result.counter), ...packOptionalFields(result)];
-    case 'condition':
-      return [2, result.index, result.version, ...packOptionalFields(result)];
-    case 'refused':
-      return [3, result.code];
-    case 'duplicate':
-      throw new Error('a duplicate has no result of its own');
-  }
+  if (result.kind === 'refused') return [3, result.code];
+  if (result.kind === 'duplicate') throw new Error('a duplicate has no result of its own');
+  const { index, items, transaction } = result;
+  const packedItems = items === undefined ? null : packItems(items);
+  const repeated = transaction === undefined && result.repeated === true;
+  const packed: Packed =
+    result.kind === 'applied'
+      ? [1, index, result.epoch, counterText(result.counter), packedItems, repeated]
+      : [2, index, result.version, packedItems, repeated];
+  // The results of other writes keep the encoding of earlier releases, because scrubs compare replicas.
+  if (transaction !== undefined) (packed as unknown[]).push(packTransaction(transaction));
+  return packed;
 }
 
 /** Encodes a result. */

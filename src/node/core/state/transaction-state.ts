@@ -53,15 +53,8 @@ type PackedLock = [
 type PackedDecision = [...Position, votes: [partition: number, index: number][]];
 
 function packLock({ id, index, timestamp, footprint, written, items }: Lock): PackedLock {
-  return [
-    id,
-    index,
-    timestamp,
-    footprint.writes.map(fromLatin1),
-    ...packReads(footprint),
-    written,
-    packItems(items),
-  ];
+  const [reads, ranges] = packReads(footprint);
+  return [id, index, timestamp, footprint.writes.map(fromLatin1), reads, ranges, written, packItems(items)];
 }
 
 function unpackLock([id, index, timestamp, writes, reads, ranges, written, items]: PackedLock): Lock {

@@ -50,7 +50,7 @@ export function packReads({ reads, ranges }: Omit<Footprint, 'writes'>): PackedR
 }
 
 /** Reverses `packReads`. */
-export function unpackReads(...[reads, ranges]: PackedReads): Omit<Footprint, 'writes'> {
+export function unpackReads(reads: PackedReads[0], ranges: PackedReads[1]): Omit<Footprint, 'writes'> {
   const toRange = ([from, to]: [Uint8Array, Uint8Array]): NameRange => ({
     from: toLatin1(from),
     to: toLatin1(to),
@@ -72,33 +72,42 @@ export function encodeStep(step: TransactionStep): Uint8Array {
   }
 }
 
-/** Decodes the output of `encodeStep`. Throws `RangeError` if the bytes are malformed. */
-export function decodeStep(kind: TransactionStep['kind'], bytes: Uint8Array): TransactionStep {
+/** Decodes the output of `encodeStep`, and adds the step's `items`. Throws `RangeError` if the bytes are malformed. */
+export function decodeStep<Items>(
+  kind: TransactionStep['kind'],
+  bytes: Uint8Array,
+  items: Items,
+): TransactionStep & { readonly items: Items } {
   try {
-    return stepOf(kind, packr.unpack(bytes));
+    return stepOf(kind, packr.unpack(bytes), items);
   } catch (cause) {
     throw new RangeError(`the fields of a ${kind} entry are malformed`, { cause });
   }
 }
 
-function stepOf(kind: TransactionStep['kind'], fields: unknown): TransactionStep {
+/** The fields have the order in which a leader creates them, so that V8 sees one shape for each kind of step. */
+function stepOf<Items>(
+  kind: TransactionStep['kind'],
+  fields: unknown,
+  items: Items,
+): TransactionStep & { readonly items: Items } {
   switch (kind) {
     case 'prepare': {
       const [id, packedReads, packedRanges, written] = fields as [string, ...PackedReads, number[]];
       const { reads, ranges } = unpackReads(packedReads, packedRanges);
-      return { kind, id, written, reads, ranges };
+      return { kind, id, written, items, reads, ranges };
     }
     case 'commit': {
       const [result, code] = fields as [PackedTransaction, ErrorCode | ''];
       const { id, votes, conflict } = unpackTransaction(result);
-      return { kind, code, id, votes, conflict };
+      return { kind, id, items, votes, conflict, code };
     }
     case 'finish': {
       const [id, vote, commitIndex] = fields as [string, number, number];
-      return { kind, id, vote, commitIndex };
+      return { kind, id, vote, commitIndex, items };
     }
     case 'forget':
-      return { kind, ids: [...(fields as string[])] };
+      return { kind, ids: [...(fields as string[])], items };
   }
 }
 

@@ -99,7 +99,8 @@ export class Decisions {
         if (delivery.client === null) return;
         const { handle, receipt } = delivery.client;
         assert(positions.length === votes.length, 'a receipt has the position of every participant');
-        this.#context.host.succeed(handle, { ...receipt, transaction: { id, positions, conflict: null } });
+        receipt.transaction = { id, positions, conflict: null };
+        this.#context.host.succeed(handle, receipt);
       });
       requests.set(partition, number);
     }

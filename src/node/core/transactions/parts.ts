@@ -85,7 +85,7 @@ export function toReadSet(reads: readonly TransactionRead[]): ReadSet {
       keys.set(name, Math.min(index, keys.get(name) ?? index));
     }
   }
-  return { keys, ranges: mergeRanges(ranges) };
+  return { keys, ranges: ranges.length < 2 ? ranges : mergeRanges(ranges) };
 }
 
 /** Returns the footprint of reading `reads` and the keys in `checked`, and writing the keys in `writes`. */
@@ -94,7 +94,9 @@ export function toFootprint(
   writes: readonly string[] = [],
   checked: readonly string[] = [],
 ): Footprint {
-  const onlyRead = new Set([...reads.keys.keys(), ...checked]);
+  if (reads.keys.size + checked.length === 0) return { writes, reads: [], ranges: reads.ranges };
+  const onlyRead = new Set(reads.keys.keys());
+  for (const name of checked) onlyRead.add(name);
   for (const name of writes) onlyRead.delete(name);
   return { writes, reads: [...onlyRead], ranges: reads.ranges };
 }

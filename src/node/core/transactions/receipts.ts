@@ -66,6 +66,8 @@ export function mergeItems(
   parts: readonly Pick<Vote, 'partition' | 'items'>[],
   partitions: number,
 ): ReceiptItem[] {
+  // Unconditional puts and deletes have no results, so their keys need not be hashed.
+  if (parts.every((part) => part.items.length === 0)) return items.map(() => toReceiptItem(PLAIN_ITEM));
   const results = new Map(parts.map((part) => [part.partition, part.items.values()]));
   const hasFailed = parts.some((part) => part.items.some(({ failed }) => failed));
   return items.map(({ key }) => {
