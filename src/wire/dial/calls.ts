@@ -22,8 +22,9 @@ import {
   PREFACES,
   type RecordWriter,
   type StreamName,
+  sharedReadBuffer,
+  writeAtOnce,
   writeFrame,
-  writeToSocket,
 } from './frames.ts';
 import { socketLookup } from './host-lookup.ts';
 import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, SERVER_KEEPALIVE_MS } from './intervals.ts';
@@ -122,13 +123,6 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
 }
 
 /**
- * The read buffer that all outgoing framed connections share. `FrameReader` has finished with the data before
- * the next read.
- */
-let readBuffer: Buffer | undefined;
-const READ_BUFFER_BYTES = 256 * 1024;
-
-/**
  * A stream over the framed transport (frames.ts). It falls back to gRPC if the server does not echo the
  * preface, the fixed string that opens a framed connection.
  */
@@ -138,7 +132,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   readonly #socket: Socket;
   readonly #reader: FrameReader;
   readonly #writer = {
-    write: (bytes: Buffer, onWritten: () => void) => writeToSocket(this.#socket, bytes, onWritten),
+    write: (bytes: Buffer, onWritten: () => void) => this.#writeBytes(bytes, onWritten),
   };
   /** The part of the server's preface (the fixed string that opens a framed connection) received so far. */
   #prefaceReceived = '';
@@ -156,8 +150,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
     this.#method = methodOf(options.name);
     const onRecords: OnRecords = (bytes, start, end) => this.#passRecords(bytes, start, end);
     this.#reader = new FrameReader((bytes) => this.#decode(bytes), undefined, options.onRecords && onRecords);
-    readBuffer ??= Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
-    const buffer = readBuffer;
+    const buffer = sharedReadBuffer();
     const callback = (count: number): boolean => {
       this.#onData(buffer, count);
       return true;
@@ -203,7 +196,13 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
 
   writeRecords(frames: Buffer, onWritten: () => void): void {
     this.#keepalive?.markSent();
-    writeToSocket(this.#socket, frames, onWritten);
+    this.#writeBytes(frames, onWritten);
+  }
+
+  #writeBytes(bytes: Buffer, onWritten: () => void): void {
+    const rest = writeAtOnce(this.#socket, bytes);
+    if (rest === null) onWritten();
+    else this.#socket.write(rest, onWritten);
   }
 
   cork(): void {

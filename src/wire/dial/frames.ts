@@ -72,16 +72,16 @@ export interface RecordWriter {
 }
 
 /**
- * Works like `socket.write`, but calls `onWritten` before it returns if the kernel has accepted a small write at once.
- * Node.js would schedule a tick for the callback, which costs about as much as the rest of the write.
+ * Tries to finish a small write without a callback, for which Node.js would schedule a tick that costs about as much as
+ * the rest of the write. Returns null if the kernel has accepted all bytes. Otherwise it returns those that the caller
+ * has yet to write with a callback, which may be none.
  */
-export function writeToSocket(socket: Socket, bytes: Buffer, onWritten: () => void): void {
+export function writeAtOnce(socket: Socket, bytes: Buffer): Uint8Array | null {
   // A TLS socket never finishes a write at once.
   const isDeferred = socket.writableLength > 0 || socket.writableCorked > 0 || 'encrypted' in socket;
-  if (isDeferred || bytes.length > IMMEDIATE_WRITE_BYTES_MAX) return void socket.write(bytes, onWritten);
+  if (isDeferred || bytes.length > IMMEDIATE_WRITE_BYTES_MAX) return bytes;
   socket.write(bytes);
-  if (socket.writableLength === 0) onWritten();
-  else socket.write(NO_BYTES, onWritten);
+  return socket.writableLength === 0 ? null : NO_BYTES;
 }
 
 /**
@@ -101,6 +101,15 @@ export function writeFrame(
   writer.write(header, () => {});
   writer.write(message, onWritten);
   socket.uncork();
+}
+
+const READ_BUFFER_BYTES = 256 * 1024;
+let readBuffer: Buffer | undefined;
+
+/** Returns the buffer into which all framed connections read. `FrameReader` is done with it before the next read. */
+export function sharedReadBuffer(): Buffer {
+  readBuffer ??= Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
+  return readBuffer;
 }
 
 /** Receives the records in `[start, end)`. The bytes are valid only during the call, which may modify them. */

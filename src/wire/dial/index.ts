@@ -19,8 +19,9 @@ export {
   PREFACES,
   type RecordWriter,
   type StreamName,
+  sharedReadBuffer,
+  writeAtOnce,
   writeFrame,
-  writeToSocket,
 } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
 export { KEEPALIVE_MS, RECONNECT_MS_MAX, SERVER_KEEPALIVE_MS } from './intervals.ts';

@@ -11,6 +11,7 @@
  * INVARIANT: `bytes` counts the items that were pushed but not yet written by the transport, and `push`
  * refuses items beyond `bytesMax`.
  */
+import { setImmediate } from 'node:timers';
 import { RingkeepError } from '../../common/errors.ts';
 import { ITEM_BYTES_MAX } from '../../common/limits.ts';
 import type { RecordWriter } from './frames.ts';
@@ -57,6 +58,19 @@ export interface OutboxOptions<T> {
  */
 const IN_TRANSPORT_MAX = 2;
 
+/** The flushes that wait for the end of this turn of the event loop. They share one callback. */
+let dueFlushes: (() => void)[] = [];
+
+function flushAfterTurn(flush: () => void): void {
+  if (dueFlushes.push(flush) === 1) setImmediate(runDueFlushes);
+}
+
+function runDueFlushes(): void {
+  const flushes = dueFlushes;
+  dueFlushes = [];
+  for (const flush of flushes) flush();
+}
+
 /** Queues items up to a byte limit, and writes them in as few messages as possible. */
 export class Outbox<T> {
   /** The transport for plain records. Its owner sets it once the handshake has shown that the peer accepts them. */
@@ -68,6 +82,8 @@ export class Outbox<T> {
   #sizes: number[] = [];
   /** The records that were pushed after all of `#items`. Further records are added to them. */
   #lastRun: RecordRun | null = null;
+  /** A message of only records that is pending in the transport. This common case needs no callback of its own. */
+  #sentRun: RecordRun | null = null;
   #bytes = 0;
   #inTransport = 0;
   #held: boolean;
@@ -175,7 +191,7 @@ export class Outbox<T> {
   #schedule(): void {
     if (this.#scheduled || this.#held || this.#inTransport >= IN_TRANSPORT_MAX) return;
     this.#scheduled = true;
-    if (this.#options.waitsForTurn === true) setImmediate(this.#runScheduled);
+    if (this.#options.waitsForTurn === true) flushAfterTurn(this.#runScheduled);
     else process.nextTick(this.#runScheduled);
   }
 
@@ -194,10 +210,19 @@ export class Outbox<T> {
 
   #sendOne(): void {
     const run = this.#lastRun;
-    if (run === null || this.#items.length > 0) return this.#sendItems();
+    if (run === null || this.#items.length > 0 || this.#sentRun !== null) return this.#sendItems();
     this.#lastRun = null;
-    this.recordWriter!.writeRecords(run.frames(), this.#beginMessage(run.recordBytes, run));
+    this.#sentRun = run;
+    this.#inTransport += 1;
+    this.recordWriter!.writeRecords(run.frames(), this.#onRunWritten);
   }
+
+  readonly #onRunWritten = (): void => {
+    const run = this.#sentRun!;
+    this.#sentRun = null;
+    run.release();
+    this.#endMessage(run.recordBytes);
+  };
 
   #sendItems(): void {
     this.#endRun();
@@ -218,7 +243,13 @@ export class Outbox<T> {
       items = this.#items.splice(0, count);
       this.#sizes.splice(0, count);
     }
-    const onWritten = this.#beginMessage(bytes, null);
+    this.#inTransport += 1;
+    let done = false;
+    const onWritten = (): void => {
+      if (done) return;
+      done = true;
+      this.#endMessage(bytes);
+    };
     if (this.recordWriter !== null && items.some(isRun)) this.#writeMixed(items, onWritten);
     else this.#options.write(items as T[], onWritten);
   }
@@ -241,20 +272,12 @@ export class Outbox<T> {
     writer.uncork();
   }
 
-  /** Counts a message as pending in the transport, and returns the callback for the end of its write. */
-  #beginMessage(bytes: number, run: RecordRun | null): () => void {
-    this.#inTransport += 1;
-    let done = false;
-    return () => {
-      if (done) return;
-      done = true;
-      this.#inTransport -= 1;
-      run?.release();
-      if (this.#closed) return;
-      this.#bytes -= bytes;
-      this.#flush();
-      this.#options.onMessageWritten?.();
-    };
+  #endMessage(bytes: number): void {
+    this.#inTransport -= 1;
+    if (this.#closed) return;
+    this.#bytes -= bytes;
+    this.#flush();
+    this.#options.onMessageWritten?.();
   }
 }
 

@@ -1,8 +1,8 @@
 /**
  * The server side of a framed stream (dial/frames.ts). It has the interface of a gRPC call, so that
  * streams.ts can serve gRPC and framed streams with the same code.
- * INVARIANT: while reading is paused, nothing is decoded, and at most the rest of one chunk from the socket
- * is buffered here. TCP flow control holds back the sender.
+ * INVARIANT: while reading is paused, nothing is decoded, and at most two chunks from the socket are
+ * buffered here. TCP flow control holds back the sender.
  * INVARIANT: 'cancelled' is emitted exactly once, when the connection closes for any reason.
  */
 import { EventEmitter } from 'node:events';
@@ -16,8 +16,10 @@ import {
   type RecordWriter,
   SERVER_KEEPALIVE_MS,
   type StreamName,
+  sharedReadBuffer,
   writeFrame,
 } from '../dial/index.ts';
+import { readInto } from './accepted-reads.ts';
 import { PieceWriter } from './piece-writer.ts';
 import { peerOf } from './port.ts';
 import type { Call, Gate } from './streams.ts';
@@ -33,6 +35,9 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
   readonly #method: Method<unknown, unknown>;
   readonly #keepalive: Keepalive;
   readonly #writer: PieceWriter;
+  readonly #reader: FrameReader;
+  /** True once the socket reads into the shared buffer. Until then, it emits 'data'. */
+  #sharesBuffer = false;
   /** Frames that arrived while reading was paused, not yet decoded. */
   #heldFrames: { readonly bytes: Buffer; readonly hasRecords: boolean }[] = [];
   #isPaused = false;
@@ -66,7 +71,7 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
       if (!this.#isHolding) return this.#emitRecords(bytes, start, end);
       this.#heldFrames.push({ bytes: Buffer.from(bytes.subarray(start, end)), hasRecords: true });
     };
-    const reader = new FrameReader(
+    this.#reader = new FrameReader(
       (bytes) => {
         if (this.#isHolding) this.#heldFrames.push({ bytes, hasRecords: false });
         else this.#decode(bytes);
@@ -75,15 +80,27 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
       name === 'session' ? onRecords : undefined,
     );
     socket.on('data', (chunk: Buffer) => {
-      // After the server has ended the stream, incoming pings must not keep the connection alive.
-      if (this.#hasEnded) return;
-      this.#keepalive.markReceived();
-      if (reader.feed(chunk, 0, chunk.length) !== null) socket.destroy();
+      if (socket.readableLength === 0)
+        this.#sharesBuffer ||= readInto(socket, sharedReadBuffer(), this.#onSharedRead);
+      this.#onChunk(chunk, chunk.length);
     });
     socket.once('end', () => socket.destroy()).once('close', () => this.emit('cancelled'));
     socket.write(PREFACES[name]);
     socket.resume();
   }
+
+  #onChunk(chunk: Buffer, count: number): void {
+    // After the server has ended the stream, incoming pings must not keep the connection alive.
+    if (this.#hasEnded) return;
+    this.#keepalive.markReceived();
+    if (this.#reader.feed(chunk, 0, count) !== null) this.#socket.destroy();
+  }
+
+  readonly #onSharedRead = (count: number): boolean => {
+    const wasPaused = this.#isPaused;
+    this.#onChunk(sharedReadBuffer(), count);
+    return !wasPaused;
+  };
 
   get #isHolding(): boolean {
     return this.#isPaused || this.#heldFrames.length > 0;
@@ -131,7 +148,8 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
   pauseReading(): void {
     if (this.#isPaused || this.#hasEnded) return;
     this.#isPaused = true;
-    this.#socket.pause();
+    // With the shared buffer, reading stops at the next chunk, so that a disconnect before it is still noticed.
+    if (!this.#sharesBuffer) this.#socket.pause();
   }
 
   resumeReading(): void {

@@ -4,7 +4,7 @@
  * INVARIANT: buffers are written in order, and the socket has a pending write until the last one is done.
  */
 import type { Socket } from 'node:net';
-import { writeToSocket } from '../dial/index.ts';
+import { writeAtOnce } from '../dial/index.ts';
 
 /** The size of one piece. It crosses a link of 256 kbit/s within the server's timeout for a silent caller. */
 const PIECE_BYTES = 256 * 1024;
@@ -24,12 +24,19 @@ export class PieceWriter {
 
   /** Writes the bytes after all earlier ones. Calls `onWritten` when they are written or the socket fails. */
   write(bytes: Buffer, onWritten: () => void): void {
-    if (this.#deferred !== null) return void this.#deferred.push(() => this.write(bytes, onWritten));
+    const rest = this.#deferred === null ? writeAtOnce(this.#socket, bytes) : bytes;
+    if (rest !== null) return this.#writeLater(rest, onWritten);
+    this.#onProgress();
+    onWritten();
+  }
+
+  #writeLater(bytes: Uint8Array, onWritten: () => void): void {
+    if (this.#deferred !== null) return void this.#deferred.push(() => this.#writeLater(bytes, onWritten));
     if (bytes.length > PIECE_BYTES) {
       this.#deferred = [];
       return this.#writePieces(bytes, onWritten);
     }
-    writeToSocket(this.#socket, bytes, () => {
+    this.#socket.write(bytes, () => {
       this.#onProgress();
       onWritten();
     });
@@ -41,7 +48,7 @@ export class PieceWriter {
     else this.#deferred.push(() => this.end());
   }
 
-  #writePieces(rest: Buffer, onWritten: () => void): void {
+  #writePieces(rest: Uint8Array, onWritten: () => void): void {
     this.#socket.write(rest.subarray(0, PIECE_BYTES), (error) => {
       this.#onProgress();
       if (!error && rest.length > PIECE_BYTES)

@@ -174,15 +174,17 @@ class ListeningServer implements WireServer {
   }
 
   #startShareTimer(): void {
-    const { shares } = this.#context.load;
-    this.#shareTimer ??= setInterval(() => {
-      shares.tick(performance.now());
-      for (const stream of this.#requestStreams) stream.resume();
-      if (!shares.isIdle) return;
-      clearInterval(this.#shareTimer);
-      this.#shareTimer = undefined;
-    }, SHARE_PERIOD_MS);
+    this.#shareTimer ??= setInterval(this.#tickShares, SHARE_PERIOD_MS);
   }
+
+  readonly #tickShares = (): void => {
+    const { shares } = this.#context.load;
+    shares.tick(performance.now());
+    for (const stream of this.#requestStreams) stream.resume();
+    if (!shares.isIdle) return;
+    clearInterval(this.#shareTimer);
+    this.#shareTimer = undefined;
+  };
 
   get address(): string {
     return formatAddress(this.#address);
