@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { loadSync } from '@grpc/proto-loader';
 import fc from 'fast-check';
 import { ByteBuffer } from '../../src/common/byte-buffer.ts';
-import { RingkeepError } from '../../src/common/errors.ts';
+import { assert, RingkeepError } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { createHandle } from '../../src/node/core/open-requests.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/state/entry.ts';
@@ -17,12 +17,15 @@ import { checkClient, checkPartitions, checkRequest } from '../../src/node/core/
 import { checkForwarded } from '../../src/router/proxy/proxy.ts';
 import { compiledCodecs, failureCodec } from '../../src/wire/codecs/compiled-codecs.ts';
 import { services } from '../../src/wire/codecs/services.ts';
+import { encodeFrame, FrameReader } from '../../src/wire/dial/frames.ts';
 import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
-import { partitionOfRequest } from '../../src/wire/protocol/index.ts';
+import { PlainReplies, PlainRequests, partitionOfRequest } from '../../src/wire/protocol/index.ts';
 import type { Hello, PeerMessage, Request } from '../../src/wire/protocol/messages.ts';
 import { PeerRecords, writePeerRecord } from '../../src/wire/protocol/peer-records.ts';
+import { recordsOf } from '../support/fixtures/wire.ts';
 import { entries, plainEntries } from '../support/generators/entry-arbitraries.ts';
+import { plainReply, plainRequest } from '../support/generators/plain-arbitraries.ts';
 import {
   failure,
   peerMessage,
@@ -158,6 +161,45 @@ export const requests = oneOf([
     read(bytes) {
       const message = unaryRequest.deserialize(bytes);
       admit(message.hello, message.request ? [message.request] : []);
+    },
+  },
+]);
+
+/** Reads plain requests. A valid record must survive its conversion to an object and back. */
+function readPlainRequests(bytes: Buffer, start = 0, end = bytes.length): void {
+  const converted = new PlainRequests().open(bytes, start, end).toRequests();
+  assert(recordsOf(converted).equals(bytes.subarray(start, end)), 'a plain request has one encoding');
+  for (const one of converted) checkRequest(one, NODE.valueBytesMax);
+  for (const one of converted) sent(null, one);
+}
+
+/** Plain requests, plain replies, and a frame of records that arrives in two chunks. */
+export const plainRecords = oneOf([
+  {
+    samples: () => draw(plainRequest, 40).map((one) => recordsOf([one])),
+    read: (bytes) => readPlainRequests(bytes),
+  },
+  {
+    samples: () => draw(plainReply, 30).map((one) => recordsOf([one, one])),
+    read(bytes) {
+      const replies = new PlainReplies().open(bytes, 0, bytes.length).toReplies();
+      serverMessage.deserialize(
+        serverMessage.serialize({ welcome: null, replies, goaway: false, failure: null }),
+      );
+    },
+  },
+  {
+    samples: () =>
+      draw(plainRequest, 10).map((one) => {
+        const frame = encodeFrame(recordsOf([one]));
+        frame[0]! |= 0x80;
+        return frame;
+      }),
+    read(bytes) {
+      const reader = new FrameReader(clientMessage.deserialize, undefined, readPlainRequests);
+      const half = bytes.length >> 1;
+      const problem = reader.feed(bytes, 0, half) ?? reader.feed(bytes, half, bytes.length);
+      if (problem !== null) throw problem;
     },
   },
 ]);

@@ -35,6 +35,12 @@ function toLoggable(value: unknown): unknown {
   );
 }
 
+/** Logs the plain requests or replies of one frame as objects. Null if debug logging is off. */
+export const logRecords = debug.enabled
+  ? (verb: 'sends' | 'receives', items: readonly object[]): void =>
+      debug('%s', `${verb} KeyValue.Session records: ${inspect(toLoggable(items), ONE_LINE)}`)
+  : null;
+
 /** Returns a codec that logs its messages under `label`, or `codec` itself if debug logging is off. */
 export function withDebugLog<T>(label: string, codec: MessageCodec<T>): MessageCodec<T> {
   if (!debug.enabled) return codec;

@@ -11,7 +11,7 @@ import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.t
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { FRAMES_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import { stripAccess } from '../../common/topology.ts';
-import { type Method, methods } from '../codecs/index.ts';
+import { logRecords, type Method, methods } from '../codecs/index.ts';
 import {
   ADMIN_CALLS,
   type AdminCall,
@@ -324,8 +324,9 @@ class RequestConnection extends Connection<RequestItem> implements RequestStream
   }
 
   sendPlain(bytes: Buffer, start: number, end: number): boolean {
-    if (this.carriesRecords) return this.sendRecords(bytes, start, end);
-    return this.send(sentRequests.open(bytes, start, end).toRequests()[0]!);
+    if (!this.carriesRecords) return this.send(sentRequests.open(bytes, start, end).toRequests()[0]!);
+    logRecords?.('sends', sentRequests.open(bytes, start, end).toRequests());
+    return this.sendRecords(bytes, start, end);
   }
 
   cancel(id: number): void {
@@ -343,6 +344,7 @@ class RequestConnection extends Connection<RequestItem> implements RequestStream
     } catch (cause) {
       return this.refuse('a malformed plain reply', cause);
     }
+    logRecords?.('receives', receivedReplies.open(bytes, start, end).toReplies());
     if (end > start) deliverPlainReplies(this.#handlers, receivedReplies.open(bytes, start, end));
     receivedReplies.close();
   }

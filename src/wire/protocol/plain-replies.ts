@@ -93,14 +93,23 @@ export class PlainReplies {
 
   #scanBody(end: number): boolean {
     const { bytes, start, kind } = this;
-    if (kind === PLAIN_RECEIPT) return end === start + RECEIPT_BYTES && bytes[end - 1]! < DURABILITIES.length;
+    if (!this.#areSafe(start + 8, 1)) return false;
     let at = start + HEADER_BYTES;
+    if (kind === PLAIN_RECEIPT)
+      return end === start + RECEIPT_BYTES && bytes[end - 1]! < DURABILITIES.length && this.#areSafe(at, 3);
     while (at + VALUE_HEADER_BYTES <= end && this.valueCount < COALESCED_OPERATIONS_MAX) {
-      if (bytes[at + 4]! > 1) return false;
+      if (bytes[at + 4]! > 1 || !this.#areSafe(at + 6, 4)) return false;
       this.#valueOffsets[this.valueCount++] = at;
       at += VALUE_HEADER_BYTES + readU32(bytes, at);
     }
     return at === end && (kind === PLAIN_VALUES || (kind === PLAIN_VALUE && this.valueCount === 1));
+  }
+
+  /** Returns whether `count` consecutive 8-byte integers are all below 2^53. */
+  #areSafe(at: number, count: number): boolean {
+    for (let last = at + 7; last < at + 8 * count; last += 8)
+      if (this.bytes[last] !== 0 || this.bytes[last - 1]! > 0x1f) return false;
+    return true;
   }
 
   /** One of `PLAIN_RECEIPT`, `PLAIN_VALUE` and `PLAIN_VALUES`. */

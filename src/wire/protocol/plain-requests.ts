@@ -416,6 +416,7 @@ function plainKindOf(request: Request): number {
     request.tracked;
   if (isSpecial || request.condition || !isPlainKey(key) || !ACKS.includes(request.ack)) return 0;
   if (!isCount(request.id) || !isCount(request.userId ?? 0)) return 0;
+  if (!isU32(request.timeLeftMs) || !isU32(request.attempt) || !isU32(request.sharedReads ?? 0)) return 0;
   if (operation === 'get') return request.get?.level === 'READ_LINEARIZABLE' ? PLAIN_GET : 0;
   if (operation === 'gets')
     return gets?.keys.every(isPlainKey) && isCoalescing(gets.keys.length, key, gets.keys[0]) ? PLAIN_GETS : 0;
@@ -431,6 +432,10 @@ function plainKindOf(request: Request): number {
 
 function isCount(number: number): boolean {
   return Number.isSafeInteger(number) && number >= 0;
+}
+
+function isU32(number: number): boolean {
+  return number >>> 0 === number;
 }
 
 function isPlainKey(key: Uint8Array): boolean {

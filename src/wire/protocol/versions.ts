@@ -38,6 +38,8 @@
  *         which earlier versions ignore
  *         Also Append.packed_entries, which is unpacked for older peers; and peer records (peer-records.ts) on a
  *         framed replication stream, which are converted for older peers
+ *         Also frames of plain requests and replies (plain-requests.ts, plain-replies.ts). A stream converts them to
+ *         messages for an older peer, and over gRPC
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *

@@ -7,6 +7,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
+import { logRecords } from '../codecs/index.ts';
 import { RECORD_FRAME_BYTES_TARGET } from '../dial/index.ts';
 import {
   type ClientMessage,
@@ -176,7 +177,9 @@ export class ServerRequestStream implements ReplyStream {
   }
 
   #queueRecords(bytes: Buffer, start: number, end: number): void {
-    if (end > start) this.#stream.outbox.pushRecords(bytes, start, end);
+    if (end === start) return;
+    logRecords?.('sends', new PlainReplies().open(bytes, start, end).toReplies());
+    this.#stream.outbox.pushRecords(bytes, start, end);
   }
 
   #afterReplies(now: number): void {
@@ -272,6 +275,7 @@ export class ServerRequestStream implements ReplyStream {
     const problem = this.#checkPlain(requests.open(bytes, start, end));
     if (problem !== null) this.#stream.fail(problem);
     else {
+      logRecords?.('receives', requests.open(bytes, start, end).toRequests());
       const startedEnd = this.#startPlain(requests.open(bytes, start, end));
       if (startedEnd > start) deliverPlainRequests(sink!, requests.open(bytes, start, startedEnd));
       if (startedEnd < end && !this.#stream.ended)

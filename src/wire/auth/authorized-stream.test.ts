@@ -1,0 +1,70 @@
+import fc from 'fast-check';
+import { afterEach, expect, it, vi } from 'vitest';
+import { PlainSession, recordsOf } from '../../../test/support/fixtures/wire.ts';
+import { plainRequest } from '../../../test/support/generators/plain-arbitraries.ts';
+import { Rights } from '../../access/policy/index.ts';
+import { silentLog } from '../../common/log.ts';
+import {
+  makeHello,
+  PlainRequests,
+  type Reply,
+  type ReplyStream,
+  type RequestSink,
+} from '../protocol/index.ts';
+import { AuditLog } from './audit.ts';
+import type { AuthenticatedUser } from './authenticator.ts';
+import { type AuthContext, AuthorizedStream } from './authorized-stream.ts';
+import { RateLimits } from './rates.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const RIGHTS = new Rights([
+  {
+    name: 'r',
+    grants: [
+      { rights: ['read', 'write'], keyspace: null, prefix: 'a/' },
+      { rights: ['read'], keyspace: 'shop', prefix: '' },
+    ],
+  },
+]);
+
+/** Returns the requests that reach the handler, and the refusals. */
+function outcomeOf(send: (sink: RequestSink) => void) {
+  const rates = new RateLimits();
+  rates.set([{ of: 'user', name: 'ada', requests: 6, bytes: 2_000 }]);
+  const audit = new AuditLog(undefined, 'r1', silentLog);
+  const context = { audit, rates, streams: new Set(), rightsOf: () => RIGHTS } as unknown as AuthContext;
+  const refusals: Reply[] = [];
+  const stream = { reply: (replies: Reply[]) => void refusals.push(...replies) } as ReplyStream;
+  const peer = { hello: makeHello({ role: 'client' }), protocol: 8, remote: '' };
+  const session = new PlainSession(peer, stream);
+  const user = { kind: 'user', name: 'ada' } as AuthenticatedUser;
+  const authorized = new AuthorizedStream(context, user, { user: 'ada', host: '', call: 'KeyValue' }, stream);
+  send(authorized.intercept(stream, peer, () => session));
+  return { allowed: recordsOf(session.requests).toString('hex'), refusals, audited: audit.refusals };
+}
+
+it('allows, attributes and refuses plain requests exactly like ordinary ones', () => {
+  vi.spyOn(performance, 'now').mockReturnValue(1_000);
+  const keys = fc.infiniteStream(fc.constantFrom('a/1', 'a/2', 'a/3', 'a/', 'a', 'b/1'));
+  const codes = new Set<string>();
+  fc.assert(
+    fc.property(fc.array(plainRequest, { minLength: 8, maxLength: 10 }), keys, (drawn, names) => {
+      const requests = structuredClone(drawn);
+      const nextKey = () => Buffer.from(names.next().value);
+      for (const request of requests) {
+        for (const item of request.batch?.items ?? []) item.key = nextKey();
+        if (request.gets) request.gets.keys = request.gets.keys.map(nextKey);
+        request.key = request.batch?.items[0]?.key ?? request.gets?.keys[0] ?? nextKey();
+      }
+      const bytes = recordsOf(requests);
+      const ordinary = outcomeOf((sink) => sink.onRequests(requests));
+      expect(
+        outcomeOf((sink) => sink.onPlainRequests!(new PlainRequests().open(bytes, 0, bytes.length))),
+      ).toEqual(ordinary);
+      for (const { failure } of ordinary.refusals) codes.add(failure!.code);
+    }),
+    { numRuns: 60 },
+  );
+  expect(codes).toEqual(new Set(['PERMISSION_DENIED', 'RATE_LIMITED']));
+});
