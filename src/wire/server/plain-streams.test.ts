@@ -1,6 +1,7 @@
 /** Tests plain requests and replies on real request streams: their order, their conversion and the limits on them. */
 import { randomBytes } from 'node:crypto';
 import { connect as connectSocket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import {
   listen,
@@ -18,8 +19,16 @@ import { eventually } from '../../../test/support/wait.ts';
 import { MESSAGE_ITEMS_MAX, VALUE_BYTES_MAX } from '../../common/limits.ts';
 import { FRAMES_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import { methods } from '../codecs/index.ts';
+import type { OnRecords } from '../dial/frames.ts';
 import { encodeFrame, FrameReader, PREFACE_BYTES, PREFACES, parseAddress } from '../dial/index.ts';
-import { type KeyValueHandler, makeHello, type Request, type ServerMessage } from '../protocol/index.ts';
+import {
+  type KeyValueHandler,
+  makeHello,
+  PlainReplies,
+  type Reply,
+  type Request,
+  type ServerMessage,
+} from '../protocol/index.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -58,14 +67,14 @@ function recordFrame(records: Buffer): Buffer {
 }
 
 /** Writes frames to a bare socket, and collects the server's messages. */
-function sendFrames(address: string, frames: Buffer[]) {
+function sendFrames(address: string, frames: Buffer[], onRecords: OnRecords = () => {}) {
   const messages: ServerMessage[] = [];
   const reader = new FrameReader(
     (bytes) => messages.push(methods.session.responseDeserialize(bytes)),
     undefined,
-    () => {},
+    onRecords,
   );
-  const socket = connectSocket(parseAddress(address)).on('error', () => {});
+  const socket = connectSocket({ ...parseAddress(address), noDelay: true }).on('error', () => {});
   cleanups.push(() => socket.destroy());
   let skipped = 0;
   socket.on('data', (chunk: Buffer) => {
@@ -128,6 +137,32 @@ describe('plain requests and replies', () => {
     await eventually('all replies', () => client.replies.size === values.length);
     for (const [at, value] of values.entries())
       expect(value.equals(client.replies.get(at + 1)!.value!.value), `value ${at}`).toBe(true);
+  });
+
+  it('stay intact if a small write finds the socket full, while another stream reuses the pool', async () => {
+    const handler = plainRecorder();
+    const { address } = await serve(handler, { limits: { replyBytesMax: 2 ** 26 } });
+    const received: Reply[] = [];
+    const { socket } = sendFrames(address, [helloFrame()], (bytes, start, end) => {
+      received.push(...new PlainReplies().open(bytes, start, end).toReplies());
+    });
+    socket.pause();
+    await eventually('the stream', () => handler.sessions.length === 1);
+    const other = await connect(address);
+    const [session] = handler.sessions;
+    const contentOf = (id: number) => Buffer.alloc(8_000, `${id} `);
+    let count = 0;
+    while (session!.connection.bufferedBytes < 40_000) {
+      const id = ++count;
+      socket.write(recordFrame(recordsOf([plainPut(id)])));
+      while (session!.requests.length < id) await setImmediate();
+      session!.replyPlain([valueReply(id, contentOf(id))]);
+      await setImmediate();
+      if (session!.connection.bufferedBytes > 0) other.sendPlain(plainPut(id, Buffer.alloc(8_000)));
+    }
+    socket.resume();
+    await eventually('all replies', () => received.length === count);
+    expect(received.filter(({ value }, at) => !contentOf(at + 1).equals(value!.value))).toEqual([]);
   });
 
   it('count against the limit on unsent bytes', async () => {
