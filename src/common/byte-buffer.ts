@@ -1,5 +1,6 @@
 /** A buffer that grows as bytes are added to its end, and that is reused after `clear`. */
 import { copyBytes } from './bytes.ts';
+import { assert } from './errors.ts';
 
 const INITIAL_BYTES = 1_024;
 /** `clear` gives up memory beyond this size, so that one large message does not occupy it for good. */
@@ -8,8 +9,12 @@ const KEPT_BYTES_MAX = 512 * 1024;
 /** Collects bytes without allocating memory for each addition. */
 export class ByteBuffer {
   /** The memory, of which the first `length` bytes are in use. Any addition may replace it. */
-  bytes: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
+  bytes: Buffer;
   length = 0;
+
+  constructor(bytes: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)) {
+    this.bytes = bytes;
+  }
 
   /** Adds `count` bytes of undefined content, and returns their offset. */
   extend(count: number): number {
@@ -28,6 +33,12 @@ export class ByteBuffer {
     const at = this.extend(end - start);
     copyBytes(source, start, end, this.bytes, at);
     return at;
+  }
+
+  /** Adds a text in UTF-8, in which it must have exactly `count` bytes. */
+  appendText(text: string, count: number): void {
+    const at = this.extend(count);
+    assert(this.bytes.write(text, at, count) === count, 'a text fills the bytes that were added for it');
   }
 
   /** Empties the buffer. Later additions overwrite its memory. */

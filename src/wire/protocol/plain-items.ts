@@ -145,6 +145,23 @@ export class PlainItems {
   }
 }
 
+/** The most bytes that an item has besides its keyspace, key and value, unless it is nested in a batch. */
+export const PLAIN_ITEM_OVERHEAD_BYTES = 5 + PUT_FIELDS_BYTES;
+
+/** Begins an item. Add its keyspace and its key next, which must have these lengths. */
+export function beginPlainItem(out: ByteBuffer, keyspaceBytes: number, keyBytes: number): void {
+  const at = out.extend(5);
+  writeU32(out.bytes, at, 1 + keyspaceBytes + keyBytes);
+  out.bytes[at + 4] = keyspaceBytes;
+}
+
+/** Writes the fields between the key and the value of a put. */
+export function writePlainPutFields(out: ByteBuffer, codec: number, ttlMs: number): void {
+  const at = out.extend(PUT_FIELDS_BYTES);
+  out.bytes[at] = codec;
+  writeU64(out.bytes, at + 1, ttlMs);
+}
+
 /** Writes a put, or a delete or get if `put` is null. `keyspace` is the name in UTF-8. */
 export function writePlainItem(
   out: ByteBuffer,
@@ -152,16 +169,25 @@ export function writePlainItem(
   key: Uint8Array,
   put: PutOperation | null,
 ): void {
-  const at = out.extend(5);
-  writeU32(out.bytes, at, 1 + keyspace.length + key.length);
-  out.bytes[at + 4] = keyspace.length;
+  beginPlainItem(out, keyspace.length, key.length);
   if (keyspace.length > 0) out.append(keyspace);
   out.append(key);
   if (put === null) return;
-  const fields = out.extend(PUT_FIELDS_BYTES);
-  out.bytes[fields] = put.codec;
-  writeU64(out.bytes, fields + 1, put.ttlMs);
+  writePlainPutFields(out, put.codec, put.ttlMs);
   out.append(put.value);
+}
+
+/** Begins an item of a batch, and returns its offset. Write the put or delete next, and then end the item. */
+export function beginNestedPlainItem(out: ByteBuffer, isPut: boolean): number {
+  const at = out.extend(NESTED_HEADER_BYTES);
+  out.bytes[at + 4] = isPut ? PLAIN_PUT : PLAIN_DELETE;
+  for (let zero = 5; zero < NESTED_HEADER_BYTES; zero++) out.bytes[at + zero] = 0;
+  return at;
+}
+
+/** Completes the item of a batch that begins at `start` and ends with the buffer. */
+export function endNestedPlainItem(out: ByteBuffer, start: number): void {
+  writeU32(out.bytes, start, out.length - start - 4);
 }
 
 /** Like `writePlainItem`, for an item of a batch. */
@@ -171,9 +197,7 @@ export function writeNestedPlainItem(
   key: Uint8Array,
   put: PutOperation | null,
 ): void {
-  const at = out.extend(NESTED_HEADER_BYTES);
-  out.bytes[at + 4] = put === null ? PLAIN_DELETE : PLAIN_PUT;
-  for (let zero = 5; zero < NESTED_HEADER_BYTES; zero++) out.bytes[at + zero] = 0;
+  const start = beginNestedPlainItem(out, put !== null);
   writePlainItem(out, keyspace, key, put);
-  writeU32(out.bytes, at, out.length - at - 4);
+  endNestedPlainItem(out, start);
 }

@@ -159,12 +159,14 @@ export class PlainReplies {
     return DURABILITIES[this.bytes[this.start + HEADER_BYTES + 24]!]!;
   }
 
-  /** Returns one of the current record's values, which owns its bytes. */
-  toValue(position: number): Value {
+  /** Returns one of the current record's values. It owns its bytes, unless it `isBorrowed` from the record. */
+  toValue(position: number, isBorrowed = false): Value {
     const { bytes } = this;
     const at = this.#valueOffsets[position]!;
-    const value = Buffer.allocUnsafe(readU32(bytes, at));
-    copyBytes(bytes, at + VALUE_HEADER_BYTES, at + VALUE_HEADER_BYTES + value.length, value, 0);
+    const start = at + VALUE_HEADER_BYTES;
+    const end = start + readU32(bytes, at);
+    const value = isBorrowed ? bytes.subarray(start, end) : Buffer.allocUnsafe(end - start);
+    if (!isBorrowed) copyBytes(bytes, start, end, value, 0);
     return {
       found: bytes[at + 4] === 1,
       value,
@@ -187,14 +189,17 @@ export class PlainReplies {
     return replies;
   }
 
-  /** Converts the current record into a reply that owns its bytes. */
-  toReply(): Reply {
+  /** Converts the current record into a reply. It owns its bytes, unless it `isBorrowed` from the record. */
+  toReply(isBorrowed = false): Reply {
     const { id, kind } = this;
     const timing = this.hasStages ? this.#toTiming() : null;
     if (kind === PLAIN_RECEIPT)
       return { id, end: true, result: 'receipt', receipt: this.#toReceipt(), timing };
-    if (kind === PLAIN_VALUE) return { id, end: true, result: 'value', value: this.toValue(0), timing };
-    const values = Array.from({ length: this.valueCount }, (_, position) => this.toValue(position));
+    if (kind === PLAIN_VALUE)
+      return { id, end: true, result: 'value', value: this.toValue(0, isBorrowed), timing };
+    const values = new Array<Value>(this.valueCount);
+    for (let position = 0; position < values.length; position++)
+      values[position] = this.toValue(position, isBorrowed);
     return { id, end: true, result: 'values', values: { values }, timing };
   }
 

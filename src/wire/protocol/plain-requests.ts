@@ -359,9 +359,14 @@ export type PlainHead = Pick<
   | 'sharedReads'
 >;
 
+/** Returns the number of bytes that precede the items in a record of this kind. */
+export function plainHeadBytes(kind: number): number {
+  return kind < PLAIN_GET ? WRITE_ITEMS_AT : READ_ITEMS_AT;
+}
+
 /** Begins a record, and returns its offset. Write its items next, and then call `endPlainRequest`. */
 export function beginPlainRequest(out: ByteBuffer, kind: number, head: PlainHead): number {
-  const at = out.extend(kind < PLAIN_GET ? WRITE_ITEMS_AT : READ_ITEMS_AT);
+  const at = out.extend(plainHeadBytes(kind));
   const { bytes } = out;
   bytes[at + 4] = kind;
   bytes[at + 5] = ACKS.indexOf(head.ack);

@@ -129,7 +129,7 @@ export const CANCEL_BYTES = NUMBER;
 export const CREDIT_BYTES = NESTED + 2 * NUMBER;
 
 /** The estimated memory of one batch item, excluding its key and value. */
-const ITEM_MEMORY_BYTES = 400;
+export const ITEM_MEMORY_BYTES = 400;
 
 /**
  * Estimates the memory that a request occupies, beyond the fixed overhead that every request has: its keys,
