@@ -42,7 +42,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'a client puts a key into a coalesced request twice',
     breaks: ['G2'],
-    edits: [{ in: 'Group.tryAdd', call: 'hashOfKey', to: '2 * this.calls.length' }],
+    edits: [{ in: 'Group.tryAdd', variable: 'hash', to: 'size' }],
     test: 'never have a key twice in a coalesced request, and writes of one key are sent in order',
   },
   {

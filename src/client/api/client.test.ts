@@ -3,7 +3,12 @@
  * before sending.
  */
 import { describe, expect, it } from 'vitest';
-import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
+import {
+  ScriptedNetwork,
+  ScriptedServer,
+  type ScriptedSession,
+  StoreModel,
+} from '../../../test/support/doubles/client-network.ts';
 import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { HistoryEvent } from '../../common/history.ts';
@@ -88,13 +93,15 @@ describe('client', () => {
     await orders.put('k', 6);
     const sent = router.requests.filter(({ sessionTime }) => sessionTime > 0);
     // Writes that wait for every voter have a client id of their own.
-    expect(sent.map(({ ack, clientId }) => [ack, clientId.length])).toEqual([
-      ['ACK_DEFAULT', 0],
-      ['ACK_QUORUM', 0],
-      ['ACK_DEFAULT', 16],
-      ['ACK_DEFAULT', 0],
-      ['ACK_DEFAULT', 16],
-      ['ACK_DEFAULT', 0],
+    const [{ hello }] = [...router.sessions] as [ScriptedSession];
+    const hasOwnId = (id: Uint8Array) => id.length === 16 && Buffer.compare(id, hello.clientId) !== 0;
+    expect(sent.map(({ ack, clientId }) => [ack, hasOwnId(clientId)])).toEqual([
+      ['ACK_DEFAULT', false],
+      ['ACK_QUORUM', false],
+      ['ACK_DEFAULT', true],
+      ['ACK_DEFAULT', false],
+      ['ACK_DEFAULT', true],
+      ['ACK_DEFAULT', false],
     ]);
   });
 
@@ -164,7 +171,7 @@ describe('client', () => {
     await db.ready();
     expect((await errorOf(bytes.put('k', new Uint8Array(101)))).code).toBe('VALUE_TOO_LARGE');
     await bytes.put('k', new Uint8Array(100));
-    expect(await bytes.get('k')).toEqual(new Uint8Array(100));
+    expect(await bytes.get('k')).toEqual(Buffer.alloc(100));
   });
 
   it('increments counters', async () => {

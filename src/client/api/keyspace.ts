@@ -16,16 +16,13 @@ import {
   type BatchReceipt,
   batchSpec,
   type CallDefaults,
-  CODEC_TAGS,
   type CodecName,
   type ConditionalOptions,
   type CounterReceipt,
   checkDelta,
   checkOptionsObject,
   checkTtl,
-  detachBytes,
   type Entry,
-  encodeValue,
   type FencedOptions,
   getSpec,
   type IncrementOptions,
@@ -37,10 +34,13 @@ import {
   NO_OPTIONS,
   type OperationSpec,
   type PutOptions,
-  putSpec,
   type ReadOptions,
   type Receipt,
   type ResultOf,
+  specOfDelete,
+  specOfEncodedPut,
+  specOfGet,
+  specOfPut,
   type TouchOptions,
   type WriteOptions,
   writeSpec,
@@ -125,22 +125,29 @@ function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, option
   const { runner, cache, calls } = context;
   if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
-    const spec = getSpec(context, resultOf, key, options);
-    return noteCall(cache === null || options.read !== undefined ? runner.submit(spec) : cache.read(spec));
+    if (cache === null || options?.read !== undefined)
+      return noteCall(runner.submit(specOfGet(context, resultOf, key, options)));
+    return noteCall(cache.read(getSpec(context, resultOf, key, options)));
   } catch (error) {
     return rejectInvalid(error);
   }
 }
 
-/** Sends the write that `buildSpec` creates, through the near cache if the keyspace has one. */
-function write<R extends Receipt>(
+/**
+ * Sends the write that `buildSpec` creates, through the near cache if the keyspace has one. It passes on up to three
+ * arguments, so that the most frequent calls need no closure.
+ */
+function write<R extends Receipt, A, B, C>(
   context: CachedContext,
-  buildSpec: (defaults: CallDefaults) => OperationSpec<R>,
+  buildSpec: (defaults: CallDefaults, first: A, second: B, third: C) => OperationSpec<R>,
+  first?: A,
+  second?: B,
+  third?: C,
 ): Promise<R> {
   const { runner, cache, calls } = context;
   if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
-    const spec = buildSpec(context);
+    const spec = buildSpec(context, first as A, second as B, third as C);
     return noteCall(cache === null ? runner.submit(spec) : cache.write(spec));
   } catch (error) {
     return rejectInvalid(error);
@@ -217,9 +224,7 @@ export class Keyspace<T = unknown> {
    * await db.put('session:1', { user: 1 }, { ttlMs: 30 * 60_000 });
    */
   put(key: Key, value: T, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.#context, (defaults) =>
-      putSpec(defaults, key, encodeValue(defaults.codec, value), CODEC_TAGS[defaults.codec], options),
-    );
+    return write(this.#context, specOfPut, key, value, options);
   }
 
   /**
@@ -253,7 +258,7 @@ export class Keyspace<T = unknown> {
    * await db.delete('user:1');
    */
   delete(key: Key, options: ConditionalOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.#context, (defaults) => writeSpec(defaults, 'delete', key, options));
+    return write(this.#context, specOfDelete, key, options);
   }
 
   /**
@@ -637,7 +642,7 @@ export class Keyspace<T = unknown> {
     return write(this.#context, (defaults) => {
       if (!isIntegerIn(codec, 0, CODEC_TAG_MAX))
         throw invalid(`a codec tag must be from 0 to ${CODEC_TAG_MAX}`);
-      return putSpec(defaults, key, detachBytes(value), codec, options);
+      return specOfEncodedPut(defaults, key, value, codec, options);
     });
   }
 }

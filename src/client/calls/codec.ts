@@ -15,7 +15,7 @@
  * INVARIANT: a value accepted by the msgpack codec reads back equal, or as the equivalent type listed in
  * docs/develop/keys.md (a Uint8Array as a Buffer, a small bigint as a number). A value that would silently change
  * is rejected before it is packed.
- * INVARIANT: encoded bytes share no memory with the caller's value or with an encoder's buffer.
+ * INVARIANT: the results of `encodeKey` and `encodeValue` share no memory with the caller's value or with an encoder's buffer.
  */
 
 import { isUint8Array } from 'node:util/types';
@@ -97,20 +97,33 @@ function encodeError(codec: CodecName, reason: string, cause?: unknown): Ringkee
   return invalid(`codec ${codec}: ${reason}`, cause);
 }
 
-/** Returns the bytes of a key, a copy if it was given as bytes. */
-export function encodeKey(key: Key): Uint8Array {
-  let bytes: Uint8Array;
+/** Bytes, or a text that stands for its UTF-8. */
+export type Content = string | Uint8Array;
+
+/** Returns the number of bytes of `content`. */
+export function byteLengthOf(content: Content): number {
+  return typeof content === 'string' ? Buffer.byteLength(content) : content.length;
+}
+
+/**
+ * Validates a key, and returns its length in bytes.
+ * @throws RingkeepError INVALID_ARGUMENT or KEY_TOO_LARGE
+ */
+export function checkKey(key: Key): number {
   if (typeof key === 'string') {
     // UTF-8 cannot represent lone surrogates, so different keys would encode to the same bytes.
     if (!isWellFormed(key)) throw invalid('the key is not well-formed text');
-    bytes = Buffer.from(key, 'utf8');
-  } else if (isUint8Array(key)) bytes = copyBytes(key);
-  else throw invalid('a key must be a string or a Uint8Array');
-  if (bytes.length < KEY_BYTES_MIN || bytes.length > KEY_BYTES_MAX) {
-    const text = `the key has ${bytes.length} bytes; ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} are allowed`;
-    throw new RingkeepError('KEY_TOO_LARGE', text);
-  }
-  return bytes;
+  } else if (!isUint8Array(key)) throw invalid('a key must be a string or a Uint8Array');
+  const length = byteLengthOf(key);
+  if (length >= KEY_BYTES_MIN && length <= KEY_BYTES_MAX) return length;
+  const text = `the key has ${length} bytes; ${KEY_BYTES_MIN} to ${KEY_BYTES_MAX} are allowed`;
+  throw new RingkeepError('KEY_TOO_LARGE', text);
+}
+
+/** Returns the bytes of a key, a copy if it was given as bytes. */
+export function encodeKey(key: Key): Uint8Array {
+  checkKey(key);
+  return typeof key === 'string' ? Buffer.from(key, 'utf8') : copyBytes(key);
 }
 
 /**
@@ -121,15 +134,24 @@ export function encodeKey(key: Key): Uint8Array {
  * would be indistinguishable from an absent key; msgpack preserves an `undefined` nested inside a value.
  */
 export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
+  const content = borrowEncoded(codec, value);
+  return codec === 'bytes' ? copyBytes(content as Uint8Array) : Buffer.from(content);
+}
+
+/**
+ * Like `encodeValue`, but the result may be the caller's value, or a view into the buffer that msgpackr shares between
+ * calls. Copy it at once.
+ */
+export function borrowEncoded(codec: CodecName, value: unknown): Content {
   if (value === undefined) throw encodeError(codec, 'undefined cannot be stored; delete the key instead');
   switch (codec) {
     case 'bytes':
       if (!isUint8Array(value)) throw encodeError(codec, 'the value is not a Uint8Array');
-      return copyBytes(value);
+      return value;
     case 'string':
       if (typeof value !== 'string') throw encodeError(codec, 'the value is not a string');
       if (!isWellFormed(value)) throw encodeError(codec, 'the value is not well-formed text');
-      return Buffer.from(value, 'utf8');
+      return value;
     case 'json':
     case 'msgpack':
       return encodeStructure(codec, value);
@@ -252,11 +274,10 @@ function refuseViolation(codec: CodecName, violation: Violation | null): void {
 function pack(value: unknown): Uint8Array {
   const state = { anotherRealm: false };
   refuseViolation('msgpack', findViolation(value, state));
-  // msgpackr returns a view into a buffer that it shares between calls, so `Buffer.from` makes a copy.
-  return Buffer.from(packr.pack(state.anotherRealm ? toOwnRealm(value) : value));
+  return packr.pack(state.anotherRealm ? toOwnRealm(value) : value);
 }
 
-function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Uint8Array {
+function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Content {
   let text: string | undefined;
   try {
     if (codec === 'msgpack') return pack(value);
@@ -267,7 +288,7 @@ function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Uint8Array 
     throw encodeError(codec, 'the value cannot be encoded', cause);
   }
   if (text === undefined) throw encodeError(codec, 'the value has no JSON form');
-  return Buffer.from(text, 'utf8');
+  return text;
 }
 
 function decodeCounter(bytes: Uint8Array): number | bigint {

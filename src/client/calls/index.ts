@@ -58,6 +58,8 @@ export {
   type TouchOptions,
   type WriteOptions,
 } from './options.ts';
+export type { PlainRecord } from './plain-record.ts';
+export { PlainSpec, specOfDelete, specOfEncodedPut, specOfGet, specOfPut } from './plain-specs.ts';
 export { isPlain } from './realms.ts';
 export * from './results.ts';
 export { Session } from './session.ts';

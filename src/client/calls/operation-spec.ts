@@ -1,6 +1,6 @@
 /**
  * Defines the input of the client engine: the request to send, its deadline, and how to parse the reply. A
- * spec is created by `createSpec` and must not be modified after it is submitted.
+ * spec is created by `createSpec` or in plain-specs.ts, and must not be modified after it is submitted.
  */
 
 import { RingkeepError } from '../../common/errors.ts';

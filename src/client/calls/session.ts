@@ -90,8 +90,7 @@ export class Session {
     // A committed entry implies that all earlier entries of its epoch are committed, so the session's earlier
     // writes of that epoch need no more tracking. This does not work for a failed condition, whose receipt
     // does not carry the epoch of the entry.
-    if (!conditionFailed)
-      progress.early = progress.early.filter((mark) => mark.epoch !== epoch || mark.index > index);
+    if (!conditionFailed && progress.early.length > 0) dropMarks(progress, epoch, index);
   }
 
   /** @internal Records a write that was committed but did not reach the requested acknowledgement level. */
@@ -117,9 +116,7 @@ export class Session {
     // Ringkeep version guarantee that much.
     progress.index = Math.max(progress.index, seenIndex);
     if (request === null || progress.early.length === 0) return;
-    const isCovered = (mark: SessionMark) =>
-      request.early.some(({ epoch, index }) => epoch === mark.epoch && index >= mark.index);
-    progress.early = progress.early.filter((mark) => !isCovered(mark));
+    for (const { epoch, index } of request.early) dropMarks(progress, epoch, index);
   }
 
   /**
@@ -146,7 +143,7 @@ export class Session {
     if (request === null) {
       progress.early = [];
       progress.overflowed = false;
-    } else progress.early = progress.early.filter((mark) => mark.epoch !== epoch || mark.index > lostIndex);
+    } else dropMarks(progress, epoch, lostIndex);
   }
 
   /**
@@ -172,6 +169,11 @@ export class Session {
   get [Symbol.toStringTag](): string {
     return 'Session';
   }
+}
+
+/** Removes the mark of an epoch, unless its write lies beyond `index`. */
+function dropMarks(progress: PartitionProgress, epoch: number, index: number): void {
+  progress.early = progress.early.filter((mark) => mark.epoch !== epoch || mark.index > index);
 }
 
 function isRow(row: unknown): row is TokenRow {

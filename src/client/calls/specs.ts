@@ -1,7 +1,8 @@
 /**
  * Turns a single-key call into an operation spec: it validates the arguments, encodes the key and value, and
  * selects the function that parses the reply. Batches, scans and other calls reuse the same checks for their
- * specs. To add an option or a condition to a write, start here and in options.ts.
+ * specs. To add an option or a condition to a write, start here and in options.ts, and exclude it
+ * from the plain calls of plain-specs.ts.
  * INVARIANT: this file sends nothing, so a failed check throws RingkeepError with outcome `not_applied`.
  */
 
@@ -108,10 +109,15 @@ export function callSpec<R>(
     key,
     performance.now() + timeoutOf(defaults, options),
   );
+  applyCallOptions(spec, defaults, options);
+  return spec;
+}
+
+/** Validates the session and the signal of a call, and sets them in its spec, with the kind of its timeout. */
+export function applyCallOptions(spec: OperationSpec, defaults: CallDefaults, options: CallOptions): void {
   if (options.timeoutMs === undefined) spec.slidingTimeoutMs = defaults.requestTimeoutMs;
   spec.session = checkSession(options.session, defaults.session);
   spec.signal = checkSignal(options.signal);
-  return spec;
 }
 
 /** Validates the arguments of a get, and returns the operation spec that the client engine executes. */
@@ -220,8 +226,9 @@ export function decodeEntry<T>(stored: StoredEntry, level: ReadLevelName): Entry
 /** Throws INVALID_ARGUMENT if `options` is not an object or has a property that is not in `names`. */
 export function checkOptionNames(callName: string, options: unknown, names: ReadonlySet<string>): void {
   checkOptionsObject(callName, options);
-  for (const name of Object.keys(options)) {
-    if (!names.has(name)) throw invalid(`${callName}: there is no option "${name}"`);
+  for (const name in options) {
+    if (!names.has(name) && Object.hasOwn(options, name))
+      throw invalid(`${callName}: there is no option "${name}"`);
   }
 }
 
@@ -330,12 +337,15 @@ export function checkCondition(options: ConditionalOptions): Condition | null {
 }
 
 /** Returns the encoded value, or throws VALUE_TOO_LARGE if it exceeds the cluster's size limit. */
-export function checkSize({ cluster: { valueBytesMax } }: CallDefaults, value: Uint8Array): Uint8Array {
-  if (value.length <= valueBytesMax) return value;
-  throw new RingkeepError(
-    'VALUE_TOO_LARGE',
-    `the value has ${value.length} bytes; the limit is ${valueBytesMax}`,
-  );
+export function checkSize(defaults: CallDefaults, value: Uint8Array): Uint8Array {
+  checkValueBytes(defaults, value.length);
+  return value;
+}
+
+/** Throws VALUE_TOO_LARGE if an encoded value of this length exceeds the cluster's size limit. */
+export function checkValueBytes({ cluster: { valueBytesMax } }: CallDefaults, length: number): void {
+  if (length <= valueBytesMax) return;
+  throw new RingkeepError('VALUE_TOO_LARGE', `the value has ${length} bytes; the limit is ${valueBytesMax}`);
 }
 
 /**

@@ -9,8 +9,9 @@
  * Without replies, they all end within one request timeout.
  */
 
-import { partitionOf } from '../../common/hash.ts';
 import { CLIENT_CALL_BYTES } from '../../common/limits.ts';
+import { READS } from '../calls/index.ts';
+import { LinkedList } from './linked-list.ts';
 import type { Operation } from './operation.ts';
 
 /**
@@ -37,12 +38,16 @@ const FAST_REPLY_FRACTION = 1 / 10;
  */
 const FAST_REPLY_MS_MAX = 1_000;
 
+const READ_LEVELS = Object.values(READS);
+
 /** The callbacks into the client's retry loop (runner.ts) that the backlog needs. */
 export interface BacklogHost {
   /** Returns the cluster's partition count, or 0 if it is not known yet. */
   partitions(): number;
   /** Returns whether a write is expected to be acknowledged only once all voters have stored it. */
   waitsForAll(operation: Operation): boolean;
+  /** Returns the operations that have started and not ended. */
+  started(): Operation[];
   /** Starts an operation that has left its queue. */
   begin(operation: Operation, now: number): void;
   /** Fails an operation whose deadline passed while it was queued. */
@@ -58,14 +63,7 @@ export function weightOf({ bytes }: Operation): number {
  * A FIFO queue of waiting operations, with a limit on the bytes that those it has started may have in flight.
  */
 class Queue {
-  readonly name: string;
-  readonly waiting = new Set<Operation>();
-  /**
-   * A persistent iterator over the set `waiting`, because a new iterator would have to skip the holes that
-   * deleted elements leave in V8's hash table. It must not be advanced while the set is empty, which would
-   * end it.
-   */
-  readonly cursor: Iterator<Operation> = this.waiting.values();
+  readonly waiting = new LinkedList<Operation>();
   inFlightBytes = 0;
   /**
    * The queue starts no more operations while those in flight hold at least this many bytes of memory, as
@@ -77,8 +75,7 @@ class Queue {
   /** A lower bound on the deadlines of the waiting operations. */
   earliestDeadline = Number.POSITIVE_INFINITY;
 
-  constructor(name: string, capacityBytes: number) {
-    this.name = name;
+  constructor(capacityBytes: number) {
     this.capacityBytes = capacityBytes;
   }
 
@@ -102,10 +99,10 @@ export class Backlog {
   bytes = 0;
   readonly #host: BacklogHost;
   /**
-   * The queues by name. Only the periodic call of `sweep` removes a queue, once it has no waiting or running
+   * The queues by id. Only the periodic call of `sweep` removes a queue, once it has no waiting or running
    * operations.
    */
-  readonly #queues = new Map<string, Queue>();
+  readonly #queues = new Map<number, Queue>();
   #partitions = 0;
   /** The operations added since the last call of `sweep`, the periodic timeout check. */
   #addedSinceSweep: Operation[] = [];
@@ -121,7 +118,7 @@ export class Backlog {
 
   /** Returns all waiting operations. */
   waiting(): Operation[] {
-    return [...this.#queues.values()].flatMap(({ waiting }) => [...waiting]);
+    return [...this.#queues.values()].flatMap(({ waiting }) => waiting.toArray());
   }
 
   /** Queues an operation. It starts immediately if its queue has capacity. */
@@ -134,24 +131,24 @@ export class Backlog {
   }
 
   /**
-   * Removes an operation that has ended from the queue `name`. This starts no waiting operation in its place,
+   * Removes an operation that has ended from the queue `id`. This starts no waiting operation in its place,
    * because whatever ended this operation may end others too. Waiting operations start at the next call of
    * `recordReply`, or of the periodic `sweep`.
    */
-  remove(operation: Operation, name: string): void {
-    const queue = this.#queues.get(name)!;
+  remove(operation: Operation, id: number): void {
+    const queue = this.#queues.get(id)!;
     this.bytes -= weightOf(operation);
     if (queue.waiting.delete(operation)) this.size -= 1;
     else queue.inFlightBytes -= weightOf(operation);
   }
 
   /**
-   * Records that a reply from the cluster ended an operation of the queue `name`. Raises that queue's
+   * Records that a reply from the cluster ended an operation of the queue `id`. Raises that queue's
    * in-flight capacity if the reply was fast and lowers it otherwise, then starts the next waiting
    * operations.
    */
-  recordReply(operation: Operation, name: string, now: number): void {
-    const queue = this.#queues.get(name)!;
+  recordReply(operation: Operation, id: number, now: number): void {
+    const queue = this.#queues.get(id)!;
     const { admittedAt: startedAt, deadline } = operation;
     const isFast =
       now - startedAt <= Math.min(FAST_REPLY_MS_MAX, (deadline - startedAt) * FAST_REPLY_FRACTION);
@@ -167,12 +164,12 @@ export class Backlog {
    * Fails the waiting operations whose deadline has passed, and starts as many others as the in-flight
    * capacity of their queues allows. The runner calls this periodically.
    */
-  sweep(now: number, inFlight: Iterable<Operation>): void {
+  sweep(now: number): void {
     if (this.#addedSinceSweep.length > 0) {
       // Nothing is sent while the application submits a burst of calls in a synchronous loop, which may take
       // seconds. For the calls since the previous check that have no explicit `timeoutMs`, the timeout
       // therefore starts only now.
-      for (const operation of [...inFlight, ...this.#addedSinceSweep]) {
+      for (const operation of [...this.#host.started(), ...this.#addedSinceSweep]) {
         const { deadline, slidingTimeoutMs: slidingMs } = operation.spec;
         if (slidingMs && deadline >= this.#sweptAt + slidingMs) operation.deadline = now + slidingMs;
       }
@@ -180,16 +177,18 @@ export class Backlog {
     }
     this.#sweptAt = now;
     this.#repartition();
-    for (const [name, queue] of this.#queues) {
+    if (this.#queues.size === 0) return;
+    for (const [id, queue] of this.#queues) {
       if (now >= queue.earliestDeadline) this.#expire(queue, now);
       this.#startWaiting(queue, now);
-      if (queue.inFlightBytes === 0) this.#queues.delete(name);
+      if (queue.inFlightBytes === 0) this.#queues.delete(id);
     }
   }
 
   #expire(queue: Queue, now: number): void {
     queue.earliestDeadline = Number.POSITIVE_INFINITY;
-    for (const operation of queue.waiting) {
+    for (const operation of queue.waiting.toArray()) {
+      if (!queue.waiting.has(operation)) continue;
       const deadline = queue.deadlineOf(operation);
       if (now >= deadline) this.#host.expire(operation);
       else queue.earliestDeadline = Math.min(queue.earliestDeadline, deadline);
@@ -198,7 +197,7 @@ export class Backlog {
 
   #startWaiting(queue: Queue, now: number): void {
     while (queue.waiting.size > 0 && queue.inFlightBytes < queue.capacityBytes) {
-      const operation: Operation = queue.cursor.next().value;
+      const operation = queue.waiting.first!;
       operation.deadline = queue.deadlineOf(operation);
       if (now >= operation.deadline) {
         this.#host.expire(operation);
@@ -219,28 +218,32 @@ export class Backlog {
   #repartition(): void {
     if (this.#partitions === this.#host.partitions()) return;
     this.#partitions = this.#host.partitions();
-    const waiting = this.waiting();
-    for (const queue of this.#queues.values()) queue.waiting.clear();
-    for (const operation of waiting) this.#enqueue(operation);
+    for (const operation of this.waiting()) {
+      this.#queues.get(operation.backlogQueue!)!.waiting.delete(operation);
+      this.#enqueue(operation);
+    }
   }
 
   #enqueue(operation: Operation): Queue {
-    const name = this.#queueNameOf(operation);
-    const queue = this.#queues.get(name) ?? new Queue(name, this.#capacityBytesMin);
-    this.#queues.set(name, queue);
+    const id = this.#queueIdOf(operation);
+    const queue = this.#queues.get(id) ?? new Queue(this.#capacityBytesMin);
+    this.#queues.set(id, queue);
     queue.waiting.add(operation);
     queue.earliestDeadline = Math.min(queue.earliestDeadline, operation.deadline);
-    operation.backlogQueue = queue.name;
+    operation.backlogQueue = id;
     return queue;
   }
 
-  #queueNameOf(operation: Operation): string {
-    const { spec, namedPartition, isWrite } = operation;
-    const partitions = this.#partitions;
-    const partition = partitions === 0 ? -1 : (namedPartition ?? partitionOf(spec.key, partitions));
-    const consistency = isWrite ? this.#host.waitsForAll(operation) : spec.level;
+  #queueIdOf(operation: Operation): number {
+    const { spec, isWrite } = operation;
+    const partition = this.#partitions === 0 ? -1 : operation.homePartition(this.#partitions);
+    // Writes that wait for all voters, other writes, and reads of each level are queued separately.
+    const consistency = isWrite
+      ? Number(this.#host.waitsForAll(operation))
+      : 2 + READ_LEVELS.indexOf(spec.level);
     // Within a partition and consistency level, there are three queues: calls without an explicit
     // `timeoutMs`, lease renewals (a `touch` with a timeout), and all other calls with a timeout.
-    return `${partition} ${consistency} ${spec.slidingTimeoutMs ? '' : spec.kind === 'touch'}`;
+    const urgency = spec.slidingTimeoutMs ? 0 : spec.kind === 'touch' ? 1 : 2;
+    return (partition * (2 + READ_LEVELS.length) + consistency) * 3 + urgency;
   }
 }

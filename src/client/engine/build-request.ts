@@ -2,19 +2,21 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { type GetOperation, LINEARIZABLE_GET, type Request } from '../../wire/protocol/index.ts';
 import { fillCoalescedRequest } from './coalesced-requests.ts';
-import type { Operation } from './operation.ts';
+import type { Attempt, Operation } from './operation.ts';
 import { toSessionTimeQuery } from './session-time-query.ts';
 
 /**
  * Builds the wire request of the attempt that is about to be sent. `timeLeftMs` is how long the server may
  * work on it.
  */
-export function buildRequest(operation: Operation, id: number, timeLeftMs: number): Request {
-  const request = buildFullRequest(operation, id, timeLeftMs);
+export function buildRequest(attempt: Attempt, id: number, timeLeftMs: number): Request {
+  const { operation } = attempt;
+  const request = buildFullRequest(attempt, id, timeLeftMs);
   return operation.isDeduplicated && operation.sessionTime === 0 ? toSessionTimeQuery(request) : request;
 }
 
-function buildFullRequest(operation: Operation, id: number, timeLeftMs: number): Request {
+function buildFullRequest(attempt: Attempt, id: number, timeLeftMs: number): Request {
+  const { operation, hedged, saltIn } = attempt;
   const { spec } = operation;
   const request: Request = {
     id,
@@ -25,7 +27,7 @@ function buildFullRequest(operation: Operation, id: number, timeLeftMs: number):
     sequence: operation.sequence,
     lowWater: operation.sequences === null ? 0 : operation.sequences.lowWater,
     sessionTime: operation.sessionTime,
-    attempt: operation.attempt,
+    attempt: hedged === null ? operation.attempts : 1,
     ack: spec.ack,
     traceParent: (operation.trace ?? operation).traceParent,
     condition: spec.condition,
@@ -37,8 +39,8 @@ function buildFullRequest(operation: Operation, id: number, timeLeftMs: number):
   if (operation.coalescing !== null) return fillCoalescedRequest(request, operation);
   switch (spec.kind) {
     case 'get':
-      operation.sentGet = buildGet(operation);
-      request.get = operation.sentGet;
+      attempt.sentGet = buildGet(operation);
+      request.get = attempt.sentGet;
       break;
     case 'put':
       request.put = spec.put;
@@ -65,14 +67,11 @@ function buildFullRequest(operation: Operation, id: number, timeLeftMs: number):
       request.salt = spec.salt;
       break;
   }
-  const { salting, hedgeOf } = operation;
-  if (salting !== null) {
-    if (salting.saltIn > 0) request.saltIn = salting.saltIn;
-    if (salting.subCounter !== null) request.saltSet = salting.subCounter.set;
-  }
+  if (saltIn > 0) request.saltIn = saltIn;
+  if (operation.saltSet > 0) request.saltSet = operation.saltSet;
   // A router cannot tell by itself that this get is a hedge (a second copy of a slow read), so the request
   // carries the id of the original get.
-  if (hedgeOf !== null && hedgeOf.pipeline === operation.pipeline) request.beside = hedgeOf.requestId;
+  if (hedged?.state === 'sent' && hedged.pipeline === attempt.pipeline) request.beside = hedged.requestId;
   if (spec.idempotencyKey.length > 0) request.idempotencyKey = spec.idempotencyKey;
   return request;
 }

@@ -14,6 +14,7 @@ import { createSpec } from '../calls/index.ts';
 import { type CircuitBreakerOptions, type CircuitChange, Circuits, type ProbeResult } from './circuits.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import type { ClientReporter } from './events.ts';
+import type { LinkedList } from './linked-list.ts';
 import { Operation } from './operation.ts';
 
 /** The interval at which waiting calls and due probes are checked, in ms. */
@@ -37,7 +38,7 @@ export interface CircuitBreakerHost {
   readonly cluster: ClusterInfo;
   readonly reporter: ClientReporter;
   /** The operations that have been dispatched and have not ended. */
-  readonly inFlight: ReadonlySet<Operation>;
+  readonly inFlight: LinkedList<Operation>;
   /** Returns all operations that have not ended, including those that are queued in the client. */
   pending(): Operation[];
   /** Returns whether the key of a get that has not been sent is known to have copies (hot-keys.ts). */
@@ -54,6 +55,12 @@ function isGuarded({ isReplicaRead, viewNode, spec }: Operation): boolean {
   return !isReplicaRead && viewNode === '' && !spec.watch?.waitMs && spec.kind !== 'snapshot';
 }
 
+/** A caller that retries a refused call without a pause would otherwise block the event loop, and thus the probes. */
+function delayRejection(call: Operation): void {
+  const { reject } = call;
+  call.reject = (error) => void setImmediate(reject, error);
+}
+
 /** The circuit breaker of one client. */
 export class CircuitBreaker {
   readonly #host: CircuitBreakerHost;
@@ -63,6 +70,7 @@ export class CircuitBreaker {
   readonly #probes = new Map<Operation, boolean>();
   /** The error of the latest failed probe of each partition whose circuit is not closed. */
   readonly #causes = new Map<number, RingkeepError>();
+  readonly #onTimer = (): void => this.#tick();
   #timer: NodeJS.Timeout | null = null;
   #isStopped = false;
 
@@ -75,21 +83,22 @@ export class CircuitBreaker {
   /** Returns the error with which a new call must be refused. Otherwise observes the call and returns null. */
   admit(call: Operation): RingkeepError | null {
     if (!isGuarded(call)) return null;
-    const { resolve, reject } = call;
-    const refusal = this.#refusalOf(call);
+    const refusal = this.#circuits.areAllClosed ? null : this.#refusalOf(call);
     if (refusal !== null) {
-      // A caller that retries without a pause would otherwise block the event loop, and thus the probes.
-      call.reject = (error) => void setImmediate(reject, error);
+      delayRejection(call);
       return refusal;
     }
-    call.resolve = (result) => {
-      // The answer of a key copy says nothing about the key's home partition.
-      if (!this.#circuits.isIdle && !call.hasKeyCopies)
-        for (const partition of this.#partitionsOf(call)) this.#circuits.recordAnswer(partition);
-      resolve(result);
-    };
     this.#scheduleTick();
     return null;
+  }
+
+  /** Records that an operation has succeeded. */
+  recordAnswer(operation: Operation): void {
+    // The answer of a key copy says nothing about the key's home partition.
+    if (this.#circuits.isIdle || !isGuarded(operation) || operation.hasKeyCopies) return;
+    if (this.#probes.has(operation)) return;
+    if (operation.spec.transactional === null) this.#circuits.recordAnswer(operation.partition);
+    else for (const partition of this.#partitionsOf(operation)) this.#circuits.recordAnswer(partition);
   }
 
   /** Returns whether calls for a partition are refused. */
@@ -104,11 +113,12 @@ export class CircuitBreaker {
   }
 
   /** Returns the partitions that an operation needs. Only the commit of a transaction has more than one. */
-  #partitionsOf({ partition, namedPartition, spec }: Operation): number[] {
+  #partitionsOf(operation: Operation): number[] {
+    const { partition, spec } = operation;
     const { partitions } = this.#host.cluster;
     if (partitions === 0) return [];
     const commit = spec.transactional?.transact;
-    if (!commit) return [partition >= 0 ? partition : (namedPartition ?? partitionOf(spec.key, partitions))];
+    if (!commit) return [partition >= 0 ? partition : operation.homePartition(partitions)];
     return [
       ...commit.items.map(({ key }) => partitionOf(key, partitions)),
       ...commit.reads.map((read) => partitionOfRead(read, partitions)),
@@ -116,7 +126,6 @@ export class CircuitBreaker {
   }
 
   #refusalOf(operation: Operation): RingkeepError | null {
-    if (this.#circuits.areAllClosed) return null;
     const partition = this.#partitionsOf(operation).find((each) => this.refuses(each));
     if (partition === undefined) return null;
     if (operation.isSpreadable && !operation.isWrite && this.#host.hasKeyCopies(operation)) return null;
@@ -127,8 +136,7 @@ export class CircuitBreaker {
   }
 
   #scheduleTick(): void {
-    if (this.#timer === null && !this.#isStopped)
-      this.#timer = setTimeout(() => this.#tick(), TICK_MS).unref();
+    if (this.#timer === null && !this.#isStopped) this.#timer = setTimeout(this.#onTimer, TICK_MS).unref();
   }
 
   #tick(): void {
@@ -137,10 +145,13 @@ export class CircuitBreaker {
     this.#timer = null;
     if (inFlight.size > 0 || !this.#circuits.isIdle) this.#scheduleTick();
     // Calls in the client's queues need no check, because they wait behind calls of their partition in flight.
-    for (const operation of inFlight) {
-      const { state, pipeline } = operation;
+    for (const operation of inFlight.toArray()) {
+      const { attempt, pipeline } = operation;
       if (this.#probes.has(operation))
-        this.#probes.set(operation, state === 'queued' || (pipeline?.transfers.isCongested(now) ?? false));
+        this.#probes.set(
+          operation,
+          attempt?.state === 'queued' || (pipeline?.transfers.isCongested(now) ?? false),
+        );
       else if (isGuarded(operation))
         for (const partition of this.#partitionsOf(operation)) this.#circuits.recordWaiting(partition, now);
     }
@@ -181,7 +192,7 @@ export class CircuitBreaker {
   /** Refuses the calls that still wait in the client, so that they leave its queues to other partitions. */
   #refuseUnsent(): void {
     for (const operation of this.#host.pending()) {
-      const isUnsent = operation.state !== 'ended' && operation.attempt === 0 && !operation.maybeApplied;
+      const isUnsent = operation.state !== 'ended' && operation.attempts === 0 && !operation.maybeApplied;
       if (!isUnsent || !isGuarded(operation) || this.#probes.has(operation)) continue;
       const refusal = this.#refusalOf(operation);
       if (refusal !== null) this.#host.refuse(operation, refusal);

@@ -11,9 +11,9 @@
 import type { Clock } from '../../common/clock.ts';
 import type { ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { BatchItem, Condition, Reply, Request } from '../../wire/protocol/index.ts';
-import { copyError } from './attempts.ts';
 import type { Coalescer } from './coalescer.ts';
-import type { Operation } from './operation.ts';
+import type { Attempt, Operation } from './operation.ts';
+import { copyError } from './retry-decision.ts';
 import { isPermanentDataLoss, retryClass } from './retry-policy.ts';
 
 /** The steps of the retry loop (runner.ts) that coalesced requests need. */
@@ -24,7 +24,7 @@ export interface CoalescingHost {
    * once or, if there is a `transientError`, retries it as after a failed attempt with that error.
    */
   resume(call: Operation, transientError: RingkeepError | null): void;
-  recordReply(operation: Operation, reply: Reply, now: number): void;
+  recordReply(operation: Operation, attempt: Attempt, reply: Reply, now: number): void;
   resolve(call: Operation, reply: Reply): void;
   fail(call: Operation, error: RingkeepError): void;
   /**
@@ -33,6 +33,8 @@ export interface CoalescingHost {
    */
   end(operation: Operation): void;
 }
+
+const NO_CALLS: readonly Operation[] = [];
 
 /** Completes and splits the coalesced requests of one client. */
 export class CoalescedRequests {
@@ -50,15 +52,15 @@ export class CoalescedRequests {
    * Handles the reply to a coalesced request: resolves the calls for which it has a result, and resends the
    * remaining calls individually.
    */
-  onReply(coalesced: Operation, reply: Reply): void {
-    const now = this.#clock.now();
-    this.#host.recordReply(coalesced, reply, now);
+  onReply(attempt: Attempt, reply: Reply, now: number): void {
+    const coalesced = attempt.operation;
+    this.#host.recordReply(coalesced, attempt, reply, now);
     let index = 0;
     for (const call of this.#end(coalesced)) {
       const memberReply = replyForMember(reply, index++);
       if (memberReply === null) this.#sendAlone(call, null);
       else {
-        if (memberReply !== reply) this.#host.recordReply(call, memberReply, now);
+        if (memberReply !== reply) this.#host.recordReply(call, attempt, memberReply, now);
         this.#host.resolve(call, memberReply);
       }
     }
@@ -82,7 +84,6 @@ export class CoalescedRequests {
       for (const call of this.#end(coalesced)) this.#sendAlone(call, transientError);
     } else if (decision === 'probe') {
       coalesced.coalescing!.probeCount += 1;
-      coalesced.pipeline = null;
       this.#host.dispatch(coalesced, this.#clock.now());
     }
     return decision !== 'keep';
@@ -93,7 +94,7 @@ export class CoalescedRequests {
    * there is a `transientError`.
    */
   #sendAlone(call: Operation, transientError: RingkeepError | null): void {
-    call.attempt = transientError === null ? 0 : call.coalescedInto!.attempt;
+    call.attempts = transientError === null ? 0 : call.coalescedInto!.attempts;
     // During a burst, backlog.ts extends the deadline of the coalesced request but not those of its calls, so
     // the call inherits the extended deadline here.
     call.deadline = call.coalescedInto!.deadline;
@@ -105,9 +106,8 @@ export class CoalescedRequests {
   #end(coalesced: Operation): readonly Operation[] {
     const state = coalesced.coalescing!;
     const calls = state.members;
-    // Drop the references to the calls now, so that they can be garbage-collected early. The old hash tables
-    // that Sets and Maps discard when they resize can keep the ended coalesced request alive for a long time.
-    state.members = [];
+    // Drop the references to the calls now, so that one that is retried for long does not keep the others alive.
+    state.members = NO_CALLS;
     this.#host.end(coalesced);
     return calls;
   }
@@ -125,10 +125,10 @@ function itemOf({ spec: { key, put } }: Operation): BatchItem {
  */
 export function fillCoalescedRequest(request: Request, { coalescing, isWrite }: Operation): Request {
   const { members, probeCount } = coalescing!;
+  request.key = members[Math.max(0, probeCount - 1)]!.spec.key;
   if (!isWrite) request.gets = { keys: members.map(({ spec }) => spec.key) };
   else if (probeCount === 0) request.batch = { items: members.map(itemOf), run: true };
   else {
-    request.key = members[probeCount - 1]!.spec.key;
     request.batch = {
       items: [{ key: request.key, operation: 'check', check: {}, condition: PROBE_CONDITION }],
       probe: true,

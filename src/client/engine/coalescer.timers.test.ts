@@ -15,7 +15,7 @@ import { clientFor, failureCodeOf } from '../../../test/support/fixtures/client-
 import { eventually } from '../../../test/support/wait.ts';
 import type { HistoryEvent } from '../../common/history.ts';
 import { COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
-import { COALESCING_PROTOCOL } from '../../common/protocol-versions.ts';
+import { COALESCING_PROTOCOL, PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import { countCalls, type Reply, type Request } from '../../wire/protocol/index.ts';
 import type { ConnectOptions } from '../api/connect-options.ts';
 import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
@@ -45,11 +45,7 @@ function shapeOf(request: Request): string {
  * A client that is busy enough to coalesce. The n-th request gets the n-th step, and requests after the last
  * step are applied.
  */
-async function setUp(
-  steps: Step[] = [],
-  options: Partial<ConnectOptions> = {},
-  protocolMax = COALESCING_PROTOCOL,
-) {
+async function setUp(steps: Step[] = [], options: Partial<ConnectOptions> = {}, protocolMax = PROTOCOL_MAX) {
   const model = new StoreModel();
   const router = Object.assign(new ScriptedServer('r:1'), { protocolMax, maxInFlight: 1_024 });
   const sent: Request[] = [];

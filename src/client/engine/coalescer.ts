@@ -6,10 +6,11 @@
  * INVARIANT: no key appears twice in a coalesced request, and the writes of one partition and keyspace leave
  * the coalescer in call order.
  */
-import { hashOfKey } from '../../common/bytes.ts';
+import { NO_BYTES } from '../../common/bytes.ts';
 import type { Clock } from '../../common/clock.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
 import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
+import { type Linked, LinkedList } from './linked-list.ts';
 import { Operation } from './operation.ts';
 import { traceCoalesced } from './tracing.ts';
 
@@ -39,43 +40,103 @@ interface PipelineLoad {
   readonly load: number;
 }
 
-/** A group of calls that will be sent as one request. */
-class Group {
-  readonly calls: Operation[] = [];
+/** Up to this many unused groups are kept for later calls. */
+const SPARE_GROUPS_MAX = 256;
+
+/** A group of calls that will be sent as one request. It is reused, with its arrays, once it has been sent. */
+class Group implements Linked<Group> {
+  list: object | null = null;
+  previous: Group | null = null;
+  next: Group | null = null;
+  /** The group's place in `Lane.open`. */
+  slot = 0;
+  /** The next open group in the same slot, which has another keyspace. */
+  nextOpen: Group | null = null;
+  /** The calls, followed by nulls. */
+  readonly calls: (Operation | null)[] = [];
   /**
    * The hashes of the group's keys. A hash collision is harmless: the two calls just go in separate requests.
    */
-  readonly #keys = new Set<number>();
+  readonly #hashes: number[] = [];
+  #size = 0;
   #bytes = 0;
 
   /**
    * Adds a call to the group. The call must have the group's partition and keyspace, and must be a write if
    * the group holds writes or a get if it holds gets. Returns false if its options differ from the group's,
-   * its key is already present, or the group is full.
+   * its key is already present, or the group is full. An empty group accepts any call.
    */
   tryAdd(call: Operation): boolean {
-    const { spec, deadline } = this.calls[0] ?? call;
-    const { ack, session, signal, slidingTimeoutMs: slidingMs, key } = call.spec;
+    const size = this.#size;
+    const { spec, deadline } = size === 0 ? call : this.calls[0]!;
+    const { ack, session, signal, slidingTimeoutMs: slidingMs } = call.spec;
     if (ack !== spec.ack || session !== spec.session || signal !== spec.signal) return false;
     if (slidingMs !== spec.slidingTimeoutMs || Math.abs(call.deadline - deadline) > DEADLINE_SPREAD_MS / 2)
       return false;
-    if (this.calls.length === COALESCED_OPERATIONS_MAX || this.#bytes >= COALESCED_BYTES_TARGET) return false;
-    if (this.#keys.add(hashOfKey(key) >> 1).size === this.calls.length) return false;
-    this.calls.push(call);
+    if (size === COALESCED_OPERATIONS_MAX || this.#bytes >= COALESCED_BYTES_TARGET) return false;
+    const hash = call.keyHash >> 1;
+    for (let at = 0; at < size; at++) if (this.#hashes[at] === hash) return false;
+    this.#hashes[size] = hash;
+    this.calls[size] = call;
+    this.#size = size + 1;
     this.#bytes += call.bytes;
     return true;
+  }
+
+  /** Empties the group. Returns the operation that carries its calls, or null if all have been cancelled. */
+  take(): Operation | null {
+    const { calls } = this;
+    let count = 0;
+    for (let at = 0; at < this.#size; at++) if (isCoalescing(calls[at]!)) calls[count++] = calls[at]!;
+    const first = count === 0 ? null : calls[0]!;
+    const operation = count > 1 ? createCoalescedRequest(calls.slice(0, count) as Operation[]) : first;
+    for (let at = 0; at < this.#size; at++) calls[at] = null;
+    this.#size = 0;
+    this.#bytes = 0;
+    return operation;
   }
 }
 
 /** The calls that the coalescer is holding for one request pipeline, that is, for one server. */
-interface PendingFlush {
-  calls: number;
+class Lane implements Linked<Lane> {
+  list: object | null = null;
+  previous: Lane | null = null;
+  next: Lane | null = null;
+  readonly pipeline: PipelineLoad;
+  calls = 0;
   /** The calls of each future request, in sending order. */
-  readonly requests: Operation[][];
-  /** The groups that still accept calls, keyed by keyspace and then by `3 * partition`, plus 1 for writes
-   * and 2 for the gets of transactions. */
-  readonly open: Map<string, Map<number, Group>>;
-  stopTimer: (() => void) | null;
+  readonly groups = new LinkedList<Group>();
+  /**
+   * The groups that still accept calls, by slot: `3 * partition`, plus 1 for writes and 2 for the gets of
+   * transactions. Each slot has a chain with at most one group for each keyspace.
+   */
+  readonly open: (Group | null)[] = [];
+  stopTimer: (() => void) | null = null;
+
+  constructor(pipeline: PipelineLoad) {
+    this.pipeline = pipeline;
+  }
+
+  /** Removes the group of a slot and keyspace from the open ones, and returns it. Returns null if there is none. */
+  takeOpen(slot: number, keyspace: string): Group | null {
+    const { open } = this;
+    while (open.length <= slot) open.push(null);
+    let before: Group | null = null;
+    for (let group = open[slot] ?? null; group !== null; group = group.nextOpen) {
+      if (group.calls[0]!.spec.keyspace === keyspace) {
+        if (before === null) open[slot] = group.nextOpen;
+        else before.nextOpen = group.nextOpen;
+        return group;
+      }
+      before = group;
+    }
+    return null;
+  }
+
+  addOpen(group: Group): void {
+    group.nextOpen = this.open[group.slot] ?? null;
+    this.open[group.slot] = group;
+  }
 }
 
 /**
@@ -86,11 +147,12 @@ interface PendingFlush {
  * does not delay the others.
  */
 export class Coalescer {
-  /** True if the coalescer is holding no calls. */
-  isEmpty = true;
   readonly #clock: Clock;
   readonly #send: (operation: Operation) => void;
-  readonly #pending = new Map<PipelineLoad, PendingFlush>();
+  readonly #lanes = new WeakMap<PipelineLoad, Lane>();
+  /** The lanes that hold calls. */
+  readonly #pending = new LinkedList<Lane>();
+  readonly #spareGroups = new LinkedList<Group>();
   readonly #disabledUntil = new Map<number, number>();
   /** The moving average of the value size in replies to gets, in bytes. */
   #valueBytes = 0;
@@ -102,33 +164,37 @@ export class Coalescer {
     this.#send = send;
   }
 
+  /** True if the coalescer is holding no calls. */
+  get isEmpty(): boolean {
+    return this.#pending.size === 0;
+  }
+
   /**
    * Queues a write or get that has never been sent. `pipeline` is the pipeline that leads to its partition's
    * leader.
    */
   add(call: Operation, pipeline: PipelineLoad, now: number): void {
-    let pending = this.#pending.get(pipeline);
-    if (pending === undefined) {
-      pending = { calls: 0, requests: [], open: new Map(), stopTimer: null };
-      this.#pending.set(pipeline, pending);
-      this.isEmpty = false;
+    let lane = this.#lanes.get(pipeline);
+    if (lane === undefined) {
+      lane = new Lane(pipeline);
+      this.#lanes.set(pipeline, lane);
     }
+    if (!this.#pending.has(lane)) this.#pending.add(lane);
     call.state = 'coalescing';
-    pending.calls += 1;
+    lane.calls += 1;
     this.scheduleFlush();
-    const { keyspace } = call.spec;
-    if (!pending.open.has(keyspace)) pending.open.set(keyspace, new Map());
-    const open = pending.open.get(keyspace)!;
     const slot = call.partition * 3 + (call.isWrite ? 1 : call.spec.transactional === null ? 0 : 2);
-    if (!this.#canCoalesce(call, now)) {
-      if (call.isWrite) open.delete(slot);
-      pending.requests.push([call]);
-    } else if (!open.get(slot)?.tryAdd(call)) {
-      const group = new Group();
+    const canCoalesce = this.#canCoalesce(call, now);
+    // A write that is sent alone closes the open group, so that no later write overtakes it.
+    let group = canCoalesce || call.isWrite ? lane.takeOpen(slot, call.spec.keyspace) : null;
+    if (!canCoalesce || !group?.tryAdd(call)) {
+      group = this.#spareGroups.first ?? new Group();
+      this.#spareGroups.delete(group);
+      group.slot = slot;
       group.tryAdd(call);
-      open.set(slot, group);
-      pending.requests.push(group.calls);
+      lane.groups.add(group);
     }
+    if (canCoalesce) lane.addOpen(group);
   }
 
   #canCoalesce({ spec, bytes, partition }: Operation, now: number): boolean {
@@ -139,7 +205,8 @@ export class Coalescer {
   }
 
   waiting(): Operation[] {
-    return [...this.#pending.values()].flatMap(({ requests }) => requests.flat().filter(isCoalescing));
+    const groups = this.#pending.toArray().flatMap(({ groups }) => groups.toArray());
+    return groups.flatMap(({ calls }) => calls.filter((call) => call !== null).filter(isCoalescing));
   }
 
   /** Records the value size of a get's reply in the moving average. */
@@ -162,23 +229,44 @@ export class Coalescer {
   scheduleFlush(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
-    this.#clock.soon(() => {
-      this.#isFlushScheduled = false;
-      for (const [pipeline, pending] of this.#pending) {
-        if (pipeline.load < LINGER_LOAD_MIN || pending.calls >= pipeline.load) this.#flush(pipeline, pending);
-        else pending.stopTimer ??= this.#clock.after(LINGER_MS_MAX, () => this.#flush(pipeline, pending));
-      }
-    });
+    this.#clock.soon(this.#flushDue);
   }
 
-  #flush(pipeline: PipelineLoad, pending: PendingFlush): void {
-    pending.stopTimer?.();
-    pending.open.clear();
-    this.#pending.delete(pipeline);
-    this.isEmpty = this.#pending.size === 0;
-    for (const grouped of pending.requests.splice(0)) {
-      const calls = grouped.filter(isCoalescing);
-      if (calls.length > 0) this.#send(calls.length === 1 ? calls[0]! : createCoalescedRequest(calls));
+  readonly #flushDue = (): void => {
+    this.#isFlushScheduled = false;
+    for (let lane = this.#pending.first; lane !== null; ) {
+      const { load } = lane.pipeline;
+      if (load < LINGER_LOAD_MIN || lane.calls >= load) {
+        this.#flush(lane);
+        lane = this.#pending.first;
+      } else {
+        lane.stopTimer ??= this.#flushLater(lane);
+        lane = lane.next;
+      }
+    }
+  };
+
+  #flushLater(lane: Lane): () => void {
+    return this.#clock.after(LINGER_MS_MAX, () => this.#flush(lane));
+  }
+
+  #flush(lane: Lane): void {
+    const { groups, open } = lane;
+    lane.stopTimer?.();
+    lane.stopTimer = null;
+    lane.calls = 0;
+    this.#pending.delete(lane);
+    for (let group = groups.first; group !== null; group = group.next) {
+      if (group.slot < open.length) open[group.slot] = null;
+      group.nextOpen = null;
+    }
+    // Callbacks may add calls while these groups are sent. Those form new groups, for the next flush.
+    for (let left = groups.size; left > 0; left--) {
+      const group = groups.first!;
+      groups.delete(group);
+      const operation = group.take();
+      if (this.#spareGroups.size < SPARE_GROUPS_MAX) this.#spareGroups.add(group);
+      if (operation !== null) this.#send(operation);
     }
   }
 }
@@ -188,13 +276,18 @@ function isCoalescing({ state }: Operation): boolean {
   return state === 'coalescing';
 }
 
+function isPlain(call: Operation): boolean {
+  return call.isPlain;
+}
+
+/** The spec of the request has no key, because each attempt takes that of one of the calls. */
 function createCoalescedRequest(calls: readonly Operation[]): Operation {
   const { spec: first, isWrite, partition } = calls[0]!;
   const spec = createSpec(
     isWrite ? 'batch' : 'gets',
     throwUnexpectedReply,
     first.keyspace,
-    first.key,
+    NO_BYTES,
     first.deadline,
   );
   spec.ack = first.ack;
@@ -204,7 +297,7 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   spec.slidingTimeoutMs = first.slidingTimeoutMs;
   const coalesced = new Operation(spec);
   coalesced.partition = partition;
-  coalesced.coalescing = { members: calls, probeCount: 0 };
+  coalesced.coalescing = { members: calls, probeCount: 0, isPlain: calls.every(isPlain) };
   for (const call of calls) {
     call.state = 'coalesced';
     call.coalescedInto = coalesced;

@@ -55,8 +55,11 @@ export class PartitionSequences {
   #next = 1;
   #lowWater = 1;
   #unfinished = 0;
-  /** The sequence numbers above the low-water mark whose writes have ended. */
-  readonly #ended = new Set<number>();
+  /**
+   * One bit for each sequence number in the window, modulo its size. It is set for those above the low-water mark whose
+   * writes have ended. Null until a write ends before an earlier one.
+   */
+  #ended: Uint8Array | null = null;
   /** The newest log timestamp that a leader has reported, in ms, or 0 if none is known. */
   #logTime = 0;
   /**
@@ -117,10 +120,22 @@ export class PartitionSequences {
       sequence >= this.#lowWater && sequence < this.#next,
       'only an assigned, unfinished sequence number is ended',
     );
-    assert(!this.#ended.has(sequence), 'a sequence number is ended only once');
+    assert(!this.#hasEnded(sequence), 'a sequence number is ended only once');
     this.#unfinished -= 1;
-    this.#ended.add(sequence);
-    while (this.#ended.delete(this.#lowWater)) this.#lowWater += 1;
+    if (sequence > this.#lowWater) return this.#toggleEnded(sequence);
+    for (this.#lowWater += 1; this.#hasEnded(this.#lowWater); this.#lowWater += 1)
+      this.#toggleEnded(this.#lowWater);
+  }
+
+  #hasEnded(sequence: number): boolean {
+    const bit = sequence % SESSION_SEQUENCES_MAX;
+    return this.#ended !== null && (this.#ended[bit >> 3]! & (1 << (bit & 7))) !== 0;
+  }
+
+  #toggleEnded(sequence: number): void {
+    const bit = sequence % SESSION_SEQUENCES_MAX;
+    this.#ended ??= new Uint8Array(SESSION_SEQUENCES_MAX / 8);
+    this.#ended[bit >> 3]! ^= 1 << (bit & 7);
   }
 
   /** Records a log timestamp reported by a leader, in ms. Only the newest is kept. */
@@ -177,16 +192,14 @@ export class PartitionSequences {
  * - `coalescing`: other calls to share a request with
  * - `coalesced`: the end of the coalesced request that carries it
  * - `awaitingSequence`: a deduplication sequence number
- * - `queued`: room under its request pipeline's limit of requests in flight
- * - `sent`: its reply
+ * - `attempting`: the end of its attempt (attempt.ts)
  */
 export type OperationState =
   | 'parked'
   | 'coalescing'
   | 'coalesced'
   | 'awaitingSequence'
-  | 'queued'
-  | 'sent'
+  | 'attempting'
   | 'ended';
 
 /** The fields of a write that `SequenceWindows` uses. */
@@ -196,7 +209,7 @@ export interface SequencedWrite extends WriteDedupState {
   state: OperationState;
   waitsForAll: boolean;
   sequences: PartitionSequences | null;
-  attempt: number;
+  attempts: number;
 }
 
 interface Window<W> {
@@ -309,7 +322,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     operation.sequences!.forgetLogTime(operation.sessionTime);
     operation.sequence = 0;
     operation.sessionTime = 0;
-    operation.attempt = 0;
+    operation.attempts = 0;
   }
 
   /**

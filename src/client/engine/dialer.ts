@@ -54,7 +54,7 @@ export class Dialer {
       owner.onEnd(pipeline, this.#cluster.explainRefusal(address, error));
       this.#finishClose();
     };
-    const pipeline = new RequestPipeline(address, open, { ...owner, onEnd: ended }, this.#sink);
+    const pipeline = new RequestPipeline(address, clientId, open, { ...owner, onEnd: ended }, this.#sink);
     this.#pipelines.add(pipeline);
     return pipeline;
   }

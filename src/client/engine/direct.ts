@@ -16,7 +16,7 @@ import { type Target, TopologyView } from './cluster-view.ts';
 import { isLate } from './hedging.ts';
 import type { HotKeys } from './hot-keys.ts';
 import { NodeConnections } from './node-connections.ts';
-import type { Operation } from './operation.ts';
+import type { Attempt, Operation } from './operation.ts';
 import type { RequestPipeline } from './request-pipeline.ts';
 import { RouterFallback } from './router-fallback.ts';
 import type { Routes, RoutesHost, RoutesOptions } from './routes.ts';
@@ -27,6 +27,11 @@ import { TopologyWatch } from './topology-watch.ts';
  * the other voters, and two at the leader.
  */
 const ATTEMPTS_BEFORE_AVOIDED = 4;
+
+/** Returns the number of failed attempts that affect the route of the next one. A hedge is routed like a first attempt. */
+function failuresOf(operation: Operation, hedged: Attempt | undefined): number {
+  return hedged === undefined ? operation.attempts : 0;
+}
 
 /** Routes operations straight to the nodes, or through a router if that fails. */
 export class DirectRoutes implements Routes {
@@ -57,12 +62,12 @@ export class DirectRoutes implements Routes {
     this.#fallback = new RouterFallback(host, options);
   }
 
-  route(operation: Operation, now: number): RequestPipeline | null {
+  route(operation: Operation, now: number, hedged?: Attempt): RequestPipeline | null {
     if (!this.ready(now) || operation.partition < 0) return null;
-    if (operation.isReplicaRead && !goesToLeader(operation.attempt + 1))
-      return this.#replicaPipeline(operation, now);
-    const pipeline = operation.hasKeyCopies ? this.#saltedPipeline(operation, now) : null;
-    return pipeline !== null || operation.hedgeOf !== null ? pipeline : this.#leaderPipeline(operation, now);
+    if (operation.isReplicaRead && !goesToLeader(failuresOf(operation, hedged) + 1))
+      return this.#replicaPipeline(operation, now, hedged);
+    const pipeline = operation.hasKeyCopies ? this.#saltedPipeline(operation, now, hedged) : null;
+    return pipeline !== null || hedged !== undefined ? pipeline : this.#leaderPipeline(operation, now);
   }
 
   /** Returns the leader of the operation's partition, or the node that holds the read view that it uses. */
@@ -101,17 +106,15 @@ export class DirectRoutes implements Routes {
    * partition or of a partition with a copy of the key. Avoided nodes are left out. A hedged get never uses the
    * same pipeline as the original attempt.
    */
-  #saltedPipeline(operation: Operation, now: number): RequestPipeline | null {
+  #saltedPipeline(operation: Operation, now: number, hedged?: Attempt): RequestPipeline | null {
     const salting = operation.salting!;
     salting.saltIn = 0;
-    const copies = this.#hotKeys.copiesFor(operation, now);
+    const copies = this.#hotKeys.copiesFor(operation, now, hedged !== undefined);
     const pipelineOf = (partition: number): RequestPipeline | null => {
       const target = this.#view.leaderOf(partition);
       const pipeline =
         target === null || this.#view.isAvoided(target) ? null : this.#nodes.pipelineTo(target, now);
-      return pipeline === null || pipeline.isFull || pipeline === operation.hedgeOf?.pipeline
-        ? null
-        : pipeline;
+      return pipeline === null || pipeline.isFull || pipeline === hedged?.pipeline ? null : pipeline;
     };
     const load = ({ unanswered }: RequestPipeline): number => unanswered;
     const isNear = (pipeline: RequestPipeline): boolean => this.#isNear(pipeline, now);
@@ -132,14 +135,14 @@ export class DirectRoutes implements Routes {
    * Chooses the request pipeline for a read that any voter may serve. An avoided voter gets the read only if
    * the client can reach no other voter, not even through a router, or if the others have failed to serve it.
    */
-  #replicaPipeline(operation: Operation, now: number): RequestPipeline | null {
+  #replicaPipeline(operation: Operation, now: number, hedged?: Attempt): RequestPipeline | null {
     const voters = this.#view.votersOf(operation.partition);
     const trusted = voters.filter((voter) => !this.#view.isAvoided(voter));
-    const preferred = trusted.length > 0 && operation.attempt < ATTEMPTS_BEFORE_AVOIDED ? trusted : voters;
-    const pipeline = this.#voterPipeline(preferred, operation, now);
+    const mayAvoid = trusted.length > 0 && failuresOf(operation, hedged) < ATTEMPTS_BEFORE_AVOIDED;
+    const preferred = mayAvoid ? trusted : voters;
+    const pipeline = this.#voterPipeline(preferred, operation, now, hedged);
     if (pipeline !== null) return pipeline;
-    if (operation.hedgeOf !== null)
-      return operation.hedgeOf.pipeline?.isRouter ? this.#routerPipeline(operation, now) : null;
+    if (hedged !== undefined) return hedged.pipeline.isRouter ? this.#routerPipeline(operation, now) : null;
     if (preferred.length === voters.length) return this.#leaderPipeline(operation, now);
     if (!preferred.every((voter) => this.#nodes.isUnreachable(voter, now))) return null;
     return this.#routerPipeline(operation, now) ?? this.#voterPipeline(voters, operation, now);
@@ -149,15 +152,20 @@ export class DirectRoutes implements Routes {
    * Chooses a request pipeline to one of the given voters that is connected, and starts connecting to the
    * others. A hedged read never uses the same pipeline as the original attempt.
    */
-  #voterPipeline(voters: readonly Target[], operation: Operation, now: number): RequestPipeline | null {
+  #voterPipeline(
+    voters: readonly Target[],
+    operation: Operation,
+    now: number,
+    hedged?: Attempt,
+  ): RequestPipeline | null {
     const pipelines: RequestPipeline[] = [];
     for (const target of voters) {
       const pipeline = this.#nodes.pipelineTo(target, now);
-      if (pipeline !== null && pipeline !== operation.hedgeOf?.pipeline) pipelines.push(pipeline);
+      if (pipeline !== null && pipeline !== hedged?.pipeline) pipelines.push(pipeline);
     }
     // Prefer the local zone only on the first attempt, because the nearby voter may be the one that failed.
     const isNear = (pipeline: RequestPipeline): boolean =>
-      operation.attempt === 0 && this.#isNear(pipeline, now);
+      failuresOf(operation, hedged) === 0 && this.#isNear(pipeline, now);
     return nearest(pipelines, isNear, (pipeline) => pipeline.unanswered, this.#host.random) ?? null;
   }
 
@@ -173,17 +181,21 @@ export class DirectRoutes implements Routes {
     );
   }
 
-  reroute({ partition, pipeline }: Operation, { leader, epoch = 0 }: RingkeepError): boolean {
+  reroute(
+    { partition }: Operation,
+    { leader, epoch = 0 }: RingkeepError,
+    address: string | undefined,
+  ): boolean {
     const isNews = leader !== undefined && this.#view.addHint(partition, leader, epoch);
     const target = this.#view.leaderOf(partition);
-    const hasMoved = target !== null && target.address !== pipeline?.address;
+    const hasMoved = target !== null && target.address !== address;
     if (isNews || !hasMoved) this.#watch.doubt(this.#host.now());
     return hasMoved;
   }
 
-  shouldRecall(operation: Operation, now: number): boolean {
-    const isAtRouter = operation.pipeline?.isRouter === true && !operation.isReplicaRead;
-    if (!isAtRouter || !isLate(operation, now)) return false;
+  shouldRecall(attempt: Attempt, now: number): boolean {
+    const { operation, pipeline } = attempt;
+    if (!pipeline.isRouter || operation.isReplicaRead || !isLate(attempt, now)) return false;
     const target = this.#targetOf(operation);
     return target !== null && this.#nodes.pipelineTo(target, now) !== null;
   }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Hedging, isSlow } from './hedging.ts';
-import type { Operation } from './operation.ts';
+import type { Attempt } from './operation.ts';
 
 describe('hedges', () => {
   it('wait for a multiple of the usual latency, within bounds', () => {
@@ -44,10 +44,9 @@ it('are not sent before the reply can have crossed a distant link', () => {
   const pipeline = { roundTripMs: 100, transfers: { isCongested: () => false } };
   const read = {
     state: 'sent',
-    isHedgeable: true,
     isHedged: false,
     sentAt: 0,
     pipeline,
-  } as unknown as Operation;
+  } as unknown as Attempt;
   expect([100, 149, 150].map((now) => isSlow(read, now, 10))).toEqual([false, false, true]);
 });

@@ -5,7 +5,7 @@
  * pure.
  * INVARIANT: n reads cause at most `HEDGE_BURST + n * HEDGE_RATIO` hedges.
  */
-import type { Operation } from './operation.ts';
+import type { Attempt } from './operation.ts';
 
 /** If a leader has not replied for this many ms, it may have been replaced without the client's knowledge. */
 const OVERDUE_MS = 600;
@@ -75,29 +75,30 @@ export class Hedging {
 }
 
 /**
- * Returns whether a read should be hedged now: a second node could serve it, it has had no reply for
- * `delayMs`, and its current attempt has not been hedged yet. A read is not hedged while the link explains the
- * delay, because the second reply would have to cross that link too.
+ * Returns whether a read that a second node could serve should be hedged now: its attempt has had no reply for
+ * `delayMs`, and has not been hedged yet. A read is not hedged while the link explains the delay, because the second
+ * reply would have to cross that link too.
  */
 export function isSlow(
-  { state, isHedgeable, isHedged, sentAt, pipeline }: Operation,
+  { state, isHedged, sentAt, pipeline }: Attempt,
   now: number,
   delayMs: number,
 ): boolean {
-  if (!isHedgeable || state !== 'sent' || isHedged) return false;
-  const { roundTripMs, transfers } = pipeline!;
+  if (state !== 'sent' || isHedged) return false;
+  const { roundTripMs, transfers } = pipeline;
   return now - sentAt >= Math.max(delayMs, roundTripMs * DELAY_FACTOR_MIN) && !transfers.isCongested(now);
 }
 
 /** Returns whether a request has had no reply for a long time, which its link does not explain. */
-export function isLate({ state, sentAt, spec, pipeline }: Operation, now: number): boolean {
-  const overdueMs = OVERDUE_MS + (spec.watch?.waitMs ?? 0);
-  return state === 'sent' && now - sentAt >= overdueMs && !pipeline!.transfers.isCongested(now);
+export function isLate({ state, sentAt, operation, pipeline }: Attempt, now: number): boolean {
+  const overdueMs = OVERDUE_MS + (operation.spec.watch?.waitMs ?? 0);
+  return state === 'sent' && now - sentAt >= overdueMs && !pipeline.transfers.isCongested(now);
 }
 
 /**
  * Returns whether a request to a leader has had no reply for so long that the leader may have been replaced.
  */
-export function isOverdue(operation: Operation, now: number): boolean {
-  return !operation.isReplicaRead && !operation.waitsForAll && isLate(operation, now);
+export function isOverdue(attempt: Attempt, now: number): boolean {
+  const { isReplicaRead, waitsForAll } = attempt.operation;
+  return !isReplicaRead && !waitsForAll && isLate(attempt, now);
 }

@@ -27,7 +27,7 @@ import {
   shouldRetryAtHome,
 } from '../../wire/protocol/index.ts';
 import type { Hedging } from './hedging.ts';
-import type { Operation } from './operation.ts';
+import type { Attempt, Operation } from './operation.ts';
 import type { RequestPipeline } from './request-pipeline.ts';
 
 /** The steps of the retry loop (runner.ts) that salted operations need. */
@@ -92,20 +92,19 @@ export class HotKeys {
 
   /**
    * Returns the partitions whose copy of the key may serve this get. A retry gets none, because it goes to
-   * the key's home partition.
+   * the key's home partition. A hedge is not a retry.
    */
-  copiesFor(operation: Operation, now: number): readonly number[] {
-    return operation.attempt > 0 ? NO_PARTITIONS : this.#copies.get(hintKeyOf(operation), now);
+  copiesFor(operation: Operation, now: number, isHedge = false): readonly number[] {
+    return operation.attempts > 0 && !isHedge ? NO_PARTITIONS : this.#copies.get(hintKeyOf(operation), now);
   }
 
   /**
    * Handles a failed attempt. If it was a get at a key copy that should be retried at the home partition
    * immediately, forgets that copy and returns true.
    */
-  fallsBackToHome(attempt: Operation, error: RingkeepError): boolean {
-    const saltIn = attempt.salting?.saltIn ?? 0;
-    if (saltIn === 0 || attempt.isWrite || !shouldRetryAtHome(error.code)) return false;
-    this.#copies.removeCopy(hintKeyOf(attempt), saltIn - 1);
+  fallsBackToHome({ operation, saltIn }: Attempt, error: RingkeepError): boolean {
+    if (saltIn === 0 || operation.isWrite || !shouldRetryAtHome(error.code)) return false;
+    this.#copies.removeCopy(hintKeyOf(operation), saltIn - 1);
     return true;
   }
 
@@ -114,7 +113,7 @@ export class HotKeys {
    * On entry, `operation.partition` must be the home partition.
    */
   chooseSubCounter(operation: Operation, now: number): void {
-    if (this.#counters.size === 0 || !operation.isWrite) return;
+    if (this.#counters.size === 0) return;
     const name = hintKeyOf(operation);
     const hint = this.#counters.get(name);
     if (hint === undefined) return;
@@ -149,7 +148,8 @@ export class HotKeys {
    * partition under a new sequence number and returns true. Otherwise returns false.
    */
   restartIfClosed(operation: Operation, receipt: Receipt | null | undefined): boolean {
-    if (!this.#isSubCounterClosed(operation, receipt, this.#clock.now())) return false;
+    if (operation.saltSet === 0 || receipt?.conditionFailed !== true) return false;
+    this.#recordClosed(operation, this.#clock.now());
     this.#host.releaseSequence(operation);
     operation.restartAtHome();
     this.#host.dispatch(operation, this.#clock.now());
@@ -158,15 +158,15 @@ export class HotKeys {
 
   /**
    * Updates the known copies or sub-counters of a key from a reply of its home partition or of a router.
-   * Replies from a copy or a sub-counter are ignored.
+   * Replies from a copy or a sub-counter, which `saltIn` names, are ignored.
    */
-  recordReply(attempt: Operation, { receipt, value }: Reply, now: number): void {
-    if (attempt.salting !== null && attempt.salting.saltIn > 0) return;
-    if (attempt.isWrite) {
-      if (receipt?.salts?.set) this.#recordSubCounters(hintKeyOf(attempt), receipt.salts, now);
-      else if (receipt) this.#counters.delete(hintKeyOf(attempt));
+  recordReply(operation: Operation, saltIn: number, { receipt, value }: Reply, now: number): void {
+    if (saltIn > 0) return;
+    if (operation.isWrite) {
+      if (receipt?.salts?.set) this.#recordSubCounters(hintKeyOf(operation), receipt.salts, now);
+      else if (receipt) this.#counters.delete(hintKeyOf(operation));
     } else if (value && (value.salts || this.#copies.size > 0)) {
-      this.#copies.set(hintKeyOf(attempt), value.salts?.partitions ?? NO_PARTITIONS, now);
+      this.#copies.set(hintKeyOf(operation), value.salts?.partitions ?? NO_PARTITIONS, now);
     }
   }
 
@@ -177,19 +177,14 @@ export class HotKeys {
     dropOldest(this.#counters);
   }
 
-  /**
-   * Returns whether the receipt comes from a closed sub-counter that has not counted this increment. If so,
-   * also remembers that all sub-counters of the same set must no longer be used.
-   */
-  #isSubCounterClosed(operation: Operation, receipt: Receipt | null | undefined, now: number): boolean {
+  /** Remembers that all sub-counters in the set of this increment's sub-counter must no longer be used. */
+  #recordClosed(operation: Operation, now: number): void {
     const { saltSet } = operation;
-    if (saltSet === 0 || receipt?.conditionFailed !== true) return false;
     const name = hintKeyOf(operation);
     if (this.#counters.get(name)?.set === saltSet) this.#counters.delete(name);
     this.#closed.delete(saltSet);
     this.#closed.set(saltSet, now + SALT_HINT_MS);
     dropOldest(this.#closed);
-    return true;
   }
 }
 

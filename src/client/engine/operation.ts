@@ -1,29 +1,38 @@
 /**
- * Holds the state of one operation from submission to completion, including the results of its attempts.
- * runner.ts drives the state changes. This is the hot path, so operations have no timers or closures of their
- * own.
+ * Holds the state of one operation from submission to completion. attempt.ts has the state of each of its attempts, and
+ * runner.ts drives the state changes. This is the hot path, so operations have no timers or closures of their own, and
+ * state that few operations need lives in separate objects.
  * INVARIANT: `maybeApplied` never returns to false, unless an increment that a sub-counter has not counted
  * restarts at its home partition. A write ends with the outcome not_applied only while `maybeApplied` is
  * false (guarantee G5).
  */
 
-import type { Outcome, RingkeepError } from '../../common/errors.ts';
+import { hashBetween, hashOfKey } from '../../common/bytes.ts';
+import { assert, type Outcome, type RingkeepError } from '../../common/errors.ts';
+import { partitionBetween, partitionOf } from '../../common/hash.ts';
 import {
-  type GetOperation,
   isDeduplicatedOperation,
   isWriteOperation,
   namedPartition,
   nodeOfView,
   type Reply,
-  type Rows,
-  type TransferMonitor,
   viewOfRequest,
 } from '../../wire/protocol/index.ts';
-import { type AnsweredOperation, detachBytes, type OperationSpec, type ScanRow } from '../calls/index.ts';
+import {
+  type AnsweredOperation,
+  type OperationSpec,
+  type PlainRecord,
+  PlainSpec,
+  type ScanRow,
+} from '../calls/index.ts';
+import { AttemptOf, type AttemptPipeline } from './attempt.ts';
 import type { CallTimer } from './call-timer.ts';
 import type { OperationState, PartitionSequences, SequencedWrite } from './dedup.ts';
-import type { RetryOptions } from './retry-policy.ts';
+import type { Linked } from './linked-list.ts';
 import type { RequestTrace } from './tracing.ts';
+
+/** One request of an operation. */
+export type Attempt = AttemptOf<Operation>;
 
 /** The state that only a coalesced request has (coalesced-requests.ts). */
 export interface CoalescingState {
@@ -34,6 +43,8 @@ export interface CoalescingState {
    * whether an earlier attempt took effect. A probe checks the key of the call `members[probeCount - 1]`.
    */
   probeCount: number;
+  /** True if all of the calls are plain. */
+  readonly isPlain: boolean;
 }
 
 /** The sub-counter to which all attempts of an increment must go. Its partition is `Operation.partition`. */
@@ -51,7 +62,7 @@ export interface SubCounterPin {
  */
 export interface SaltingState {
   /**
-   * Where the attempt goes, as in `Request.saltIn`: 1 plus the number of the partition with the key copy or
+   * Where the next attempt goes, as in `Request.saltIn`: 1 plus the number of the partition with the key copy or
    * sub-counter, or 0 for the key's home partition.
    */
   saltIn: number;
@@ -59,18 +70,34 @@ export interface SaltingState {
   readonly subCounter: SubCounterPin | null;
 }
 
-/** What an operation uses of its `RequestPipeline`. */
-interface OperationPipeline {
-  readonly address: string;
-  readonly isRouter: boolean;
-  readonly transfers: TransferMonitor;
-  roundTripMs: number;
-  slowAt: number;
-  abandon(operation: Operation): void;
+/** The extra state of an operation that has had to wait for a route, or has had a failed attempt. */
+export class RetryState {
+  /** The time at which a parked operation is dispatched again, in monotonic ms. */
+  wakeAt = 0;
+  /** True if a new leader or connection may end the wait before `wakeAt`. */
+  wakeable = true;
+  /** The number of failed attempts that count towards the backoff. */
+  failures = 0;
+  /** The number of times that the write took a new deduplication sequence number after SESSION_EXPIRED. */
+  sequenceRenewals = 0;
+  /**
+   * True if the last attempt was sent without a delay to the leader that a NOT_LEADER error named. The next
+   * failure must then back off.
+   */
+  redirected = false;
+  /** The error of an earlier attempt that best explains a timeout. Null if no attempt has failed. */
+  lastError: RingkeepError | null = null;
+  /**
+   * The latest error which reported that the write was applied but did not reach the requested
+   * acknowledgement level. Null if there was none.
+   */
+  appliedError: RingkeepError | null = null;
+  /** The time of the first DISK_FULL error that announced a new leader, in monotonic ms. Null if there was none. */
+  diskFullAt: number | null = null;
 }
 
 /** An operation in progress. */
-export class Operation implements SequencedWrite, AnsweredOperation {
+export class Operation implements SequencedWrite, AnsweredOperation, Linked<Operation> {
   readonly spec: OperationSpec;
   readonly isWrite: boolean;
   /**
@@ -78,19 +105,8 @@ export class Operation implements SequencedWrite, AnsweredOperation {
    * repeat need none.
    */
   readonly isDeduplicated: boolean;
-  /** True for a read that any voter may serve. */
-  readonly isReplicaRead: boolean;
-  /** True if a key copy or a sub-counter may serve the operation when its key is salted (hot-keys.ts). */
-  readonly isSpreadable: boolean;
   /** The size of the keys and values that the operation holds while it is pending, in bytes. */
   readonly bytes: number;
-  /** The partition of an operation that names one instead of a key, such as a scan. Otherwise undefined. */
-  readonly namedPartition: number | undefined;
-  /**
-   * For a scan in a read view, the id of the node that holds the view. Empty if the operation uses no read
-   * view.
-   */
-  readonly viewNode: string;
   /** The partition that the operation is addressed to. -1 until it has been computed. */
   partition = -1;
   /**
@@ -99,10 +115,10 @@ export class Operation implements SequencedWrite, AnsweredOperation {
    */
   deadline: number;
   /**
-   * The name of the backlog queue in which the operation is waiting, or waited until `admittedAt`. Null if it
+   * The id of the backlog queue in which the operation is waiting, or waited until `admittedAt`. Null if it
    * started immediately.
    */
-  backlogQueue: string | null = null;
+  backlogQueue: number | null = null;
   /** The time at which the operation left its backlog queue, in monotonic ms. */
   admittedAt = 0;
   /**
@@ -117,62 +133,29 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   sessionTime = 0;
   sessionGeneration = 0;
   maybeApplied = false;
-  /**
-   * The latest error which reported that the write was applied but did not reach the requested
-   * acknowledgement level. Null if there was none.
-   */
-  appliedError: RingkeepError | null = null;
   sequences: PartitionSequences | null = null;
 
   state: OperationState = 'parked';
-  /** The time at which a parked operation is dispatched again, in monotonic ms. */
-  wakeAt = 0;
-  /** True if a new leader or connection may end the wait before `wakeAt`. */
-  wakeable = true;
-  /** The pipeline on which the operation is queued or was sent. Null if there is none. */
-  pipeline: OperationPipeline | null = null;
-  /** The id of the current attempt's request on its pipeline. */
-  requestId = 0;
-  /** How long the current attempt may go unanswered while no data moves on its stream, in ms. */
-  attemptMs = 0;
-  sentAt = 0;
-  /**
-   * The get request as it was last sent, with the session state that it carried. Null for other operations.
-   */
-  sentGet: GetOperation | null = null;
+  /** The latest attempt, which may have ended. Null until there is one. */
+  attempt: Attempt | null = null;
+  /** The latest hedge, which may have ended. It outlives a failure of the attempt beside it. */
+  hedge: Attempt | null = null;
+  /** The number of attempts sent under the current sequence number, without hedges. */
+  attempts = 0;
+  #retries: RetryState | null = null;
   /**
    * Where an operation on a salted key goes. Null unless it is a get that may go to a copy of its key, or an
    * increment that goes to a sub-counter.
    */
   salting: SaltingState | null = null;
-  /**
-   * The hedged attempt running in parallel with this one, or null. The hedge points back through `hedgeOf`.
-   */
-  hedge: Operation | null = null;
-  /** True if the current attempt has already been hedged. */
-  isHedged = false;
-  /** For a hedge, the original operation. Null otherwise. */
-  hedgeOf: Operation | null = null;
   /** Null unless this is a coalesced request. */
   coalescing: CoalescingState | null = null;
   /** The coalesced request that carries this call. Null if the call is sent individually. */
   coalescedInto: Operation | null = null;
-  /** The number of attempts sent under the current sequence number. */
-  attempt = 0;
-  /** The number of failed attempts that count towards the backoff. */
-  failures = 0;
-  /** The number of times that the write took a new deduplication sequence number after SESSION_EXPIRED. */
-  sequenceRenewals = 0;
-  /**
-   * True if the last attempt was sent without a delay to the leader that a NOT_LEADER error named. The next
-   * failure must then back off.
-   */
-  redirected = false;
-  /** The error of an earlier attempt that best explains a timeout. Null if no attempt has failed. */
-  lastError: RingkeepError | null = null;
-  /** The time of the first DISK_FULL error that announced a new leader, in monotonic ms. Null if there was none. */
-  diskFullAt: number | null = null;
-  rows: ScanRow[] | null = null;
+  /** The operation's place in a queue of the backlog, or among the operations in flight. */
+  list: object | null = null;
+  previous: Operation | null = null;
+  next: Operation | null = null;
 
   /** The timer that measures the call's stages. Null unless a benchmark asked for them. */
   timer: CallTimer | null = null;
@@ -193,19 +176,78 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     this.spec = spec;
     this.deadline = spec.deadline;
     this.isWrite = isWriteOperation(spec.kind);
-    const { scan, watch, transactional } = spec;
-    const fields = scan === null && watch === null ? transactional : { scan, watch };
-    this.namedPartition = fields === null ? undefined : namedPartition(fields);
-    this.viewNode = fields === null ? '' : nodeOfView(viewOfRequest(fields));
     this.isDeduplicated = isDeduplicatedOperation(spec.kind);
-    this.isReplicaRead = spec.level !== 'READ_LINEARIZABLE';
-    this.isSpreadable =
-      spec.kind === 'get'
-        ? !this.isReplicaRead && transactional === null
-        : spec.unread && spec.ttlMs === 0 && spec.idempotencyKey.length === 0;
-    this.bytes = spec.key.length + (spec.put === null ? 0 : spec.put.value.length);
+    this.bytes = this.record?.contentBytes ?? spec.key.length + (spec.put?.value.length ?? 0);
     if (spec.batch === null) return;
     for (const { key, put } of spec.batch) this.bytes += key.length + (put?.value.length ?? 0);
+  }
+
+  /** The encoded form of a plain call. Null for other operations. */
+  get record(): PlainRecord | null {
+    return this.spec instanceof PlainSpec ? this.spec.record : null;
+  }
+
+  /** True for a plain call (calls/plain-specs.ts), and for a coalesced request that carries only such calls. */
+  get isPlain(): boolean {
+    return this.coalescing?.isPlain ?? this.spec instanceof PlainSpec;
+  }
+
+  /** True for a read that any voter may serve. */
+  get isReplicaRead(): boolean {
+    return this.spec.level !== 'READ_LINEARIZABLE';
+  }
+
+  /** True if a key copy or a sub-counter may serve the operation when its key is salted (hot-keys.ts). */
+  get isSpreadable(): boolean {
+    const { spec } = this;
+    if (spec.kind === 'get') return !this.isReplicaRead && spec.transactional === null;
+    return spec.unread && spec.ttlMs === 0 && spec.idempotencyKey.length === 0;
+  }
+
+  /** The partition of an operation that names one instead of a key, such as a scan. Otherwise undefined. */
+  get namedPartition(): number | undefined {
+    const { scan, watch, transactional } = this.spec;
+    return (scan ?? watch)?.partition ?? (transactional === null ? undefined : namedPartition(transactional));
+  }
+
+  /**
+   * For a scan in a read view, the id of the node that holds the view. Empty if the operation uses no read
+   * view.
+   */
+  get viewNode(): string {
+    const { scan, transactional } = this.spec;
+    const fields = scan === null ? transactional : { scan };
+    return fields === null ? '' : nodeOfView(viewOfRequest(fields));
+  }
+
+  /** Returns the partition that the operation names, or else that of its key. */
+  homePartition(partitions: number): number {
+    const { record } = this;
+    if (record !== null) return partitionBetween(record.out.bytes, record.keyAt, record.keyEnd, partitions);
+    return this.namedPartition ?? partitionOf(this.spec.key, partitions);
+  }
+
+  /** The `hashOfKey` of the operation's key. */
+  get keyHash(): number {
+    const { record } = this;
+    return record === null
+      ? hashOfKey(this.spec.key)
+      : hashBetween(record.out.bytes, record.keyAt, record.keyEnd);
+  }
+
+  /** The state of the operation's retries, which is created on first use. */
+  get retries(): RetryState {
+    this.#retries ??= new RetryState();
+    return this.#retries;
+  }
+
+  /** The pipeline on which the operation's attempt is queued or awaits its reply. Null if there is none. */
+  get pipeline(): Attempt['pipeline'] | null {
+    return this.attempt === null || this.attempt.state === 'ended' ? null : this.attempt.pipeline;
+  }
+
+  get rows(): ScanRow[] | null {
+    return this.attempt?.rows ?? null;
   }
 
   /**
@@ -222,13 +264,13 @@ export class Operation implements SequencedWrite, AnsweredOperation {
   }
 
   /** Tells the timers of the operation's calls that a request was sent. */
-  timeRequest(): void {
-    for (const { timer } of this.coalescing?.members ?? [this]) timer?.sent(this.sentAt);
+  timeRequest({ sentAt }: Attempt): void {
+    for (const { timer } of this.coalescing?.members ?? [this]) timer?.sent(sentAt);
   }
 
-  /** Tells the timers of the operation's calls that the current attempt has succeeded. */
-  timeReply({ timing = null }: Reply, now: number): void {
-    for (const { timer } of this.coalescing?.members ?? [this]) timer?.replied(this.sentAt, now, timing);
+  /** Tells the timers of the operation's calls that an attempt has succeeded. */
+  timeReply({ sentAt }: Attempt, { timing = null }: Reply, now: number): void {
+    for (const { timer } of this.coalescing?.members ?? [this]) timer?.replied(sentAt, now, timing);
   }
 
   get isProbe(): boolean {
@@ -258,42 +300,28 @@ export class Operation implements SequencedWrite, AnsweredOperation {
    * key.
    */
   get targetPartition(): number {
-    const saltIn = this.salting?.saltIn ?? 0;
+    const saltIn = this.attempt?.saltIn ?? 0;
     return saltIn > 0 ? saltIn - 1 : this.partition;
   }
 
   /** True if the operation has no sequence number and no attempt can have taken effect. */
   get isUntried(): boolean {
-    return this.attempt === 0 && this.sequence === 0 && !this.maybeApplied;
+    return this.attempts === 0 && this.sequence === 0 && !this.maybeApplied;
   }
 
-  /** Returns whether an attempt was sent and has timed out. Its timeout restarts while data is moving. */
-  hasAttemptTimedOut(now: number): boolean {
-    if (this.state !== 'sent') return false;
-    return now >= Math.max(this.sentAt, this.pipeline!.transfers.movedAt) + this.attemptMs;
+  /** Creates the next attempt, which the caller must enqueue on `pipeline`. */
+  beginAttempt(pipeline: AttemptPipeline<Operation>): Attempt {
+    assert(this.pipeline === null, 'an attempt begins only after the previous one has ended');
+    this.state = 'attempting';
+    this.attempt = new AttemptOf<Operation>(this, pipeline, null, this.salting?.saltIn ?? 0);
+    return this.attempt;
   }
 
-  /** Creates a hedge: a second attempt that runs in parallel with this one. */
-  createHedge(): Operation {
-    const hedge = new Operation(this.spec);
-    hedge.partition = this.partition;
-    hedge.deadline = this.deadline;
-    hedge.hedgeOf = this;
-    hedge.timer = this.timer;
-    if (this.hasKeyCopies) hedge.salting = { saltIn: 0, subCounter: null };
-    hedge.trace = this.trace;
-    hedge.traceParent = this.traceParent;
-    return hedge;
-  }
-
-  /**
-   * Ends this operation, which must be a hedged read, after it got a reply or failed. Its request pipeline
-   * must no longer refer to it.
-   */
-  endHedge(): void {
-    this.hedgeOf!.hedge = null;
-    this.state = 'ended';
-    this.pipeline = null;
+  /** Like `beginAttempt`, for a hedge: a second attempt that runs in parallel with the current one. */
+  beginHedge(pipeline: AttemptPipeline<Operation>): Attempt {
+    this.attempt!.isHedged = true;
+    this.hedge = new AttemptOf<Operation>(this, pipeline, this.attempt, this.salting?.saltIn ?? 0);
+    return this.hedge;
   }
 
   /**
@@ -322,42 +350,24 @@ export class Operation implements SequencedWrite, AnsweredOperation {
     this.sessionTime = 0;
     this.sessionGeneration = 0;
     this.maybeApplied = false;
-    this.attempt = 0;
-    this.redirected = false;
-    this.lastError = null;
-    this.pipeline = null;
+    this.attempts = 0;
+    this.retries.redirected = false;
+    this.retries.lastError = null;
   }
 
   /**
-   * Removes the operation from its pipeline. A write that was already sent is marked as possibly applied,
+   * Abandons the operation's attempt and its hedge. A write that was already sent is marked as possibly applied,
    * because its reply will be ignored.
    */
   withdraw(): void {
-    if (this.state === 'sent' && this.isWrite) this.maybeApplied = true;
-    this.pipeline?.abandon(this);
-  }
-
-  /** Cancels the operation's hedge, if it has one. */
-  dropHedge(): void {
-    const { hedge } = this;
-    hedge?.withdraw();
-    hedge?.endHedge();
-  }
-
-  /**
-   * Appends the rows of one scan reply. Keys and values are copied, because they are views into the message.
-   */
-  collectRows({ rows }: Rows): void {
-    this.rows ??= [];
-    for (const row of rows) {
-      const { expiresAt = 0, key, value } = row;
-      this.rows.push({ ...row, expiresAt, key: detachBytes(key), value: detachBytes(value) });
-    }
+    if (this.attempt?.state === 'sent' && this.isWrite) this.maybeApplied = true;
+    this.attempt?.abandon();
+    this.hedge?.abandon();
   }
 
   /** The outcome to report if the operation ends now, assuming that no attempt is in flight. */
   get outcome(): Outcome {
-    if (this.appliedError !== null) return 'applied';
+    if (this.#retries?.appliedError) return 'applied';
     return this.maybeApplied ? 'unknown' : 'not_applied';
   }
 }
@@ -368,14 +378,4 @@ function hasTimer({ timer }: Operation): boolean {
 
 function throwNotSubmitted(): never {
   throw new Error('the operation was not submitted');
-}
-
-/**
- * Returns the timeout of one attempt, in ms: a quarter of the remaining time, but at least `attemptMsMin` and
- * never more than the remaining time. With `usesAllTime`, which is set for scans, watches and writes that
- * wait for all voters, the attempt gets all of the remaining time.
- */
-export function attemptTimeMs(options: RetryOptions, remainingMs: number, usesAllTime: boolean): number {
-  if (usesAllTime) return remainingMs;
-  return Math.min(remainingMs, Math.max(options.attemptMsMin, remainingMs / 4));
 }

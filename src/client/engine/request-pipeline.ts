@@ -1,7 +1,7 @@
 /**
  * Manages one request stream to a router or node: its limit of requests in flight (its flow-control
- * *credit*), its send queue, and the matching of replies to operations. build-request.ts builds the request
- * of each attempt. The pipeline makes no retry decisions: it reports replies and lost requests to a
+ * *credit*), its send queue, and the matching of replies to attempts. plain-attempts.ts or build-request.ts encodes the
+ * request of each attempt. The pipeline makes no retry decisions: it reports replies and lost requests to a
  * `PipelineSink` (runner.ts), and its own state changes to a `PipelineOwner` (routed.ts or node-connections.ts).
  * INVARIANT: the number of requests without a final reply, including abandoned ones, never exceeds the limit
  * in the server's handshake reply (`Welcome`).
@@ -13,9 +13,10 @@
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { COALESCING_PROTOCOL } from '../../common/protocol-versions.ts';
+import { COALESCING_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
+  type PlainReplies,
   type Reply,
   type RequestStream,
   type RequestStreamHandlers,
@@ -24,7 +25,9 @@ import {
   type Welcome,
 } from '../../wire/protocol/index.ts';
 import { buildRequest } from './build-request.ts';
-import type { Operation } from './operation.ts';
+import type { Attempt, Operation } from './operation.ts';
+import { borrowReply, isPlainAttempt, memoryBytesOf, writePlainAttempt } from './plain-attempts.ts';
+import { RequestTable } from './request-table.ts';
 
 /**
  * The callbacks of the component that opened the pipeline. `onEnd` is called exactly once and last, even
@@ -39,28 +42,29 @@ export interface PipelineOwner {
   onEnd(pipeline: RequestPipeline, error: RingkeepError): void;
 }
 
-/** Receives the replies and failures of a pipeline's operations. */
+/** Receives the replies and failures of a pipeline's attempts. */
 export interface PipelineSink {
   /**
    * Called just before an attempt is sent. Sets the attempt's timestamps and returns how long the server may
    * work on the request, in ms.
    */
-  onSend(operation: Operation): number;
-  onReply(operation: Operation, reply: Reply): void;
+  onSend(attempt: Attempt): number;
+  /** A final reply has ended its attempt. The reply to a plain operation is valid only during the call. */
+  onReply(attempt: Attempt, reply: Reply): void;
   /**
    * Called if the stream ended or could not accept the request. `error.outcome` says whether the request may
    * have taken effect.
    */
-  onFailure(operation: Operation, error: RingkeepError): void;
-  /** Called for a queued operation that was never sent and must be routed elsewhere. */
-  onReturned(operation: Operation): void;
+  onFailure(attempt: Attempt, error: RingkeepError): void;
+  /** Called for a queued attempt that was never sent. Its operation must be routed elsewhere. */
+  onReturned(attempt: Attempt): void;
 }
 
 type PipelineState = 'connecting' | 'open' | 'draining' | 'ended';
 
 /**
- * The send queue's array is compacted once this many operations have been dequeued from its front. It is also
- * compacted once more than this many of its operations, and more than half of them, have been abandoned.
+ * The send queue's array is compacted once this many attempts have been dequeued from its front. It is also
+ * compacted once more than this many of its attempts, and more than half of them, have been abandoned.
  */
 const COMPACT_AT = 1_024;
 
@@ -77,6 +81,7 @@ export class RequestPipeline {
   readonly transfers: TransferMonitor;
   /** An upper bound of the link's round-trip time in ms: the duration of the fastest handshake or reply. */
   roundTripMs = 0;
+  readonly #clientId: Uint8Array;
   readonly #owner: PipelineOwner;
   readonly #sink: PipelineSink;
   readonly #stream: RequestStream;
@@ -92,31 +97,30 @@ export class RequestPipeline {
   #protocol = 0;
   #wasOpened = false;
   #load = 0;
-  #nextId = 1;
-  /**
-   * The operations awaiting a final reply, by request id. Null marks an abandoned request whose final reply
-   * is still due.
-   */
-  readonly #unanswered = new Map<number, Operation | null>();
-  #queue: Operation[] = [];
-  /** The index of the next operation to send in `#queue`. */
+  /** The requests awaiting a final reply, with their attempts. An abandoned request has none. */
+  readonly #unanswered = new RequestTable<Attempt>();
+  #queue: Attempt[] = [];
+  /** The index of the next attempt to send in `#queue`. */
   #head = 0;
-  /** The number of operations that were abandoned while queued, which decides when to compact the queue. */
+  /** The number of attempts that were abandoned while queued, which decides when to compact the queue. */
   #abandonedInQueue = 0;
 
-  /** `open` must open the stream and connect its events to the given handlers. */
+  /** `open` must open the stream for the client `clientId`, and connect its events to the given handlers. */
   constructor(
     address: string,
+    clientId: Uint8Array,
     open: (handlers: RequestStreamHandlers) => RequestStream,
     owner: PipelineOwner,
     sink: PipelineSink,
   ) {
     this.address = address;
+    this.#clientId = clientId;
     this.#owner = owner;
     this.#sink = sink;
     this.#stream = open({
       onWelcome: (welcome) => this.#onWelcome(welcome),
       onReplies: (replies) => this.#onReplies(replies),
+      onPlainReplies: (replies) => this.#onPlainReplies(replies),
       onRouters: (routers) => owner.onRouters?.(routers),
       onGoaway: () => this.drain(),
       onEnd: (error) => this.#onEnd(error),
@@ -169,52 +173,42 @@ export class RequestPipeline {
   }
 
   /**
-   * Queues the operation and sends it, in order, once the server's limit of requests in flight allows. Call
+   * Queues the attempt and sends it, in order, once the server's limit of requests in flight allows. Call
    * this only while the pipeline is open.
    */
-  enqueue(operation: Operation): void {
-    assert(this.supports(operation), 'the protocol version of the server supports the operation');
-    operation.pipeline = this;
-    operation.state = 'queued';
-    this.#queue.push(operation);
-    this.pump();
+  enqueue(attempt: Attempt): void {
+    assert(this.supports(attempt.operation), 'the protocol version of the server supports the operation');
+    const isNext = this.#head === this.#queue.length && this.#maySend;
+    if (isNext && this.#send(attempt)) return;
+    this.#queue.push(attempt);
+    if (!isNext) this.pump();
   }
 
-  /**
-   * Removes the operation from the pipeline. If it was already sent, the request is cancelled and its reply
-   * is ignored.
-   */
-  abandon(operation: Operation): void {
-    if (operation.state === 'sent') {
-      this.#unanswered.set(operation.requestId, null);
-      this.#load -= operation.load;
-      this.#stream.cancel(operation.requestId);
-    } else {
-      this.#abandonedInQueue += 1;
-      if (this.#abandonedInQueue > COMPACT_AT && this.#abandonedInQueue * 2 > this.#queue.length) {
-        const live = this.#queue
-          .slice(this.#head)
-          .filter((other) => other !== operation && this.#isQueued(other));
-        this.#queue = [...new Set(live)];
-        this.#head = 0;
-        this.#abandonedInQueue = 0;
-      }
+  /** Ends an attempt. If it was already sent, the request is cancelled and its reply is ignored. */
+  abandon(attempt: Attempt): void {
+    const wasSent = attempt.state === 'sent';
+    this.#end(attempt);
+    if (wasSent) {
+      this.#unanswered.dropValue(attempt.requestId);
+      this.#stream.cancel(attempt.requestId);
+      return;
     }
-    operation.pipeline = null;
+    this.#abandonedInQueue += 1;
+    if (this.#abandonedInQueue > COMPACT_AT && this.#abandonedInQueue * 2 > this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#head).filter(isQueued);
+      this.#head = 0;
+      this.#abandonedInQueue = 0;
+    }
   }
 
-  /** Sends queued operations until the server's limit of requests in flight is reached. */
+  /** Sends queued attempts until the server's limit of requests in flight is reached. */
   pump(): void {
-    while (
-      this.#state === 'open' &&
-      this.#head < this.#queue.length &&
-      this.#unanswered.size < this.#credit
-    ) {
-      const operation = this.#queue[this.#head]!;
-      // Advance the queue index before sending, because a callback of the send may enqueue other operations
+    while (this.#head < this.#queue.length && this.#maySend) {
+      const attempt = this.#queue[this.#head]!;
+      // Advance the queue index before sending, because a callback of the send may enqueue other attempts
       // and re-enter `pump`.
       this.#head += 1;
-      if (this.#isQueued(operation) && !this.#send(operation)) {
+      if (isQueued(attempt) && !this.#send(attempt)) {
         this.#head -= 1;
         return;
       }
@@ -246,33 +240,54 @@ export class RequestPipeline {
     this.#stream.close();
   }
 
-  #isQueued(operation: Operation): boolean {
-    return operation.pipeline === this && operation.state === 'queued';
+  get #maySend(): boolean {
+    return this.#state === 'open' && this.#unanswered.size < this.#credit;
+  }
+
+  #end(attempt: Attempt): void {
+    if (attempt.state === 'sent') this.#load -= attempt.operation.load;
+    attempt.state = 'ended';
   }
 
   /** Sends one attempt. Returns false if the stream cannot accept more requests for now. */
-  #send(operation: Operation): boolean {
-    const id = this.#nextId;
-    operation.attempt += 1;
-    const request = buildRequest(operation, id, this.#sink.onSend(operation));
+  #send(attempt: Attempt): boolean {
+    const { operation, hedged } = attempt;
+    const id = this.#unanswered.nextId;
+    const counted = hedged === null ? 1 : 0;
+    operation.attempts += counted;
     try {
-      if (!this.#stream.send(request)) {
-        operation.attempt -= 1;
+      if (!this.#write(attempt, id, this.#sink.onSend(attempt))) {
+        operation.attempts -= counted;
         return false;
       }
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      this.#sink.onFailure(operation, error);
+      this.#end(attempt);
+      this.#sink.onFailure(attempt, error);
       return true;
     }
-    this.#nextId += 1;
-    this.transfers.recordRequest(request);
-    if (operation.isTimed) operation.timeRequest();
-    operation.state = 'sent';
-    operation.requestId = id;
-    this.#unanswered.set(id, operation);
+    if (operation.isTimed) operation.timeRequest(attempt);
+    attempt.state = 'sent';
+    attempt.requestId = id;
+    this.#unanswered.add(id, attempt);
     this.#load += operation.load;
-    operation.trace?.sent(operation.partition, this.address, operation.hedgeOf !== null);
+    operation.trace?.sent(operation.partition, this.address, hedged !== null);
+    return true;
+  }
+
+  /** Passes an attempt's request to the stream, as a record if possible. Returns whether the stream took it. */
+  #write(attempt: Attempt, id: number, timeLeftMs: number): boolean {
+    const { operation } = attempt;
+    const stream = this.#stream;
+    if (this.#protocol >= PLAIN_PROTOCOL && stream.sendPlain !== undefined && isPlainAttempt(operation)) {
+      const { bytes, length } = writePlainAttempt(operation, id, timeLeftMs, this.#clientId);
+      if (!stream.sendPlain(bytes, 0, length)) return false;
+      this.transfers.recordSent(id, memoryBytesOf(operation));
+      return true;
+    }
+    const request = buildRequest(attempt, id, timeLeftMs);
+    if (!stream.send(request)) return false;
+    this.transfers.recordRequest(request);
     return true;
   }
 
@@ -290,16 +305,32 @@ export class RequestPipeline {
   #onReplies(replies: readonly Reply[]): void {
     this.hasAnswered = true;
     for (const reply of replies) {
-      const operation = this.#unanswered.get(reply.id);
-      if (operation === undefined) continue;
-      this.transfers.recordReply(reply.id);
-      if (reply.end) this.#unanswered.delete(reply.id);
-      if (operation === null) continue;
-      if (reply.end) this.#load -= operation.load;
-      this.#sink.onReply(operation, reply);
+      const attempt = this.#match(reply.id, reply.end);
+      if (attempt !== null) this.#sink.onReply(attempt, reply);
     }
     this.pump();
     this.#closeIfDrained();
+  }
+
+  #onPlainReplies(replies: PlainReplies): void {
+    this.hasAnswered = true;
+    while (replies.next()) {
+      const attempt = this.#match(replies.id, true);
+      if (attempt === null) continue;
+      this.#sink.onReply(attempt, attempt.operation.isPlain ? borrowReply(replies) : replies.toReply());
+    }
+    this.pump();
+    this.#closeIfDrained();
+  }
+
+  /** Records a reply, and returns the attempt that awaits it. Returns null if there is none. */
+  #match(id: number, isFinal: boolean): Attempt | null {
+    const attempt = this.#unanswered.get(id);
+    if (attempt === undefined) return null;
+    this.transfers.recordReply(id);
+    if (isFinal) this.#unanswered.delete(id);
+    if (isFinal && attempt !== null) this.#end(attempt);
+    return attempt;
   }
 
   #closeIfDrained(): void {
@@ -311,12 +342,11 @@ export class RequestPipeline {
     // Notify the routing code (`PipelineOwner`) before failing the operations, so that their retries are not
     // routed back to this pipeline.
     this.#owner.onEnd(this, error);
-    const lost = [...this.#unanswered.values()];
-    this.#unanswered.clear();
-    this.#load = 0;
-    for (const operation of lost) {
-      if (operation === null) continue;
-      this.#sink.onFailure(operation, connectionLostError(error, operation.isWrite));
+    for (const attempt of this.#unanswered.takeAll()) {
+      // A callback of an earlier attempt may have ended this one.
+      if (attempt.state === 'ended') continue;
+      this.#end(attempt);
+      this.#sink.onFailure(attempt, connectionLostError(error, attempt.operation.isWrite));
     }
     this.#returnQueue();
   }
@@ -326,12 +356,16 @@ export class RequestPipeline {
     this.#queue = [];
     this.#head = 0;
     this.#abandonedInQueue = 0;
-    for (const operation of queue) {
-      if (!this.#isQueued(operation)) continue;
-      operation.pipeline = null;
-      this.#sink.onReturned(operation);
+    for (const attempt of queue) {
+      if (!isQueued(attempt)) continue;
+      this.#end(attempt);
+      this.#sink.onReturned(attempt);
     }
   }
+}
+
+function isQueued({ state }: Attempt): boolean {
+  return state === 'queued';
 }
 
 /**

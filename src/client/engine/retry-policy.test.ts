@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ERROR_CODES, type ErrorCode } from '../../common/errors.ts';
-import { attemptTimeMs } from './operation.ts';
 import {
+  attemptTimeMs,
   backoffDelayMs,
   RETRY_DEFAULTS,
   RetryBudget,

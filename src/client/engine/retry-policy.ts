@@ -1,6 +1,6 @@
 /**
  * Decides whether and when a failed attempt is retried. This is the pure policy of the client's only retry
- * loop; runner.ts and attempts.ts implement the rest. It classifies error codes, computes delays and
+ * loop; runner.ts and retry-decision.ts implement the rest. It classifies error codes, computes delays and
  * maintains the retry budget. It does not know about operations or sessions, and the time is passed in.
  * INVARIANT: a delay is never shorter than the server's `retryAfterMs`.
  * INVARIANT: in any period of t seconds with n first attempts, at most `budgetBurst + t * budgetPerSecond + n
@@ -76,7 +76,7 @@ const RETRIED: ReadonlyMap<ErrorCode, RetryClass> = new Map<ErrorCode, RetryClas
   // The write is committed, but the leader that waited for all voters to store it is gone or gave up. A retry
   // may still get their acknowledgements.
   ['ACK_NOT_REACHED', 'backoff'],
-  // attempts.ts normally resends at once after SESSION_TIME, without consulting this table. The backoff
+  // retry-decision.ts normally resends at once after SESSION_TIME, without consulting this table. The backoff
   // applies only if a server repeats the error.
   ['SESSION_TIME', 'backoff'],
   // The circuit breaker ends a call without an attempt, so the engine never retries this code. Loops that
@@ -120,6 +120,16 @@ export function backoffDelayMs(
 ): number {
   const bound = backoff(options.backoffMs, options.backoffMsMax, failures - 1);
   return retryAfterMs + random * bound;
+}
+
+/**
+ * Returns the timeout of one attempt, in ms: a quarter of the remaining time, but at least `attemptMsMin` and
+ * never more than the remaining time. With `usesAllTime`, which is set for scans, watches and writes that
+ * wait for all voters, the attempt gets all of the remaining time.
+ */
+export function attemptTimeMs(options: RetryOptions, remainingMs: number, usesAllTime: boolean): number {
+  if (usesAllTime) return remainingMs;
+  return Math.min(remainingMs, Math.max(options.attemptMsMin, remainingMs / 4));
 }
 
 /**

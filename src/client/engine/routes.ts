@@ -8,7 +8,7 @@ import { isAuthError } from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import type { Dialer } from './dialer.ts';
 import type { ClientReporter } from './events.ts';
-import type { Operation } from './operation.ts';
+import type { Attempt, Operation } from './operation.ts';
 import type { RequestPipeline } from './request-pipeline.ts';
 
 /** A strategy for reaching the cluster. Implementations open connections on demand and keep no timers. */
@@ -20,19 +20,19 @@ export interface Routes {
   readonly defaultPipeline: RequestPipeline | null;
   /**
    * Returns an open pipeline for the operation. If there is none, starts connecting where possible and
-   * returns null.
+   * returns null. With `hedged`, returns a pipeline for a hedge of that attempt.
    */
-  route(operation: Operation, now: number): RequestPipeline | null;
+  route(operation: Operation, now: number, hedged?: Attempt): RequestPipeline | null;
   /**
    * Records the leader that a NOT_LEADER error names. Returns whether the operation now has a different
-   * destination than its last attempt.
+   * destination than `address`, where it has failed.
    */
-  reroute(operation: Operation, error: RingkeepError): boolean;
+  reroute(operation: Operation, error: RingkeepError, address: string | undefined): boolean;
   /**
    * Returns whether an attempt is waiting at a router in vain, and should be sent again on a direct path that
    * has become available.
    */
-  shouldRecall(operation: Operation, now: number): boolean;
+  shouldRecall(attempt: Attempt, now: number): boolean;
   /** Returns whether operations can be sent, and starts opening the required connections if not. */
   ready(now: number): boolean;
   /** Returns the error that currently prevents reaching the cluster, or null. */

@@ -172,7 +172,10 @@ export function traceCoalesced(coalesced: TracedOperation, calls: readonly Trace
     coalesced.traceParent ||= call.traceParent;
     isTraced ||= call.trace !== null;
   }
-  if (!isTraced) return;
+  if (isTraced) shareTraces(coalesced, calls);
+}
+
+function shareTraces(coalesced: TracedOperation, calls: readonly TracedOperation[]): void {
   const traces = calls.map(({ trace }) => trace).filter((trace) => trace !== null);
   const parents = [...traces.map((trace) => trace.traceParent), coalesced.traceParent];
   const { traceParent, traceLinks } = combineTraceParents(parents);
@@ -264,7 +267,7 @@ export function startOperation<T, O extends TracedOperation>(
     runner.start(operation);
     return promise;
   }
-  return runTraced(operation, started, promise, () => runner.start(operation));
+  return runTraced(runner, operation, started, promise);
 }
 
 /**
@@ -272,11 +275,11 @@ export function startOperation<T, O extends TracedOperation>(
  * the final events. This mirrors `tracePromise` of Node.js, except that the result is not published, because
  * it would expose stored values to subscribers.
  */
-function runTraced<T>(
-  operation: TracedOperation,
+function runTraced<T, O extends TracedOperation>(
+  runner: { start(operation: O): void },
+  operation: O,
   started: OperationSpan | string,
   promise: Promise<T>,
-  start: () => void,
 ): Promise<T> {
   const { kind, keyspace, batch, level, ack } = operation.spec;
   const message: OperationTrace = {
@@ -295,7 +298,7 @@ function runTraced<T>(
   return operations.start.runStores(message, () => {
     const trace = new Trace(message, typeof started === 'string' ? null : started);
     operation.trace = trace;
-    start();
+    runner.start(operation);
     operations.end.publish(message);
     return promise.then(
       (result) => {

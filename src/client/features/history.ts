@@ -201,9 +201,9 @@ export class HistoryRecorder implements Recorder {
   }
 
   #add(operation: Operation, output: HistoryOutput): void {
-    const { kind } = operation.spec;
+    const { kind, keyspace, key, condition, put, delta, ttlMs, unread } = operation.spec;
     if (kind === 'get' || kind === 'put' || kind === 'delete' || kind === 'increment' || kind === 'touch')
-      this.#recordKey(operation, { ...operation.spec, kind }, output);
+      this.#recordKey(operation, { kind, keyspace, key, condition, put, delta, ttlMs, unread }, output);
   }
 
   /** Records the history event for one key of an operation. */

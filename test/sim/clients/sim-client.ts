@@ -8,8 +8,8 @@
 
 import { Session } from '../../../src/client/calls/session.ts';
 import { PartitionSequences, type WriteDedupState } from '../../../src/client/engine/dedup.ts';
-import { attemptTimeMs } from '../../../src/client/engine/operation.ts';
 import {
+  attemptTimeMs,
   backoffDelayMs,
   RETRY_DEFAULTS,
   RetryBudget,

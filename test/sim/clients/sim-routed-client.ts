@@ -5,6 +5,9 @@
  */
 
 import { asBatchReceipt } from '../../../src/client/calls/batch.ts';
+import type { OperationSpec as CallSpec } from '../../../src/client/calls/operation-spec.ts';
+import { PlainRecord } from '../../../src/client/calls/plain-record.ts';
+import { PlainSpec } from '../../../src/client/calls/plain-specs.ts';
 import { Session } from '../../../src/client/calls/session.ts';
 import { asEntry, asReceipt } from '../../../src/client/calls/specs.ts';
 import { ClientReporter } from '../../../src/client/engine/events.ts';
@@ -14,6 +17,7 @@ import { OperationRunner } from '../../../src/client/engine/runner.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { assert } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
+import { PLAIN_DELETE, PLAIN_GET, PLAIN_PUT } from '../../../src/wire/protocol/plain-items.ts';
 import type { ClientChecks, Operation, OperationSpec } from '../checks/client-checks.ts';
 import { requestName } from '../checks/ghost.ts';
 import { runGuarded, simClock } from '../sim-clock.ts';
@@ -48,6 +52,24 @@ const CONNECT_MS = 500;
 const BYTES_CODEC = 1;
 /** Part of its turns in which it makes several calls. */
 const BURST_CHANCE = 0.3;
+
+const PLAIN_KINDS = { put: PLAIN_PUT, delete: PLAIN_DELETE, get: PLAIN_GET };
+
+/** Returns the plain form that a keyspace gives such a call, or null if there is none. */
+function toPlain(spec: CallSpec): CallSpec | null {
+  const { kind, keyspace, key, put, condition, idempotencyKey, level } = spec;
+  if (kind !== 'put' && kind !== 'delete' && kind !== 'get') return null;
+  if (condition !== null || idempotencyKey.length > 0 || level !== 'READ_LINEARIZABLE') return null;
+  const record = PlainRecord.acquire(PLAIN_KINDS[kind], keyspace, key, key.length, put?.value.length ?? 0);
+  if (put !== null) {
+    record.beginValue(put.codec, put.ttlMs);
+    record.append(put.value, put.value.length);
+  }
+  const plain = new PlainSpec(kind, spec.resultOf, keyspace, record, spec.deadline);
+  plain.ack = spec.ack;
+  plain.session = spec.session;
+  return plain;
+}
 
 export class SimRoutedClient implements WorkloadClient {
   readonly id: string;
@@ -104,7 +126,7 @@ export class SimRoutedClient implements WorkloadClient {
     const inputs = inputsOf(items, input);
     const seen = spec.level === 'session' ? this.session.buildGet(partition) : null;
     const operation = checks.call({ ...spec, client: this.id, partition, input, request: '', seen }, inputs);
-    const call = new Call({
+    const ordinary: CallSpec = {
       kind,
       resultOf: kind === 'get' ? asEntry : kind === 'batch' ? asBatchReceipt : asReceipt,
       keyspace: '',
@@ -128,7 +150,8 @@ export class SimRoutedClient implements WorkloadClient {
       maxStalenessMs: spec.maxStalenessMs,
       session: this.session,
       signal: null,
-    });
+    };
+    const call = new Call(toPlain(ordinary) ?? ordinary);
     call.resolve = () => {};
     // Under which id it went where it has not counted.
     const startOver = call.restartAtHome.bind(call);
@@ -138,7 +161,8 @@ export class SimRoutedClient implements WorkloadClient {
     };
     call.reject = (error) => {
       this.assignRequestId(call, operation);
-      if (error.code === 'WRITE_LOST') checks.onWriteLost(operation, error.epoch ?? 0, call.sentGet);
+      if (error.code === 'WRITE_LOST')
+        checks.onWriteLost(operation, error.epoch ?? 0, call.attempt?.sentGet ?? null);
       checks.onFailed(operation, error.outcome, error.code);
       this.finish(call, error.outcome === 'applied');
     };

@@ -5,10 +5,11 @@
  * measures nothing.
  */
 
+import { ByteBuffer } from '../../../src/common/byte-buffer.ts';
 import { assert, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import { COALESCED_OPERATIONS_MAX } from '../../../src/common/limits.ts';
-import { PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
+import { PLAIN_PROTOCOL, PROTOCOL_MAX } from '../../../src/common/protocol-versions.ts';
 import type {
   AckLevel,
   NodeRecord,
@@ -27,6 +28,8 @@ import type {
   Reply,
   Request,
 } from '../../../src/wire/protocol/messages.ts';
+import { PlainReplies, writePlainReply } from '../../../src/wire/protocol/plain-replies.ts';
+import { PlainRequests } from '../../../src/wire/protocol/plain-requests.ts';
 
 function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
@@ -77,6 +80,8 @@ export class ScriptedServer {
   /** Sessions and watches that were tried here. */
   dials = 0;
   readonly requests: Request[] = [];
+  /** Those of `requests` that have arrived as plain records. */
+  readonly plainRequests = new Set<Request>();
   readonly cancels: number[] = [];
   readonly sessions = new Set<ScriptedSession>();
   readonly watchers = new Set<{ push(topology: Topology): void; cut(): void }>();
@@ -127,6 +132,8 @@ class ScriptedConnection {
   #ended = false;
   readonly #onEnd: (error: RingkeepError) => void;
   welcomed = false;
+  /** True if the negotiated protocol has plain records. */
+  isPlain = false;
 
   constructor(onEnd: (error: RingkeepError) => void) {
     this.#onEnd = onEnd;
@@ -151,6 +158,18 @@ class ScriptedConnection {
   }
 }
 
+const requestCursor = new PlainRequests();
+const replyCursor = new PlainReplies();
+
+/** Passes replies as plain records, and then overwrites them as a stream would. Returns false if one is not plain. */
+function deliverPlain(replies: readonly Reply[], handlers: RequestStreamHandlers): boolean {
+  const records = new ByteBuffer();
+  if (!handlers.onPlainReplies || !replies.every((reply) => writePlainReply(records, reply))) return false;
+  handlers.onPlainReplies(replyCursor.open(records.bytes, 0, records.length));
+  records.bytes.fill(0xee);
+  return true;
+}
+
 function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: RequestStreamHandlers) {
   const connection = new ScriptedConnection((error) => handlers.onEnd(error));
   const open = new Set<number>();
@@ -160,7 +179,7 @@ function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: 
     reply: (...replies) => {
       connection.later(() => {
         for (const reply of replies) if (reply.end) open.delete(reply.id);
-        handlers.onReplies(replies);
+        if (!connection.isPlain || !deliverPlain(replies, handlers)) handlers.onReplies(replies);
       });
     },
     sendRouters: (routers) => connection.later(() => handlers.onRouters?.(routers)),
@@ -172,7 +191,7 @@ function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: 
   };
   if (server !== undefined) server.dials += 1;
   connection.later(() => welcome(server, hello, handlers, session, connection));
-  return {
+  const stream = {
     get ready() {
       return connection.welcomed && !connection.ended;
     },
@@ -189,6 +208,12 @@ function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: 
       });
       return true;
     },
+    sendPlain: (bytes: Buffer, start: number, end: number): boolean => {
+      assert(requestCursor.open(bytes, start, end).next() && requestCursor.end === end, 'one record is sent');
+      const request = requestCursor.toRequest();
+      server?.plainRequests.add(request);
+      return stream.send(request);
+    },
     cancel: (id: number) => connection.later(() => server?.cancels.push(id)),
     credit: () => {},
     close: () => {
@@ -196,6 +221,7 @@ function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: 
       connection.end('CLOSED');
     },
   };
+  return stream;
 }
 
 function welcome(
@@ -211,6 +237,7 @@ function welcome(
     if (server.refuse !== null) throw server.refuse;
     const answer = answerHello(hello, { ...identity(server) }, server.maxInFlight);
     connection.welcomed = true;
+    connection.isPlain = answer.protocol >= PLAIN_PROTOCOL;
     server.sessions.add(session);
     handlers.onWelcome(answer);
     if (server.routers.length > 0) session.sendRouters(server.routers);

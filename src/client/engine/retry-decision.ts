@@ -87,12 +87,13 @@ export function decideRetry(
       operation.maybeApplied = true;
       // If the attempt was a probe, which only asks whether a coalesced write took effect, the outcome
       // `applied` may refer to the probe itself rather than to that write.
-      if (!operation.isProbe) operation.appliedError = error;
+      if (!operation.isProbe) operation.retries.appliedError = error;
     } else if (error.outcome === 'unknown') {
       operation.maybeApplied = true;
     }
   }
-  if (operation.lastError === null || TIMEOUT_CAUSES.has(error.code)) operation.lastError = error;
+  if (operation.retries.lastError === null || TIMEOUT_CAUSES.has(error.code))
+    operation.retries.lastError = error;
   if (error.code === 'DISK_FULL' && error.retryAfterMs === DISK_FULL_HANDOVER_RETRY_MS) {
     const decision = awaitHandover(operation, context);
     if (decision !== null) return decision;
@@ -107,11 +108,11 @@ export function decideRetry(
       error: finalError(operation, error.code, messageWithoutCode(error), isFutile ? null : error),
     };
   }
-  if (kind === 'redirect' && context.redirect && !operation.redirected) {
-    operation.redirected = true;
+  if (kind === 'redirect' && context.redirect && !operation.retries.redirected) {
+    operation.retries.redirected = true;
     return RESEND;
   }
-  operation.redirected = false;
+  operation.retries.redirected = false;
   return scheduleRetry(operation, error, context);
 }
 
@@ -124,9 +125,14 @@ function waitsForRateLimit({ spec, maybeApplied }: Operation, retry: RetryOption
 }
 
 function scheduleRetry(operation: Operation, error: RingkeepError, context: AttemptContext): RetryDecision {
-  operation.failures += 1;
+  operation.retries.failures += 1;
   const { retry, budget, now } = context;
-  const backoff = backoffDelayMs(retry, operation.failures, context.random(), error.retryAfterMs ?? 0);
+  const backoff = backoffDelayMs(
+    retry,
+    operation.retries.failures,
+    context.random(),
+    error.retryAfterMs ?? 0,
+  );
   const delayMs = Math.max(backoff, budget.withdraw(now));
   // A new leader or connection may end the backoff early. If neither can fix the error, a backoff that ends
   // after the deadline is pointless, so the operation fails now.
@@ -142,16 +148,16 @@ function scheduleRetry(operation: Operation, error: RingkeepError, context: Atte
  * write has waited long enough, or if its deadline is so close that a retry might end with an unknown outcome.
  */
 function awaitHandover(operation: Operation, { budget, random, now }: AttemptContext): RetryDecision | null {
-  operation.diskFullAt ??= now;
+  operation.retries.diskFullAt ??= now;
   const lastRetryAt = Math.min(
-    operation.diskFullAt + DISK_FULL_HANDOVER_MS,
+    operation.retries.diskFullAt + DISK_FULL_HANDOVER_MS,
     operation.deadline - DISK_FULL_HANDOVER_RETRY_MS,
   );
   // The delay does not grow, because the wait is short and should end soon after the handover.
   const pauseMs = DISK_FULL_HANDOVER_RETRY_MS * (1 + random());
   if (now + pauseMs > lastRetryAt) return null;
   const delayMs = Math.max(pauseMs, budget.withdraw(now));
-  operation.redirected = false;
+  operation.retries.redirected = false;
   return now + delayMs > lastRetryAt ? null : { kind: 'backoff', delayMs, wakeable: true };
 }
 
@@ -170,11 +176,11 @@ function handleSessionTime(operation: Operation, error: RingkeepError): RetryDec
 function handleSessionExpired(operation: Operation, error: RingkeepError): RetryDecision {
   // The leader may know that the write was applied but no longer have its result.
   if (error.outcome !== 'not_applied') operation.maybeApplied = true;
-  if (operation.maybeApplied || operation.sequenceRenewals >= SEQUENCE_RENEWALS_MAX) {
+  if (operation.maybeApplied || operation.retries.sequenceRenewals >= SEQUENCE_RENEWALS_MAX) {
     return { kind: 'fail', error: finalError(operation, error.code, messageWithoutCode(error), error) };
   }
-  operation.sequenceRenewals += 1;
-  operation.lastError = error;
+  operation.retries.sequenceRenewals += 1;
+  operation.retries.lastError = error;
   return RENEW;
 }
 
@@ -184,7 +190,7 @@ function handleSessionExpired(operation: Operation, error: RingkeepError): Retry
  */
 export function dedupLostError(operation: Operation): RingkeepError {
   const text = 'the deduplication session ended while an earlier attempt was unanswered';
-  return finalError(operation, 'SESSION_EXPIRED', text, operation.lastError);
+  return finalError(operation, 'SESSION_EXPIRED', text, operation.retries.lastError);
 }
 
 /**
@@ -198,8 +204,8 @@ export function deadlineError(
   connectionError: RingkeepError | null,
   routingError: RingkeepError | null = null,
 ): RingkeepError {
-  const last = routingError ?? operation.lastError ?? connectionError;
-  const attempts = operation.attempt === 1 ? '1 attempt' : `${operation.attempt} attempts`;
+  const last = routingError ?? operation.retries.lastError ?? connectionError;
+  const attempts = operation.attempts === 1 ? '1 attempt' : `${operation.attempts} attempts`;
   if (last === null)
     return operationError(
       operation,
@@ -223,14 +229,20 @@ export function cancelledError(operation: Operation): RingkeepError {
  * to be applied, whatever ended its retries.
  */
 function finalError(operation: Operation, code: ErrorCode, text: string, cause: unknown): RingkeepError {
-  return operationError(operation, operation.appliedError === null ? code : 'ACK_NOT_REACHED', text, cause);
+  return operationError(
+    operation,
+    operation.retries.appliedError === null ? code : 'ACK_NOT_REACHED',
+    text,
+    cause,
+  );
 }
 
 /**
  * Returns the error details of a write that is known to be applied: its version and epoch, how many voters
  * have stored it, and how many voters there are.
  */
-function appliedDetails({ appliedError: ackError, saltSet }: Operation): ErrorDetails {
+function appliedDetails({ retries, saltSet }: Operation): ErrorDetails {
+  const ackError = retries.appliedError;
   if (ackError?.version === undefined) return {};
   const { epoch = 0, reached: votersWithWrite, voters } = ackError;
   // A sub-counter's version is not a version of the key, so report 0.

@@ -1,0 +1,156 @@
+/**
+ * Starts the attempts of operations. It gives an operation its partition, its route and its sequence number, and hands
+ * the attempt to a pipeline. An operation that cannot be sent yet is *parked* here. The retry loop (runner.ts) decides
+ * when an operation needs another attempt, and ends operations.
+ */
+import type { Clock } from '../../common/clock.ts';
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { describeOlderServer } from '../../wire/protocol/index.ts';
+import type { ClusterInfo } from './cluster-view.ts';
+import type { SequenceWindows } from './dedup.ts';
+import type { Hedging } from './hedging.ts';
+import type { HotKeys } from './hot-keys.ts';
+import type { Operation } from './operation.ts';
+import type { RequestPipeline } from './request-pipeline.ts';
+import { dedupLostError, operationError } from './retry-decision.ts';
+import type { Routes } from './routes.ts';
+
+/**
+ * An operation that has no open connection to its destination tries again after this many ms, unless a new
+ * connection or leader is reported earlier.
+ */
+const ROUTE_POLL_MS = 200;
+
+/** The parts of the client that the sender uses, and its callbacks into the retry loop. */
+export interface SenderHost {
+  readonly clock: Clock;
+  readonly cluster: ClusterInfo;
+  readonly routes: Routes;
+  readonly windows: SequenceWindows<Operation>;
+  readonly hotKeys: HotKeys;
+  readonly hedging: Hedging;
+  /** Handles an error like that of a failed attempt. */
+  onFailure(operation: Operation, error: RingkeepError): void;
+  fail(operation: Operation, error: RingkeepError): void;
+}
+
+/** Sends the attempts of one client. */
+export class AttemptSender {
+  /** The operations that are waiting for a connection to their destination, or for the time of their retry. */
+  readonly parked = new Set<Operation>();
+  readonly #host: SenderHost;
+
+  constructor(host: SenderHost) {
+    this.#host = host;
+  }
+
+  /**
+   * Sends the operation's next attempt, or makes it wait if there is no open connection to its destination or
+   * no sequence number is free yet.
+   */
+  dispatch(operation: Operation, now: number): void {
+    const { cluster, hotKeys, windows } = this.#host;
+    if (operation.partition < 0 && cluster.partitions > 0 && !this.#assignPartition(operation)) return;
+    if (operation.isSpreadable) hotKeys.markIfSalted(operation, now);
+    const pipeline = this.#route(operation, now);
+    if (pipeline === null) return this.park(operation, now + ROUTE_POLL_MS, true);
+    if (this.parked.size > 0) this.parked.delete(operation);
+    if (operation.partition < 0 && !this.#assignPartition(operation)) return;
+    const { level, session } = operation.spec;
+    if (level === 'READ_SESSION' && session?.hasUntrackedWrites(operation.partition)) {
+      const text =
+        'this session cannot verify its writes with ack: leader after so many failovers; some may be lost';
+      return this.#failWith(operation, 'WRITE_LOST', text);
+    }
+    if (!pipeline.supports(operation)) return this.#refuseUnsupported(operation, pipeline.address);
+    if (operation.isDeduplicated) {
+      if (!windows.admit(operation)) return;
+      operation.sequences!.recordUse(now);
+      if (!operation.sequences!.assignSessionTime(operation))
+        return this.#host.fail(operation, dedupLostError(operation));
+    }
+    pipeline.enqueue(operation.beginAttempt(pipeline));
+  }
+
+  /** Sends a slow read to a second replica as well. The first of the two replies is used. */
+  hedge(operation: Operation, now: number): void {
+    const slow = operation.attempt!;
+    slow.pipeline.slowAt = now;
+    const pipeline = this.#host.routes.route(operation, now, slow);
+    if (pipeline !== null && this.#host.hedging.tryWithdraw())
+      pipeline.enqueue(operation.beginHedge(pipeline));
+  }
+
+  /**
+   * Returns the request pipeline to a call's leader, if the call may go through the coalescer. Returns null
+   * for scans, watches, reads that any voter may serve and gets of salted keys, and if no pipeline is open.
+   */
+  pipelineForCoalescing(call: Operation, now: number): RequestPipeline | null {
+    const { cluster, hotKeys } = this.#host;
+    if (call.namedPartition !== undefined || call.isReplicaRead || cluster.partitions === 0) return null;
+    this.#assignPartition(call);
+    if (call.isSpreadable) hotKeys.markIfSalted(call, now);
+    return call.hasKeyCopies ? null : this.#route(call, now);
+  }
+
+  /** Makes an operation wait until `wakeAt` or, if it is `wakeable`, until there is a new leader or connection. */
+  park(operation: Operation, wakeAt: number, wakeable: boolean): void {
+    operation.state = 'parked';
+    operation.retries.wakeAt = wakeAt;
+    operation.retries.wakeable = wakeable;
+    this.parked.add(operation);
+  }
+
+  /** Dispatches the wakeable operations of one partition, or those of all partitions if none is given. */
+  wake(now: number, partition?: number): void {
+    for (const operation of [...this.parked]) {
+      if (!operation.retries.wakeable || operation.state !== 'parked') continue;
+      if (partition !== undefined && operation.partition !== partition) continue;
+      this.dispatch(operation, now);
+    }
+  }
+
+  /** Dispatches the writes that have waited for the sequence number that `ended` has released. */
+  dispatchWaitingFor(ended: Operation): void {
+    const { clock, windows } = this.#host;
+    const now = clock.now();
+    for (let write = windows.next(ended); write !== null; write = windows.next(ended))
+      this.dispatch(write, now);
+  }
+
+  #route(operation: Operation, now: number): RequestPipeline | null {
+    const { routes, hotKeys } = this.#host;
+    const pipeline = routes.defaultPipeline ?? routes.route(operation, now);
+    return operation.salting === null ? pipeline : hotKeys.confirmRoute(operation, pipeline, now);
+  }
+
+  /**
+   * Sets `operation.partition`. If a scan or watch names a partition that does not exist, fails the operation
+   * and returns false.
+   */
+  #assignPartition(operation: Operation): boolean {
+    const { cluster, hotKeys, clock } = this.#host;
+    operation.partition = operation.homePartition(cluster.partitions);
+    if (operation.partition < cluster.partitions) {
+      if (operation.isSpreadable && operation.isWrite) hotKeys.chooseSubCounter(operation, clock.now());
+      return true;
+    }
+    const text = `partition ${operation.partition} does not exist: the cluster has ${cluster.partitions} partitions`;
+    this.#failWith(operation, 'INVALID_ARGUMENT', text);
+    return false;
+  }
+
+  #refuseUnsupported(operation: Operation, address: string): void {
+    const { kind, transactional, isCoalesced } = operation.spec;
+    if (transactional !== null)
+      return this.#failWith(operation, 'VERSION_MISMATCH', describeOlderServer(address));
+    const text = `${address} uses an older protocol version, which does not support this ${kind}`;
+    if (operation.coalescing !== null || isCoalesced)
+      this.#host.onFailure(operation, new RingkeepError('VERSION_MISMATCH', text));
+    else this.#failWith(operation, 'VERSION_MISMATCH', text);
+  }
+
+  #failWith(operation: Operation, code: ErrorCode, text: string): void {
+    this.#host.fail(operation, operationError(operation, code, text, null));
+  }
+}
