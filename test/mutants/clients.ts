@@ -54,6 +54,24 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     test: 'carries the same request id, and takes effect once',
   },
   {
+    name: 'a call gives up its record as soon as it is sent',
+    breaks: ['G1', 'G4'],
+    edits: [{ in: 'PlainRecord.asRequest', call: 'endPlainRequest', to: '$, this.release()' }],
+    test: 'keep their bytes for a retry while other calls reuse memory',
+  },
+  {
+    name: 'the record of a write at all has the client id of the other writes',
+    breaks: ['G4'],
+    edits: [{ in: 'writePlainAttempt', read: 'clientId.length', to: '0' }],
+    test: 'say the same as ordinary requests, with the same results',
+  },
+  {
+    name: 'a put with a fence is sent as a plain put',
+    breaks: ['G2'],
+    edits: [{ in: 'hasPlainOptions', read: 'options.ifFence', to: 'undefined' }],
+    test: 'has the fields of the ordinary spec of its call',
+  },
+  {
     name: 'an idempotency key is forgotten',
     breaks: ['G4', 11],
     edits: [{ in: 'applyRequest', call: 'current', to: 'null' }],

@@ -149,7 +149,7 @@ export function specOfDelete(
   key: Key,
   options: ConditionalOptions,
 ): OperationSpec<Receipt> {
-  if (!isPlainWrite(options)) return writeSpec(defaults, 'delete', key, options);
+  if (!hasPlainOptions(options)) return writeSpec(defaults, 'delete', key, options);
   const ack = checkWrite(defaults, 'delete', options);
   const record = PlainRecord.acquire(PLAIN_DELETE, defaults.name, key, checkKey(key), 0);
   const spec = plainSpec(defaults, 'delete', asReceipt, record, options);
@@ -166,7 +166,7 @@ export function specOfPut(
 ): OperationSpec<Receipt> {
   const { codec } = defaults;
   const tag = CODEC_TAGS[codec];
-  if (!isPlainWrite(options)) return putSpec(defaults, key, encodeValue(codec, value), tag, options);
+  if (!hasPlainOptions(options)) return putSpec(defaults, key, encodeValue(codec, value), tag, options);
   // In MessagePack, text and bytes only get a header, so they need not pass through the packer's buffer.
   if (codec === 'msgpack' && (typeof value === 'string' ? isWellFormed(value) : isUint8Array(value)))
     return plainPut(defaults, key, value as Content, tag, true, options);
@@ -181,7 +181,7 @@ export function specOfEncodedPut(
   tag: number,
   options: PutOptions,
 ): OperationSpec<Receipt> {
-  return tag !== CODEC_COUNTER && isPlainWrite(options)
+  return tag !== CODEC_COUNTER && hasPlainOptions(options)
     ? plainPut(defaults, key, value, tag, false, options)
     : putSpec(defaults, key, detachBytes(value), tag, options);
 }
@@ -214,7 +214,7 @@ function plainPut(
   return spec;
 }
 
-function isPlainWrite(options: ConditionalOptions): boolean {
+function hasPlainOptions(options: ConditionalOptions): boolean {
   if (options === NO_OPTIONS) return true;
   return (
     isRecord(options) &&
