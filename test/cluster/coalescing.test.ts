@@ -14,7 +14,7 @@ import { COALESCING_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { startNode } from '../../src/node/node.ts';
 import { startRouter } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
-import { type Reply, type Request, toFailure } from '../../src/wire/protocol/index.ts';
+import { PlainRequests, type Reply, type Request, toFailure } from '../../src/wire/protocol/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { clientFor } from '../support/fixtures/client-fixtures.ts';
 import { eventually } from '../support/wait.ts';
@@ -50,17 +50,33 @@ class Tap {
       const stream = grpcConnector.openStream(
         address,
         { ...hello, protocolMax: Math.min(hello.protocolMax, this.protocolMax) },
-        { ...handlers, onReplies: (replies) => handlers.onReplies(replies.filter(isPassed)) },
+        {
+          ...handlers,
+          onReplies: (replies) => handlers.onReplies(replies.filter(isPassed)),
+          onPlainReplies: (replies) =>
+            this.isHolding
+              ? handlers.onReplies(replies.toReplies().filter(isPassed))
+              : handlers.onPlainReplies!(replies),
+        },
         options,
       );
       const send = stream.send.bind(stream);
+      const sendPlain = stream.sendPlain!.bind(stream);
+      const cursor = new PlainRequests();
+      const count = (request: Request): void => {
+        if (request.batch?.run) runs.add(request.id);
+        this.runs += Number(request.batch?.run === true);
+        this.gets += Number(request.operation === 'gets');
+      };
       this.streams.push(stream);
       return Object.assign(stream, {
         send: (request: Request) => {
-          if (request.batch?.run) runs.add(request.id);
-          this.runs += Number(request.batch?.run === true);
-          this.gets += Number(request.operation === 'gets');
+          count(request);
           return send(request);
+        },
+        sendPlain: (bytes: Buffer, start: number, end: number) => {
+          if (cursor.open(bytes, start, end).next()) count(cursor.toRequest());
+          return sendPlain(bytes, start, end);
         },
       });
     },
