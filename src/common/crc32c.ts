@@ -8,8 +8,11 @@
 import { crc32c as native } from '@node-rs/crc32';
 import { assert } from './errors.ts';
 
-/** Inputs up to this size are faster to checksum in JavaScript than through a call to the native library. */
-const SHORT_BYTES = 192;
+/**
+ * Inputs up to this size are checksummed in JavaScript. That is about as fast as the native library, which needs a view
+ * of the input.
+ */
+const SHORT_BYTES = 256;
 /**
  * Slicing-by-4 lookup table. Entry `256 * n + byte` is the CRC remainder of that byte followed by `n` zero
  * bytes.

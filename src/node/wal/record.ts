@@ -23,8 +23,7 @@
  * ENTRY with FLAG_REWRITE copies an existing entry to a new position and adds nothing to the log;
  * `payloads.ts` shows its payload. A record with an unknown flag is treated as unreadable.
  */
-import { copyBytes } from '../../common/bytes.ts';
-import { crc32c, crc32cBetween } from '../../common/crc32c.ts';
+import { copyWithCrc32c, crc32c, crc32cBetween } from '../../common/crc32c.ts';
 import { assert } from '../../common/errors.ts';
 
 /** The size of a record header in bytes. */
@@ -149,9 +148,10 @@ export function putRecord(
   putUint64(view, at + 32, lsn);
   putUint64(view, at + 48, previousLsn);
   view.setUint32(at + 56, end - start, true);
-  for (let pad = copyBytes(payload, start, end, bytes, at + HEADER_BYTES); pad < at + length; pad++)
-    bytes[pad] = 0;
-  view.setUint32(at + 60, crc32cBetween(bytes, at + HEADER_BYTES, at + length), true);
+  const crc = copyWithCrc32c(payload, start, end, bytes, at + HEADER_BYTES, 0);
+  const paddingAt = at + HEADER_BYTES + end - start;
+  for (let pad = paddingAt; pad < at + length; pad++) bytes[pad] = 0;
+  view.setUint32(at + 60, crc32cBetween(bytes, paddingAt, at + length, crc), true);
   return length;
 }
 
