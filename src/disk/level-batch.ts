@@ -57,8 +57,7 @@ export class LevelBatchWriter {
   async write(batches: readonly RowBatch[]): Promise<void> {
     // The binding would use a database that it has freed.
     if (this.#database.status !== 'open') throw new Error('LevelDB is not open');
-    const native = this.#idle ?? (this.#database.batch() as unknown as NativeBatch);
-    assert(typeof native._put === 'function', 'level runs on classic-level');
+    const native = this.#idle ?? this.#createBatch();
     this.#idle = null;
     let bytes = 0;
     for (const batch of batches) {
@@ -69,6 +68,17 @@ export class LevelBatchWriter {
     if (bytes > KEPT_BYTES_MAX) return native.close();
     native._clear();
     this.#idle = native;
+  }
+
+  #createBatch(): NativeBatch {
+    const native = this.#database.batch();
+    // The base class has all these methods too, and there they do nothing.
+    for (const method of ['_put', '_del', '_write', '_clear'])
+      assert(
+        Object.hasOwn(Object.getPrototypeOf(native), method),
+        `classic-level's batch implements ${method}`,
+      );
+    return native as unknown as NativeBatch;
   }
 
   #add(native: NativeBatch, batch: RowBatch): void {
