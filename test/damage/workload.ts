@@ -31,9 +31,10 @@ export async function writeRound(
 ): Promise<void> {
   const write = async (key: string): Promise<unknown> => {
     if (random.next() < 0.2) return model.delete(key) && db.delete(key);
-    const noise = () => Array.from({ length: 30 }, () => random.id()).join('');
-    const text = key < '{e' ? noise() : random.id().repeat(12);
-    model.set(key, random.next() < 0.2 ? text.padEnd(2 * VALUE_LOG_BYTES_MIN, text) : text);
+    const isNoise = key < '{e';
+    const ids = random.next() < 0.2 ? (2 * VALUE_LOG_BYTES_MIN) / 16 : isNoise ? 30 : 12;
+    const noise = () => Array.from({ length: ids }, () => random.id()).join('');
+    model.set(key, isNoise ? noise() : random.id().repeat(ids));
     return db.put(key, model.get(key), random.next() < 0.1 ? { ttlMs: 86_400_000 } : {});
   };
   await Promise.all(KEYS.filter(() => random.next() < share).map(write));
