@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { COMPRESSED_VALUE_BYTES_MAX } from '../../src/common/limits.ts';
 import { HEAD_BYTES, type LevelStoreOptions } from '../../src/node/store/index.ts';
+import { Collector } from '../../src/node/store/values/collector.ts';
 import { soon } from '../support/wait.ts';
-import { ALL, RECORD_BYTES, span, VALUE_BYTES, ValueLogFixture } from './value-log-fixture.ts';
+import { ALL, NEVER_MS, RECORD_BYTES, span, VALUE_BYTES, ValueLogFixture } from './value-log-fixture.ts';
 
 const open = (options: Partial<LevelStoreOptions> = {}) =>
   new ValueLogFixture().open({ mayCompress: () => true, ...options });
@@ -76,6 +77,24 @@ it('writes compressed values again in full for an older build', async () => {
   await fixture.open({ mayStoreHeads: () => false, shortensPointers: true });
   await soon(() => expect(fixture.store.stats().mayHaveLongPointers).toBe(false));
   expect(fixture.store.stats().valueLogBytesWritten).toBe(8 * RECORD_BYTES);
+  expect(await fixture.expectIntact()).toEqual([]);
+});
+
+it.each([
+  ['for an older build', { mayStoreHeads: () => false, shortensPointers: true }],
+  ['to collect garbage', {}],
+])('does not fill a nearly full disk by decompressing values %s', async (_, options) => {
+  const small = { valueFileBytesMin: 4 * 1024 };
+  const fixture = await open({ ...small, collectPauseMs: NEVER_MS });
+  await fixture.put(span(0, 256), () => Buffer.alloc(VALUE_BYTES, 'repetitive'));
+  await fixture.delete(span(0, 256).filter((index) => index % 4 !== 0));
+  const disk = { freeBytes: 1.5e8, reserveBytes: 1e8 };
+  const steps = vi.spyOn(Collector.prototype, 'step');
+  await fixture.open({ ...small, ...options, diskSpace: () => disk });
+  await soon(() => expect(steps.mock.settledResults.length).toBeGreaterThan(3));
+  expect(fixture.store.stats().valueLogBytesWritten).toBe(0);
+  disk.freeBytes = 1e9;
+  await soon(() => expect(fixture.store.stats().valueLogBytesWritten).toBeGreaterThan(0));
   expect(await fixture.expectIntact()).toEqual([]);
 });
 

@@ -11,6 +11,7 @@ import { RowBatch } from '../../../common/row-batch.ts';
 import { flushRoomBytes, type LevelStoreOptions } from '../options.ts';
 import { applyHead, decodePointer, fileRow, type Pointer } from './format.ts';
 import type { ValueHost } from './host.ts';
+import type { Sample } from './samples.ts';
 import { PointerShortener } from './shortener.ts';
 import type { ValueFile, ValueRecord } from './value-file.ts';
 import type { ValueLog } from './value-log.ts';
@@ -56,6 +57,14 @@ function usageOf(files: Iterable<ValueFile>): Usage {
     usage.liveBytes += samples.liveBytes;
   }
   return usage;
+}
+
+function sampledRecords({ samples }: ValueFile): { sample: Sample; key: Buffer; offset: number }[] {
+  return Array.from(samples.live, (sample) => ({
+    sample,
+    key: fromLatin1(sample.key),
+    offset: sample.offset,
+  }));
 }
 
 /** Collects the garbage of one store's value log. */
@@ -140,7 +149,7 @@ export class Collector {
 
   async #shortenPointers(): Promise<void> {
     this.#isShortening = false;
-    if (this.#shortener === null || !this.mayHaveLongPointers || !this.#hasRoomFor(REWRITE_BYTES)) return;
+    if (this.#shortener === null || !this.mayHaveLongPointers || !this.#mayGrowBy(REWRITE_BYTES)) return;
     await this.#shortener.step();
     this.#isShortening = true;
   }
@@ -148,11 +157,7 @@ export class Collector {
   async #probe(): Promise<void> {
     this.#unchecked ??= this.#log.set.files;
     for (const file of this.#unchecked.splice(0, PROBED_FILES_PER_STEP)) {
-      const samples = Array.from(file.samples.live, (sample) => ({
-        sample,
-        key: fromLatin1(sample.key),
-        offset: sample.offset,
-      }));
+      const samples = sampledRecords(file);
       const live = await this.#liveAmong(file, samples);
       for (const each of samples) if (!live.has(each)) this.#log.samples.drop(each.sample);
     }
@@ -200,6 +205,21 @@ export class Collector {
     return freeBytes - bytes > Math.min(reserveBytes / 2, 2 * this.#options.valueFileBytesMax);
   }
 
+  /** Returns whether the value log may grow by this many bytes for good, without making the disk nearly full. */
+  #mayGrowBy(bytes: number): boolean {
+    const { freeBytes, reserveBytes } = this.#diskSpace();
+    return freeBytes - bytes >= 2 * reserveBytes;
+  }
+
+  /** Estimates the bytes that rewriting a file appends. Its compressed values grow if they cannot be compressed again. */
+  async #bytesToRewrite(file: ValueFile): Promise<number> {
+    let growth = 0;
+    for (const [{ sample }, pointer] of await this.#liveAmong(file, sampledRecords(file)))
+      growth += sample.bytes * (pointer.valueBytes / pointer.storedBytes - 1);
+    // The option is asked second, because it raises the data format.
+    return file.samples.liveBytes + (growth > 0 && this.#options.mayCompress?.() !== true ? growth : 0);
+  }
+
   /** Rewrites the live values of the emptiest files, and resolves with those files. */
   async #collectEmptiest(): Promise<ValueFile[]> {
     const all = usageOf(this.#log.set.byNumber.values());
@@ -215,7 +235,9 @@ export class Collector {
         .filter((file) => !this.#log.isNewest(file))
         .sort((a, b) => a.samples.liveBytes / a.bytes - b.samples.liveBytes / b.bytes);
       if (emptiest === undefined || emptiest.samples.liveBytes * space.end > emptiest.bytes) break;
-      rewrittenBytes += emptiest.samples.liveBytes;
+      const bytes = await this.#bytesToRewrite(emptiest);
+      rewrittenBytes += bytes;
+      if (bytes > emptiest.bytes && !this.#mayGrowBy(rewrittenBytes)) break;
       if (!this.#hasRoomFor(rewrittenBytes)) break;
       this.#isCollecting = true;
       await this.#rewrite(emptiest);
