@@ -25,8 +25,8 @@ const write = (store: Store, ...batch: ReturnType<typeof put>[]) =>
   call<void>((done) => store.write(batch, done));
 const sync = (store: Store) => call<void>((done) => store.sync(done));
 const close = (store: Store) => call<void>((done) => store.close(done));
-const open = (root: string): Promise<LevelStore> =>
-  openLevelStore(join(root, 'store'), { disk: new NodeDisk(root), path: 'store' });
+const open = (root: string, options: { mergeBytesMax?: number } = {}): Promise<LevelStore> =>
+  openLevelStore(join(root, 'store'), { disk: new NodeDisk(root), path: 'store', ...options });
 
 const CHILD = join(import.meta.dirname, 'store-writer.ts');
 const LOADER = pathToFileURL(join(import.meta.dirname, '../support/typescript-loader.mjs')).href;
@@ -336,7 +336,7 @@ describe('LevelStore on disk', () => {
   });
 
   it('reports its load', async () => {
-    const store = await open(directory.path);
+    const store = await open(directory.path, { mergeBytesMax: 1024 * 1024 });
     const noise = randomBytes(100_000);
     const writes = Array.from({ length: 40 }, (_, n) =>
       call<void>((done) =>
