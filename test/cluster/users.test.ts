@@ -160,7 +160,7 @@ it('does not report coalesced writes as not applied if the user has lost the wri
           for (const { id, batch } of requests) if (batch?.run) isCoalesced.add(id);
           sink.onRequests(requests);
         };
-        return { ...sink, onRequests };
+        return { ...sink, onRequests, onPlainRequests: (requests) => onRequests(requests.toRequests()) };
       },
     },
   });

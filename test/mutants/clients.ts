@@ -7,6 +7,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'a write is acknowledged at quorum when its leader has it',
     breaks: ['G1', 6],
     edits: [
+      // The SDK's puts at quorum are plain, and would otherwise bypass `submit`.
+      { in: 'WritePath.acceptsPlain', returns: 'false' },
       { in: 'WritePath.submit', variable: 'acksEarly', to: '$ || (isBlind(command) && id.sessionTime > 0)' },
       { in: 'WritePath.succeed', first: "if (durability === 'leader') durability = arguments[0].ack" },
     ],
