@@ -326,6 +326,17 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
 }
 
 /**
+ * Returns whether the result of `decodeValue` may refer to `bytes`. The application shares msgpackr with the SDK, and
+ * an extension that it has added there gets a view of the input. Only maps, arrays and extensions can contain one.
+ */
+export function mayKeepBytes(tag: number, bytes: Uint8Array): boolean {
+  if (tag !== CODEC_TAGS.msgpack) return false;
+  const type = bytes[0] ?? 0;
+  const isContainer = (type >= 0x80 && type <= 0x9f) || (type >= 0xdc && type <= 0xdf);
+  return isContainer || (type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8);
+}
+
+/**
  * Decodes a value like `decodeValue`, but returns the raw bytes if decoding fails, because an undecodable
  * value must not end a watch or a history recording.
  */

@@ -26,6 +26,7 @@ export {
   isWellFormed,
   JsonText,
   type Key,
+  mayKeepBytes,
 } from './codec.ts';
 export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';

@@ -1,4 +1,5 @@
 /** Compares the records that a client sends with its ordinary requests, and tests the reuse of their memory. */
+import { addExtension } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import {
   nodeRecord,
@@ -16,7 +17,7 @@ import { ByteBuffer } from '../../common/byte-buffer.ts';
 import { COALESCING_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import { type Request, writePlainRequest } from '../../wire/protocol/index.ts';
 import type { RingkeepClient } from '../api/client.ts';
-import { callSpec } from '../calls/index.ts';
+import { CODEC_TAGS, callSpec, specOfEncodedPut } from '../calls/index.ts';
 
 useAutoAdvancingTime();
 
@@ -145,6 +146,25 @@ describe('plain records', () => {
     await Promise.all(keys.map((key) => db.put(key, key)));
     expect(await db.getMany(keys)).toEqual(keys);
   });
+
+  it.each([1, 20])(
+    'are answered with bytes that a MessagePack extension of the application may keep: %i at once',
+    async (count) => {
+      const { db } = await setUp();
+      addExtension({ type: 11, unpack: (bytes: Uint8Array) => bytes });
+      // As another program would store them: the extension alone, in an array and in a map.
+      const stored = ['d50b0102', '91c7020b0102', '81a161d50b0102'];
+      const bytes = Buffer.of(1, 2);
+      const expected = [bytes, [bytes], { a: bytes }];
+      const keys = TAGGED_KEYS.slice(0, count);
+      for (const [at, hex] of stored.entries()) {
+        const value = Buffer.from(hex, 'hex');
+        for (const key of keys)
+          await db.context.runner.submit(specOfEncodedPut(db.context, key, value, CODEC_TAGS.msgpack, {}));
+        expect(await Promise.all(keys.map((key) => db.get(key)))).toEqual(keys.map(() => expected[at]));
+      }
+    },
+  );
 
   it('are answered with receipts that later replies do not change', async () => {
     const { db } = await setUp();
