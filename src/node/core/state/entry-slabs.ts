@@ -43,7 +43,7 @@ export class EntrySlabs {
     const packedBytes = ENTRY_PREFIX_BYTES + size;
     if (this.#used + packedBytes > this.newest.length) {
       // Entries of one size fill the slab without a remainder.
-      const count = Math.max(1, Math.floor(this.#nextSlabBytes / packedBytes));
+      const count = Math.max(1, Math.floor(this.#slabBytes() / packedBytes));
       this.newest = Buffer.allocUnsafe(count * packedBytes);
       this.#nextSlabBytes = Math.min(2 * this.newest.length, SLAB_BYTES_MAX);
       this.#used = 0;
@@ -51,6 +51,13 @@ export class EntrySlabs {
     writeU32(this.newest, this.#used, size);
     this.#used += packedBytes;
     return this.#used - size;
+  }
+
+  /** Returns the size of the next slab. One entry keeps a whole slab in memory, so a log that holds little gets small ones. */
+  #slabBytes(): number {
+    if (this.length === 0) return this.#nextSlabBytes;
+    const heldBytes = this.cumulativeBytes(this.length - 1) - this.cumulativeBytes(0);
+    return Math.min(this.#nextSlabBytes, Math.max(heldBytes, SLAB_BYTES_MIN));
   }
 
   /** Adds the entry in `[start, end)` of a slab, in which its length precedes it. */

@@ -136,6 +136,22 @@ describe('the slabs of a log', () => {
     share: fc.double({ min: 0, max: 1, noNaN: true }),
   });
 
+  it.each([
+    { held: 3, atLeast: 1_024, atMost: 2 * 1024 },
+    { held: 2_000, atLeast: 255 * 1024, atMost: 256 * 1024 },
+  ])('have a size that suits a log that always holds $held entries', ({ held, atLeast, atMost }) => {
+    const { log, wal } = makeLog();
+    append(log, 1, held, 200);
+    for (let round = 0; round < 3_000; round++) {
+      append(log, 1, 1, 200);
+      log.advanceDurable(wal.length);
+      log.evict(log.lastIndex - held, 0);
+    }
+    const slabBytes = log.read(log.lastIndex).bytes.length;
+    expect(slabBytes).toBeGreaterThanOrEqual(atLeast);
+    expect(slabBytes).toBeLessThanOrEqual(atMost);
+  });
+
   it('give the WAL, appends and readers the bytes of each entry, and never change bytes that they have given', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 10, maxLength: 25 }), (steps) => {
