@@ -143,12 +143,18 @@ export class WriteSlots {
   /** Like `takeReceipt`, but returns an ordinary reply. */
   takeReply(slot: number): ReplyEffect {
     const handle = this.takeHandle(slot);
+    const { partition, epoch, version, logTime, durability } = this.#readReceipt(slot);
+    // Under overload this runs for every write, and a literal allocates far less than an object spread.
     const receipt: Receipt = {
-      ...this.#readReceipt(slot),
+      partition,
+      epoch,
+      version,
+      logTime,
+      durability,
       duplicate: false,
       counter: 0,
       conditionFailed: false,
-      index: this.index[slot]!,
+      index: version,
       items: [],
       repeated: false,
       salts: null,
