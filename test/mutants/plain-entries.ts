@@ -42,6 +42,12 @@ export const PLAIN_ENTRY_MUTANTS: readonly Mutant[] = [
     test: 'removes the expiry row of a value that reached the store while the key was being read',
   },
   {
+    name: 'a cached expiry time outlasts other writes of its key',
+    breaks: ['G9'],
+    edits: [{ in: 'ReplacedExpiries.onWrite', returns: 'undefined' }],
+    test: 'does not use a cached expiry time that',
+  },
+  {
     name: 'a value that was read from the overlay shares the memory of its batch',
     breaks: ['G2'],
     edits: [{ in: 'readValue', variable: 'value', to: 'bytes.subarray(at + VALUE_HEADER_BYTES, end)' }],

@@ -32,6 +32,7 @@ export {
   describeLostRanges,
   type Entry,
   EpochStarts,
+  ExpiryCache,
   encodeApplied,
   encodeEntry,
   encodeTrailer,

@@ -51,6 +51,7 @@ import { ScrubScheduler } from './scrub/index.ts';
 import {
   DiskLedger,
   DiskReserve,
+  ExpiryCache,
   type StoreEffect,
   type StoreRead,
   StoreReadQueue,
@@ -139,6 +140,7 @@ export class NodeCore implements Host {
   readonly #reads = new StoreReadQueue(STORE_READS_MAX, (read) => this.store(read));
   readonly #walReads = new ReadLimiter(WAL_READS_MAX);
   readonly valueBudget = new ValueBudget();
+  readonly expiryCache: ExpiryCache;
   readonly #cache = new TopologyCache();
   readonly #checkpoints: Checkpoints;
   readonly #walRelease: WalRelease;
@@ -146,6 +148,7 @@ export class NodeCore implements Host {
   constructor(options: NodeCoreOptions) {
     assert(options.boot >= 1, 'the boot number is at least 1');
     this.options = options;
+    this.expiryCache = new ExpiryCache(options.cachedExpiriesMax);
     this.protocols = new PeerProtocols(options.nodeId);
     this.requests = new ClientRequests(this, this.#cache, this.#clusterSnapshots);
     this.scrubs = new ScrubScheduler(

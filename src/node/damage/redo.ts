@@ -4,7 +4,14 @@
  * committed.
  */
 import { promisify } from 'node:util';
-import { DamagedRowError, Machine, type MachineState, ReplicaLog, ValueBudget } from '../core/index.ts';
+import {
+  DamagedRowError,
+  ExpiryCache,
+  Machine,
+  type MachineState,
+  ReplicaLog,
+  ValueBudget,
+} from '../core/index.ts';
 import type { Store, StoreWrite } from '../store/index.ts';
 import type { WalEntry } from '../wal/index.ts';
 
@@ -59,6 +66,8 @@ export async function redo(
   const budget = new ValueBudget();
   const machine: Machine = new Machine(partition, generation, state, {
     budget,
+    // The store does not get every decided row, and it alone says which expiry rows exist.
+    expiryCache: new ExpiryCache(0),
     store: (effect) => {
       if (effect.kind === 'write')
         written = writeBatch(store, [...effect.batch].filter(shouldWrite)).then(() => effect.done(null));

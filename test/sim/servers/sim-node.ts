@@ -405,6 +405,7 @@ export class SimNode {
       run: this.directory.format!.runs.at(-1)!,
       random: () => world.random.next(),
       skipsBytePath: () => paths.integer(3) === 0,
+      cachedExpiriesMax: 8,
     });
     const { store, topology } = this.directory;
     this.dispatch((core) => {

@@ -6,7 +6,14 @@ import type { RingkeepError } from '../../../common/errors.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerBody, PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
-import type { DiskLedger, DiskReserve, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
+import type {
+  DiskLedger,
+  DiskReserve,
+  ExpiryCache,
+  StoreEffect,
+  StoreRead,
+  ValueBudget,
+} from '../state/index.ts';
 import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
@@ -63,6 +70,7 @@ export interface Host {
   readonly logCacheBytes: number;
   /** Limits the values that the node's replicas hold besides their log entries. */
   readonly valueBudget: ValueBudget;
+  readonly expiryCache: ExpiryCache;
   readonly protocols: PeerProtocols;
   /**
    * The highest protocol version that all nodes support, as last pushed by the controller. A leader may

@@ -61,6 +61,8 @@ export interface NodeCoreOptions {
   readonly requestBytesMax: number;
   /** Returns true if a replica is to decode its next plain entry like any other. Only the simulation sets it. */
   readonly skipsBytePath?: () => boolean;
+  /** The capacity of the `ExpiryCache`. Only the simulation sets it, so that the cache is often full. */
+  readonly cachedExpiriesMax?: number;
 }
 
 /** The results of recovery: the replicas found in the WAL, a WAL reader, and the store for blocking reads. */

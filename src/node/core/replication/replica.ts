@@ -143,6 +143,7 @@ export class Replica {
     const { host, partition } = this;
     return {
       budget: host.valueBudget,
+      expiryCache: host.expiryCache,
       store: (effect) => host.store(effect),
       read: (read, isWanted) => host.read(isWanted ? guardLostKey(this.meta, read) : read, isWanted),
       onDecided: this.#events.onDecided,

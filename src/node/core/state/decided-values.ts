@@ -82,7 +82,7 @@ export class DecidedValues {
       onReadError,
       onRead,
     });
-    this.replacedExpiries = new ReplacedExpiries(overlay, {
+    this.replacedExpiries = new ReplacedExpiries(overlay, hooks.expiryCache, {
       keyOf: (bytes, start, end) => {
         const key = Buffer.allocUnsafe(KEY_PREFIX_BYTES + end - start);
         copyBytes(
@@ -124,6 +124,7 @@ export class DecidedValues {
   write(key: Uint8Array, stored: StoredValue | null): void {
     if (this.#tracksWrites(stored === null)) this.#trackWrite(toLatin1(key), stored === null);
     this.#overlay.writeValue(key, stored, stored !== null && this.#hasBytes(key, stored.value));
+    this.replacedExpiries.onWrite(key, 0, key.length, stored?.expiresAt ?? 0);
     const valueBytes = stored?.value.length ?? 0;
     this.#countValue(valueBytes);
     if (!isBookkeepingKey(key)) this.#hooks.countClientBytes(key.length + valueBytes);
@@ -165,8 +166,10 @@ export class DecidedValues {
       const valueBytes = isPut ? items.valueEnd(item) - items.valueStart(item) : 0;
       this.#countValue(valueBytes);
       clientBytes += end - start + valueBytes;
-      if (isPut && items.hasExpiry && items.expiry(item) > 0)
+      if (isPut && items.hasExpiry && items.expiry(item) > 0) {
         this.#addExpiry(bytes, start, end, items.expiry(item));
+        this.replacedExpiries.onExpiringPut(bytes, start, end, items.expiry(item));
+      } else this.replacedExpiries.onWrite(bytes, start, end, 0);
     }
     this.#hooks.countClientBytes(clientBytes);
   }

@@ -43,6 +43,7 @@ export {
 } from './entry.ts';
 export { EntryReader } from './entry-reader.ts';
 export { EpochStarts } from './epoch-starts.ts';
+export { ExpiryCache } from './expiry-cache.ts';
 export {
   coversName,
   type Footprint,

@@ -2,6 +2,7 @@
 import type { DiskError } from '../../../disk/disk.ts';
 import type { Entry } from './entry.ts';
 import type { EntryReader } from './entry-reader.ts';
+import type { ExpiryCache } from './expiry-cache.ts';
 import { DamagedRowError } from './layout.ts';
 import type { WriteResult } from './result.ts';
 import type { StoreEffect, StoreRead } from './store-queue.ts';
@@ -10,6 +11,7 @@ import type { ValueBudget } from './value-budget.ts';
 /** The callbacks that the state machine needs from its replica. */
 export interface MachineHooks {
   readonly budget: ValueBudget;
+  readonly expiryCache: ExpiryCache;
   store(effect: StoreEffect): void;
   /**
    * Queues a store read. `isWanted` is called when the read reaches the front of the queue, and the read is

@@ -71,6 +71,7 @@ const step = fc.oneof(
     }),
   },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('flush' as const) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant('forget' as const) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('store' as const), delaysReads: fc.boolean() }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('read' as const), key: anyKey }) },
 );
@@ -151,6 +152,7 @@ describe('a plain entry that is decided in place', () => {
             bench.skipsBytePath = one.skipsBytePath;
             bench.machine.advance(bench.log, bench.log.lastIndex - one.behind);
           } else if (one.kind === 'flush') bench.machine.submitDecided();
+          else if (one.kind === 'forget') bench.expiryCache.clear();
           else if (one.kind === 'store') bench.store(one.delaysReads);
           else
             bench.machine.read(one.key, null, (_, stored, index) =>
@@ -169,11 +171,12 @@ describe('a plain entry that is decided in place', () => {
     expect(decidedInPlace).toBeGreaterThan(100);
   });
 
-  /** Returns a bench whose client has a session, and whose store holds `a` with an expiry time. */
+  /** Returns a bench whose client has a session, and whose store holds `a` with an expiry time that is not cached. */
   function started(): MachineBench {
     const bench = Object.assign(new MachineBench(), { checksExpiry: true });
     bench.append(expiring('a', LATE));
     apply(bench);
+    bench.expiryCache.clear();
     return bench;
   }
 
@@ -230,10 +233,50 @@ describe('a plain entry that is decided in place', () => {
     bench.prefetch(bench.append(expiring('a', LATE + 2)));
     bench.store(true);
     bench.machine.advance(bench.log, 2);
+    bench.expiryCache.clear();
     bench.machine.flush();
     bench.store(true);
     apply(bench);
     expect([countRows(bench, TABLE_EXPIRIES), bench.decidedInPlace]).toEqual([1, 2]);
+  });
+
+  /** Like `started`, but the expiry time of `a` is cached. */
+  function cached(): MachineBench {
+    const bench = started();
+    bench.append(expiring('a', LATE + 1));
+    apply(bench);
+    return bench;
+  }
+
+  it('reads nothing if the expiry time that it replaces is cached', () => {
+    const bench = cached();
+    const before = bench.reads;
+    bench.prefetch(bench.append(expiring('a', LATE + 2)));
+    apply(bench);
+    expect([bench.reads - before, countRows(bench, TABLE_EXPIRIES)]).toEqual([0, 1]);
+  });
+
+  it('reads the key if the cache has lost it since the entry was appended', () => {
+    const bench = cached();
+    const before = bench.reads;
+    bench.prefetch(bench.append(expiring('a', LATE + 2)));
+    bench.expiryCache.clear();
+    apply(bench);
+    expect([bench.reads - before, countRows(bench, TABLE_EXPIRIES)]).toEqual([1, 1]);
+  });
+
+  it.each<[string, Command, number]>([
+    ['a renewal', { kind: 'touch', key: key('a'), expiresAt: LATE + 5, condition: NO_CONDITION }, 1],
+    // These two leave the old expiry row until it is due.
+    ['a plain put', put('a', 'lasting'), 2],
+    ['a plain delete', { kind: 'delete', key: key('a'), condition: NO_CONDITION }, 2],
+  ])('does not use a cached expiry time that %s has changed', (_, change, expiryRows) => {
+    const bench = cached();
+    for (const command of [change, expiring('a', LATE + 2)]) {
+      bench.append(command);
+      apply(bench);
+    }
+    expect(countRows(bench, TABLE_EXPIRIES)).toBe(expiryRows);
   });
 
   it('does not use what was read for a truncated entry at its index', () => {

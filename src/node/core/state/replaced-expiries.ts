@@ -1,12 +1,14 @@
 /**
  * Finds the expiry times of the values that undecided plain entries will replace. A put with a time to live needs that
  * time to delete the old value's expiry row (apply-expiry.ts). It needs nothing else of the value, so this costs far
- * less than prefetcher.ts, which serves all other entries.
+ * less than prefetcher.ts, which serves all other entries. It needs no read if the node's cache has the key.
+ * INVARIANT: a cached expiry time is that of the key's value after the last decided entry.
  * INVARIANT: a known expiry time is that of the key's value in the store, unless the overlay has a row of the key.
  */
 import { assert } from '../../../common/errors.ts';
 import type { DiskError } from '../../../disk/disk.ts';
 import type { EntryReader } from './entry-reader.ts';
+import type { ExpiryCache } from './expiry-cache.ts';
 import { KEY_PREFIX_BYTES } from './layout.ts';
 import type { ReplicaLog } from './log.ts';
 import { FETCH_AHEAD_ENTRIES } from './prefetcher.ts';
@@ -28,7 +30,7 @@ export interface ReplacedExpiriesHooks {
 /** The value that one put will replace. */
 interface Replaced {
   readonly storeKey: Uint8Array;
-  /** UNKNOWN_EXPIRY until the store has returned the value, or has written a batch with the key. */
+  /** If it was not in memory, UNKNOWN_EXPIRY until the store has returned the value or has written a batch with the key. */
   expiresAt: number;
 }
 
@@ -45,12 +47,18 @@ interface EntryReads {
 export class ReplacedExpiries {
   readonly #overlay: Pick<RowOverlay, 'expiryOf'>;
   readonly #hooks: ReplacedExpiriesHooks;
+  readonly #cache: ExpiryCache;
+  readonly #owner: number;
+  /** False until the cache has got a key of this machine. Other writes need not look for their keys until then. */
+  #usesCache = false;
   readonly #byIndex = new Map<number, EntryReads>();
   /** The last index that `fetchAhead` has visited. */
   #fetchedAheadTo = 0;
   #closed = false;
 
-  constructor(overlay: Pick<RowOverlay, 'expiryOf'>, hooks: ReplacedExpiriesHooks) {
+  constructor(overlay: Pick<RowOverlay, 'expiryOf'>, cache: ExpiryCache, hooks: ReplacedExpiriesHooks) {
+    this.#cache = cache;
+    this.#owner = cache.addOwner();
     this.#overlay = overlay;
     this.#hooks = hooks;
   }
@@ -59,6 +67,8 @@ export class ReplacedExpiries {
   ensureFetched(entry: EntryReader): boolean {
     const known = this.#byIndex.get(entry.index);
     if (known?.epoch === entry.epoch) return known.pendingReads === 0;
+    // The cache may lose a key before the entry is decided. The call for that decision then starts the read.
+    if (this.#isCached(entry)) return true;
     const { bytes, items, index } = entry;
     const reads: EntryReads = { epoch: entry.epoch, values: new Array(items.count), pendingReads: 0 };
     this.#byIndex.set(index, reads);
@@ -67,11 +77,28 @@ export class ReplacedExpiries {
       if (!items.isPut(item) || items.expiry(item) === 0) continue;
       const start = items.userKeyStart(item);
       const end = items.keyEnd(item);
-      const value = { storeKey: this.#hooks.keyOf(bytes, start, end), expiresAt: UNKNOWN_EXPIRY };
+      const expiresAt = this.#decidedExpiryOf(bytes, start, end);
+      const value = { storeKey: this.#hooks.keyOf(bytes, start, end), expiresAt };
       reads.values[item] = value;
-      if (this.#overlay.expiryOf(bytes, start, end) === UNKNOWN_EXPIRY) this.#read(index, reads, value);
+      if (expiresAt === UNKNOWN_EXPIRY) this.#read(index, reads, value);
     }
     return reads.pendingReads === 0;
+  }
+
+  /** Returns true if the cache has the key of each put that sets an expiry time. */
+  #isCached({ bytes, items }: EntryReader): boolean {
+    for (let item = 0; item < items.count; item++) {
+      if (!items.isPut(item) || items.expiry(item) === 0) continue;
+      const cached = this.#cache.get(this.#owner, bytes, items.userKeyStart(item), items.keyEnd(item));
+      if (cached === UNKNOWN_EXPIRY) return false;
+    }
+    return true;
+  }
+
+  /** Returns the expiry time of the user key in `[start, end)` if it is in memory, or UNKNOWN_EXPIRY. */
+  #decidedExpiryOf(bytes: Uint8Array, start: number, end: number): number {
+    const cached = this.#cache.get(this.#owner, bytes, start, end);
+    return cached === UNKNOWN_EXPIRY ? this.#overlay.expiryOf(bytes, start, end) : cached;
   }
 
   #read(index: number, reads: EntryReads, value: Replaced): void {
@@ -104,14 +131,25 @@ export class ReplacedExpiries {
     }
   }
 
-  /** Returns the expiry time that the key of a put has now, or 0. `ensureFetched` must have returned true. */
+  /** Returns the expiry time that the key of a put has now, or 0. `ensureFetched` must just have returned true. */
   expiryOf(entry: EntryReader, item: number): number {
     const { bytes, items } = entry;
-    const written = this.#overlay.expiryOf(bytes, items.userKeyStart(item), items.keyEnd(item));
-    if (written !== UNKNOWN_EXPIRY) return written;
+    const decided = this.#decidedExpiryOf(bytes, items.userKeyStart(item), items.keyEnd(item));
+    if (decided !== UNKNOWN_EXPIRY) return decided;
     const { expiresAt } = this.#byIndex.get(entry.index)!.values[item]!;
     assert(expiresAt !== UNKNOWN_EXPIRY, 'an expiry time is fetched before its value is replaced');
     return expiresAt;
+  }
+
+  /** Notes that a plain put has given the user key in `[start, end)` an expiry time. */
+  onExpiringPut(bytes: Uint8Array, start: number, end: number, expiresAt: number): void {
+    this.#usesCache = true;
+    this.#cache.set(this.#owner, bytes, start, end, expiresAt);
+  }
+
+  /** Notes any other write of a key. `expiresAt` is 0 for a deletion. */
+  onWrite(bytes: Uint8Array, start: number, end: number, expiresAt: number): void {
+    if (this.#usesCache) this.#cache.update(this.#owner, bytes, start, end, expiresAt);
   }
 
   /** Takes over the expiry times of a batch that the store has written, and that now leaves the overlay. */
