@@ -54,6 +54,23 @@ describe('a watch', () => {
     expect(watch(bench, {})()).toBe('n=1 k=v1 n=2 k=v3');
   });
 
+  it('finds the entries after its last reply in memory, unless it has stopped asking', () => {
+    const bench = benchWithWrites(1);
+    const { log, machine } = bench.node('a').replica;
+    const applyPut = (sequence: number): void => {
+      bench.put('a', { sequence, key: Buffer.from('k') }, Buffer.from('v'));
+      bench.advance(200);
+      expect(machine.appliedIndex).toBe(log.lastIndex);
+    };
+    watch(bench, {});
+    const told = machine.decidedIndex;
+    applyPut(3);
+    expect(log.firstInMemory).toBe(told + 1);
+    bench.advance(500);
+    applyPut(4);
+    expect(log.firstInMemory).toBeGreaterThan(told + 1);
+  });
+
   it('advances past entries outside its range, even if it may not wait', () => {
     const bench = benchWithWrites(3);
     const answer = watch(bench, { from: Buffer.from('x'), to: Buffer.from('y') });

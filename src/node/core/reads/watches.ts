@@ -285,7 +285,7 @@ export class Watches {
       reply.time = reply.more ? watcher.scannedTime : watcher.arrivalTime;
       reply.clock = clockAt(watcher.arrivalTime, watcher.handle);
       reply.stamp = this.#stamp(index, watcher.scannedTime, watcher.arrivalTime);
-    }
+    } else this.#leader.watched.onReply(index, this.#host.now);
     this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
   }
 

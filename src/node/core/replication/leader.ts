@@ -42,6 +42,7 @@ import { Progress, RECENTLY_SEEN_MS } from './progress.ts';
 import type { Replica } from './replica.ts';
 import { emptyChunk } from './snapshot-sender.ts';
 import { Voters } from './voters.ts';
+import { WatchedEntries } from './watched-entries.ts';
 
 /**
  * A learner counts as caught up if it is within this many entries of the commit index and has responded
@@ -85,6 +86,7 @@ export class Leader {
   /** The log index of the newest snapshot that this leader has started to send. 0 if there is none. */
   snapshotIndex = 0;
   readonly gates = new Gates();
+  readonly watched = new WatchedEntries();
   /** Reused for each plain entry. */
   readonly #plainHeader = { epoch: 0, timestamp: 0, ack: 'quorum' as const, checksExpiry: false };
   /** Returns false if the partition's expiry table is known to be empty. `Expiry` replaces it. */
@@ -260,9 +262,9 @@ export class Leader {
     return this.voters.minMatch();
   }
 
-  /** Returns the highest index that every follower and learner has on disk, and that a running backup has read. */
+  /** Returns the highest index that every follower and learner has on disk, and that backups and watches have read. */
   evictableIndex(): number {
-    let match = this.archive.readIndex;
+    let match = Math.min(this.archive.readIndex, this.watched.readIndex(this.#host.now));
     for (const progress of this.followers) match = Math.min(match, progress.match);
     return match;
   }

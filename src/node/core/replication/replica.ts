@@ -154,7 +154,7 @@ export class Replica {
           index <= this.log.commitIndex && index <= this.log.durableIndex,
           'an applied entry is committed and durable',
         );
-        // Evict the entries that every replica and the archive have. Keeping them would only promote them to V8's old
+        // Evict the entries that all replicas, backups and watches have. Keeping them would only promote them to V8's old
         // generation. A replica that needs them later is served from the WAL.
         this.log.evict(Math.min(index, this.leaderRole?.evictableIndex() ?? index), 0);
         this.log.evict(index, host.logCacheBytes);
