@@ -3,7 +3,7 @@
  * the same result on every leader, so a watch can resume at the same position after a leader change.
  */
 
-import { detached, NO_BYTES } from '../../../common/bytes.ts';
+import { copyBytes, detached, equalAt, NO_BYTES } from '../../../common/bytes.ts';
 import type { Change } from '../../../wire/protocol/index.ts';
 import { decodeEffects, type Entry, type KeyEffect, splitUserKey, toClientValue } from '../state/index.ts';
 import { isWithin, type KeyRange } from './key-range.ts';
@@ -35,22 +35,25 @@ export function changesOf(
   { range, keysOnly }: WatchFilter,
 ): Change[] {
   const changes: Change[] = [];
+  let keyspace = '';
+  let previous = NO_BYTES;
   for (const { key, stored, touched = false, transaction = '' } of effects) {
     if (!isWithin(key, range)) continue;
-    const omitsValue = stored === null || touched || keysOnly;
-    const { value, codec } = omitsValue ? { value: NO_BYTES, codec: 0 } : toClientValue(stored);
-    const expiresAt = stored?.expiresAt ?? 0;
+    const keyAt = 1 + key[0]!;
+    if (!equalAt(key, 0, previous, 0, keyAt)) keyspace = splitUserKey(key).keyspace;
+    previous = key;
     // The key and the value are parts of the entry, which an unsent reply must not keep in memory.
-    // An object spread would take more time than the rest of this loop.
-    const parts = splitUserKey(key);
+    const ownKey = Buffer.allocUnsafe(key.length - keyAt);
+    copyBytes(key, keyAt, key.length, ownKey, 0);
+    const content = stored === null || touched || keysOnly ? null : toClientValue(stored);
     changes.push({
-      keyspace: parts.keyspace,
-      key: detached(parts.key),
+      keyspace,
+      key: ownKey,
       version,
       deleted: stored === null,
-      value: detached(value),
-      codec,
-      expiresAt,
+      value: content === null ? NO_BYTES : detached(content.value),
+      codec: content?.codec ?? 0,
+      expiresAt: stored?.expiresAt ?? 0,
       touched,
       transaction,
     });

@@ -3,7 +3,7 @@
  * ordered by the keys' bytes.
  */
 
-import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
+import { compareAt, NO_BYTES } from '../../../common/bytes.ts';
 import { keyspaceEnd } from '../../../wire/protocol/index.ts';
 import type { RowRange } from '../../store/index.ts';
 import { INTERNAL_KEY_PREFIX, userKey } from '../state/index.ts';
@@ -39,6 +39,5 @@ export function rangeOf(
 
 /** Returns whether a user key lies within a range. */
 export function isWithin(key: Uint8Array, { from, to }: KeyRange): boolean {
-  const buffer = asBuffer(key);
-  return buffer.compare(from) >= 0 && buffer.compare(to) < 0;
+  return compareAt(key, 0, key.length, from) >= 0 && compareAt(key, 0, key.length, to) < 0;
 }

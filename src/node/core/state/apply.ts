@@ -108,7 +108,7 @@ export function decide(
     case 'put':
       return writeDecision(valueOfPut(command, index, epoch));
     case 'delete':
-      return writeDecision(null);
+      return DELETION;
     case 'check':
       return { kind: 'keep', version: current?.version ?? 0 };
     case 'touch': {
@@ -140,6 +140,8 @@ export function valueOfPut(
   if (codec === CODEC_COUNTER) return { ...encodeCounterDigits(value), version: index, epoch, expiresAt };
   return { kind: 'value', codec, value, version: index, epoch, expiresAt };
 }
+
+const DELETION = writeDecision(null);
 
 function writeDecision(stored: StoredValue | null): Decision {
   return { kind: 'write', stored, counter: null };
@@ -218,12 +220,16 @@ function resultOfBatch(decisions: readonly Decision[], index: number, epoch: num
   };
 }
 
+const DELETED_ITEM: ItemResult = { failed: false, version: 0, counter: null };
+
 function itemOf(decision: Decision, index: number): ItemResult {
   if (decision.kind !== 'write') {
     assert(decision.kind === 'keep', 'no item of an applied batch has failed');
     return { failed: false, version: decision.version, counter: null };
   }
-  return { failed: false, version: decision.stored === null ? 0 : index, counter: decision.counter };
+  return decision.stored === null
+    ? DELETED_ITEM
+    : { failed: false, version: index, counter: decision.counter };
 }
 
 /**

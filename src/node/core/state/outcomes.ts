@@ -43,7 +43,7 @@ export interface KeyEffect {
   readonly stored: StoredValue | null;
   /** True if only the expiry time changed. The key keeps its value, whose bytes are omitted from `stored`. */
   readonly touched?: boolean;
-  /** The id of the transaction that made the change. Only `decodeEffects` sets it. */
+  /** The id of the transaction that made the change, or an empty string. Only `decodeEffects` sets it. */
   readonly transaction?: string;
 }
 
@@ -110,7 +110,9 @@ function encodeExplicitEffect(key: Uint8Array, stored: StoredValue | null): Buff
 export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly KeyEffect[] {
   const commands = keyCommands(entry.command);
   if (row === null)
-    return hasImplicitOutcome(entry) ? commands.map((command) => effectOfCommand(command, entry)) : [];
+    return hasImplicitOutcome(entry) ? commands.map((command) => effectOfCommand(command, entry, '')) : [];
+  const transaction =
+    entry.command.kind === 'commit' || entry.command.kind === 'finish' ? entry.command.id : '';
   const buffer = asBuffer(row);
   const effects: KeyEffect[] = [];
   for (let at = 0; at < buffer.length; ) {
@@ -119,24 +121,22 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
     if (position !== EXPLICIT_EFFECT_MARKER) {
       const command = commands[position];
       if (command === undefined) throw new DamagedRowError('a stored outcome refers to a missing command');
-      effects.push(effectOfCommand(command, entry));
+      effects.push(effectOfCommand(command, entry, transaction));
       continue;
     }
     const keyEnd = at + 4 + buffer.readUInt32LE(at);
     const key = buffer.subarray(at + 4, keyEnd);
     const end = keyEnd + 4 + buffer.readUInt32LE(keyEnd);
     const value = buffer.subarray(keyEnd + 4, end);
-    effects.push({ key, stored: value.length === 0 ? null : decodeValue(key, value) });
+    effects.push({
+      key,
+      stored: value.length === 0 ? null : decodeValue(key, value),
+      touched: false,
+      transaction,
+    });
     at = end;
   }
-  const { command } = entry;
-  if (command.kind !== 'commit' && command.kind !== 'finish') return effects;
-  return effects.map(({ key, stored, touched = false }) => ({
-    key,
-    stored,
-    touched,
-    transaction: command.id,
-  }));
+  return effects;
 }
 
 /**
@@ -159,14 +159,15 @@ export function holdsLargeValue(batch: RowBatch, number: number): boolean {
 }
 
 /** Returns the effect of a successful put, delete or touch. */
-function effectOfCommand(command: KeyCommand, { index, epoch }: Entry): KeyEffect {
+function effectOfCommand(command: KeyCommand, { index, epoch }: Entry, transaction: string): KeyEffect {
   const { key } = command;
   if (command.kind === 'touch') {
     const { expiresAt } = command;
     const stored = { kind: 'value', codec: 0, version: index, epoch, expiresAt, value: NO_BYTES } as const;
-    return { key, stored, touched: true };
+    return { key, stored, touched: true, transaction };
   }
-  return { key, stored: command.kind === 'put' ? valueOfPut(command, index, epoch) : null };
+  const stored = command.kind === 'put' ? valueOfPut(command, index, epoch) : null;
+  return { key, stored, touched: false, transaction };
 }
 
 /**
