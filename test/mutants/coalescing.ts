@@ -108,7 +108,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'a cached value stays as it was fetched',
     breaks: ['G2'],
-    edits: [{ in: 'Prefetcher.onBatchWritten', call: 'fetched.set', to: 'undefined' }],
+    edits: [{ in: 'Prefetcher.onBatchWritten', call: 'setValue', to: 'undefined' }],
     test: 'keeps a value in memory while undecided entries need it, consistent with the store',
   },
   {

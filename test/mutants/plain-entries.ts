@@ -32,7 +32,7 @@ export const PLAIN_ENTRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'a running read does not learn of a plain delete',
     breaks: ['session', 10],
-    edits: [{ in: 'DecidedValues.tracksWrites', call: 'isAffected', to: 'false' }],
+    edits: [{ in: 'DecidedValues.trackWrite', call: 'isAffected', to: 'false' }],
     test: 'is the entry that a running read names, if the read finds the key deleted',
   },
   {

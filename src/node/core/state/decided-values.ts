@@ -5,7 +5,7 @@
  * INVARIANT: the overlay holds exactly the decided writes that the store has not completed, so lookups check it first.
  * INVARIANT: `writePlain` has the same effects as applying the decoded entry (apply.ts, apply-expiry.ts).
  */
-import { copyBytes, toLatin1 } from '../../../common/bytes.ts';
+import { asBuffer, copyBytes, toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { COALESCED_OPERATIONS_MAX, VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
 import { DiskError } from '../../../disk/disk.ts';
@@ -122,7 +122,7 @@ export class DecidedValues {
 
   /** Writes a value and its expiry row, or deletes the key if `stored` is null. */
   write(key: Uint8Array, stored: StoredValue | null): void {
-    if (this.#tracksWrites(stored === null)) this.#trackWrite(toLatin1(key), stored === null);
+    this.#trackWrite(key, 0, key.length, stored === null);
     this.#overlay.writeValue(key, stored, stored !== null && this.#hasBytes(key, stored.value));
     this.replacedExpiries.onWrite(key, 0, key.length, stored?.expiresAt ?? 0);
     const valueBytes = stored?.value.length ?? 0;
@@ -161,7 +161,7 @@ export class DecidedValues {
       const start = items.userKeyStart(item);
       const end = items.keyEnd(item);
       const isPut = items.isPut(item);
-      if (this.#tracksWrites(!isPut)) this.#trackWrite(bytes.toString('latin1', start, end), !isPut);
+      this.#trackWrite(bytes, start, end, !isPut);
       this.#overlay.writeItem(entry, item);
       const valueBytes = isPut ? items.valueEnd(item) - items.valueStart(item) : 0;
       this.#countValue(valueBytes);
@@ -174,19 +174,14 @@ export class DecidedValues {
     this.#hooks.countClientBytes(clientBytes);
   }
 
-  /** Returns false if `#trackWrite` would do nothing for any key, so that the key need not become a string. */
-  #tracksWrites(isDeletion: boolean): boolean {
-    return (
-      this.prefetcher.isFetching ||
-      this.#pendingReads.isAffected(isDeletion) ||
-      this.#owner.transactions.locks.size > 0
-    );
-  }
-
-  #trackWrite(name: string, isDeletion: boolean): void {
-    assert(!this.#owner.transactions.isLocked(name), 'no entry writes a key that a transaction has locked');
+  /** Tells the pending reads about a write of the key in `[start, end)`. The key becomes a string only if that is needed. */
+  #trackWrite(bytes: Uint8Array, start: number, end: number, isDeletion: boolean): void {
+    if (this.prefetcher.isFetching) this.prefetcher.onWriteDecided(bytes, start, end);
+    const { transactions } = this.#owner;
+    if (!this.#pendingReads.isAffected(isDeletion) && transactions.locks.size === 0) return;
+    const name = asBuffer(bytes).toString('latin1', start, end);
+    assert(!transactions.isLocked(name), 'no entry writes a key that a transaction has locked');
     this.#pendingReads.recordWrite(name, this.#owner.decidedIndex, isDeletion);
-    this.prefetcher.onWriteDecided(name);
   }
 
   #countValue(bytes: number): void {
@@ -204,7 +199,7 @@ export class DecidedValues {
   #hasBytes(key: Uint8Array, bytes: Uint8Array): boolean {
     if (bytes.length < VALUE_LOG_BYTES_MIN) return false;
     if (this.#overlay.has(key)) return this.#overlay.hasReturned(key, bytes);
-    return this.prefetcher.get(toLatin1(key))?.value === bytes;
+    return this.prefetcher.get(key)?.value === bytes;
   }
 
   // ---------------------------------------------------------------- reads
@@ -216,7 +211,7 @@ export class DecidedValues {
   current(key: Uint8Array): StoredValue | null {
     const written = this.#overlay.get(key);
     if (written !== undefined) return written;
-    const fetched = this.prefetcher.get(toLatin1(key));
+    const fetched = this.prefetcher.get(key);
     assert(fetched !== undefined, 'a value is fetched before a write that depends on it is decided');
     return fetched;
   }

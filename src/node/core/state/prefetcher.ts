@@ -5,16 +5,17 @@
  * a write of its key reaches the store, and the result of a read that overlapped a write of its key is not
  * cached.
  */
-import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+import { NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../disk/disk.ts';
 import type { Dependency } from './apply.ts';
 import { entryDependencies } from './apply-expiry.ts';
 import type { Entry } from './entry.ts';
+import { type Keyed, KeyTable } from './key-table.ts';
 import type { StoredValue } from './layout.ts';
 import type { ReplicaLog } from './log.ts';
 import type { BatchValues, RowOverlay } from './row-overlay.ts';
 import type { StoreRead } from './store-queue.ts';
-import { FetchedValues, type ValueBudget } from './value-budget.ts';
+import type { ValueBudget } from './value-budget.ts';
 
 /** While an entry waits for a store read, the reads of this many entries after it are started too. */
 export const FETCH_AHEAD_ENTRIES = 64;
@@ -45,6 +46,22 @@ interface Fetch {
   isAwaited: boolean;
 }
 
+/** A key that undecided entries depend on, whose value is known, or that is being read. */
+interface Needed extends Keyed<Needed> {
+  /**
+   * The number of undecided entries that depend on the key. It is only a hint: a wrong count can cause an
+   * extra store read, but never a wrong value.
+   */
+  dependents: number;
+  /**
+   * The value in the store: null if the key is absent, and undefined if it is not known. Its bytes are omitted
+   * unless an entry needs them and the budget has room. Change it only through `#setValue`.
+   */
+  value: StoredValue | null | undefined;
+  /** The running read of the key, or null. */
+  fetch: Fetch | null;
+}
+
 /**
  * Returns a stored value without its bytes, unless it is a counter. Conditions need only a value's metadata,
  * and increments only a counter's bytes.
@@ -55,22 +72,13 @@ function stripValueBytes(stored: StoredValue | null): StoredValue | null {
   return { kind, codec, value: NO_BYTES, version, epoch, expiresAt };
 }
 
-/** Fetches values for one state machine. A key's `name` is its bytes as Latin-1 text. */
+/** Fetches values for one state machine. */
 export class Prefetcher {
   readonly #budget: ValueBudget;
   readonly #overlay: UnwrittenValues;
   readonly #hooks: PrefetcherHooks;
-  /**
-   * The values that were read from the store because undecided entries depend on them, by key. Their bytes
-   * are omitted unless an entry needs them and the budget has room. Null means that the key is absent.
-   */
-  readonly #fetched: FetchedValues;
-  /**
-   * The number of undecided entries that depend on each key. It is only a hint: a wrong count can cause an
-   * extra store read, but never a wrong value.
-   */
-  readonly #dependentCounts = new Map<string, number>();
-  readonly #fetching = new Map<string, Fetch>();
+  readonly #needed = new KeyTable<Needed>();
+  #runningFetches = 0;
   /** The index of the waiting entry for which the values for later entries were last requested. */
   #fetchedAheadAt = -1;
   #closed = false;
@@ -79,17 +87,16 @@ export class Prefetcher {
     this.#budget = budget;
     this.#overlay = overlay;
     this.#hooks = hooks;
-    this.#fetched = new FetchedValues(budget);
   }
 
   /** True while a store read is running. */
   get isFetching(): boolean {
-    return this.#fetching.size > 0;
+    return this.#runningFetches > 0;
   }
 
   /** Returns the fetched value of a key: null if the key is absent, and undefined if it has not been fetched. */
-  get(name: string): StoredValue | null | undefined {
-    return this.#fetched.get(name);
+  get(key: Uint8Array): StoredValue | null | undefined {
+    return this.#needed.find(key)?.value;
   }
 
   /** Starts fetching the values that a newly appended entry depends on. */
@@ -97,28 +104,30 @@ export class Prefetcher {
     // The row that a `finish` needs was written just before, and is usually still in memory.
     if (entry.command.kind === 'finish') return;
     for (const { key, needsBytes } of entryDependencies(entry)) {
-      const name = toLatin1(key);
-      this.#dependentCounts.set(name, (this.#dependentCounts.get(name) ?? 0) + 1);
-      if (!this.#overlay.has(key)) this.#ensureFetched(name, key, needsBytes, false);
+      const needed = this.#need(key);
+      needed.dependents++;
+      if (!this.#overlay.has(key)) this.#ensureFetched(needed, needsBytes, false);
     }
   }
 
   /** Discards all fetched values, and forgets which entries depend on them. */
   clear(): void {
-    this.#fetched.clear();
-    this.#dependentCounts.clear();
+    for (const needed of this.#needed.toArray()) {
+      needed.dependents = 0;
+      this.#setValue(needed, undefined);
+    }
   }
 
   /** Discards all fetched values. The results of running reads are ignored from now on. */
   close(): void {
     this.#closed = true;
-    this.#fetched.clear();
+    this.clear();
   }
 
-  /** Makes a running read of this key discard its result, because a write of the key has been decided. */
-  onWriteDecided(name: string): void {
-    const fetch = this.#fetching.get(name);
-    if (fetch !== undefined) fetch.stale = true;
+  /** Makes a running read of the key in `[start, end)` discard its result, because a write of it has been decided. */
+  onWriteDecided(bytes: Uint8Array, start: number, end: number): void {
+    const fetch = this.#needed.find(bytes, start, end)?.fetch;
+    if (fetch) fetch.stale = true;
   }
 
   /**
@@ -127,10 +136,11 @@ export class Prefetcher {
    * depend on the new ones.
    */
   onBatchWritten(batch: BatchValues): void {
-    if (this.#dependentCounts.size + this.#fetched.size === 0) return;
-    batch.forEachName((name, row) => {
-      if (this.#dependentCounts.has(name)) this.#fetched.set(name, stripValueBytes(batch.valueAt(row)));
-      else this.#fetched.delete(name);
+    if (this.#needed.isEmpty) return;
+    batch.forEachKey((bytes, start, end, row) => {
+      const needed = this.#needed.find(bytes, start, end);
+      if (needed === undefined) return;
+      this.#setValue(needed, needed.dependents > 0 ? stripValueBytes(batch.valueAt(row)) : undefined);
     });
   }
 
@@ -155,53 +165,64 @@ export class Prefetcher {
    * needs it.
    */
   release(key: Uint8Array): void {
-    if (this.#dependentCounts.size + this.#fetched.size === 0) return;
-    const name = toLatin1(key);
-    const left = (this.#dependentCounts.get(name) ?? 1) - 1;
-    if (left > 0) this.#dependentCounts.set(name, left);
-    else {
-      this.#dependentCounts.delete(name);
-      this.#fetched.delete(name);
-    }
+    const needed = this.#needed.find(key);
+    if (needed === undefined) return;
+    if (needed.dependents > 0) needed.dependents--;
+    if (needed.dependents === 0) this.#setValue(needed, undefined);
   }
 
   /** Returns true if the values of all dependencies are in memory. Starts fetching those that are not. */
   ensureAllFetched(dependencies: readonly Dependency[]): boolean {
     let allFetched = true;
     for (const { key, needsBytes } of dependencies)
-      if (!this.#overlay.has(key) && !this.#ensureFetched(toLatin1(key), key, needsBytes, needsBytes))
+      if (!this.#overlay.has(key) && !this.#ensureFetched(this.#need(key), needsBytes, needsBytes))
         allFetched = false;
     return allFetched;
   }
 
-  #ensureFetched(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): boolean {
-    const fetched = this.#fetched.get(name);
-    if (fetched !== undefined && (!needsBytes || fetched === null || fetched.value !== NO_BYTES)) return true;
-    this.#fetch(name, key, needsBytes, isAwaited);
+  /** Returns the record of a key, which is new if there was none. */
+  #need(key: Uint8Array): Needed {
+    const known = this.#needed.find(key);
+    if (known !== undefined) return known;
+    const needed = { key, next: undefined, dependents: 0, value: undefined, fetch: null };
+    this.#needed.add(needed);
+    return needed;
+  }
+
+  /** Replaces a key's value and counts its bytes. Removes the record if nothing is left in it. */
+  #setValue(needed: Needed, value: Needed['value']): void {
+    this.#budget.fetchedBytes += (value?.value.length ?? 0) - (needed.value?.value.length ?? 0);
+    needed.value = value;
+    if (value === undefined && needed.dependents === 0 && needed.fetch === null) this.#needed.delete(needed);
+  }
+
+  #ensureFetched(needed: Needed, needsBytes: boolean, isAwaited: boolean): boolean {
+    const { value, fetch } = needed;
+    if (value !== undefined && (!needsBytes || value === null || value.value !== NO_BYTES)) return true;
+    if (fetch === null) this.#fetch(needed, { stale: false, needsBytes, isAwaited });
+    else {
+      fetch.needsBytes ||= needsBytes;
+      fetch.isAwaited ||= isAwaited;
+    }
     return false;
   }
 
-  #fetch(name: string, key: Uint8Array, needsBytes: boolean, isAwaited: boolean): void {
-    const running = this.#fetching.get(name);
-    if (running !== undefined) {
-      running.needsBytes ||= needsBytes;
-      running.isAwaited ||= isAwaited;
-      return;
-    }
-    const fetch: Fetch = { stale: false, needsBytes, isAwaited };
-    this.#fetching.set(name, fetch);
-    this.#hooks.read(key, (error, bytes) => {
+  #fetch(needed: Needed, fetch: Fetch): void {
+    needed.fetch = fetch;
+    this.#runningFetches++;
+    this.#hooks.read(needed.key, (error, bytes) => {
       if (this.#closed) return;
-      this.#fetching.delete(name);
-      if (error !== null) return this.#hooks.onReadError(error);
-      if (!fetch.stale) {
-        const value = this.#hooks.decode(key, bytes);
-        if (value === 'damaged') return;
+      const read = error !== null || fetch.stale ? undefined : this.#hooks.decode(needed.key, bytes);
+      needed.fetch = null;
+      this.#runningFetches--;
+      if (read === undefined || read === 'damaged') this.#setValue(needed, needed.value);
+      else {
         // Bytes for which the budget has no room are read again when their entry can be decided.
         const keepsBytes = fetch.isAwaited || (fetch.needsBytes && this.#budget.mayPrefetch);
-        this.#fetched.set(name, keepsBytes ? value : stripValueBytes(value));
+        this.#setValue(needed, keepsBytes ? read : stripValueBytes(read));
       }
-      this.#hooks.onRead();
+      if (error !== null) this.#hooks.onReadError(error);
+      else if (read !== 'damaged') this.#hooks.onRead();
     });
   }
 }

@@ -32,7 +32,7 @@ const INITIAL_SLOTS = 8;
 const NO_SLOTS = new Int32Array(2);
 
 /** The values of one batch, as the rest of the state machine may read them. */
-export type BatchValues = Pick<IndexedBatch, 'forEachName' | 'valueAt' | 'expiryOf'>;
+export type BatchValues = Pick<IndexedBatch, 'forEachKey' | 'valueAt' | 'expiryOf'>;
 
 /** A batch with a hash index of its values. A user key is given as the range `[start, end)` of `bytes`. */
 class IndexedBatch {
@@ -129,13 +129,12 @@ class IndexedBatch {
     return this.rows.isDeletion(row) ? 0 : readValueExpiry(this.rows.bytes, this.rows.valueAt(row));
   }
 
-  /** Calls `visit` with each user key as Latin-1 text, and its row. */
-  forEachName(visit: (name: string, row: number) => void): void {
+  /** Calls `visit` with each user key, which is valid only during the call, and its row. */
+  forEachKey(visit: (bytes: Uint8Array, start: number, end: number, row: number) => void): void {
     const { rows } = this;
     for (let at = 1; at < this.#slots.length; at += 2) {
       const row = this.#slots[at]! - 1;
-      if (row !== NO_ROW)
-        visit(rows.bytes.toString('latin1', rows.keyAt(row) + KEY_PREFIX_BYTES, rows.valueAt(row)), row);
+      if (row !== NO_ROW) visit(rows.bytes, rows.keyAt(row) + KEY_PREFIX_BYTES, rows.valueAt(row), row);
     }
   }
 }

@@ -10,7 +10,6 @@ import {
   REWRITTEN_BYTES_MAX,
   SNAPSHOT_WRITE_BYTES_MAX,
 } from '../../../common/limits.ts';
-import type { StoredValue } from './layout.ts';
 
 /** The number of replicas that may be reading stored bytes for their next entry. Their size is not known yet. */
 const TURNS_MAX = 8;
@@ -77,41 +76,5 @@ export class ValueBudget {
       this.grantedTurns++;
       rewriter.resume();
     }
-  }
-}
-
-/** A map of the values that one replica has read from the store, which counts their bytes. Null is an absent key. */
-export class FetchedValues {
-  readonly #budget: ValueBudget;
-  readonly #values = new Map<string, StoredValue | null>();
-
-  constructor(budget: ValueBudget) {
-    this.#budget = budget;
-  }
-
-  get size(): number {
-    return this.#values.size;
-  }
-
-  get(name: string): StoredValue | null | undefined {
-    return this.#values.get(name);
-  }
-
-  set(name: string, stored: StoredValue | null): void {
-    this.#budget.fetchedBytes += (stored?.value.length ?? 0) - this.#bytesOf(name);
-    this.#values.set(name, stored);
-  }
-
-  delete(name: string): void {
-    this.#budget.fetchedBytes -= this.#bytesOf(name);
-    this.#values.delete(name);
-  }
-
-  clear(): void {
-    for (const name of this.#values.keys()) this.delete(name);
-  }
-
-  #bytesOf(name: string): number {
-    return this.#values.get(name)?.value.length ?? 0;
   }
 }
