@@ -34,6 +34,8 @@ const SLAB_INDEX_BYTES = (8 + 1 + 2) * SLAB_ROWS + 4 * (1 << SLOT_BITS);
 /** An append-only buffer of consecutive writes. */
 export class Slab {
   readonly #bytes: Buffer;
+  /** The same memory, for comparing keys four bytes at a time. */
+  readonly #words: DataView;
   readonly #firstSequence: number;
   /** The buffer offsets at which each row's key and value begin. */
   readonly #starts = new Uint32Array(2 * SLAB_ROWS + 1);
@@ -53,6 +55,7 @@ export class Slab {
   constructor(firstSequence: number, bytes: number) {
     this.#firstSequence = firstSequence;
     this.#bytes = Buffer.allocUnsafeSlow(bytes);
+    this.#words = new DataView(this.#bytes.buffer, this.#bytes.byteOffset, bytes);
   }
 
   get usedBytes(): number {
@@ -176,8 +179,15 @@ export class Slab {
     let b = starts[2 * other]!;
     const aEnd = starts[2 * one + 1]!;
     const bEnd = starts[2 * other + 1]!;
+    const words = this.#words;
+    for (; a + 4 <= aEnd && b + 4 <= bEnd && words.getInt32(a, true) === words.getInt32(b, true); a += 4)
+      b += 4;
     for (; a < aEnd && b < bEnd; a++, b++) if (bytes[a] !== bytes[b]) return bytes[a]! - bytes[b]!;
     return aEnd - a - (bEnd - b) || other - one;
+  }
+
+  #countBefore(order: Uint16Array, row: number): number {
+    return lowerBound(order.length, (at) => this.#compareRows(order[at]!, row) < 0);
   }
 
   /** Merges the rows added since the last call into the sorted order, and returns that order. */
@@ -187,8 +197,12 @@ export class Slab {
     const added = Array.from({ length: this.#rows - old.length }, (_, at) => old.length + at);
     const order = new Uint16Array(this.#rows);
     let copied = 0;
-    for (const [before, row] of added.sort((a, b) => this.#compareRows(a, b)).entries()) {
-      const upTo = lowerBound(old.length, (at) => this.#compareRows(old[at]!, row) < 0);
+    added.sort((a, b) => this.#compareRows(a, b));
+    for (let before = 0; before < added.length; before++) {
+      const row = added[before]!;
+      // Keys that were written together are often adjacent, so most rows need no search.
+      const isNext = copied === old.length || this.#compareRows(old[copied]!, row) > 0;
+      const upTo = isNext ? copied : this.#countBefore(old, row);
       if (upTo > copied) order.set(old.subarray(copied, upTo), copied + before);
       copied = upTo;
       order[copied + before] = row;
