@@ -329,6 +329,35 @@ describe('a worker', () => {
     expect(attempts).toEqual([1]);
   });
 
+  it('keeps many claims of different ages while it closes', async () => {
+    const queue = connect().queue<number>('jobs');
+    const { opened, open } = gate();
+    const attempts: number[] = [];
+    const errors: unknown[] = [];
+    const worker = queue.consume(({ attempt, value }) => attempts.push(attempt) && value > 0 && opened, {
+      concurrency: 200,
+      claimMs: 60_000,
+      onError: (error) => errors.push(error),
+    });
+    // The first handler ends at once, and leaves the timer of its first extension to the others.
+    for (const values of [[0], numbers(150).fill(1), [1]]) {
+      const expected = attempts.length + values.length;
+      await Promise.all(values.map((value) => queue.send(value)));
+      await soon(() => expect(attempts.length).toBe(expected));
+      await cluster.advance(7_000);
+    }
+    const closing = worker.close();
+    for (const _ of numbers(3)) await cluster.advance(25_000);
+    await statsReach(queue, { active: 151 });
+    const claims = await collect(connect().keyspace<number[]>('@queue:jobs').scan('schedule:'));
+    const expiries = claims.map(({ value }) => value[3]!);
+    expect(Math.min(...expiries)).toBeGreaterThan(cluster.now());
+    open();
+    await closing;
+    await statsReach(queue);
+    expect([new Set(attempts), errors]).toEqual([new Set([1]), []]);
+  });
+
   it('cannot complete after it has lost its claim', async () => {
     const db = connect();
     const { opened, open } = gate();

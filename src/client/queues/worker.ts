@@ -10,7 +10,7 @@ import { acknowledgeStep, RowEditor, shardClocksOf } from '../messages/index.ts'
 import type { Attempt } from '../transactions/index.ts';
 import { isFatal, retryTransient } from './background.ts';
 import type { Claim, Delivery } from './claim.ts';
-import { CLAIM_LOST, ClaimKeeper } from './claim-keeper.ts';
+import { CLAIM_LOST, type ClaimKeeper, ClaimKeepers } from './claim-keeper.ts';
 import { type Completable, Completion, commitWith, type Failure } from './completion.ts';
 import type { Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
@@ -65,7 +65,9 @@ export class Worker {
   readonly #settings: WorkerSettings<Completable>;
   readonly #receiver: Receiver;
   readonly #unsubscribe: () => void;
-  readonly #keepers = new Set<ClaimKeeper>();
+  readonly #keepers: ClaimKeepers;
+  /** The keepers of the handlers that are running. */
+  readonly #running = new Set<ClaimKeeper>();
   readonly #outageBackoff = new OutageBackoff();
   readonly #closeController = new AbortController();
   /** Resumes the messages whose claims were slow, and which wait for a slot. */
@@ -84,6 +86,7 @@ export class Worker {
     this.#settings = settings;
     allowManyListeners(this.#closeController.signal);
     this.#freeSlots = settings.concurrency;
+    this.#keepers = new ClaimKeepers(context.clock(), settings.claimMs, (error) => this.#report(error));
     this.#receiver = receiverOf(context, shards);
     this.#unsubscribe = this.#receiver.subscribe({
       onChange: () => this.#scheduleFill(),
@@ -112,7 +115,7 @@ export class Worker {
   }
 
   readonly #onClientClosed = (): void => {
-    for (const keeper of this.#keepers) {
+    for (const keeper of this.#running) {
       keeper.stop();
       keeper.abort(closedError());
     }
@@ -130,6 +133,7 @@ export class Worker {
     this.#unsubscribe();
     if (this.#unfinished > 0) return;
     this.#settings.context.closeSignal.removeEventListener('abort', this.#onClientClosed);
+    this.#keepers.close();
     this.#finish();
   }
 
@@ -206,7 +210,7 @@ export class Worker {
   async #handle(delivery: Delivery, hasSlot: boolean): Promise<void> {
     const settings = this.#settings;
     const { claim } = delivery;
-    const keeper = new ClaimKeeper(settings.context, claim, settings.claimMs, (error) => this.#report(error));
+    const keeper = this.#keepers.keep(claim);
     if (!hasSlot) await this.#takeSlot();
     if (settings.context.closeSignal.aborted) {
       keeper.stop();
@@ -221,9 +225,9 @@ export class Worker {
       return value;
     });
     const item = Object.assign(new HandlerArgument(claim, completion, keeper), settings.describe(delivery));
-    this.#keepers.add(keeper);
+    this.#running.add(keeper);
     const failure = await completion.run(() => settings.handler(item));
-    this.#keepers.delete(keeper);
+    this.#running.delete(keeper);
     keeper.stop();
     this.#freeSlot();
     if (failure !== null) this.#report(failure.error, item);
