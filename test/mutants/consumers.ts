@@ -18,7 +18,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   {
     name: 'the idempotency key of a message is ignored',
     breaks: ['G12'],
-    edits: [{ in: 'sendStep', variable: 'firstId', to: 'undefined' }],
+    edits: [{ in: 'storeOnce', variable: 'firstId', to: 'undefined' }],
     test: 'is dropped if its idempotency key was used within a day',
   },
   {

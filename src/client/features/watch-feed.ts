@@ -20,6 +20,7 @@ import {
   type AnsweredOperation,
   createSpec,
   detachBytes,
+  type ResultOf,
   type ScanPage,
   type ScanRow,
   throwUnexpectedReply,
@@ -113,8 +114,24 @@ export class WatchFeed {
       : this.#nextInitialItems(this.#position.cursor);
   }
 
+  /**
+   * Works like `next` for a feed that began at `currentPosition`, but resolves with the bare changes. Their keys and
+   * values are views of the whole reply, so the caller must copy what it keeps.
+   */
+  async nextInPlace(): Promise<readonly WireChange[]> {
+    const { changes, index } = await this.#poll(asChangesInPlace);
+    this.#position = { index: Math.max(index, this.#position.index), skip: 0, cursor: null };
+    return changes;
+  }
+
   async #nextChanges(): Promise<FeedItem[]> {
     const { index, skip } = this.#position;
+    return this.#toItems(await this.#poll(asChanges), index, skip, null);
+  }
+
+  /** Makes one long poll from the current position. */
+  async #poll(resultOf: ResultOf<Changes>): Promise<Changes> {
+    const { index } = this.#position;
     const { watchSlots } = this.#options.context;
     await watchSlots.acquire();
     const waitMs = watchSlots.waitMs(this.#options.waitMs);
@@ -123,17 +140,16 @@ export class WatchFeed {
     try {
       changes = await this.#withRetries(() => {
         sentAt = performance.now();
-        return this.#request({ waitMs });
+        return this.#request({ waitMs }, REPLY_TIMEOUT_MS, resultOf);
       });
     } finally {
       watchSlots.release();
     }
     this.currentAt = upToDateTimeAfter(changes, sentAt, this.currentAt);
-    const items = this.#toItems(changes, index, skip, null);
     const isEarly = changes.index === index && performance.now() - sentAt < Math.min(waitMs, PAUSE_MS);
     if (isEarly) await this.#backOff();
     else this.#pauseMs = PAUSE_MS;
-    return items;
+    return changes;
   }
 
   /**
@@ -216,13 +232,14 @@ export class WatchFeed {
   #request(
     overrides: { waitMs: number; now?: boolean; to?: Uint8Array },
     replyTimeoutMs = REPLY_TIMEOUT_MS,
+    resultOf: ResultOf<Changes> = asChanges,
   ): Promise<Changes> {
     const { context, range, signal, keysOnly } = this.#options;
     const bytesMax = defaultPageBytes(context.cluster.partitions);
     const { from, to } = range;
     const base = { partition: this.partition, after: this.#position.index, now: false, from, to };
     const deadline = performance.now() + overrides.waitMs + replyTimeoutMs;
-    const spec = createSpec('watch', asChanges, context.name, NO_BYTES, deadline);
+    const spec = createSpec('watch', resultOf, context.name, NO_BYTES, deadline);
     spec.watch = { ...base, allKeyspaces: false, keysOnly, bytesMax, ...overrides };
     spec.signal = signal;
     return context.runner.submit(spec);
@@ -275,9 +292,13 @@ function changeOf({ keyspace, key, value, codec, version, expiresAt }: ScanRow):
   return { keyspace, key, version, deleted: false, value, codec, expiresAt, touched: false };
 }
 
+function asChangesInPlace(reply: Reply, operation: AnsweredOperation): Changes {
+  return reply.changes ?? throwUnexpectedReply(reply, operation);
+}
+
 /** Parses the reply to a watch request, copying keys and values out of the message. */
 export function asChanges(reply: Reply, operation: AnsweredOperation): Changes {
-  const { changes, ...rest } = reply.changes ?? throwUnexpectedReply(reply, operation);
+  const { changes, ...rest } = asChangesInPlace(reply, operation);
   const copies = changes.map((change) => ({
     ...change,
     key: detachBytes(change.key),

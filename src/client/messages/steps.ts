@@ -96,38 +96,47 @@ function timeAfter({ clocks, shard }: StepScope, delayMs: number): number {
   return delayMs === 0 ? 0 : clocks.of(shard).latest() + delayMs;
 }
 
+/** Writes the rows of a new message. Returns a promise only if it has to read. */
+function store(scope: StepScope, { id, body, delayMs, group }: Outgoing): Promise<void> | undefined {
+  const isInline = body.value.length <= INLINE_BYTES_MAX;
+  if (!isInline) scope.rows.putBody(keysOf(scope.shard).body(id), body);
+  const row = {
+    id,
+    attempts: 0,
+    time: timeAfter(scope, delayMs),
+    body: isInline ? body : body.value.length,
+    group,
+    sequence: 0,
+    error: '',
+    change: null,
+  };
+  return group === '' ? void schedule(scope, row) : joinGroup(scope, row);
+}
+
+/** Stores a new message together with the row `marker` of its idempotency key, unless that row exists. */
+async function storeOnce(scope: StepScope, message: Outgoing, marker: string): Promise<SendReceipt> {
+  const firstId = await scope.rows.get(marker);
+  if (firstId !== undefined) return { id: String(firstId), repeated: true };
+  await store(scope, message);
+  // The marker may lie in another partition. As the first write, it would make that partition the home.
+  scope.rows.put(marker, message.id, undefined, IDEMPOTENCY_MS);
+  return { id: message.id, repeated: false };
+}
+
 /** Returns the step that stores a new message. */
 export function sendStep(shard: number, message: Outgoing): Step<SendReceipt> {
   const { id, body, delayMs, group, idempotencyKey } = message;
   const marker = idempotencyKey && keysOf(shardOf(idempotencyKey)).idempotency(idempotencyKey);
+  const receipt = { id, repeated: false };
   return {
     guard: null,
     reads: marker === null ? readsToJoin(shard, group) : [marker, ...readsToJoin(shard, group)],
     bytes: body.value.length,
     isDelayed: delayMs > 0,
-    apply: async (scope) => {
-      const { rows } = scope;
-      const firstId = marker === null ? undefined : await rows.get(marker);
-      if (firstId !== undefined) return { id: String(firstId), repeated: true };
-      const isInline = body.value.length <= INLINE_BYTES_MAX;
-      if (!isInline) rows.putBody(keysOf(shard).body(id), body);
-      const time = timeAfter(scope, delayMs);
-      const row = {
-        id,
-        attempts: 0,
-        time,
-        body: isInline ? body : body.value.length,
-        group,
-        sequence: 0,
-        error: '',
-        change: null,
-      };
-      if (group === '') schedule(scope, row);
-      else await joinGroup(scope, row);
-      // The marker may lie in another partition. As the first write, it would make that partition the home.
-      if (marker !== null) rows.put(marker, id, undefined, IDEMPOTENCY_MS);
-      return { id, repeated: false };
-    },
+    apply: (scope) =>
+      marker === null
+        ? (store(scope, message)?.then(() => receipt) ?? receipt)
+        : storeOnce(scope, message, marker),
   };
 }
 

@@ -38,11 +38,10 @@ const HEAD_MARGIN_MS = 1_000;
 /** A sweep can take a second, so it waits until there is nothing to take, but no longer than this. */
 const SWEEP_WITHIN_MS = 60_000;
 /**
- * While workers claim messages that have waited for `BACKLOG_MS`, each feed pauses between its long polls. A poll costs
+ * Between its long polls, a feed may pause for this share of the time that the claimed messages have waited. A poll costs
  * the leader a round of confirmation, and would only bring messages whose turn has not come.
  */
-const BACKLOG_MS = 20;
-const BACKLOG_POLL_MS = BACKLOG_MS / 2;
+const POLL_PAUSE_SHARE = 1 / 2;
 /** The longest timer. When it ends, the estimate of the cluster's time is renewed. */
 const TIMER_MS_MAX = 5 * 60_000;
 
@@ -79,8 +78,8 @@ export class Receiver {
   readonly #awaited: { readonly time: number; readonly since: number }[] = [];
   #startedAt: number | null = null;
   #contendedUntil = 0;
-  /** True if the last call of `take` has filled all slots of a worker with messages that had waited. */
-  #hasBacklog = false;
+  /** How long the last message that `take` has claimed had waited, in ms. 0 unless that call filled all slots of a worker. */
+  #backlogMs = 0;
   /** The time at which the shards are swept even if the consumers are busy. Infinity during a sweep. */
   #sweepBy = performance.now() + SWEEP_WITHIN_MS;
   #timer: { readonly at: number; cancel(): void } | null = null;
@@ -95,7 +94,7 @@ export class Receiver {
       onChange: () => this.#notify(),
       onError: (error) => this.#report(error),
       // With competitors, an outdated window would lose more races.
-      pollPauseMs: () => (this.#hasBacklog && !this.#isContended ? BACKLOG_POLL_MS : 0),
+      pollPauseMs: () => (this.#isContended ? 0 : POLL_PAUSE_SHARE * this.#backlogMs),
     };
     this.#feeds = Array.from(
       { length: shards },
@@ -140,7 +139,7 @@ export class Receiver {
       deliveries.length < count && bytesLeft > 0;
     ) {
       const rows = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length), policy);
-      this.#hasBacklog = hold && rows.length > 0 && this.#waitedMs(rows.at(-1)!) >= BACKLOG_MS;
+      this.#backlogMs = hold && rows.length > 0 ? this.#waitedMs(rows.at(-1)!) : 0;
       if (rows.length === 0) {
         this.#wakeForNextRow();
         if (deliveries.length === 0) void this.#sweep();

@@ -9,6 +9,7 @@
 import { asBuffer } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount, isListOf } from '../../common/json-shape.ts';
+import type { Change } from '../../wire/protocol/index.ts';
 import { allowManyListeners, decodeOrBytes, type ScanRow } from '../calls/index.ts';
 import {
   getStored,
@@ -33,6 +34,9 @@ import { PAGE_ROWS, ShardWindow } from './shard-window.ts';
 
 /** The duration of a long poll. */
 const WAIT_MS = 15_000;
+/** A pause between long polls is a multiple of this step, up to the maximum. */
+const PAUSE_STEP_MS = 10;
+const PAUSE_MS_MAX = 100;
 /** The head of a shard that has none stored, from which all rows are read. */
 const BEGINNING: Head = [0, 0];
 
@@ -42,7 +46,7 @@ export interface FeedListener {
   onChange(): void;
   /** A request has failed, and the feed starts again. */
   onError(error: unknown): void;
-  /** Returns how long the feed should wait before its next long poll, in ms. */
+  /** Returns how long the feed may wait between two long polls, in ms. */
   pollPauseMs(): number;
 }
 
@@ -128,13 +132,32 @@ export class ShardFeed {
       // A watch that stays the same remembers its backoff from a node that has too many long polls.
       if (end !== window.end) watch = this.#watch(watch.position, window.end);
       end = window.end;
-      const pauseMs = this.#listener.pollPauseMs();
-      if (pauseMs > 0) await pause(pauseMs, this.#controller.signal);
-      for (const { change } of await watch.next()) {
-        if (change.deleted) window.delete(asBuffer(change.key).toString());
-        else if (!change.touched) this.#put(window, change);
-      }
+      await this.#pauseDuringBacklog(window);
+      this.#apply(window, await watch.nextInPlace());
     }
+  }
+
+  /** Pauses in steps, so that the next poll follows soon after the backlog has ended. */
+  async #pauseDuringBacklog(window: ShardWindow): Promise<void> {
+    const { signal } = this.#controller;
+    // A window that lacks due rows reads its next page only when it learns that its rows are gone.
+    const pauseMsMax = window.end === null ? PAUSE_MS_MAX : PAUSE_STEP_MS;
+    for (
+      let ms = PAUSE_STEP_MS;
+      ms <= Math.min(pauseMsMax, this.#listener.pollPauseMs());
+      ms += PAUSE_STEP_MS
+    )
+      await pause(PAUSE_STEP_MS, signal);
+  }
+
+  /** Applies only the last change of each key, because many claims end within the reply in which they begin. */
+  #apply(window: ShardWindow, changes: readonly Change[]): void {
+    const latest = new Map<string, Change>();
+    for (const change of changes) if (!change.touched) latest.set(textOf(change.key), change);
+    latest.forEach((change, key) => {
+      if (change.deleted) window.delete(key);
+      else putRow(window, key, change);
+    });
   }
 
   async #start(): Promise<{ window: ShardWindow; position: Position }> {
@@ -153,7 +176,7 @@ export class ShardFeed {
       this.#scan(rangeOf(keys.claims, { gte: keys.claim(head[1]) }), Number.POSITIVE_INFINITY),
       this.#extend(window),
     ]);
-    for (const claim of claims) this.#put(window, claim);
+    for (const claim of claims) putRow(window, textOf(claim.key), claim);
     this.window = window;
     this.hasHead = head !== BEGINNING;
     this.#unswept = this.hasHead ? head : null;
@@ -184,8 +207,8 @@ export class ShardFeed {
   /** Reads the next due rows. */
   async #extend(window: ShardWindow): Promise<void> {
     const rows = await this.#scan(rangeOf(this.#keys.dues, { gte: window.end! }), PAGE_ROWS);
-    window.end = rows.length < PAGE_ROWS ? null : `${asBuffer(rows.at(-1)!.key).toString()}\0`;
-    for (const row of rows) this.#put(window, row);
+    window.end = rows.length < PAGE_ROWS ? null : `${textOf(rows.at(-1)!.key)}\0`;
+    for (const row of rows) putRow(window, textOf(row.key), row);
   }
 
   async #scan(range: Range, limit: number, signal = this.#controller.signal): Promise<ScanRow[]> {
@@ -194,9 +217,16 @@ export class ShardFeed {
     for await (const row of scanRows(this.#context, query)) rows.push(row);
     return rows;
   }
+}
 
-  #put(window: ShardWindow, stored: Pick<ScanRow, 'key' | 'version' | 'codec' | 'value'>): void {
-    const key = asBuffer(stored.key).toString();
-    window.put(key, stored.version, unpackRow(key, decodeOrBytes(stored.codec, stored.value)));
-  }
+function textOf(key: Uint8Array): string {
+  return asBuffer(key).toString();
+}
+
+function putRow(
+  window: ShardWindow,
+  key: string,
+  stored: Pick<ScanRow, 'version' | 'codec' | 'value'>,
+): void {
+  window.put(key, stored.version, unpackRow(key, decodeOrBytes(stored.codec, stored.value)));
 }
