@@ -46,6 +46,13 @@ const REPORT_MS_PER_REPLICA = 5;
  * batch writes two additional rows of metadata.
  */
 const STORE_FLUSH_INTERVAL_MS = 100;
+/**
+ * That interval is longer by this time while a partition has short-lived rows. A row that is deleted before its batch is
+ * written costs the store no value, and the condition of that deletion needs no read.
+ */
+const SHORT_LIVED_ROWS_DELAY_MS = 900;
+/** The entries that wait because of that delay may take this share of the replica's log cache. */
+const SHORT_LIVED_ROWS_CACHE_SHARE = 1 / 4;
 
 /** Connects one replica to its follower, leader, read and scrub components. */
 export class ReplicaDriver {
@@ -242,7 +249,7 @@ export class ReplicaDriver {
     const { now } = replica.host;
     replica.isReportDue = true;
     replica.logTime.read();
-    if (replica.usable && now >= this.#nextStoreFlushAt && replica.machine.flush())
+    if (replica.usable && this.#isStoreFlushDue(now) && replica.machine.flush())
       this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
     if (replica.machine.isWaiting) replica.markDirty();
     this.leadership?.tick(now);
@@ -252,6 +259,15 @@ export class ReplicaDriver {
     this.follower.tick();
     this.scrubs.tick();
     replica.hasReads &&= this.#hasPendingReads();
+  }
+
+  #isStoreFlushDue(now: number): boolean {
+    const overdueMs = now - this.#nextStoreFlushAt;
+    const { host, log, machine } = this.replica;
+    if (overdueMs < 0 || overdueMs >= SHORT_LIVED_ROWS_DELAY_MS || !machine.hasShortLivedRows)
+      return overdueMs >= 0;
+    const waitingBytes = log.memoryBytesBetween(machine.appliedIndex, log.lastIndex);
+    return waitingBytes >= host.logCacheBytes * SHORT_LIVED_ROWS_CACHE_SHARE;
   }
 
   #hasPendingReads(): boolean {

@@ -36,6 +36,7 @@ import {
   isSaltCommand,
   isSessionCommand,
   isTransactionCommand,
+  type KeyCommand,
   type RequestId,
 } from './entry.ts';
 import type { EntryReader } from './entry-reader.ts';
@@ -118,6 +119,13 @@ const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 const BYTES_PER_DEDUP_ENTRY = 1_024;
 const DEDUP_ENTRIES_BASE = 16;
 
+/** A partition counts as having short-lived rows for this much log time after a transaction has consumed one. */
+const SHORT_LIVED_ROWS_MS = 1_000;
+
+function isConditionalDelete(command: KeyCommand): boolean {
+  return command.kind === 'delete' && command.condition.kind !== 'none';
+}
+
 function resultName(client: string, sequence: number): string {
   return `${client}${sequence}`;
 }
@@ -165,6 +173,8 @@ export class Machine {
   readonly newExpiries: NewExpiries;
   /** The index of the last entry whose effects have been submitted to the store. */
   #submittedIndex: number;
+  /** The timestamp of the last `commit` entry with a conditional delete. */
+  #consumedAt = Number.NEGATIVE_INFINITY;
   #isWaiting = false;
   #closed = false;
   /** The index, epoch and timestamp of the last decided entry. Only the machine changes them. */
@@ -212,6 +222,11 @@ export class Machine {
    */
   get isWaiting(): boolean {
     return this.#isWaiting;
+  }
+
+  /** True if transactions have recently deleted keys under conditions, as the steps of a queue do with their rows. */
+  get hasShortLivedRows(): boolean {
+    return this.logTime - this.#consumedAt <= SHORT_LIVED_ROWS_MS;
   }
 
   /** The protocol version that a build must support to understand this state, and at least UNGATED_PROTOCOL. */
@@ -414,6 +429,8 @@ export class Machine {
 
   #applyNew(entry: Entry, requestId: RequestId): WriteResult {
     const { command } = entry;
+    if (command.kind === 'commit' && command.items.some(isConditionalDelete))
+      this.#consumedAt = entry.timestamp;
     const conditional = !isBlind(command);
     const apply = entry.checksExpiry === true ? applyCheckingExpiry : applyRequest;
     const values = this.#valuesFor(entry);
