@@ -42,7 +42,7 @@ const WITH_CLUSTER = ['test/{cluster,gateway}/**/*.test.ts'];
 const SMOKE = [
   'test/cluster/{smoke,*-manual}.test.ts',
   'test/cluster/{at-most-once,coalescing,many-keys,near-cache,scans-and-watches,salted-counters}.test.ts',
-  'test/cluster/{collections,queue-commands,transaction-arguments,transaction-mistakes}.test.ts',
+  'test/cluster/{coalesced-commits,collections,queue-commands,transaction-arguments,transaction-mistakes}.test.ts',
   'test/cluster/{keyv,level-failover,tracing}.test.ts',
   'test/cluster/{backup-status,certificates,doctor,metrics,routers,slow,zones}.test.ts',
   'test/gateway/{guards,keys,playground,ranges,transactions}.test.ts',

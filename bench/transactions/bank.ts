@@ -2,7 +2,7 @@
  * Offers the accounts of the transfer workload in Ringkeep and in etcd through one interface, so that the study
  * applies the same loads to both.
  */
-import { connect, type Keyspace, type RingkeepClient } from '#src/client/index.ts';
+import { connect, type Keyspace, type RingkeepClient, type TransactionOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { EtcdClient, hasValue, type KeyValue, parseEtcdUrl, put, range } from '#src/wire/etcd/index.ts';
 import { monotonicMs } from '../load/monotonic.ts';
@@ -34,14 +34,24 @@ function* chunksOf(keys: readonly string[], size: number): Generator<readonly st
   for (let at = 0; at < keys.length; at += size) yield keys.slice(at, at + size);
 }
 
+/** How a client reaches Ringkeep. `coalesced` is `routed`, with the option `coalesce` for transactions. */
+export type RingkeepMode = 'routed' | 'direct' | 'coalesced';
+
+/** Returns the SDK's `mode` for a mode of the study. */
+export function routingOf(mode: RingkeepMode): 'routed' | 'direct' {
+  return mode === 'direct' ? 'direct' : 'routed';
+}
+
 /** Accounts in a Ringkeep cluster. */
 export class RingkeepBank implements Bank {
   readonly #client: RingkeepClient;
   readonly #accounts: Keyspace<string>;
   readonly #others: Keyspace<string>;
+  readonly #options: TransactionOptions;
 
-  constructor(url: string, mode: 'routed' | 'direct') {
-    this.#client = connect(url, { mode, ack: 'quorum', requestTimeoutMs: TIMEOUT_MS });
+  constructor(url: string, mode: RingkeepMode) {
+    this.#options = { coalesce: mode === 'coalesced' };
+    this.#client = connect(url, { mode: routingOf(mode), ack: 'quorum', requestTimeoutMs: TIMEOUT_MS });
     this.#accounts = this.#client.keyspace('accounts', { codec: 'string' });
     this.#others = this.#client.keyspace('puts', { codec: 'string' });
   }
@@ -56,7 +66,7 @@ export class RingkeepBank implements Bank {
   }
 
   transfer(from: string, to: string, onCommit: () => void): Promise<void> {
-    return this.#accounts.transaction((tx) => transferIn(tx, from, to).then(onCommit));
+    return this.#accounts.transaction((tx) => transferIn(tx, from, to).then(onCommit), this.#options);
   }
 
   total(keys: readonly string[]): Promise<number> {

@@ -19,7 +19,7 @@ import { spawnCluster } from '../servers/cluster.ts';
 import { rotateForRound, runStudy, type SectionContext } from '../study/index.ts';
 import { describeTotal, OPENING_BALANCE } from '../workload/accounts.ts';
 import { keyName } from '../workload/records.ts';
-import { EtcdBank, RingkeepBank } from './bank.ts';
+import { EtcdBank, RingkeepBank, type RingkeepMode, routingOf } from './bank.ts';
 import {
   CONTENDED_ACCOUNTS,
   createParts,
@@ -40,14 +40,14 @@ interface Flags {
   readonly quick: boolean;
 }
 
-const SYSTEM_NAMES = ['routed', 'direct', 'etcd'] as const;
+const SYSTEM_NAMES = ['routed', 'direct', 'coalesced', 'etcd'] as const;
 const SHAPE = { nodes: 3, partitions: 12, replicationFactor: 3 };
 
 /** The functions that stop what the study has started. They are called in reverse order. */
 type Cleanups = (() => Promise<void>)[];
 
 async function openRingkeep(
-  modes: readonly ('routed' | 'direct')[],
+  modes: readonly RingkeepMode[],
   { directory, stopped }: SectionContext,
   cleanups: Cleanups,
 ): Promise<System[]> {
@@ -59,7 +59,7 @@ async function openRingkeep(
   await cluster.waitUntilHealthy();
   return modes.map((mode) => {
     const bank = new RingkeepBank(cluster.url, mode);
-    const other = connect(cluster.url, { mode });
+    const other = connect(cluster.url, { mode: routingOf(mode) });
     cleanups.push(
       () => bank.close(),
       () => other.close(),
@@ -76,7 +76,7 @@ async function openEtcd(context: SectionContext, cleanups: Cleanups): Promise<Sy
   return { name: 'etcd', bank, takeSnapshot: null };
 }
 
-/** Returns one system for each store, because Ringkeep's two modes share their accounts. */
+/** Returns one system for each store, because Ringkeep's modes share their accounts. */
 function onePerStore(systems: readonly System[]): System[] {
   return systems.filter(({ name }, at) => at === 0 || name === 'etcd');
 }

@@ -5,7 +5,7 @@
 import { partitionOf } from '#src/common/hash.ts';
 import type { Random } from '#src/common/random.ts';
 import type { Measurement, Table } from '../study/index.ts';
-import type { Bank } from './bank.ts';
+import type { Bank, RingkeepMode } from './bank.ts';
 import { measurePuts, measureSnapshots, measureTransfers, type Window } from './measure.ts';
 
 /** The names of the parts, in the order in which they run. */
@@ -17,7 +17,7 @@ export const CONTENDED_ACCOUNTS = 10;
 
 /** A store, and the way in which the study connects to it. */
 export interface System {
-  readonly name: 'routed' | 'direct' | 'etcd';
+  readonly name: RingkeepMode | 'etcd';
   readonly bank: Bank;
   /** Takes a snapshot through a client other than the bank's. Null for etcd. */
   readonly takeSnapshot: (() => Promise<{ close(): Promise<void> }>) | null;

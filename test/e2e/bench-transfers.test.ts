@@ -71,7 +71,7 @@ it('fails if the total changes during the run', async () => {
   expect(total!.after).toBeGreaterThan(total!.before);
 });
 
-it('bench:transactions compares transactions with puts in both modes, measures etcd, and leaves nothing behind', async () => {
+it('bench:transactions compares transactions with puts in all modes, measures etcd, and leaves nothing behind', async () => {
   requirePackages('etcd-server');
   const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -82,11 +82,12 @@ it('bench:transactions compares transactions with puts in both modes, measures e
   const { sections } = JSON.parse(readFileSync(join(folder, 'result.json'), 'utf8')) as Report;
   const compared = sections
     .flatMap(({ cases }) => cases)
-    .filter(({ baseline }) => /^put, (routed|direct)$/.test(baseline ?? ''));
+    .filter(({ baseline }) => /^put, (routed|direct|coalesced)$/.test(baseline ?? ''));
   expect(compared.map(({ name, samples }) => [name, samples.length])).toEqual(
     ['commit', 'transfer', 'delay by a snapshot'].flatMap((load) => [
       [`${load}, routed`, 1],
       [`${load}, direct`, 1],
+      [`${load}, coalesced`, 1],
     ]),
   );
   expect(stdout.match(/^transfer, etcd +\d/gm)).toHaveLength(2);

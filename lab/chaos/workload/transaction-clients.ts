@@ -3,6 +3,7 @@
  * have no recorder, because the history checker refuses keys that appear both in transactions and in other
  * operations.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { RingkeepClient, Transaction } from '#src/client/index.ts';
 import { type ErrorCode, RingkeepError } from '#src/common/errors.ts';
 import type { WorkloadHarness } from './harness.ts';
@@ -47,6 +48,9 @@ export const SNAPSHOT_PAUSE_MS = 2_000;
 /** The share of transactions that get a timeout of at most SHORT_TIMEOUT_MS, which often ends during the commit. */
 const SHORT_TIMEOUT_CHANCE = 0.1;
 const SHORT_TIMEOUT_MS = 40;
+/** The share of transactions with the option `coalesce`, and how long they wait for each other before the commit. */
+const COALESCE_CHANCE = 0.5;
+const GATHER_MS = 50;
 /** In a healthy cluster, every lock must end within this time. */
 const UNLOCK_TIMEOUT_MS = 20_000;
 const KEYS_IN_FLIGHT = 64;
@@ -66,6 +70,7 @@ export class TransactionClients {
   readonly #harness: WorkloadHarness;
   #clients: KeyspaceClient[] = [];
   #snapshotClients: RingkeepClient[] = [];
+  #gathering: Promise<void> | null = null;
 
   constructor(harness: WorkloadHarness) {
     this.#harness = harness;
@@ -98,13 +103,20 @@ export class TransactionClients {
       ? 1 + harness.options.random.integer(SHORT_TIMEOUT_MS)
       : harness.options.timeoutMs;
     let attempts = 0;
-    const attempt = (tx: Transaction): Promise<R> => {
+    const coalesce = !isReadOnly && !isShort && harness.chance(COALESCE_CHANCE);
+    const attempt = async (tx: Transaction): Promise<R> => {
       attempts += 1;
       if (attempts > 1) counts.conflicts += 1;
-      return body(tx);
+      const result = await body(tx);
+      if (coalesce && attempts === 1) await this.#gather();
+      return result;
     };
     try {
-      const result = await this.#clients[worker % 2]!.transaction(attempt, { ...options, timeoutMs });
+      const result = await this.#clients[worker % 2]!.transaction(attempt, {
+        ...options,
+        timeoutMs,
+        coalesce,
+      });
       if (attempts > 0) counts[isReadOnly ? 'readOnly' : 'committed'] += 1;
       return result;
     } catch (error) {
@@ -114,6 +126,14 @@ export class TransactionClients {
       if (outcome === 'unknown' && !isReadOnly) counts.unknown += 1;
       throw error;
     }
+  }
+
+  /** Resolves for all current callers in the same turn, so that their commits can be coalesced. */
+  #gather(): Promise<void> {
+    this.#gathering ??= sleep(GATHER_MS).then(() => {
+      this.#gathering = null;
+    });
+    return this.#gathering;
   }
 
   /** Takes a snapshot with a random client, passes it to `read`, and closes it. Rejects with RingkeepError. */

@@ -53,7 +53,7 @@ export interface OperationSpec<R = unknown> {
   watch: WatchOperation | null;
   /** The items of a batch or a transaction. Null for other operations. */
   batch: readonly BatchItem[] | null;
-  /** True if the batch is sent as a coalesced request of independent operations. */
+  /** True if the batch consists of independent operations, or the commit of independent transactions. */
   isCoalesced: boolean;
   /** The caller's idempotency key. Empty if there is none. */
   idempotencyKey: Uint8Array;

@@ -157,6 +157,7 @@ export const OPTION_NAMES = {
   increment: new Set([...FENCED, 'ttlMs']),
   touch: new Set([...WRITE, 'idempotencyKey', 'ifExists', 'ifVersion']),
   batch: new Set(FENCED),
+  transaction: new Set([...FENCED, 'coalesce']),
   write: new Set(WRITE),
   writeWithTtl: new Set([...WRITE, 'ttlMs']),
   lease: new Set([...CALL, 'ttlMs']),

@@ -13,6 +13,7 @@ export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
 export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
 export { Operation } from './operation.ts';
+export { copyError } from './retry-decision.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';
 export { isInsideFunction, noteCall, noteSideWrite, SideWrites, type WrittenKey } from './side-writes.ts';

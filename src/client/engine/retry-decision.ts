@@ -112,6 +112,9 @@ export function decideRetry(
     operation.retries.redirected = true;
     return RESEND;
   }
+  // The error may concern only one of the transactions of a coalesced commit, so they continue one by one.
+  if (operation.spec.isCoalesced && operation.spec.kind === 'transact' && !operation.maybeApplied)
+    return { kind: 'fail', error };
   operation.retries.redirected = false;
   return scheduleRetry(operation, error, context);
 }

@@ -16,17 +16,17 @@ export class CallDeadline {
   readonly #signal: CallOptions['signal'];
   readonly #session: CallOptions['session'];
   /** The time at which the call times out, in ms on the monotonic clock. */
-  readonly #deadline: number;
+  readonly endsAt: number;
 
   constructor({ signal, session }: CallOptions, timeoutMs: number) {
     this.#signal = signal;
     this.#session = session;
-    this.#deadline = performance.now() + timeoutMs;
+    this.endsAt = performance.now() + timeoutMs;
   }
 
   /** The time until the deadline in ms. It is negative once the deadline has passed. */
   get remainingMs(): number {
-    return this.#deadline - performance.now();
+    return this.endsAt - performance.now();
   }
 
   /** The options for the call's next operation, with the remaining time as `timeoutMs`. */
@@ -39,6 +39,11 @@ export class CallDeadline {
     return options;
   }
 
+  /** Returns true if another call has the same signal and the same session, so that one request can serve both. */
+  hasSameCaller(other: CallDeadline): boolean {
+    return this.#signal === other.#signal && this.#session === other.#session;
+  }
+
   /** Throws CANCELLED (`not_applied`) if the caller has aborted. */
   throwIfAborted(): void {
     if (this.#signal?.aborted) throw cancelled(this.#signal);
@@ -49,7 +54,7 @@ export class CallDeadline {
    * the pause. Rejects with CANCELLED (`not_applied`) if the caller aborts.
    */
   async pause(ms: number): Promise<boolean> {
-    if (performance.now() + ms >= this.#deadline) return false;
+    if (performance.now() + ms >= this.endsAt) return false;
     const signal = this.#signal;
     await new Promise<void>((resolve, reject) => {
       const end = (): void => {

@@ -13,6 +13,7 @@ import {
   type TransactionConflict,
   type TransactionItem,
   type TransactionRead,
+  type TransactOperation,
 } from '../../wire/protocol/index.ts';
 import {
   type CallOptions,
@@ -22,7 +23,9 @@ import {
   type TransactionalFields,
   throwUnexpectedReply,
 } from '../calls/index.ts';
+import type { ClusterInfo } from '../engine/index.ts';
 import type { CallDeadline, KeyspaceContext } from '../features/index.ts';
+import { CommitCoalescer } from './commit-coalescer.ts';
 
 /** The longest wait for a reservation. It exceeds the time for which a leader queues one. */
 const RESERVE_TIMEOUT_MS = 2_500;
@@ -31,6 +34,47 @@ const RESERVE_AGAIN_MS = 100;
 
 const asWireReceipt: ResultOf<Receipt> = (reply, operation) =>
   reply.receipt?.transaction ? reply.receipt : throwUnexpectedReply(reply, operation);
+
+function transactionSpec(
+  context: KeyspaceContext,
+  kind: OperationSpec['kind'],
+  fields: TransactionalFields,
+  options: CallOptions,
+): OperationSpec<Receipt> {
+  const spec = callSpec(context, kind, asWireReceipt, NO_BYTES, options);
+  spec.transactional = fields;
+  return spec;
+}
+
+function commitSpec(
+  context: KeyspaceContext,
+  transact: TransactOperation,
+  ack: AckName,
+  options: CallOptions,
+): OperationSpec<Receipt> {
+  const spec = transactionSpec(context, 'transact', { transact }, options);
+  const { keyspace, key } = transact.items[0]!;
+  spec.keyspace = keyspace;
+  spec.key = key;
+  spec.ack = ack;
+  spec.batch = transact.items;
+  return spec;
+}
+
+/** The coalescer of each client. */
+const coalescers = new WeakMap<ClusterInfo, CommitCoalescer>();
+
+function coalescerOf(context: KeyspaceContext): CommitCoalescer {
+  const coalescer =
+    coalescers.get(context.cluster) ??
+    new CommitCoalescer((transact, ack, options) => {
+      const spec = commitSpec(context, transact, ack, options);
+      spec.isCoalesced = true;
+      return context.runner.submit(spec);
+    });
+  coalescers.set(context.cluster, coalescer);
+  return coalescer;
+}
 
 /** The requests of all attempts of one transaction. */
 export class TransactionRequests {
@@ -47,16 +91,6 @@ export class TransactionRequests {
     this.#deadline = deadline;
   }
 
-  #spec(
-    kind: OperationSpec['kind'],
-    fields: TransactionalFields,
-    options: CallOptions,
-  ): OperationSpec<Receipt> {
-    const spec = callSpec(this.#context, kind, asWireReceipt, NO_BYTES, options);
-    spec.transactional = fields;
-    return spec;
-  }
-
   #byPartition(reads: readonly TransactionRead[]): Map<number, TransactionRead[]> {
     const groups = new Map<number, TransactionRead[]>();
     for (const read of reads) {
@@ -70,12 +104,7 @@ export class TransactionRequests {
   /** Commits, and invalidates the written keys in the client's near caches, whatever the outcome. */
   async commit(items: TransactionItem[], reads: TransactionRead[], ack: AckName): Promise<Receipt> {
     const transact = { items, reads, reservation: this.#reservation };
-    const { keyspace, key } = items[0]!;
-    const spec = this.#spec('transact', { transact }, this.#deadline.nextOptions);
-    spec.keyspace = keyspace;
-    spec.key = key;
-    spec.ack = ack;
-    spec.batch = items;
+    const spec = commitSpec(this.#context, transact, ack, this.#deadline.nextOptions);
     try {
       const receipt = await this.#context.runner.submit(spec);
       // A commit ends the reservation in every partition that takes part in it.
@@ -83,6 +112,20 @@ export class TransactionRequests {
         for (const partition of this.#byPartition([...reads, ...items.map(toRead)]).keys())
           this.#reserved.delete(partition);
       return receipt;
+    } finally {
+      for (const item of items) this.#context.invalidate(item.keyspace, item.key);
+    }
+  }
+
+  /** Commits like `commit`, in one request with other transactions. Resolves with null if `commit` must do it. */
+  async commitWithOthers(
+    items: TransactionItem[],
+    reads: TransactionRead[],
+    ack: AckName,
+  ): Promise<Receipt | null> {
+    const commit = { items, reads, ack, deadline: this.#deadline };
+    try {
+      return await coalescerOf(this.#context).commit(commit, this.#context.cluster.partitions);
     } finally {
       for (const item of items) this.#context.invalidate(item.keyspace, item.key);
     }
@@ -101,7 +144,7 @@ export class TransactionRequests {
   #sendValidate(partition: number, reads: TransactionRead[], options: CallOptions): Promise<Receipt> {
     this.#reserved.delete(partition);
     const validate = { partition, reads, reservation: this.#reservation };
-    return this.#context.runner.submit(this.#spec('validate', { validate }, options));
+    return this.#context.runner.submit(transactionSpec(this.#context, 'validate', { validate }, options));
   }
 
   /**
@@ -125,7 +168,7 @@ export class TransactionRequests {
       const keys = { reads: read.get(partition) ?? [], writes: written.get(partition) ?? [] };
       const reserve = { partition, reservation: this.#reservation, durationMs, ...keys };
       return this.#context.runner.submit(
-        this.#spec('reserve', { reserve }, { ...this.#deadline.nextOptions, timeoutMs }),
+        transactionSpec(this.#context, 'reserve', { reserve }, { ...this.#deadline.nextOptions, timeoutMs }),
       );
     };
     const partitions = [...new Set([...read.keys(), ...written.keys()])];

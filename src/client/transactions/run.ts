@@ -28,7 +28,7 @@ import {
   OPTION_NAMES,
   timeoutOf,
 } from '../calls/index.ts';
-import { SideWrites } from '../engine/index.ts';
+import { isInsideFunction, SideWrites } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { Attempt } from './attempt.ts';
 import { type CallIdentity, identifyFunction, Marker } from './marker.ts';
@@ -52,6 +52,12 @@ export interface TransactionOptions extends CallOptions {
    * and have any hash tag.
    */
   readonly ifFence?: Fence;
+  /**
+   * Lets the client commit this transaction in one request with others that have this option, which raises the
+   * rate of many concurrent transactions. They then share their id, and an outage of a partition that one of them
+   * uses can delay or fail all of them. Defaults to false.
+   */
+  readonly coalesce?: boolean | undefined;
 }
 
 /** How a transaction has ended without an error. */
@@ -91,6 +97,7 @@ class Run<R> {
   readonly #marker: Marker | null;
   readonly #fenceChecks: TransactionItem[];
   readonly #marginMs: number;
+  readonly #mayCoalesce: boolean;
   #lastConflict: TransactionConflict | null = null;
   #conflicts = 0;
 
@@ -100,14 +107,17 @@ class Run<R> {
     options: TransactionOptions,
     identity: CallIdentity | null,
   ) {
-    checkOptionNames('transaction', options, OPTION_NAMES.batch);
+    checkOptionNames('transaction', options, OPTION_NAMES.transaction);
     checkSignal(options.signal);
-    const { ack, ifFence: fence, idempotencyKey } = options;
+    const { ack, ifFence: fence, idempotencyKey, coalesce = false } = options;
+    if (typeof coalesce !== 'boolean') throw invalid('coalesce must be true or false');
     if (ack === 'leader')
       throw new RingkeepError('CONDITION_UNSUPPORTED', 'a transaction requires ack: quorum or ack: all');
     const timeoutMs = timeoutOf(context, options);
     this.#context = context;
     this.#body = body;
+    // The writes of a nested transaction must be attributed to the function that makes them (side-writes.ts).
+    this.#mayCoalesce = coalesce && !isInsideFunction(context.cluster);
     this.#ack = ackName(checkAck(ack, context.ack === 'leader' ? 'quorum' : context.ack));
     this.#marker =
       idempotencyKey === undefined
@@ -190,7 +200,13 @@ class Run<R> {
     if (items.length === 0)
       return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
     this.#checkTime();
-    const receipt = await this.#requests.commit(items, attempt.reads, this.#ack);
+    let receipt: Receipt | null = null;
+    // A transaction that has conflicted is likely to conflict again, which would refuse its whole group.
+    if (this.#mayCoalesce && this.#conflicts === 0) {
+      receipt = await this.#requests.commitWithOthers(items, attempt.reads, this.#ack);
+      if (receipt === null) this.#checkTime();
+    }
+    receipt ??= await this.#requests.commit(items, attempt.reads, this.#ack);
     const { conflict } = receipt.transaction!;
     const isFenced = receipt.items.slice(attempt.writes.size).some(({ conditionFailed }) => conditionFailed);
     return conflict ? { conflict } : { value, isRepeat: false, receipt, isFenced };

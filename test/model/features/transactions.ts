@@ -17,10 +17,12 @@ export function transactions({ history }: World): Feature {
           // A repeat with an idempotency key returns the stored result, whatever its function is. So each
           // transaction has its key to itself.
           const suffix = actor.id();
+          const coalesce = actor.chance(0.5);
           return call({
             send: ({ idempotencyKey, ...options }) =>
               actor.db.transaction(async (tx) => runs.push(await program(tx)), {
                 ...options,
+                coalesce,
                 ...(idempotencyKey && { idempotencyKey: `${idempotencyKey}:${suffix}` }),
               }),
             record: (run, began) => history.add('transaction', began, runs[run - 1]!),
@@ -38,8 +40,9 @@ export function transactions({ history }: World): Feature {
             ...request,
             keyspace: slot.space.keyspace,
           }));
+          const coalesce = actor.chance(0.5);
           return call({
-            send: (options) => actor.db.transact(requests, options),
+            send: (options) => actor.db.transact(requests, { ...options, coalesce }),
             record: (receipt, began) => history.add('transact', began, claimsOf(operations, receipt)),
             summarize: ({ applied }) => applied || undefined,
           });
