@@ -183,11 +183,14 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   write(message: Sent<Name>, onWritten: () => void): void {
     if (this.#grpcFallback !== null) return this.#grpcFallback.write(message, onWritten);
     this.#keepalive?.markSent();
+    let bytes: Buffer;
     try {
-      writeFrame(this.#socket, this.#writer, this.#method.requestSerialize(message), onWritten);
+      bytes = this.#method.requestSerialize(message);
     } catch (cause) {
-      this.#fail(unavailableError('the request could not be encoded or sent', cause));
+      return this.#fail(unavailableError('the request could not be encoded', cause));
     }
+    // This may call `onWritten`, whose errors must not be taken for those of the stream.
+    writeFrame(this.#socket, this.#writer, bytes, onWritten);
   }
 
   get recordWriter(): RecordWriter | null {

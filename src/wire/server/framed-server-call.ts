@@ -112,12 +112,15 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
 
   write(message: unknown, onWritten: () => void): void {
     this.#keepalive.markSent();
+    let bytes: Buffer;
     try {
-      writeFrame(this.#socket, this.#writer, this.#method.responseSerialize(message), onWritten);
+      bytes = this.#method.responseSerialize(message);
     } catch {
       // As with gRPC, a message that cannot be encoded ends only its own stream.
-      this.#socket.destroy();
+      return void this.#socket.destroy();
     }
+    // This may call `onWritten`, whose errors must not be taken for those of the stream.
+    writeFrame(this.#socket, this.#writer, bytes, onWritten);
   }
 
   writeRecords(frames: Buffer, onWritten: () => void): void {
