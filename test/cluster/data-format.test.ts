@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import {
   EXPIRY_PROTOCOL,
+  RENEWAL_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
   VALUE_LOG_PROTOCOL,
@@ -139,13 +140,16 @@ it('rises to 4 before the first file of the value log, and neither for small val
 });
 
 it.each([
-  [EXPIRY_PROTOCOL, 2],
-  [UNGATED_PROTOCOL, 1],
+  // From the gate RENEWAL_PROTOCOL on, the value log compresses these values.
+  { raised: 5, gate: RENEWAL_PROTOCOL, protocolMax: EXPIRY_PROTOCOL, lowered: 2 },
+  { raised: 5, gate: RENEWAL_PROTOCOL, protocolMax: UNGATED_PROTOCOL, lowered: 1 },
+  { raised: 4, gate: VALUE_LOG_PROTOCOL, protocolMax: EXPIRY_PROTOCOL, lowered: 2 },
+  { raised: 4, gate: VALUE_LOG_PROTOCOL, protocolMax: UNGATED_PROTOCOL, lowered: 1 },
 ])(
-  'falls from 5 on a node held at protocol %i only after its values have moved back',
-  async (protocolMax, lowered) => {
+  'falls from $raised on a node held at protocol $protocolMax only after its values have moved back',
+  async ({ raised, gate, protocolMax, lowered }) => {
     const site = new InProcessCluster();
-    await site.router('r1', { initialNodes: 1, replicationFactor: 1 });
+    await site.router('r1', { protocolMax: gate, initialNodes: 1, replicationFactor: 1 });
     await site.startNodes(['r1'], ['n1'], SHORT_LOG);
     const client = site.client('r1');
     const values = new Map(Array.from({ length: 40 }, (_, at) => [`key:${at}`, `${at},`.repeat(3_000)]));
@@ -177,7 +181,7 @@ it.each([
     };
     await restartHeld();
     await soon(() => expect([formatOf(site, 'n1'), valueFilesOf(site, 'n1')]).toEqual([lowered, []]));
-    expect(formatsAtRemoval).toEqual([5]);
+    expect(formatsAtRemoval).toEqual([raised]);
     await restartHeld();
     expect(await client.getMany(values.keys(), { timeoutMs: 60_000 })).toEqual([...values.values()]);
   },
