@@ -131,6 +131,7 @@ export const PATHS: readonly string[] = [
   'watch went on at another leader',
   'watch of a leader that a snapshot has filled',
   'router forwarded again',
+  'router handed a plain request over',
   'router heard goaway',
   'router held',
   'router passed an answer on',

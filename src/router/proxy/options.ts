@@ -10,6 +10,7 @@ import type { Log } from '../../common/log.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import type { Tracer } from '../../common/tracer.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
+import type { ForwardedRequest } from './forwarded-request.ts';
 import type { ProxyLatency } from './proxy-latency.ts';
 
 /** Limits on the requests and bytes that a router holds in memory. The defaults come from limits.ts. */
@@ -57,6 +58,8 @@ export interface ProxyOptions {
   readonly tracer?: Tracer | undefined;
   /** Measures the requests. The simulation omits it, because it reads the process's real clocks. */
   readonly latency?: ProxyLatency;
+  /** Called with the object that has replaced the slot of a plain request. Only the simulation sets it. */
+  readonly onHandOver?: (forward: ForwardedRequest) => void;
   readonly limits?: Partial<ProxyLimits>;
   /** The source of time, timers and randomness. Defaults to the system clock. */
   readonly clock?: Clock;

@@ -195,6 +195,7 @@ export class PlainPath implements PlainEvents {
     if (forward.sharedKey !== null) assert(!singleFlight.join(forward), 'a get that was sent does not wait');
     client.open.set(forward.clientRequestId, forward);
     pipeline.adopt(forward, sentAt);
+    this.#options.settings.onHandOver?.(forward);
     this.#release(slot);
   }
 

@@ -2,12 +2,11 @@
  * Checks how one router process handles the requests of its clients, from both sides of its proxy: every
  * incoming request, every send to a node, and every answer. The proxy's own statistics are compared with
  * these, and never trusted.
- * INVARIANT: it changes only `traceParent`, which identifies a request on both sides. A plain request has no such field,
- * so it is identified by its content.
+ * INVARIANT: it changes only `traceParent`, which identifies a request on both sides. A plain record has no such field. It
+ * is identified by its offset while it arrives, and gets the field as soon as the router converts it into an object.
  */
 import { ByteBuffer } from '../../../src/common/byte-buffer.ts';
-import { toLatin1 } from '../../../src/common/bytes.ts';
-import { PROGRESS_NOTICE_MS } from '../../../src/router/proxy/forwarded-request.ts';
+import { type ForwardedRequest, PROGRESS_NOTICE_MS } from '../../../src/router/proxy/forwarded-request.ts';
 import type {
   Connector,
   KeyValueHandler,
@@ -42,8 +41,8 @@ interface SharedSend extends Send {
 interface TrackedRequest {
   readonly name: string;
   readonly write: boolean;
-  /** For a request that arrived as a plain record: its `contentOf`. Otherwise empty. */
-  readonly content: string;
+  /** True if it has arrived as a plain record. */
+  readonly isPlain: boolean;
   readonly at: number;
   /** Gets of the same key and level have this in common. */
   readonly shareKey: string;
@@ -80,15 +79,22 @@ function shareKeyOf({ get, keyspace, key }: Request): string {
   return `${get?.level} ${keyspace} ${Buffer.from(key).toString('latin1')}`;
 }
 
-/** Returns the fields of a plain request that a router does not change. Only reads can have the same. */
-function contentOf({ operation, keyspace, key, gets, clientId, sequence, attempt }: Request): string {
-  const keys = (gets?.keys ?? [key]).map(toLatin1);
-  const writeId = READS.has(operation) ? [] : [toLatin1(clientId), sequence];
-  return JSON.stringify([operation, keyspace, keys, attempt, ...writeId]);
+/** A cursor over arriving records, which knows the name of each and gives it to those that are converted. */
+class NamedRequests extends PlainRequests {
+  /** By the offset of the record. */
+  readonly names = new Map<number, string>();
+
+  override toRequest(): Request {
+    return Object.assign(super.toRequest(), { traceParent: this.names.get(this.start)! });
+  }
 }
 
 const seenRequests = new PlainRequests();
 const seenReplies = new PlainReplies();
+
+function unanswered(node: string): Send {
+  return { node, nodeReply: null, repliedAt: Number.POSITIVE_INFINITY };
+}
 
 /** Whether a send can have had no effect. */
 function isNotApplied({ nodeReply }: Send): boolean {
@@ -100,6 +106,9 @@ export class RouterChecks {
   private readonly router: string;
   /** By mark. */
   private readonly tracked = new Map<string, TrackedRequest>();
+  /** The names of the requests that have been sent as plain records, by their node and their id there. */
+  private readonly slots = new Map<string, string>();
+  private readonly arriving = new NamedRequests();
   private marks = 0;
   private shared: SharedSend[] = [];
 
@@ -121,16 +130,21 @@ export class RouterChecks {
         const sink = proxy.onStream(peer, this.wrapReplyStream(connection, open));
         return {
           onRequests: (requests) => {
-            for (const request of requests) request.traceParent = this.track(open, peer.remote, request, '');
+            for (const request of requests)
+              request.traceParent = this.track(open, peer.remote, request, false);
             sink.onRequests(requests);
             afterRequests();
           },
-          onPlainRequests: (requests) => {
-            for (const request of seenRequests
-              .open(requests.bytes, requests.end, requests.limit)
-              .toRequests())
-              this.track(open, peer.remote, request, contentOf(request));
-            deliverPlainRequests(sink, requests);
+          onPlainRequests: ({ bytes, end, limit }) => {
+            const { arriving } = this;
+            seenRequests.open(bytes, end, limit);
+            while (seenRequests.next())
+              arriving.names.set(
+                seenRequests.start,
+                this.track(open, peer.remote, seenRequests.toRequest(), true),
+              );
+            deliverPlainRequests(sink, arriving.open(bytes, end, limit));
+            arriving.names.clear();
             afterRequests();
           },
           onCancels: (ids) => sink.onCancels(ids),
@@ -165,14 +179,18 @@ export class RouterChecks {
             return session.receivedBytes;
           },
           send: (request) => {
-            if (!session.send(request)) return false;
-            sent.set(request.id, this.send(node, request));
+            const name = request.traceParent;
+            // Without its mark, a request that was plain may reach the node as a record again.
+            if (!session.send(this.tracked.get(name)?.isPlain ? { ...request, traceParent: '' } : request))
+              return false;
+            const isShared = (request.sharedReads ?? 0) > 0;
+            sent.set(request.id, isShared ? this.sendShared(node, request) : this.send(node, name));
             return true;
           },
           sendPlain: (bytes, start, end) => {
             if (!session.sendPlain!(bytes, start, end)) return false;
-            const request = seenRequests.open(bytes, start, end).toRequests()[0]!;
-            sent.set(request.id, this.send(node, request));
+            const { id } = seenRequests.open(bytes, start, end).toRequests()[0]!;
+            sent.set(id, this.sendPlain(node, id, bytes, start));
             return true;
           },
           cancel: (id) => session.cancel(id),
@@ -233,7 +251,7 @@ export class RouterChecks {
   }
 
   /** Returns the request's name. */
-  private track(open: OpenRequests, client: string, request: Request, content: string): string {
+  private track(open: OpenRequests, client: string, request: Request, isPlain: boolean): string {
     this.marks += 1;
     const name = `${client}'s ${request.operation} ${this.marks}`;
     const deadline = this.world.now + request.timeLeftMs;
@@ -242,7 +260,7 @@ export class RouterChecks {
     const tracked: TrackedRequest = {
       name,
       write,
-      content,
+      isPlain,
       at: now,
       shareKey: shareKeyOf(request),
       timeLeftMs: request.timeLeftMs,
@@ -254,17 +272,28 @@ export class RouterChecks {
     return name;
   }
 
-  private send(node: string, request: Request): Send {
+  /** Checks the send of the record at `start`. A router sends a record only while it arrives, and from the same memory. */
+  private sendPlain(node: string, id: number, bytes: Buffer, start: number): Send {
+    const { arriving, router } = this;
+    const world: World = this.world;
+    const name = bytes === arriving.bytes ? arriving.names.get(start) : undefined;
+    world.check(name !== undefined, () => `${router} sends ${node} a plain request that is not arriving`);
+    this.slots.set(`${node} ${id}`, name);
+    return this.send(node, name);
+  }
+
+  /** Gives its name to the object that has replaced the slot of a plain request. */
+  readonly onHandOver = ({ node, request }: ForwardedRequest): void => {
+    request.traceParent = this.slots.get(`${node} ${request.id}`)!;
+    this.world.count('router handed a plain request over');
+  };
+
+  private send(node: string, name: string): Send {
     const { router } = this;
     const world: World = this.world;
-    const send = { node, nodeReply: null, repliedAt: Number.POSITIVE_INFINITY };
-    if ((request.sharedReads ?? 0) > 0) return this.sendShared(send, request);
-    const candidates = this.candidatesFor(request);
-    const tracked = candidates.find(({ sends }) => sends.every(isNotApplied)) ?? candidates[0];
-    world.check(
-      tracked !== undefined,
-      () => `${router} sends ${request.traceParent || contentOf(request)}, which has ended`,
-    );
+    const send = unanswered(node);
+    const tracked = this.tracked.get(name);
+    world.check(tracked !== undefined, () => `${router} sends ${name}, which has ended`);
     for (const earlier of tracked.sends) {
       world.check(
         !tracked.write || isNotApplied(earlier),
@@ -272,27 +301,17 @@ export class RouterChecks {
       );
     }
     if (tracked.sends.length > 0) world.count('router forwarded again');
-    for (const each of tracked.write ? [tracked] : candidates) each.sends.push(send);
+    tracked.sends.push(send);
     return send;
-  }
-
-  /** Returns the open requests for which the router may be sending this one. */
-  private candidatesFor(request: Request): TrackedRequest[] {
-    const named = this.tracked.get(request.traceParent);
-    if (named !== undefined) return [named];
-    const content = contentOf(request);
-    return request.traceParent === ''
-      ? [...this.tracked.values()].filter((each) => each.content === content)
-      : [];
   }
 
   /**
    * Checks a request that is sent for several gets. Some may have ended, but each must have arrived before it
    * was sent.
    */
-  private sendShared(send: Send, request: Request): Send {
+  private sendShared(node: string, request: Request): Send {
     const { now } = this.world;
-    const shared = Object.assign(send, { shareKey: shareKeyOf(request), sentAt: now });
+    const shared = { ...unanswered(node), shareKey: shareKeyOf(request), sentAt: now };
     this.shared = this.shared.filter(({ repliedAt, sentAt }) => repliedAt >= now && now - sentAt < SHARED_MS);
     this.shared.push(shared);
     this.world.count('router sent gets together');
@@ -339,11 +358,9 @@ export class RouterChecks {
     if (isRouterError) world.count(`router said ${failure.code} ${failure.outcome}`);
   }
 
-  private checkTime({ name, sends, deadline, write, content }: TrackedRequest): void {
+  private checkTime({ name, sends, deadline }: TrackedRequest): void {
     const world: World = this.world;
-    // A plain read also lists the sends of equal reads, so its own last send can be any of them.
-    const lastSends = content !== '' && !write ? sends : sends.slice(-1);
-    const graceMs = lastSends.some(({ repliedAt }) => repliedAt > deadline) ? GRACE_MS : 0;
+    const graceMs = (sends.at(-1)?.repliedAt ?? 0) > deadline ? GRACE_MS : 0;
     const lateMs = world.now - deadline;
     // Virtual time adds up with rounding errors.
     world.check(lateMs < graceMs + SWEEP_MS + 1, () => `${this.router} answers ${name} ${lateMs} ms late`);

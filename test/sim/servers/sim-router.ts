@@ -88,6 +88,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
       unavailable: () => this.controller.unavailable(),
       waitingFor: () => 'the cluster to be formed',
       log: silentLog,
+      onHandOver: checks.onHandOver,
       limits: { streamRequestsMax: this.inFlightMax, ...limits },
       clock,
     });
