@@ -74,6 +74,8 @@ export interface ClusterShape {
   readonly idempotencyMs: number;
   /** True if some clients run transactions and take snapshots. */
   readonly transactions?: boolean;
+  /** True if most calls are plain, and stay on the byte path unless a fault forces them off it. */
+  readonly plainLoad?: boolean;
 }
 
 /** Numbers that a test sets; the others are drawn from the seed. */
@@ -145,6 +147,14 @@ export function drawLease(world: World): Partial<ClusterShape> {
  */
 export function hasTransactions(seed: number): boolean {
   return seed > 500 && [1, 3, 5, 7].includes(seed % 17);
+}
+
+/**
+ * Returns true if a seed has a plain load by default: seven of thirteen seeds, unless they salt keys, because that
+ * gate keeps writes off the byte path.
+ */
+export function hasPlainLoad(world: World): boolean {
+  return world.seed % 13 < 7 && !hasSalting(world);
 }
 
 /** Draws the parts of the shape that transactions need: several partitions, and few plain clients. */
@@ -268,6 +278,7 @@ export class Cluster {
       reads: hasSalting(world) ? 0.93 : 0.35,
       hot: hasSalting(world) ? 0.6 : 0,
       linearizable: hasSalting(world) ? 0.8 : 0.4,
+      plain: shape.plainLoad ? 0.9 : 0,
       timeoutMs: 3_000,
       defaultAck: DEFAULT_ACKS[world.seed % DEFAULT_ACKS.length]!,
     };
@@ -278,7 +289,7 @@ export class Cluster {
     for (const node of this.nodes) peers.add(node);
     this.controllers = this.makeControllers(control);
     for (const controller of this.controllers) control.add(this.nodes, controller);
-    this.sessions = new SimSessions(this.network);
+    this.sessions = new SimSessions(this.network, shape.plainLoad);
     this.routers = this.makeRouters();
     this.salter = new Salter(world, this.nodes, this.workload);
     if (hasSalting(world)) watchCopies(this);
@@ -446,6 +457,7 @@ export class Cluster {
       // As in the product, well below the silence that counts as death.
       slowTickMs: Math.max(HEARTBEAT_MS, (SLOW_TICK_MS * this.floorMs) / SUSPECT_FLOOR_MS),
       clockRate: this.overrides.clockRate,
+      hasPlainLoad: shape.plainLoad === true,
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
       // Slow reads outlast a round among the voters, so that a read is confirmed before the data for a
       // decision is loaded.

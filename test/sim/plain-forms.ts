@@ -14,7 +14,7 @@ import { PlainReplies, writePlainReply } from '../../src/wire/protocol/plain-rep
 import { PlainRequests, writePlainRequest } from '../../src/wire/protocol/plain-requests.ts';
 import type { World } from './world.ts';
 
-/** The share of the eligible requests and replies that arrive as records. Each seed has one of these. */
+/** The share of the eligible requests and replies that arrive as records. Each seed without a plain load has one of these. */
 const PLAIN_SHARES = [0.5, 0.9, 1];
 /** Records begin at this offset, because those of a real frame do not begin at 0 either. */
 const RECORDS_AT = 4;
@@ -37,10 +37,10 @@ export class PlainForms {
   private readonly requests = new PlainRequests();
   private readonly replies = new PlainReplies();
 
-  constructor(world: World) {
+  constructor(world: World, hasPlainLoad: boolean) {
     this.world = world;
     this.random = createRandom(world.seed + 2 ** 40);
-    this.share = PLAIN_SHARES[this.random.integer(PLAIN_SHARES.length)]!;
+    this.share = hasPlainLoad ? 1 : PLAIN_SHARES[this.random.integer(PLAIN_SHARES.length)]!;
   }
 
   deliverRequests(sink: RequestSink, requests: Request[], protocol: number): void {

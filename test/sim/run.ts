@@ -20,6 +20,7 @@ import {
   drawLease,
   drawShape,
   drawTransactionShape,
+  hasPlainLoad,
   hasTransactions,
   isLeased,
 } from './cluster.ts';
@@ -96,6 +97,8 @@ export function simulate(seed: number, options: SimulationOptions = {}): Simulat
   const shape = {
     ...(leased && drawLease(world)),
     ...(transactions && drawTransactionShape(world)),
+    // A run that chooses its own faults tests particular paths, which need all kinds of calls.
+    ...(!transactions && options.faults === undefined && hasPlainLoad(world) && { plainLoad: true }),
     ...options.shape,
   };
   const cluster = new Cluster(world, drawShape(world, shape));

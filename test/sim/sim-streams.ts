@@ -81,9 +81,9 @@ export class SimSessions {
   readonly forms: PlainForms;
   private readonly servers = new Map<string, SessionServer>();
 
-  constructor(network: Network) {
+  constructor(network: Network, hasPlainLoad = false) {
     this.network = network;
-    this.forms = new PlainForms(network.world);
+    this.forms = new PlainForms(network.world, hasPlainLoad);
   }
 
   /** Adds a place that takes sessions. */

@@ -26,6 +26,8 @@ export interface Workload {
   readonly hot: number;
   /** Part of the reads that are linearizable. */
   readonly linearizable: number;
+  /** Part of the operations that are drawn as plain calls. Some of the others are plain by chance. */
+  readonly plain: number;
   /** Time of one operation, ms. */
   readonly timeoutMs: number;
   /** Clients with the production engine pad the values of their puts to this size. */
@@ -74,8 +76,29 @@ function nextRead(world: World, { linearizable }: Workload): Pick<OperationSpec,
   return { level: 'stale', maxStalenessMs: world.chance(0.5) ? Math.ceil(world.between(1, 500)) : 0 };
 }
 
+/** Part of the plain calls of a plain load that read. */
+const PLAIN_READS = 0.15;
+
+function drawsPlain(world: World, { plain }: Workload): boolean {
+  return plain > 0 && world.chance(plain);
+}
+
+/** Draws a linearizable get, or a put or delete without a condition. */
+function plainCall(
+  world: World,
+  keys: readonly string[],
+  read: boolean,
+  ack: OperationSpec['ack'],
+): OperationSpec {
+  const kind = read ? 'get' : world.chance(0.2) ? 'delete' : 'put';
+  const ttlMs = kind === 'put' && world.chance(0.2) ? nextTtl(world) : 0;
+  return { kind, key: world.pick(keys), ack, condition: null, ttlMs, ...SINGLE_KEY, ...DEFAULT_READ };
+}
+
 /** Draws the next operation of a client. */
 export function nextOperation(world: World, workload: Workload, checks: ClientChecks): OperationSpec {
+  if (drawsPlain(world, workload))
+    return plainCall(world, workload.keys, world.chance(PLAIN_READS), 'quorum');
   if (workload.saltedCounters.length > 0 && world.chance(0.25)) return nextCounterOperation(world, workload);
   if (world.chance(0.08)) return nextBatch(world, checks);
   const counter = world.chance(0.25);
@@ -108,18 +131,19 @@ const BURST_MAX = 6;
 /** Draws plain calls that are made at once, in one partition, so that they go as a run. A key may come twice. */
 export function nextBurst(world: World, workload: Workload): OperationSpec[] {
   const read = world.chance(workload.reads * 0.8);
-  const ack = read ? 'quorum' : world.pick(['quorum', 'quorum', 'quorum', 'leader', 'all'] as const);
+  const ack =
+    read || drawsPlain(world, workload)
+      ? 'quorum'
+      : world.pick(['quorum', 'quorum', 'quorum', 'leader', 'all'] as const);
   // A salted counter cuts the answer to a coalesced get short.
   const saltedCounters = workload.saltedCounters.filter((key) => !key.startsWith(MIXED_PREFIX));
   const all = read ? [...workload.keys, ...workload.counters, ...saltedCounters] : workload.keys;
   const homeOf = (key: string): number => partitionOf(Buffer.from(key), workload.partitions);
   const home = homeOf(world.pick(all));
   const keys = all.filter((key) => homeOf(key) === home);
-  return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, (): OperationSpec => {
-    const kind = read ? 'get' : world.chance(0.2) ? 'delete' : 'put';
-    const ttlMs = kind === 'put' && world.chance(0.2) ? nextTtl(world) : 0;
-    return { kind, key: world.pick(keys), ack, condition: null, ttlMs, ...SINGLE_KEY, ...DEFAULT_READ };
-  });
+  return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, () =>
+    plainCall(world, keys, read, ack),
+  );
 }
 
 /** Draws an operation on a counter that is salted and unsalted. */

@@ -35,8 +35,12 @@ import { describeMessage, type PeerLinks, type PeerPacket } from './peer-links.t
 import { buildRegister, type NodePlacement } from './register.ts';
 import { type DirectoryDeps, SimDirectory, WAL_DIRECTORY } from './sim-directory.ts';
 
-/** The share of the requests that reach the core as plain records, among those that can. */
-const PLAIN_SHARE = 0.8;
+/**
+ * The share of the eligible requests that reach the core as plain records, and the one in so many plain entries that a
+ * replica decodes anyway. A leader answers a decoded entry with an ordinary reply.
+ */
+const MIXED_FORMS = { plainShare: 0.8, decodesOneIn: 3 };
+const PLAIN_FORMS = { plainShare: 0.98, decodesOneIn: 16 };
 /** Ticks are up to so much late now and then, so that copies give way. */
 const LATE_MS_MAX = 100;
 /** How long a graceful stop waits for its checkpoint. */
@@ -57,6 +61,7 @@ export interface NodeDeps extends DirectoryDeps {
   readonly slowTickMs: number;
   /** Undefined: the node draws one. */
   readonly clockRate: number | undefined;
+  readonly hasPlainLoad: boolean;
   /** Ends a process together with all connections to it. */
   stopNode(node: SimNode): void;
 }
@@ -104,6 +109,7 @@ export class SimNode {
   private readonly lateness: Random;
   /** Chooses the form of each request. It is separate for the same reason. */
   private readonly forms: Random;
+  private readonly formShares: typeof MIXED_FORMS;
 
   constructor(id: string, place: NodePlacement, deps: NodeDeps) {
     const { world } = deps;
@@ -115,6 +121,7 @@ export class SimNode {
     this.tickMs = TICK_MS * world.between(0.7, 2);
     this.lateness = createRandom(world.seed * 1_000 + Buffer.from(id).reduce((sum, byte) => sum + byte));
     this.forms = createRandom(world.seed);
+    this.formShares = deps.hasPlainLoad ? PLAIN_FORMS : MIXED_FORMS;
     this.sessions = new NodeSessions(id, world, deps.clients);
     const later = (delayMs: number, run: () => void): void => this.later(delayMs, run);
     this.directory = new SimDirectory(id, deps, later);
@@ -251,7 +258,7 @@ export class SimNode {
   /** Passes a request to the core. If it can be a plain record, it usually is one, however it has traveled. */
   request(connection: number, request: Request): void {
     if (!this.sessions.has(connection)) return;
-    const isPlainWanted = this.protocol >= PLAIN_PROTOCOL && this.forms.next() < PLAIN_SHARE;
+    const isPlainWanted = this.protocol >= PLAIN_PROTOCOL && this.forms.next() < this.formShares.plainShare;
     this.dispatch((core) => {
       const sessionId = this.sessions.begin(connection, request);
       const clientId = request.clientId.length > 0 ? request.clientId : sessionId;
@@ -404,8 +411,8 @@ export class SimNode {
       boot: this.boot,
       run: this.directory.format!.runs.at(-1)!,
       random: () => world.random.next(),
-      skipsBytePath: () => paths.integer(3) === 0,
       cachedExpiriesMax: 8,
+      skipsBytePath: () => paths.integer(this.formShares.decodesOneIn) === 0,
     });
     const { store, topology } = this.directory;
     this.dispatch((core) => {
