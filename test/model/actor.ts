@@ -1,4 +1,5 @@
 /** A user of the cluster with its own random numbers, from which it draws keys, values and options. */
+import { createHash } from 'node:crypto';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { type Document, isBarrier, type Life, PLAIN_SPACES, type Slot, type Space, slotsOf } from './keys.ts';
@@ -68,10 +69,17 @@ export class Actor {
     return this.pick(['forever', 'forever', 'long', 'long', 'short'] as const);
   }
 
-  /** Returns a new value. Some are large enough for the value log, and a few fill a page of a watch. */
+  /** Returns filler for a value. Some is large enough for the value log, which compresses half of that, and some fills a page of a watch. */
+  #padding(id: string): string {
+    const large = this.between(2 * 1_024, 20 * 1_024);
+    const bytes = this.chance(0.005) ? 350_000 : this.pick([0, 0, 0, 0, 100, large]);
+    if (this.chance(0.5)) return ''.padEnd(bytes, id);
+    return createHash('shake128', { outputLength: bytes }).update(id).digest('base64').slice(0, bytes);
+  }
+
+  /** Returns a new value. */
   document({ key }: Pick<Slot, 'key'>): Document {
     const id = this.id();
-    const bytes = this.chance(0.005) ? 350_000 : this.pick([0, 0, 0, 0, 100, 2_000]);
     const email = this.chance(0.5) ? this.pick(EMAILS) : null;
     return {
       id,
@@ -79,7 +87,7 @@ export class Actor {
       email,
       city: this.pick(CITIES),
       tags: this.some(DOCUMENT_TAGS, 2),
-      padding: ''.padEnd(bytes, id),
+      padding: this.#padding(id),
     };
   }
 

@@ -108,7 +108,8 @@ class Run implements World {
   }
 
   async #each(hook: string, work: (feature: Feature) => Promise<void> | undefined): Promise<void> {
-    for (const [at, name] of Object.keys(FEATURES).entries())
+    const names = [...Object.keys(FEATURES).entries()];
+    for (const [at, name] of hook === 'start' ? names.reverse() : names)
       await this.#do(`${hook} of ${name}`, () => work(this.features[at]!));
   }
 

@@ -1,6 +1,7 @@
 /** The features of the model test. To add one, write a file like the others and list it here. */
 import type { Feature, World } from '../world.ts';
 import { archive } from './archive.ts';
+import { bytePath } from './byte-path.ts';
 import { closing } from './closing.ts';
 import { collections } from './collections.ts';
 import { copies } from './copies.ts';
@@ -8,6 +9,7 @@ import { faults } from './faults.ts';
 import { groups } from './groups.ts';
 import { idempotency } from './idempotency.ts';
 import { locks } from './locks.ts';
+import { profiles } from './profiles.ts';
 import { queues } from './queues.ts';
 import { reads } from './reads.ts';
 import { salts } from './salts.ts';
@@ -17,7 +19,10 @@ import { views } from './views.ts';
 import { watches } from './watches.ts';
 import { writes } from './writes.ts';
 
-/** Features finish in this order. Those that write in the background therefore precede those that read the final state. */
+/**
+ * Features finish in this order. Those that write in the background therefore precede those that read the final state.
+ * They start in the reverse order, so that `archive` sees all writes, and `bytePath` starts before any transaction.
+ */
 export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   queues,
   writes,
@@ -31,8 +36,10 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   views,
   watches,
   groups,
+  bytePath,
   archive,
   copies,
   faults,
+  profiles,
   storage,
 };
