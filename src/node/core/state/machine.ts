@@ -100,10 +100,10 @@ interface Batch {
 /**
  * A store batch is written without waiting for the next timer tick only if it has this many rows, or
  * `BATCH_BYTES_MIN` bytes of values. Each batch costs a round trip to the store's thread, and an extra row
- * that records the applied index.
+ * that records the applied index. One with large values also costs an fsync of the value log.
  */
 const BATCH_ROWS_MIN = 1_024;
-const BATCH_BYTES_MIN = 256 * 1024;
+const BATCH_BYTES_MIN = 1024 * 1024;
 /**
  * A batch of this size is submitted even while the store is still writing another. Its buffer would otherwise keep
  * doubling during a stall of the store. Rewritten values do not count, because `ValueBudget` limits them.
