@@ -31,6 +31,18 @@ export const PLAIN_WRITE_MUTANTS: readonly Mutant[] = [
     { in: 'WritePath.isUnhindered', read: 'isPaused', to: 'false' },
     HINDERED,
   ),
+  mutant(
+    'a plain write ignores locks and reservations',
+    ['G11'],
+    { in: 'Gates.passPlainWrites', returns: 'true' },
+    HINDERED,
+  ),
+  mutant(
+    'a plain write is missing from the recent writes',
+    ['G11'],
+    { in: 'ConcurrencyControl.onPlainAppended', first: 'return' },
+    'invalidates the reads of transactions without leaving the byte path',
+  ),
   mutant('a plain write ignores a full disk', ['G9'], { in: 'hasAmpleSpace', returns: 'true' }, HINDERED),
   mutant(
     'a plain write ignores the archiving of sessions',

@@ -1,10 +1,12 @@
 /** Sends the same writes to two clusters, as objects and as plain records, and compares everything that they cause. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
+import { toLatin1 } from '../../common/bytes.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { QUORUM_LOST_MS, SESSION_SEQUENCES_MAX, TTL_MS_MAX } from '../../common/limits.ts';
 import type { BatchItem, Request } from '../../wire/protocol/index.ts';
 import { WRITE_SLOTS } from './host/index.ts';
+import { userKey } from './state/index.ts';
 
 const NAMES = Array.from({ length: 20 }, (_, at) => `key${at}`);
 /** Keys of partition 0, which `a` leads, and one of partition 1. */
@@ -43,6 +45,17 @@ class Scene extends CoreBench {
     const id = this.put('a', { sequence: ++this.#sequence, ...(fields as Partial<Request>), ...more });
     this.ids.push(id);
     return id;
+  }
+
+  /** Reserves or locks a key of partition 0 for a transaction. */
+  lockOut(key: string, how: 'reserve' | 'prepare'): void {
+    const { leader, transactions } = this.a.driver.leadership!;
+    const read = { keyspace: '', key: Buffer.from(key), index: 0 };
+    const reserve = { partition: 0, reservation: 'r', durationMs: 500, reads: [], writes: [read] };
+    const reads = [toLatin1(userKey('', read.key))];
+    transactions.control.enable();
+    if (how === 'reserve') this.put('a', { operation: 'reserve', reserve, put: null });
+    else leader.append({ kind: 'prepare', id: '1.1.1', written: [1], items: [], reads, ranges: [] });
   }
 
   /** Returns all that must not depend on the form of the requests. */
@@ -119,7 +132,8 @@ describe('a plain write', () => {
     ['has promised its free space', ({ a }) => a.core.disk.onRoom(-1, 0), 'OVERLOADED'],
     ['is overloaded', ({ a }) => Object.assign(a.core, { overloaded: true }), 'OVERLOADED'],
     ['has lost its quorum', (scene) => scene.skipTime(QUORUM_LOST_MS + 100), 'NO_QUORUM'],
-    ['has an active gate', ({ a }) => a.driver.leadership!.transactions.control.trackWrites(), 'quorum'],
+    ['has a reservation', (scene) => scene.lockOut(B, 'reserve'), 'quorum'],
+    ['has a lock', (scene) => scene.lockOut(B, 'prepare'), 'quorum'],
     [
       'has lost the session through damage',
       ({ a: { replica } }) => replica.setMeta({ ...replica.meta, forgotAt: replica.log.lastTimestamp }),
@@ -131,6 +145,21 @@ describe('a plain write', () => {
       scene.write();
     };
     compare(script, [outcome], 0);
+  });
+
+  it('invalidates the reads of transactions without leaving the byte path', () => {
+    const script = (scene: Scene): void => {
+      const { control } = scene.a.driver.leadership!.transactions;
+      const index = scene.a.replica.machine.decidedIndex;
+      const isValid = (keyspace: string, key: string): boolean => {
+        const keys = new Map([[toLatin1(userKey(keyspace, Buffer.from(key))), index]]);
+        return control.checkReads({ keys, ranges: [] }) === null;
+      };
+      control.trackWrites();
+      scene.write(coalesced(put(A), remove(B)), { keyspace: 'shop' });
+      expect([isValid('shop', A), isValid('shop', B), isValid('', A)]).toEqual([false, false, true]);
+    };
+    compare(script, ['quorum'], 1);
   });
 
   it('is appended once if it is retried while undecided, in either form', () => {

@@ -1,5 +1,5 @@
 /**
- * Plain and other writes that meet on one key. A leader leaves the byte path for minutes after a transaction, so the run
+ * Plain and other writes that meet on one key. A leader leaves the byte path while a transaction holds a lock, so the run
  * also begins with a phase of such writes, before the features that use transactions start.
  */
 import type { Actor } from '../actor.ts';

@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../../common/errors.ts';
-import type { Receipt, Salts } from '../../../wire/protocol/index.ts';
+import type { PlainItems, Receipt, Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Ack, Command, RequestId, WriteResult } from '../state/index.ts';
 
@@ -43,6 +43,9 @@ export interface Gate {
   mayExpire(key: Uint8Array): boolean;
   /** Called for every entry that the leader appends. */
   onAppended(command: Command, index: number): void;
+  /** True while `admit` would pass every write. Plain writes then stay bytes, and only `onPlainAppended` sees them. */
+  readonly passesPlainWrites?: boolean;
+  onPlainAppended?(items: PlainItems, index: number): void;
   /** Returns the sub-counters that also accept increments of a key, or null if the key has none. */
   subCountersOf?(key: Uint8Array): Salts | null;
 }
@@ -63,10 +66,10 @@ export class Gates {
     this.#gates = gates;
   }
 
-  /** True if some gate is active. Writes must then pass `admit`, which needs them as objects. */
-  get isActive(): boolean {
-    for (const gate of this.#gates) if (gate.isActive) return true;
-    return false;
+  /** False if plain writes must pass `admit`, which needs them as objects. */
+  get passPlainWrites(): boolean {
+    for (const gate of this.#gates) if (gate.isActive && gate.passesPlainWrites !== true) return false;
+    return true;
   }
 
   get preventsQuiescence(): boolean {
@@ -90,6 +93,11 @@ export class Gates {
 
   onAppended(command: Command, index: number): void {
     for (const gate of this.#gates) if (gate.isActive) gate.onAppended(command, index);
+  }
+
+  onPlainAppended(items: PlainItems, index: number): void {
+    assert(this.passPlainWrites, 'a gate that guards keys admits every write');
+    for (const gate of this.#gates) if (gate.isActive) gate.onPlainAppended!(items, index);
   }
 
   subCountersOf(key: Uint8Array): Salts | null {

@@ -189,11 +189,10 @@ export class Leader {
     return index;
   }
 
-  /** Like `append`, for the current record of `request`: a plain write at the level `quorum`. No gate may be active. */
+  /** Like `append`, for the current record of `request`: a plain write at the level `quorum`. No gate may guard keys. */
   appendPlain(request: PlainRequests): number {
     const { replica } = this;
     assert(this.epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
-    assert(!this.gates.isActive, 'an active gate sees every entry');
     const { items } = request;
     const header = this.#plainHeader;
     header.epoch = this.epoch;
@@ -201,6 +200,7 @@ export class Leader {
     header.checksExpiry = items.hasExpiry && this.checksExpiry;
     const entry = replica.log.appendPlain(request, header);
     const index = replica.log.lastIndex;
+    this.gates.onPlainAppended(items, index);
     this.#host.diskLedger.onPlainAppended(entry.end - entry.start);
     if (items.deletes === items.count) this.#onRemovalAppended(index);
     replica.machine.prefetchPlain(entry);

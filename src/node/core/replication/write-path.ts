@@ -340,7 +340,7 @@ export class WritePath {
   /** True if nothing delays or refuses the new writes of clients that are in the dedup table. */
   get #isUnhindered(): boolean {
     const leader = this.#leader;
-    if (leader.isPaused || leader.gates.isActive || !leader.hasQuorumContact()) return false;
+    if (leader.isPaused || !leader.gates.passPlainWrites || !leader.hasQuorumContact()) return false;
     if (this.throttle !== null || this.#throttled.length > 0) return false;
     if (this.#host.overloaded || !this.#host.clock.isSettled() || !hasAmpleSpace(leader)) return false;
     return this.#replica.meta.lost === undefined && this.#archiver.passesKnownClients(this.#undecidedCount);

@@ -13,6 +13,7 @@ import {
   OVERLOADED_RETRY_AFTER_MS,
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../../common/limits.ts';
+import type { PlainItems } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Gate, Proposal } from '../replication/index.ts';
 import {
@@ -177,8 +178,7 @@ export class ConcurrencyControl implements Gate {
   admit(proposal: Proposal): Command | null {
     const { handle, command } = proposal;
     // The coordinator checks a commit itself, with `checkCommit`.
-    if (command.kind === 'commit' || this.locks.footprints.size + this.reservations.size === 0)
-      return command;
+    if (command.kind === 'commit' || this.passesPlainWrites) return command;
     const footprint = { writes: keyCommands(command).map(({ key }) => toLatin1(key)), reads: [], ranges: [] };
     const blocker = this.#findBlocker(footprint, footprint)?.blocker;
     if (!blocker) return command;
@@ -256,6 +256,18 @@ export class ConcurrencyControl implements Gate {
     );
     this.locks.onAppended(command, index);
     if (this.#recentWrites !== null) this.#list(this.#recentWrites, command, index);
+  }
+
+  get passesPlainWrites(): boolean {
+    return this.locks.footprints.size + this.reservations.size === 0;
+  }
+
+  onPlainAppended(items: PlainItems, index: number): void {
+    for (let at = 0; at < items.count; at++)
+      this.#recentWrites?.add(
+        items.bytes.toString('latin1', items.userKeyStart(at), items.keyEnd(at)),
+        index,
+      );
   }
 
   #changesLockedKey(command: Command): boolean {

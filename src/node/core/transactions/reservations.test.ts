@@ -70,7 +70,7 @@ describe('a reservation', () => {
     expect(bench.summary(write)).toBe('waiting');
     bench.advance(40);
     expect(bench.summary(write)).toBe('ok');
-    expect(bench.node('b').core.leadershipOf(1)!.leader.gates.isActive).toBe(false);
+    expect(bench.transactionsOf(1).control.isActive).toBe(false);
   });
 
   it('waits for an older one, and revokes a younger one', () => {
