@@ -14,7 +14,7 @@ import { copyError } from '../engine/index.ts';
 import { CoalescedCommit, type Commit, hasCausedRefusal, type Member, toMember } from './coalesced-commit.ts';
 
 /** While a group is in flight, later commits wait at most this long for it, so that they form a larger one. */
-const LINGER_MS_MAX = 10;
+const LINGER_MS_MAX = 50;
 /** A commit that has less time left is sent alone, because a refusal of its group could use that time up. */
 const REMAINING_MS_MIN = 500;
 /** A commit takes at most a quarter of a group's room. */
