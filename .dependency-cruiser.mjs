@@ -212,7 +212,7 @@ const OWNERS = [
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(backup/(targets/|restore/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|cli/|tools/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(backup/(targets/|restore/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|wire/dial/direct-writes|cli/|tools/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

@@ -39,6 +39,10 @@ export type Callback<T = void> = (error: DiskError | null, result?: T) => void;
 export interface DiskFile {
   /** Writes all of `chunks` one after the other at `offset`; a short write is an error (`ENOSPC` or `EIO`). */
   write(offset: number, chunks: readonly Uint8Array[], done: Callback): void;
+  /** Works like `write`, but returns true instead of calling `done` if the write has already succeeded. */
+  readonly writeAtOnce?:
+    | ((offset: number, chunks: readonly Uint8Array[], done: Callback) => boolean)
+    | undefined;
   /** fdatasync. After an error the file's unsynced contents are undefined: the caller must fail-stop. */
   sync(done: Callback): void;
   /** Reads up to `length` bytes at `offset`; fewer only at the end of the file. */

@@ -96,19 +96,27 @@ class NodeFile implements DiskFile {
   }
 
   write(offset: number, chunks: readonly Uint8Array[], done: Callback): void {
-    let left = 0;
-    for (const chunk of chunks) left += chunk.length;
-    if (left === 0) {
-      process.nextTick(done, null);
-      return;
-    }
+    if (this.writeAtOnce(offset, chunks, done)) process.nextTick(done, null);
+  }
+
+  writeAtOnce(offset: number, chunks: readonly Uint8Array[], done: Callback): boolean {
+    let bytes = 0;
+    for (const chunk of chunks) bytes += chunk.length;
+    if (bytes === 0) return true;
     const start = performance.now();
-    if (left <= SYNC_WRITE_BYTES_MAX && start >= this.#syncWritesResumeAt) {
-      process.nextTick(done, this.#writeSync(offset, chunks, left));
-      const end = performance.now();
-      if (end - start > SYNC_WRITE_SLOW_MS) this.#syncWritesResumeAt = end + SYNC_WRITE_PAUSE_MS;
-      return;
+    if (bytes > SYNC_WRITE_BYTES_MAX || start < this.#syncWritesResumeAt) {
+      this.#writeOnWorker(offset, chunks, bytes, done);
+      return false;
     }
+    const error = this.#writeSync(offset, chunks, bytes);
+    const end = performance.now();
+    if (end - start > SYNC_WRITE_SLOW_MS) this.#syncWritesResumeAt = end + SYNC_WRITE_PAUSE_MS;
+    if (error !== null) process.nextTick(done, error);
+    return error === null;
+  }
+
+  #writeOnWorker(offset: number, chunks: readonly Uint8Array[], bytes: number, done: Callback): void {
+    let left = bytes;
     const attempt = (at: number, rest: Uint8Array[]): void => {
       fs.writev(this.#descriptor, rest, at, (error, written) => {
         left -= error === null ? written : 0;
@@ -124,7 +132,11 @@ class NodeFile implements DiskFile {
   #writeSync(offset: number, chunks: readonly Uint8Array[], bytes: number): DiskError | null {
     try {
       for (let written = 0; written < bytes; ) {
-        const count = fs.writevSync(this.#descriptor, remainingChunks(chunks, written), offset + written);
+        const rest = written === 0 ? chunks : remainingChunks(chunks, written);
+        const count =
+          rest.length === 1
+            ? fs.writeSync(this.#descriptor, rest[0]!, 0, bytes - written, offset + written)
+            : fs.writevSync(this.#descriptor, rest, offset + written);
         if (count === 0) return nothingWritten(this.#path);
         written += count;
       }

@@ -38,7 +38,16 @@ export class SyncDelay {
   }
 
   #wrapFile(file: DiskFile): DiskFile {
-    return withMethods(file, { sync: (done) => this.#hold(() => file.sync(done)) });
+    // A proxy would be too slow for the calls that each fsync of the log makes.
+    return {
+      write: file.write.bind(file),
+      writeAtOnce: file.writeAtOnce?.bind(file),
+      sync: (done) => (this.#ms === 0 ? file.sync(done) : this.#hold(() => file.sync(done))),
+      read: file.read.bind(file),
+      truncateSync: file.truncateSync.bind(file),
+      sizeSync: file.sizeSync.bind(file),
+      closeSync: file.closeSync.bind(file),
+    };
   }
 
   #hold(start: () => void): void {

@@ -171,7 +171,7 @@ export class SegmentFiles {
         : [];
     this.#fileEnd = Math.max(this.#fileEnd, padding.length > 0 ? preallocatedEnd : end);
     this.writtenBytes += length + (padding[0]?.length ?? 0);
-    file.write(segment.bytes, [...chunks, ...padding], (writeError) => {
+    const onWritten: Callback = (writeError) => {
       if (writeError?.code === 'ENOSPC' && padding.length > 0) {
         // The disk may still have space for the records alone, so retry without preallocation.
         try {
@@ -190,7 +190,10 @@ export class SegmentFiles {
         if (syncError === null) segment.bytes += length;
         done(syncError, true);
       });
-    });
+    };
+    const padded = padding.length === 0 ? chunks : [...chunks, ...padding];
+    if (file.writeAtOnce === undefined) file.write(segment.bytes, padded, onWritten);
+    else if (file.writeAtOnce(segment.bytes, padded, onWritten)) onWritten(null);
   }
 
   /**

@@ -13,6 +13,7 @@ import { type Method, methods } from '../codecs/index.ts';
 import type { Inbound, Rpcs } from '../protocol/index.ts';
 import { parseAddress } from './address.ts';
 import { Channel } from './channel.ts';
+import { writeAtOnce } from './direct-writes.ts';
 import {
   encodeFrame,
   FrameReader,
@@ -23,7 +24,6 @@ import {
   type RecordWriter,
   type StreamName,
   sharedReadBuffer,
-  writeAtOnce,
   writeFrame,
 } from './frames.ts';
 import { socketLookup } from './host-lookup.ts';
@@ -132,7 +132,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   readonly #socket: Socket;
   readonly #reader: FrameReader;
   readonly #writer = {
-    write: (bytes: Buffer, onWritten: () => void) => this.#writeBytes(bytes, onWritten),
+    write: (bytes: Buffer, onWritten: () => void) => this.#writeBytes(bytes, bytes.length, onWritten),
   };
   /** The part of the server's preface (the fixed string that opens a framed connection) received so far. */
   #prefaceReceived = '';
@@ -197,15 +197,15 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
     return this.#grpcFallback === null ? this : null;
   }
 
-  writeRecords(frames: Buffer, onWritten: () => void): void {
+  writeRecords(frames: Buffer, length: number, onWritten: () => void): void {
     this.#keepalive?.markSent();
-    this.#writeBytes(frames, onWritten);
+    this.#writeBytes(frames, length, onWritten);
   }
 
-  #writeBytes(bytes: Buffer, onWritten: () => void): void {
-    const rest = writeAtOnce(this.#socket, bytes);
-    if (rest === null) onWritten();
-    else this.#socket.write(rest, onWritten);
+  #writeBytes(bytes: Buffer, length: number, onWritten: () => void): void {
+    const written = writeAtOnce(this.#socket, bytes, length);
+    if (written === length) onWritten();
+    else this.#socket.write(bytes.subarray(written, length), onWritten);
   }
 
   cork(): void {

@@ -18,7 +18,7 @@
  * frame larger than MESSAGE_BYTES_MAX is refused.
  */
 import type { Socket } from 'node:net';
-import { copyBytes, NO_BYTES } from '../../common/bytes.ts';
+import { copyBytes } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
@@ -39,8 +39,6 @@ export type StreamName = keyof typeof PREFACES;
 export const FRAME_HEADER_BYTES = 4;
 /** A copy of a longer message would not fit into Node's buffer pool, and costs more than a second buffer. */
 const COPIED_BYTES_MAX = 4_000;
-/** The kernel usually accepts a write of up to this size at once. */
-const IMMEDIATE_WRITE_BYTES_MAX = 8 * 1024;
 /** The header of a ping, as a signed integer. */
 const PING_HEADER = -1;
 const LENGTH_MASK = 0x7fff_ffff;
@@ -64,24 +62,11 @@ export function writeRecordsHeader(bytes: Buffer, at: number, length: number): v
 
 /** The sending side of a framed connection, as far as it differs from that of a gRPC call. */
 export interface RecordWriter {
-  /** Writes whole frames of records. Their memory must not change until `onWritten` is called. */
-  writeRecords(frames: Buffer, onWritten: () => void): void;
+  /** Writes the first `length` bytes, which are whole frames of records. They must not change until `onWritten` is called. */
+  writeRecords(frames: Buffer, length: number, onWritten: () => void): void;
   /** Holds back all writes until `uncork`, so that they leave in one system call. */
   cork(): void;
   uncork(): void;
-}
-
-/**
- * Tries to finish a small write without a callback, for which Node.js would schedule a tick that costs about as much as
- * the rest of the write. Returns null if the kernel has accepted all bytes. Otherwise it returns those that the caller
- * has yet to write with a callback, which may be none.
- */
-export function writeAtOnce(socket: Socket, bytes: Buffer): Uint8Array | null {
-  // A TLS socket never finishes a write at once.
-  const isDeferred = socket.writableLength > 0 || socket.writableCorked > 0 || 'encrypted' in socket;
-  if (isDeferred || bytes.length > IMMEDIATE_WRITE_BYTES_MAX) return bytes;
-  socket.write(bytes);
-  return socket.writableLength === 0 ? null : NO_BYTES;
 }
 
 /**

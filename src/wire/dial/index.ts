@@ -11,6 +11,7 @@ export { FAILURE_TRAILER } from './channel.ts';
 export { CloseAwareCredentials } from './close-aware-credentials.ts';
 export { createConnector, grpcConnector } from './connections.ts';
 export { type Credentials, checkListen } from './credentials.ts';
+export { writeAtOnce } from './direct-writes.ts';
 export {
   encodeFrame,
   FrameReader,
@@ -20,13 +21,12 @@ export {
   type RecordWriter,
   type StreamName,
   sharedReadBuffer,
-  writeAtOnce,
   writeFrame,
 } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
 export { KEEPALIVE_MS, RECONNECT_MS_MAX, SERVER_KEEPALIVE_MS } from './intervals.ts';
 export { Outage } from './outage.ts';
-export { MESSAGE_BYTES_TARGET, Outbox, type OutboxOptions } from './outbox.ts';
+export { MESSAGE_BYTES_TARGET, Outbox, type OutboxOptions, sendAfter } from './outbox.ts';
 export { connectFailure, presentedIdentity } from './port-probes.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
 export { RECORD_FRAME_BYTES_TARGET } from './record-run.ts';

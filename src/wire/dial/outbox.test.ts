@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Outbox, type OutboxOptions } from './outbox.ts';
+import { Outbox, type OutboxOptions, sendAfter } from './outbox.ts';
 
 interface Sent {
   items: number[];
@@ -31,6 +31,21 @@ describe('Outbox', () => {
     expect(sent).toHaveLength(0);
     await turn();
     expect(sent.map((message) => message.items)).toEqual([[1, 2, 3]]);
+  });
+
+  it('sends the items that are pushed within `sendAfter` when it ends, even by an exception', async () => {
+    const [one, other] = [harness(), harness()];
+    const produce = (): void => {
+      for (const item of [1, 2]) one.outbox.push(item);
+      other.outbox.push(3);
+      expect(one.sent).toEqual([]);
+      throw new Error('stopped');
+    };
+    expect(() => sendAfter(produce, null)).toThrow('stopped');
+    expect([...one.sent, ...other.sent].map(({ items }) => items)).toEqual([[1, 2], [3]]);
+    one.outbox.push(4);
+    await turn();
+    expect(one.sent.map(({ items }) => items)).toEqual([[1, 2], [4]]);
   });
 
   it.each([

@@ -71,6 +71,25 @@ function runDueFlushes(): void {
   for (const flush of flushes) flush();
 }
 
+/** The flushes that wait for the end of `sendAfter`. Null outside of it. */
+let gatheredFlushes: (() => void)[] | null = null;
+
+/**
+ * Calls `produce`, and then sends what it has pushed into any outbox. That spares the tick that would otherwise follow the
+ * current callback, and lets the caller send before it does other work.
+ */
+export function sendAfter<Argument>(produce: (argument: Argument) => void, argument: Argument): void {
+  const outer = gatheredFlushes;
+  const flushes: (() => void)[] = [];
+  gatheredFlushes = flushes;
+  try {
+    produce(argument);
+  } finally {
+    gatheredFlushes = outer;
+    for (const flush of flushes) flush();
+  }
+}
+
 /** Queues items up to a byte limit, and writes them in as few messages as possible. */
 export class Outbox<T> {
   /** The transport for plain records. Its owner sets it once the handshake has shown that the peer accepts them. */
@@ -142,7 +161,7 @@ export class Outbox<T> {
     this.#lastRun = null;
   }
 
-  get #hasQueued(): boolean {
+  #hasQueued(): boolean {
     return this.#items.length > 0 || this.#lastRun !== null;
   }
 
@@ -168,7 +187,7 @@ export class Outbox<T> {
    */
   flushAll(): void {
     this.#held = false;
-    while (this.#hasQueued) this.#sendOne();
+    while (this.#hasQueued()) this.#sendOne();
   }
 
   /** Discards all queued items and refuses later pushes. */
@@ -191,7 +210,8 @@ export class Outbox<T> {
   #schedule(): void {
     if (this.#scheduled || this.#held || this.#inTransport >= IN_TRANSPORT_MAX) return;
     this.#scheduled = true;
-    if (this.#options.waitsForTurn === true) flushAfterTurn(this.#runScheduled);
+    if (gatheredFlushes !== null) gatheredFlushes.push(this.#runScheduled);
+    else if (this.#options.waitsForTurn === true) flushAfterTurn(this.#runScheduled);
     else process.nextTick(this.#runScheduled);
   }
 
@@ -204,7 +224,7 @@ export class Outbox<T> {
     // Guards against reentry, because a transport may call `onWritten` from inside `write`.
     if (this.#flushing) return;
     this.#flushing = true;
-    while (!this.#held && this.#hasQueued && this.#inTransport < IN_TRANSPORT_MAX) this.#sendOne();
+    while (!this.#held && this.#hasQueued() && this.#inTransport < IN_TRANSPORT_MAX) this.#sendOne();
     this.#flushing = false;
   }
 
@@ -214,7 +234,7 @@ export class Outbox<T> {
     this.#lastRun = null;
     this.#sentRun = run;
     this.#inTransport += 1;
-    this.recordWriter!.writeRecords(run.frames(), this.#onRunWritten);
+    run.writeTo(this.recordWriter!, this.#onRunWritten);
   }
 
   readonly #onRunWritten = (): void => {
@@ -266,7 +286,7 @@ export class Outbox<T> {
       const first = items[start];
       if (!isRun(first)) while (end < items.length && !isRun(items[end])) end += 1;
       const onPartWritten = end === items.length ? onLastWritten : ignore;
-      if (isRun(first)) writer.writeRecords(first.frames(), onPartWritten);
+      if (isRun(first)) first.writeTo(writer, onPartWritten);
       else this.#options.write(items.slice(start, end) as T[], onPartWritten);
     }
     writer.uncork();

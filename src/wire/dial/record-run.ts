@@ -4,7 +4,7 @@
  * INVARIANT: memory returns to the pool only after the socket has finished with it.
  */
 import { copyBytes } from '../../common/bytes.ts';
-import { FRAME_HEADER_BYTES, writeRecordsHeader } from './frames.ts';
+import { FRAME_HEADER_BYTES, type RecordWriter, writeRecordsHeader } from './frames.ts';
 
 /** A run does not grow beyond this size. A larger record gets a run, and memory, of its own. */
 const RUN_BYTES_MAX = 64 * 1024;
@@ -68,9 +68,9 @@ export class RecordRun {
     writeRecordsHeader(this.#buffer, this.#frameAt, this.#length - this.#frameAt - FRAME_HEADER_BYTES);
   }
 
-  /** Returns the frames, which are valid until `release`. */
-  frames(): Buffer {
-    return this.#buffer.subarray(0, this.#length);
+  /** Passes the frames to a transport, which may use them until `release`. */
+  writeTo(writer: Pick<RecordWriter, 'writeRecords'>, onWritten: () => void): void {
+    writer.writeRecords(this.#buffer, this.#length, onWritten);
   }
 
   /** Returns the memory to the pool. Call it at most once, and do not use the run afterwards. */

@@ -112,7 +112,12 @@ it('writes and reads the golden frames of protocol 8', () => {
   const frameOf = (records: Buffer): string => {
     const run = new RecordRun(records.length);
     run.add(records, 0, records.length);
-    return run.frames().toString('hex');
+    let hex = '';
+    const writeRecords = (frames: Buffer, length: number): void => {
+      hex = frames.toString('hex', 0, length);
+    };
+    run.writeTo({ writeRecords }, () => {});
+    return hex;
   };
   const written = { requests: frameOf(recordsOf(requests)), replies: frameOf(recordsOf(replies)) };
   const golden = JSON.parse(

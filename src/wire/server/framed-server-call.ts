@@ -68,12 +68,12 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
       if (this.#isPaused) this.#keepalive.markReceived();
     });
     const onRecords = (bytes: Buffer, start: number, end: number): void => {
-      if (!this.#isHolding) return this.#emitRecords(bytes, start, end);
+      if (!this.#isHolding()) return this.#emitRecords(bytes, start, end);
       this.#heldFrames.push({ bytes: Buffer.from(bytes.subarray(start, end)), hasRecords: true });
     };
     this.#reader = new FrameReader(
       (bytes) => {
-        if (this.#isHolding) this.#heldFrames.push({ bytes, hasRecords: false });
+        if (this.#isHolding()) this.#heldFrames.push({ bytes, hasRecords: false });
         else this.#decode(bytes);
       },
       () => this.#keepalive.ping(),
@@ -102,7 +102,7 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
     return !wasPaused;
   };
 
-  get #isHolding(): boolean {
+  #isHolding(): boolean {
     return this.#isPaused || this.#heldFrames.length > 0;
   }
 
@@ -123,9 +123,9 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
     writeFrame(this.#socket, this.#writer, bytes, onWritten);
   }
 
-  writeRecords(frames: Buffer, onWritten: () => void): void {
+  writeRecords(frames: Buffer, length: number, onWritten: () => void): void {
     this.#keepalive.markSent();
-    this.#writer.write(frames, onWritten);
+    this.#writer.write(frames, onWritten, length);
   }
 
   cork(): void {

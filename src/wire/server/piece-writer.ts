@@ -22,10 +22,10 @@ export class PieceWriter {
     this.#onProgress = onProgress;
   }
 
-  /** Writes the bytes after all earlier ones. Calls `onWritten` when they are written or the socket fails. */
-  write(bytes: Buffer, onWritten: () => void): void {
-    const rest = this.#deferred === null ? writeAtOnce(this.#socket, bytes) : bytes;
-    if (rest !== null) return this.#writeLater(rest, onWritten);
+  /** Writes the first `length` bytes after all earlier ones. Calls `onWritten` when they are written or the socket fails. */
+  write(bytes: Buffer, onWritten: () => void, length = bytes.length): void {
+    const written = this.#deferred === null ? writeAtOnce(this.#socket, bytes, length) : 0;
+    if (written < length) return this.#writeLater(bytes.subarray(written, length), onWritten);
     this.#onProgress();
     onWritten();
   }
