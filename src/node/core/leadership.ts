@@ -78,6 +78,15 @@ export class Leadership implements LeaderContext {
     );
   }
 
+  /**
+   * True if an fsync or a follower's acknowledgement gives `ReplicaDriver.flush` nothing to do, unless it commits entries.
+   * Of the three that each write causes with three voters, only one does.
+   */
+  get waitsOnlyForCommits(): boolean {
+    const { serving, isPaused, hasLearners, replica } = this.leader;
+    return serving && !isPaused && !hasLearners && !replica.hasReads && !this.transactions.mayFlush;
+  }
+
   /** Runs the periodic work of every leader component, such as sending heartbeats and enforcing deadlines. */
   tick(now: number): void {
     this.leader.tick();

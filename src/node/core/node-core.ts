@@ -402,6 +402,12 @@ export class NodeCore implements Host {
 
   // ---------------------------------------------------------------- queries from the shell
 
+  /** False if `takeEffects` need not be called, because it would do nothing. */
+  get mayHaveEffects(): boolean {
+    if (this.#dirty.size > 0 || this.#localMessages.length > 0 || this.condition.hasTicked) return true;
+    return !this.#effects.isEmpty || !this.#clusterSnapshots.isIdle;
+  }
+
   /**
    * Does the pending work of all replicas that have some, and returns the effects that have accumulated since
    * the last call. They are valid until the next call.

@@ -53,6 +53,8 @@ const STORE_FLUSH_INTERVAL_MS = 100;
 const SHORT_LIVED_ROWS_DELAY_MS = 900;
 /** The entries that wait because of that delay may take this share of the replica's log cache. */
 const SHORT_LIVED_ROWS_CACHE_SHARE = 1 / 4;
+/** A follower decides at once when its committed entries take this much memory (`ReplicaLog.memoryBytesBetween`). */
+const DEFERRED_BYTES_MAX = 32 * 1024;
 
 /** Connects one replica to its follower, leader, read and scrub components. */
 export class ReplicaDriver {
@@ -78,6 +80,8 @@ export class ReplicaDriver {
   /** The number of times that the latest report to the controller has been repeated unchanged. */
   #repeats = 0;
   #nextStoreFlushAt = 0;
+  /** True if the last `flush` has left the committed entries to the next tick or read. */
+  #hasDeferred = false;
 
   constructor(host: Host, start: ReplicaInit, shared: NodeResources) {
     const replica = new Replica(host, start, {
@@ -157,6 +161,10 @@ export class ReplicaDriver {
 
   /** Serves a validated get at a read level that does not require the leader. */
   read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
+    this.#decideDeferred();
+    // Deciding may have found damage.
+    if (!this.replica.usable)
+      return this.replica.redirect(handle, 'UNAVAILABLE', 'this replica is no longer available');
     if (get.level === 'READ_STALE') this.follower.onStaleRead();
     if (get.level === 'READ_QUORUM') this.#quorumReads.read(handle, key);
     else this.#localReads.read(handle, key, get);
@@ -169,8 +177,9 @@ export class ReplicaDriver {
     const { epoch } = message;
     const epochLeadership = leadership?.leader.epoch === epoch ? leadership : null;
     if (message.body === 'appendReply') {
-      if (epochLeadership?.leader.onAppendReply(message.from, message.appendReply!))
-        epochLeadership.writes.acknowledgeFsynced(node);
+      if (!epochLeadership?.leader.onAppendReply(message.from, message.appendReply!)) return;
+      epochLeadership.writes.acknowledgeFsynced(node);
+      if (!epochLeadership.waitsOnlyForCommits) replica.markDirty();
       return;
     }
     const { currentLeader } = replica;
@@ -193,7 +202,9 @@ export class ReplicaDriver {
       case 'scrub':
         return this.scrubs.onMessage(from.id, epoch, message.scrub!);
       case 'probe':
-        return this.#quorumReads.onProbe(from, message.probe!);
+        this.#decideDeferred();
+        if (replica.usable) this.#quorumReads.onProbe(from, message.probe!);
+        return;
       case 'probeReply':
         return this.#quorumReads.onReply(from.id, epoch, message.probeReply!);
       case 'transactionRequest':
@@ -231,6 +242,7 @@ export class ReplicaDriver {
     this.replica.onDurable();
     this.leadership?.leader.advanceCommit();
     this.leadership?.writes.acknowledgeFsynced();
+    if (!this.leadership?.waitsOnlyForCommits) this.replica.markDirty();
   }
 
   /**
@@ -249,6 +261,7 @@ export class ReplicaDriver {
     const { now } = replica.host;
     replica.isReportDue = true;
     replica.logTime.read();
+    this.#decideDeferred();
     if (replica.usable && this.#isStoreFlushDue(now) && replica.machine.flush())
       this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
     if (replica.machine.isWaiting) replica.markDirty();
@@ -289,7 +302,8 @@ export class ReplicaDriver {
     // A replica that follows a leader of its promised epoch cannot lead in that epoch.
     if (this.leadership === null && replica.currentLeader === null) this.#tryLead();
     const { decidedIndex } = replica.machine;
-    replica.decide();
+    this.#hasDeferred = this.#mayDefer();
+    if (!this.#hasDeferred) replica.decide();
     if (replica.hasReads) this.#serveReads();
     this.leadership?.transactions.flush();
     this.leadership?.leader.flush();
@@ -299,6 +313,23 @@ export class ReplicaDriver {
     }
     follower.flush();
     if (replica.hasReads) this.#gets.flush();
+  }
+
+  /**
+   * True for a follower in a stream of writes, for whose decisions nothing waits. Deciding the entries of all such
+   * replicas in one tick costs much less than deciding one or two in each turn, with cold CPU caches.
+   */
+  #mayDefer(): boolean {
+    const { log, machine, currentLeader, hasReads } = this.replica;
+    if (currentLeader === null || hasReads || machine.isWaiting || log.commitIndex === log.lastIndex)
+      return false;
+    return log.memoryBytesBetween(machine.decidedIndex, log.commitIndex) < DEFERRED_BYTES_MAX;
+  }
+
+  #decideDeferred(): void {
+    if (!this.#hasDeferred) return;
+    this.#hasDeferred = false;
+    if (this.replica.usable) this.replica.decide();
   }
 
   #serveReads(): void {

@@ -11,6 +11,7 @@ import { assert, FailStop } from '../../common/errors.ts';
 import { Ticker } from '../../common/slow-tick.ts';
 import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
+import { sendAfter } from '../../wire/dial/index.ts';
 import type {
   EndSink,
   Peer,
@@ -117,9 +118,14 @@ export class CoreRunner {
     } catch (error) {
       return this.fail(error);
     }
-    if (this.#scheduled) return;
+    if (this.#scheduled || !this.#needsFlush()) return;
     this.#scheduled = true;
     setImmediate(this.#flushEffects);
+  }
+
+  #needsFlush(): boolean {
+    const { core } = this;
+    return core.mayHaveEffects || core.diskLedger.isCheckDue || this.#ticker?.isQuiescent === true;
   }
 
   /**
@@ -281,14 +287,13 @@ export class CoreRunner {
   #perform(effects: Effects): void {
     const wal = this.#wal;
     const outputs = this.#outputs;
+    const hasAppends = wal !== null && effects.wal.length > 0;
+    if (hasAppends) this.#append(wal, effects.wal);
+    // Messages leave before the WAL's system calls, so that the followers' fsyncs overlap with the local one.
+    if (effects.peers.length + effects.replies.length + effects.receipts.length > 0)
+      sendAfter(this.#send, effects);
+    if (hasAppends) wal.flush();
     if (wal !== null) {
-      let lsn = 0;
-      for (const record of effects.wal) {
-        outputs.beforeAppend(record);
-        lsn = wal.append(record);
-      }
-      assert(lsn === 0 || lsn === this.core.appendedLsn, 'the WAL and the core agree on the last LSN');
-      if (lsn > 0) wal.flush();
       for (const { partition, from, countMax, bytesMax, done } of effects.walReads) {
         wal.read(partition, from, countMax, bytesMax, (error, result) => this.run(() => done(error, result)));
       }
@@ -296,20 +301,28 @@ export class CoreRunner {
         wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes, effects.walFloors.wanted);
     }
     for (const effect of effects.store) this.#performStore(effect);
-    this.#sendPeers(effects.peers);
     const { sealReplies, reports } = effects;
     if (sealReplies.length > 0 || reports.length > 0) outputs.sendController({ sealReplies, reports });
-    if (effects.replies.length + effects.receipts.length > 0)
-      this.#replySender.send(effects, performance.now());
     for (const event of effects.events) outputs.event(event);
     if (effects.topologyChanged !== null) outputs.topologyChanged(effects.topologyChanged);
   }
 
-  #sendPeers(peers: Effects['peers']): void {
-    if (peers.length === 0) return;
-    this.spans?.follower.onSent(peers);
-    for (const { node, messages, records } of peers) this.peers.get(node)?.push(messages, records);
+  #append(wal: Wal, records: readonly WalAppend[]): void {
+    let lsn = 0;
+    for (const record of records) {
+      this.#outputs.beforeAppend(record);
+      lsn = wal.append(record);
+    }
+    assert(lsn === this.core.appendedLsn, 'the WAL and the core agree on the last LSN');
   }
+
+  readonly #send = (effects: Effects): void => {
+    const { peers } = effects;
+    if (peers.length > 0) this.spans?.follower.onSent(peers);
+    for (const { node, messages, records } of peers) this.peers.get(node)?.push(messages, records);
+    if (effects.replies.length + effects.receipts.length > 0)
+      this.#replySender.send(effects, performance.now());
+  };
 
   #performStore(effect: StoreEffect): void {
     const store = this.#store;

@@ -523,7 +523,7 @@ export class SimNode {
       const { now } = this.deps.world;
       core.advanceClock((now - this.startedAt) * this.clockRate, this.wallMs);
       run(core);
-      this.scheduleEffects();
+      if (core.mayHaveEffects || this.quiescentUntil > 0) this.scheduleEffects();
     });
   }
 

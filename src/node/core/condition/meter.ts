@@ -47,6 +47,8 @@ export class ConditionMeter {
   latest: NodeCondition | null = null;
   /** The CPU time that the process has used, in ms. The shell keeps it up to date. */
   cpuMs = 0;
+  /** True from a tick until `endTurn`. */
+  hasTicked = false;
   readonly #node: MeteredNode;
   readonly #clock = new RunningClock();
   readonly #disk = new DiskMeter(this.#clock);
@@ -56,7 +58,6 @@ export class ConditionMeter {
   /** True if another node has asked for a disk probe since the last sample. */
   #isProbeAsked = false;
   #isQuiescent = false;
-  #hasTicked = false;
   #sampledAt: number | null = null;
   #isReported = true;
 
@@ -108,7 +109,7 @@ export class ConditionMeter {
   tick(): void {
     const { now, isIdleHeartbeatTick, diskFull } = this.#node;
     this.#clock.tick(now);
-    this.#hasTicked = true;
+    this.hasTicked = true;
     if (diskFull) this.#disk.onFull(now);
     const isSampleDue = this.#sampledAt === null || now - this.#sampledAt >= SAMPLE_MS;
     if (isSampleDue) this.#sample();
@@ -118,8 +119,8 @@ export class ConditionMeter {
 
   /** Call it at the end of each turn. After a turn with a tick, the shell slows a quiescent node's ticks down. */
   endTurn(node: { readonly isQuiescent: boolean }): void {
-    if (!this.#hasTicked) return;
-    this.#hasTicked = false;
+    if (!this.hasTicked) return;
+    this.hasTicked = false;
     this.#isQuiescent = node.isQuiescent;
     if (this.#isQuiescent) this.#clock.expectSlowTick();
   }

@@ -29,6 +29,15 @@ export class EffectLists implements Effects {
     return queue;
   }
 
+  get isEmpty(): boolean {
+    const diskCount = this.wal.length + this.walReads.length + this.store.length;
+    const sentCount = this.peers.length + this.replies.length + this.receipts.length;
+    const otherCount = this.sealReplies.length + this.reports.length + this.events.length;
+    return (
+      diskCount + sentCount + otherCount === 0 && this.walFloors === null && this.topologyChanged === null
+    );
+  }
+
   /** Removes all effects. */
   clear(): void {
     emptied(this.wal);

@@ -1,7 +1,7 @@
 /**
  * Defines the effects that the node core asks its caller to execute. The core is pure and synchronous. The
- * shell or the simulator feeds it events, calls `takeEffects`, and executes the effects in the order of the
- * fields of `Effects`. WAL appends come first, so that a message is never sent before the record that it
+ * shell or the simulator feeds it events, calls `takeEffects`, and executes the effects of each list in
+ * order. WAL appends come first, so that a message is never sent before the record that it
  * refers to is in the WAL's buffer. Results return through the `done` callbacks and the core's event methods,
  * after the shell has set the time with `advanceClock`.
  * INVARIANT: `store` is one ordered queue; an `openView` sees exactly the writes before it.

@@ -302,7 +302,7 @@ export class Follower {
     // leader's other entries are few and small, and a failover cannot complete without the first entry of
     // the new epoch.
     this.#hasRejected =
-      this.#rejectsWrites &&
+      this.#rejectsWrites() &&
       isDeferrable(entry.bytes, entry.start) &&
       !this.#admitToReserve(general ?? entry.toEntry(), append);
     if (this.#hasRejected) return false;
@@ -317,15 +317,15 @@ export class Follower {
   }
 
   /** True if the follower takes no client write of any kind. */
-  get #isBlocked(): boolean {
+  #isBlocked(): boolean {
     const { host, hasTransferHeadroom } = this.#replica;
     return host.diskReserve.isExhausted || host.applyBehind || !hasTransferHeadroom;
   }
 
   /** True if the follower takes at most the writes that may use the disk reserve. */
-  get #rejectsWrites(): boolean {
+  #rejectsWrites(): boolean {
     const { host } = this.#replica;
-    return host.diskFull || this.#isBlocked || !host.diskLedger.admitsEntry();
+    return host.diskFull || this.#isBlocked() || !host.diskLedger.admitsEntry();
   }
 
   /**
@@ -335,7 +335,7 @@ export class Follower {
   #admitToReserve({ command, index }: Entry, { reserveIndex = 0 }: Append): boolean {
     const { diskReserve, diskLedger, now } = this.#replica.host;
     const isValue = !storesNoValue(command);
-    if (this.#isBlocked || (isValue && index > reserveIndex)) return false;
+    if (this.#isBlocked() || (isValue && index > reserveIndex)) return false;
     if (isValue || isRemoval(command)) diskReserve.onRemoval(now);
     return diskLedger.admitsEntryInReserve(isValue);
   }
@@ -470,7 +470,7 @@ export class Follower {
     reply.promiseEpoch = meta.promiseEpoch;
     reply.sentAt = sentAt;
     reply.appliedIndex = machine.appliedIndex;
-    reply.diskFull = this.#isBlocked || (this.#hasRejected && this.#rejectsWrites);
+    reply.diskFull = this.#isBlocked() || (this.#hasRejected && this.#rejectsWrites());
     reply.diskState = host.diskReserve.stateAt(host.now);
     reply.clock = Math.floor(host.now * 1_000);
     reply.boot = host.options.boot;

@@ -418,7 +418,9 @@ export class Leader {
       progress.lastProgressAt = this.#host.now;
       this.advanceCommit();
     }
-    this.replica.markDirty();
+    // The last two conditions end the leader's quiescence.
+    if (progress.next <= this.replica.log.lastIndex || progress.state !== 'replicate' || progress.readsStale)
+      this.replica.markDirty();
     return true;
   }
 

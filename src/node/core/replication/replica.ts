@@ -217,7 +217,6 @@ export class Replica {
       this.#oldGeneration = null;
     }
     this.log.advanceDurable(this.host.durableLsn);
-    this.markDirty();
   }
 
   /** True if one of this replica's WAL records is still waiting for an fsync. */

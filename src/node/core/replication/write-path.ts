@@ -272,7 +272,7 @@ export class WritePath {
   #checkCapacity({ handle, id, command }: Proposal): boolean {
     const noSpace = checkDiskSpace(this.#leader, command);
     if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-    else if (this.#archiver.isNearlyFull(id.client, this.#undecidedCount)) this.#refuseTableFull(handle);
+    else if (this.#archiver.isNearlyFull(id.client, this.#undecidedCount())) this.#refuseTableFull(handle);
     else if (noSpace !== null) this.#refuse(handle, 'DISK_FULL', noSpace, 1_000);
     else if (this.#host.overloaded) {
       const text = 'too many writes are waiting to be applied; retry later';
@@ -286,7 +286,7 @@ export class WritePath {
     return false;
   }
 
-  get #undecidedCount(): number {
+  #undecidedCount(): number {
     return this.#undecided.size + this.#plain.size;
   }
 
@@ -334,16 +334,16 @@ export class WritePath {
   acceptsPlain(request: PlainRequests): boolean {
     const { ack } = request;
     const level = ack === 'ACK_DEFAULT' ? this.#host.defaultAck(request.keyspace) : ack;
-    return level === 'ACK_QUORUM' && this.#isUnhindered && this.#isNew(request);
+    return level === 'ACK_QUORUM' && this.#isUnhindered() && this.#isNew(request);
   }
 
   /** True if nothing delays or refuses the new writes of clients that are in the dedup table. */
-  get #isUnhindered(): boolean {
+  #isUnhindered(): boolean {
     const leader = this.#leader;
     if (leader.isPaused || !leader.gates.passPlainWrites || !leader.hasQuorumContact()) return false;
     if (this.throttle !== null || this.#throttled.length > 0) return false;
     if (this.#host.overloaded || !this.#host.clock.isSettled() || !hasAmpleSpace(leader)) return false;
-    return this.#replica.meta.lost === undefined && this.#archiver.passesKnownClients(this.#undecidedCount);
+    return this.#replica.meta.lost === undefined && this.#archiver.passesKnownClients(this.#undecidedCount());
   }
 
   #isNew(request: PlainRequests): boolean {

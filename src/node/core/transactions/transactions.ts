@@ -155,6 +155,11 @@ export class Transactions implements LockedReads {
     this.control.waiters.wake(lock);
   }
 
+  /** False if `flush` has nothing to do, however far the log is replicated. */
+  get mayFlush(): boolean {
+    return this.control.reservations.size > 0 || !this.participant.isIdle;
+  }
+
   /** Does the work that newly decided or replicated entries have made possible. */
   flush(): void {
     if (this.control.reservations.size > 0) this.control.reservations.flush();
