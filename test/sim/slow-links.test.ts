@@ -116,6 +116,8 @@ describe.each(Object.entries(PATHS))('a slow link between %s', (_, path) => {
 it('a stale read is not hedged while its reply is arriving', () => {
   const scenario = new Scenario(PATHS['a client and its router'], TOTAL_BYTES);
   scenario.run(1, 'put');
+  // The first stale read at a follower of a quiescent leader may wait for heartbeats, and is then rightly hedged.
+  for (let read = 0; read < 6; read++) scenario.run(1, 'get', 'stale');
   // All replicas have applied the put, so the reply begins to arrive before the shortest delay of a hedge.
   scenario.cluster.world.run(scenario.cluster.world.now + 2_000);
   scenario.cluster.network.profile = { ...scenario.cluster.baseProfile, delayMsMax: 0.2 };
