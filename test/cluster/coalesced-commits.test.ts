@@ -178,6 +178,20 @@ it('commits the others if the partition of one transaction is down', async () =>
   expect((await delayed).applied).toBe(true);
 });
 
+it('commits the others if a direct client finds no leader for the first key of their group', async () => {
+  const own = await openCluster({ nodes: 4, partitions: PARTITIONS, replicationFactor: 1 });
+  const client = own.connect({ mode: 'direct', requestTimeoutMs: 60_000 });
+  const leaders = range(PARTITIONS).map((partition) => own.leaderOf(keyIn(partition, 0)));
+  const lost = leaders.findIndex((leader) => !leaders.slice(0, 2).includes(leader));
+  await client.transact(pair(0));
+  await leaders[lost]!.kill();
+  await own.settle();
+  const delayed = client.transact(pair(3, lost).reverse(), COALESCE);
+  await Promise.all(range(3).map((n) => client.transact(pair(n), COALESCE)));
+  await leaders[lost]!.restart();
+  expect((await delayed).applied).toBe(true);
+});
+
 it('gives every member an unknown outcome, and never commits one of them again', async () => {
   const space = newKeyspace();
   const add = (n: number) =>

@@ -12,7 +12,7 @@ import type { Hedging } from './hedging.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { Operation } from './operation.ts';
 import type { RequestPipeline } from './request-pipeline.ts';
-import { dedupLostError, operationError } from './retry-decision.ts';
+import { dedupLostError, isSeparable, operationError } from './retry-decision.ts';
 import type { Routes } from './routes.ts';
 
 /**
@@ -53,7 +53,10 @@ export class AttemptSender {
     if (operation.partition < 0 && cluster.partitions > 0 && !this.#assignPartition(operation)) return;
     if (operation.isSpreadable) hotKeys.markIfSalted(operation, now);
     const pipeline = this.#route(operation, now);
-    if (pipeline === null) return this.park(operation, now + ROUTE_POLL_MS, true);
+    if (pipeline === null) {
+      if (!isSeparable(operation)) return this.park(operation, now + ROUTE_POLL_MS, true);
+      return this.#failWith(operation, 'UNAVAILABLE', 'there is no connection for this coalesced commit');
+    }
     if (this.parked.size > 0) this.parked.delete(operation);
     if (operation.partition < 0 && !this.#assignPartition(operation)) return;
     const { level, session } = operation.spec;

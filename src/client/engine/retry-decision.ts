@@ -112,11 +112,17 @@ export function decideRetry(
     operation.retries.redirected = true;
     return RESEND;
   }
-  // The error may concern only one of the transactions of a coalesced commit, so they continue one by one.
-  if (operation.spec.isCoalesced && operation.spec.kind === 'transact' && !operation.maybeApplied)
-    return { kind: 'fail', error };
+  if (isSeparable(operation)) return { kind: 'fail', error };
   operation.retries.redirected = false;
   return scheduleRetry(operation, error, context);
+}
+
+/**
+ * Returns true for a coalesced commit that cannot have taken effect. It fails instead of waiting, because the obstacle
+ * may concern only one of its transactions. They then continue one by one.
+ */
+export function isSeparable({ spec, maybeApplied }: Operation): boolean {
+  return spec.isCoalesced && spec.kind === 'transact' && !maybeApplied;
 }
 
 /**
