@@ -45,6 +45,10 @@ interface Waiting extends Member {
   refusals: number;
 }
 
+function hasTime({ deadline }: Commit): boolean {
+  return deadline.remainingMs >= REMAINING_MS_MIN;
+}
+
 /** Coalesces the commits of one client. */
 export class CommitCoalescer {
   readonly #send: SendCommit;
@@ -63,9 +67,9 @@ export class CommitCoalescer {
    * written and the caller must commit alone. Rejects only with the outcome `unknown` or `applied`.
    */
   commit(commit: Commit, partitions: number): Promise<Receipt | null> {
-    const { items, reads, deadline } = commit;
+    const { items, reads } = commit;
     const isSmall = Math.max(items.length, reads.length) <= KEYS_MAX && !reads.some(({ isRange }) => isRange);
-    const member = isSmall && deadline.remainingMs >= REMAINING_MS_MIN ? toMember(commit, partitions) : null;
+    const member = isSmall && hasTime(commit) ? toMember(commit, partitions) : null;
     if (member === null || member.bytes > BYTES_MAX) return Promise.resolve(null);
     return new Promise((resolve, reject) => {
       this.#waiting.push(Object.assign(member, { resolve, reject, refusals: 0 }));
@@ -89,6 +93,11 @@ export class CommitCoalescer {
     this.#isFlushScheduled = false;
     const groups: CoalescedCommit<Waiting>[] = [];
     for (const member of this.#waiting.splice(0)) {
+      // The wait, or the refusal of an earlier group, may have used up its time.
+      if (!hasTime(member)) {
+        member.resolve(null);
+        continue;
+      }
       const hasJoined = groups
         .slice(-GROUPS_TRIED_MAX)
         .some((group) => group.members.length < this.#membersMax && group.tryAdd(member));
