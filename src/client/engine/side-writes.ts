@@ -41,10 +41,13 @@ interface FunctionRun {
 const currentRun = new AsyncLocalStorage<FunctionRun>();
 let runningFunctions = 0;
 
-/** Returns whether the caller is a part of the running function of a transaction or an update of this client. */
-export function isInsideFunction(cluster: ClusterInfo): boolean {
+/**
+ * Returns whether the caller is a part of the running function of a transaction or an update. With `cluster`, only
+ * those of that client count.
+ */
+export function isInsideFunction(cluster?: ClusterInfo): boolean {
   for (let run = currentRun.getStore(); run !== undefined; run = run.outer)
-    if (run.cluster === cluster && run.onWrite !== null) return true;
+    if ((cluster === undefined || run.cluster === cluster) && run.onWrite !== null) return true;
   return false;
 }
 

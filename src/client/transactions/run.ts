@@ -117,7 +117,7 @@ class Run<R> {
     this.#context = context;
     this.#body = body;
     // The writes of a nested transaction must be attributed to the function that makes them (side-writes.ts).
-    this.#mayCoalesce = coalesce && !isInsideFunction(context.cluster);
+    this.#mayCoalesce = coalesce && !isInsideFunction();
     this.#ack = ackName(checkAck(ack, context.ack === 'leader' ? 'quorum' : context.ack));
     this.#marker =
       idempotencyKey === undefined
