@@ -54,7 +54,8 @@ function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
     valueFileBytesMin: 256 << 10,
     collectPauseMs: 2,
     // A disk that seems nearly full makes the store collect files that are mostly live, and so move values constantly.
-    ...(usesValueLog(seed) && { diskSpace: () => ({ freeBytes: 3e9, reserveBytes: 2e9 }) }),
+    // It would also postpone the shortening of pointers, which needs space.
+    ...(usesValueLog(seed) && !merges && { diskSpace: () => ({ freeBytes: 3e9, reserveBytes: 2e9 }) }),
   };
   return openLevelStore(join(root, 'store'), {
     disk,
