@@ -54,7 +54,7 @@ class Scene extends CoreBench {
     const reserve = { partition: 0, reservation: 'r', durationMs: 500, reads: [], writes: [read] };
     const reads = [toLatin1(userKey('', read.key))];
     transactions.control.enable();
-    if (how === 'reserve') this.put('a', { operation: 'reserve', reserve, put: null });
+    if (how === 'reserve') this.put('a', { sequence: 0, operation: 'reserve', reserve, put: null });
     else leader.append({ kind: 'prepare', id: '1.1.1', written: [1], items: [], reads, ranges: [] });
   }
 

@@ -61,7 +61,7 @@ describe('a framed stream', () => {
       for (const request of sent) {
         const records = encodeFrame(recordsOf([request]));
         records[0]! |= 0x80;
-        if (request.id % 2 === 0) caller.writeRecords(records, () => {});
+        if (request.id % 2 === 0) caller.writeRecords(records, records.length, () => {});
         else caller.write(messageOf([request]), () => {});
       }
       for (let count = 7; count < sent.length; count += 7) {
