@@ -169,6 +169,10 @@ export class Invariants {
     const facts = this.facts.node(node);
     // The shadow changes in place, so its old state is saved first.
     const before = facts.wal.appended.get(record.partition)?.meta ?? null;
+    // Damage may have destroyed the record of a promise. Such a replica never votes again, but a probe of the disk
+    // may write its metadata again.
+    const staysDamaged =
+      record.type === 'meta' && record.meta.damaged && facts.wal.damaged.has(record.partition);
     if (record.type === 'entry') this.checkEntry(node, facts, record);
     if (record.type === 'truncate') {
       const commit = facts.commits.get(record.partition)?.commit ?? 0;
@@ -186,7 +190,7 @@ export class Invariants {
         known === undefined || (known.node === node && same),
         () => `invariant 9: replica id ${replica} is used again, by ${node}`,
       );
-      const lower = same && before !== null && before.promiseEpoch > promiseEpoch;
+      const lower = same && before !== null && before.promiseEpoch > promiseEpoch && !staysDamaged;
       this.world.check(!lower, () => `invariant 5: ${replica} lowers its promise to ${promiseEpoch}`);
       const fact = this.facts.replica(replica, node);
       if (damaged) fact.dead = true;
@@ -197,7 +201,7 @@ export class Invariants {
     else if (record.type === 'meta' && before?.replica !== record.meta.replica) {
       facts.wal.damaged.delete(record.partition);
     }
-    if (log?.meta != null) {
+    if (log?.meta != null && !staysDamaged) {
       const { promiseEpoch } = log.meta;
       this.world.check(
         log.lastEpoch <= promiseEpoch,

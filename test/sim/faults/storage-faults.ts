@@ -190,11 +190,13 @@ export function failedSync(injection: Injection): boolean {
   injection.trace(`the next sync of ${node.id} fails`);
   const { boot, incarnation } = node;
   node.disk.failSyncs(1);
+  let pollsAfterHealing = 20;
   const poll = (): void => {
     if (node.boot !== boot || node.incarnation !== incarnation) return;
     if (node.running && node.failure === null) {
       if (injection.healed) node.disk.failSyncs(0);
-      else injection.later(10, poll);
+      // A sync that is in progress when the faults end may still report its failure.
+      if (!injection.healed || pollsAfterHealing-- > 0) injection.later(10, poll);
       return;
     }
     injection.cluster.world.count('sync failed');
