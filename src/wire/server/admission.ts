@@ -254,6 +254,11 @@ export class StreamAdmission {
     return this.#hasCapacity(usesReplyBudget(first!.request.operation), now);
   }
 
+  /** Returns how long queued requests still wait for the end of their connection's pause, in ms. 0 if none does. */
+  pauseLeftMs(now: number): number {
+    return this.#waiting.size === 0 ? 0 : this.#share.pauseLeftMs(now);
+  }
+
   #hasCapacity(isRead: boolean, now: number): boolean {
     return this.#share.mayStart(now) && (!isRead || this.#replyBudget.mayStart(this.#unreadBytes()));
   }

@@ -241,6 +241,11 @@ export class Share {
     return active.size === (active.has(this) ? 1 : 0);
   }
 
+  /** Returns the time in ms until the pause after an oversized request ends, or 0. */
+  pauseLeftMs(now: number): number {
+    return Math.max(0, this.#pausedUntil - now);
+  }
+
   /** Returns whether the connection may start another request now. */
   mayStart(now: number): boolean {
     if (!this.#limited || this.isAlone) return true;

@@ -79,6 +79,7 @@ export class ServerRequestStream implements ReplyStream {
    */
   #turnBudget = TURN_REQUESTS_MAX;
   #resuming = false;
+  #awaitsEndOfPause = false;
   #halfClosed = false;
   /** The cursor over the plain requests that have just arrived. */
   readonly #received = new PlainRequests();
@@ -185,6 +186,7 @@ export class ServerRequestStream implements ReplyStream {
   #afterReplies(now: number): void {
     this.#applyBackpressure();
     if (this.#requests.mayResume(now)) this.#resumeSoon();
+    else this.#resumeAfterPause(now);
     this.#closeWhenDone();
   }
 
@@ -195,7 +197,8 @@ export class ServerRequestStream implements ReplyStream {
   resume(): void {
     const now = performance.now();
     const { sink } = this.#stream;
-    if (sink === undefined || this.#stream.ended || !this.#requests.mayResume(now)) return;
+    if (sink === undefined || this.#stream.ended) return;
+    if (!this.#requests.mayResume(now)) return this.#resumeAfterPause(now);
     const { requests, queuedMs, credits, expired } = this.#requests.resume(now, this.#turnBudget);
     this.#turnBudget -= requests.length;
     for (const id of expired) this.#end(id, overloaded('the request timed out in the queue'));
@@ -218,6 +221,17 @@ export class ServerRequestStream implements ReplyStream {
       this.#turnBudget = TURN_REQUESTS_MAX;
       this.resume();
     });
+  }
+
+  /** Schedules `resume` for the end of the connection's pause. Most pauses are far shorter than the server's period. */
+  #resumeAfterPause(now: number): void {
+    const leftMs = this.#awaitsEndOfPause ? 0 : this.#requests.pauseLeftMs(now);
+    if (leftMs === 0) return;
+    this.#awaitsEndOfPause = true;
+    setTimeout(() => {
+      this.#awaitsEndOfPause = false;
+      this.resume();
+    }, Math.ceil(leftMs)).unref();
   }
 
   #closeWhenDone(): void {
@@ -334,6 +348,7 @@ export class ServerRequestStream implements ReplyStream {
       } else this.#requests.enqueue(request, now);
     }
     if (accepted.length > 0) sink.onRequests(accepted);
+    this.#resumeAfterPause(now);
   }
 
   #handleCredits(received: readonly Credit[], sink: RequestSink): void {
