@@ -5,19 +5,14 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import {
-  BATCH_DEPENDENT_MAX,
-  CLIENT_CALL_BYTES,
-  CLIENT_WAITING_BYTES_MAX,
-  QUEUE_SHARDS,
-} from '../../common/limits.ts';
+import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
 import { noteSideWrite } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { type Outgoing, type SendReceipt, type Step, sendStep } from '../messages/index.ts';
 import { type Pending, type REFUSED, StepBatcher } from './step-batcher.ts';
 
 /** A sender changes its shard after this many messages. Neighbouring messages can then be claimed together. */
-const SENDS_PER_SHARD = BATCH_DEPENDENT_MAX;
+const SENDS_PER_SHARD = 64;
 
 /** After a send has failed, messages that can go anywhere avoid its shard for this long. */
 const AVOID_MS = 10_000;
