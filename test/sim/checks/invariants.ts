@@ -89,6 +89,11 @@ export class Invariants {
   toleratesLoss(partition: number, node: string, oneOfTwo = false): boolean {
     const { record, forgottenEpoch } = this.facts.partition(partition);
     if (forgottenEpoch > 0 || record === null) return false;
+    // A learner whose damage is still hidden may replace an intact voter.
+    const isJoining = (set: readonly Replica[]): boolean =>
+      set === record.voters &&
+      record.learners.some((learner) => learner.node === node) &&
+      set.every((voter) => voter.node !== node);
     return [record.voters, record.previousVoters].every((set) => {
       // A replica that was named but not created yet is lost if its node restarts first.
       const isCreated = (voter: Replica): boolean =>
@@ -98,7 +103,8 @@ export class Invariants {
       );
       if (oneOfTwo && set.length === 2 && record.established && record.learners.length === 0)
         return intact.length > 0;
-      return set.length === 0 || intact.length >= quorumSize(set.length);
+      const replaced = isJoining(set) && intact.length < set.length ? 1 : 0;
+      return set.length === 0 || intact.length - replaced >= quorumSize(set.length);
     });
   }
 
