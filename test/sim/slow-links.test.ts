@@ -113,18 +113,22 @@ describe.each(Object.entries(PATHS))('a slow link between %s', (_, path) => {
   });
 });
 
-it('a stale read is not hedged while its reply is arriving', () => {
+function expectUnhedgedStaleRead(earlierReads: number): void {
   const scenario = new Scenario(PATHS['a client and its router'], TOTAL_BYTES);
   scenario.run(1, 'put');
-  // The first stale read at a follower of a quiescent leader may wait for heartbeats, and is then rightly hedged.
-  for (let read = 0; read < 6; read++) scenario.run(1, 'get', 'stale');
+  for (let read = 0; read < earlierReads; read++) scenario.run(1, 'get', 'stale');
   // All replicas have applied the put, so the reply begins to arrive before the shortest delay of a hedge.
   scenario.cluster.world.run(scenario.cluster.world.now + 2_000);
   scenario.cluster.network.profile = { ...scenario.cluster.baseProfile, delayMsMax: 0.2 };
   scenario.slowDown();
   expect(scenario.run(1, 'get', 'stale')).toEqual([true]);
   expect(scenario.bytes).toBeLessThan(TOTAL_BYTES * 1.12);
-});
+}
+
+it('a stale read is not hedged while its reply is arriving', () => expectUnhedgedStaleRead(6));
+
+// The value then crosses the slow link twice, probably because the follower first waits for a quiescent leader.
+it.fails('the first stale read of a follower is not hedged either', () => expectUnhedgedStaleRead(0));
 
 it('a write that is crossing a slow link goes to the new leader when the old one is cut off', () => {
   const scenario = new Scenario(PATHS['a direct client and the nodes'], TOTAL_BYTES / 2);
