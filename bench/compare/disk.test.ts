@@ -39,4 +39,10 @@ describe('overwriteUntilSteady', () => {
   it('gives up if garbage is never collected', async () => {
     expect(await overwriteUntilSteady(storeLimitedTo(Infinity))).toBeNull();
   });
+
+  it('overwrites a growing store only twice once the time is up', async () => {
+    const overwrite = storeLimitedTo(4);
+    expect(await overwriteUntilSteady(overwrite, 0)).toBeNull();
+    expect(await overwrite(0)).toBe(3);
+  });
 });

@@ -92,21 +92,26 @@ const STEP = 0.25;
  */
 const OVERWRITES_MIN = 2;
 const OVERWRITES_MAX = 6;
+/** No step beyond the minimum begins after this time. A store whose collection falls behind, as etcd's can, keeps growing. */
+const OVERWRITING_MS_MAX = 5 * 60_000;
 /** A step that exceeds the earlier peak of disk space by more than this factor shows that the store still grows. */
 const GROWTH_MAX = 1.02;
 
 /**
  * Overwrites a store in steps until its disk space has stopped growing. `overwrite` writes the given fraction of
  * the data, and resolves with the store's size afterwards. Resolves with how many times the data was overwritten,
- * or with null if the store still grows after `OVERWRITES_MAX` times.
+ * or with null if the store still grows after `OVERWRITES_MAX` times or `timeMsMax`.
  */
 export async function overwriteUntilSteady(
   overwrite: (fraction: number) => Promise<number>,
+  timeMsMax = OVERWRITING_MS_MAX,
 ): Promise<number | null> {
+  const endAt = performance.now() + timeMsMax;
   let peak = 0;
   for (let overwrites = STEP; overwrites <= OVERWRITES_MAX; overwrites += STEP) {
     const size = await overwrite(STEP);
     if (overwrites >= OVERWRITES_MIN && size <= GROWTH_MAX * peak) return overwrites;
+    if (overwrites >= OVERWRITES_MIN && performance.now() >= endAt) break;
     peak = Math.max(peak, size);
   }
   return null;
