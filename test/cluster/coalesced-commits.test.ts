@@ -83,6 +83,31 @@ it('gives each transaction the results of its own operations', async () => {
   );
 });
 
+it('keeps the time to live, the messages and the idempotency key of each transaction', async () => {
+  const space = newKeyspace();
+  const queue = db.queue<number>(space.name);
+  await queue.stats();
+  const order = (n: number, ready = async (): Promise<void> => {}) =>
+    space.transaction(
+      async (tx) => {
+        tx.put(keyIn(0, n), n, n % 2 === 0 ? { ttlMs: 3_600_000 } : {});
+        tx.put(keyIn(1, n), n);
+        tx.queue<number>(queue.name).send(n);
+        await ready();
+        return n;
+      },
+      { ...COALESCE, idempotencyKey: `order:${n}` },
+    );
+  const sizes = recordCommits();
+  const ready = barrier(8);
+  expect(await Promise.all(range(8).map((n) => order(n, ready)))).toEqual(range(8));
+  expect(Math.max(...sizes)).toBeGreaterThan(4);
+  expect(await Promise.all(range(8).map((n) => order(n)))).toEqual(range(8));
+  const entries = await Promise.all(range(8).map((n) => space.getEntry(keyIn(0, n))));
+  expect(entries.map((entry) => entry!.expiresAt !== null)).toEqual(range(8).map((n) => n % 2 === 0));
+  expect(await queue.stats()).toMatchObject({ ready: 8 });
+});
+
 it('keeps apart transactions of one partition, other options, and those beyond the limits', async () => {
   const space = newKeyspace();
   const receipts = await Promise.all([
