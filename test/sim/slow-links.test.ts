@@ -127,7 +127,8 @@ function expectUnhedgedStaleRead(earlierReads: number): void {
 
 it('a stale read is not hedged while its reply is arriving', () => expectUnhedgedStaleRead(6));
 
-// The value then crosses the slow link twice, probably because the follower first waits for a quiescent leader.
+// The follower holds this read until its quiescent leader has renewed its staleness bound (`Freshness.isBeingRenewed`).
+// That outlasts the delay of a hedge, so the value crosses the slow link twice.
 it.fails('the first stale read of a follower is not hedged either', () => expectUnhedgedStaleRead(0));
 
 it('a write that is crossing a slow link goes to the new leader when the old one is cut off', () => {
