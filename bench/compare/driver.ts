@@ -12,8 +12,8 @@ export const REQUEST_TIMEOUT_MS = 10_000;
 
 /** One client with its own connections. A call rejects if it fails. */
 export interface Client {
-  /** Resolves when a quorum has stored the value. The value must not be modified. */
-  put(key: string, value: Uint8Array): Promise<unknown>;
+  /** Resolves when a quorum has stored the value. The value must not be modified. Only Ringkeep gets `options`. */
+  put(key: string, value: Uint8Array, options?: { readonly ttlMs: number }): Promise<unknown>;
   /** Reads linearizably. Only measurements that read need it. */
   get?(key: string): Promise<Uint8Array | undefined>;
   /** Ringkeep's own interface, for conditional writes and increments. */

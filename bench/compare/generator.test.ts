@@ -7,10 +7,15 @@ import { MEASUREMENTS } from './measurements.ts';
 function createStore(clientCount = 1) {
   const rows = new Map<string, Uint8Array>();
   const puts: string[] = [];
+  const timesToLive = new Set<number | undefined>();
   const clients = Array.from(
     { length: clientCount },
     (_, client): Client => ({
-      put: async (key, value) => [rows.set(key, value), puts.push(`${client} ${key}`)],
+      async put(key, value, options) {
+        rows.set(key, value);
+        puts.push(`${client} ${key}`);
+        timesToLive.add(options?.ttlMs);
+      },
       get: async (key) => rows.get(key),
     }),
   );
@@ -18,7 +23,7 @@ function createStore(clientCount = 1) {
     const measurement = MEASUREMENTS.find((each) => each.name === name)!;
     return prepareRun({ measurement, records: 500, seed: 1, ...rest }, clients)();
   };
-  return { rows, puts, run };
+  return { rows, puts, timesToLive, run };
 }
 
 it('gives every system the same random keys, spread over all clients', async () => {
@@ -41,6 +46,15 @@ it.each([
   const values = Buffer.concat([...rows.values()]);
   expect(values).toHaveLength(50 * bytes);
   expect(deflateRawSync(values).length).toBeGreaterThan(0.95 * values.length);
+});
+
+it.each([
+  ['routed_put_256_32_clients', undefined],
+  ['routed_put_256_32_clients_ttl', 3_600_000],
+])('gives the puts of %s the time to live %s', async (name, ttlMs) => {
+  const { timesToLive, run } = createStore();
+  await run(name, { operations: 50 });
+  expect([...timesToLive]).toEqual([ttlMs]);
 });
 
 it('counts a wrong or missing value as an error', async () => {

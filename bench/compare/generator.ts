@@ -74,7 +74,7 @@ function createPlanner({
 }
 
 function createTarget(
-  { operation, valueBytes = VALUE_BYTES }: Measurement,
+  { operation, valueBytes = VALUE_BYTES, ttlMs }: Measurement,
   client: Client,
   values: readonly Uint8Array[],
   name: string,
@@ -89,10 +89,11 @@ function createTarget(
       else slot.fail(new WrongValue(`the value of ${key} is wrong or missing`));
     }, slot.fail);
   };
+  const options = ttlMs === undefined ? undefined : { ttlMs };
   return (slot) => {
     const { kind, record } = slot.planned;
     if (kind === 'READ') read(slot, keys[record]!, values[record % VALUES]!);
-    else client.put(keys[record]!, values[record % VALUES]!).then(slot.succeed, slot.fail);
+    else client.put(keys[record]!, values[record % VALUES]!, options).then(slot.succeed, slot.fail);
   };
 }
 

@@ -86,7 +86,7 @@ async function compare(
 
 it('measures every case, and computes each ratio from the metric that it names', async () => {
   const { cases, ratios, notes, caseOf } = await compare(UNFILLED);
-  expect(cases).toHaveLength(13 + 4 + 20 + 1);
+  expect(cases).toHaveLength(13 + 4 + 21 + 1);
   expect(Object.keys(ratios)).toHaveLength(21);
   expect(ratios).toMatchObject({
     put_quorum_256_vs_etcd: 3,
@@ -99,6 +99,13 @@ it('measures every case, and computes each ratio from the metric that it names',
   expect(caseOf('ringkeep:put_256').comparison.throughput?.median).toBe(3);
   expect(caseOf('ringkeep:idle').summary).toEqual({ cpuPercent: { median: 2, min: 1, max: 3 } });
   expect(notes).toContain('etcd (etcd 1.0): three replicas');
+});
+
+it("compares puts with and without a time to live by the nodes' CPU time", async () => {
+  const { ratios } = await compare(UNFILLED, (_, name) => ({
+    costs: { cpuNodes: name.endsWith('_ttl') ? 60 : 40 },
+  }));
+  expect(ratios.ttl_vs_plain).toBe(1.5);
 });
 
 it('omits the ratios to a system that was skipped', async () => {

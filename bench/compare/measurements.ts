@@ -30,6 +30,8 @@ export interface Measurement {
   readonly clients?: number;
   /** The size of the values (default `VALUE_BYTES`). Redis ignores it. */
   readonly valueBytes?: number;
+  /** The time to live of the values. Only Ringkeep supports it. */
+  readonly ttlMs?: number;
   /** The systems that run it. Default: etcd and Ringkeep. */
   readonly systems?: readonly SystemName[];
   /** If true, it runs on servers and clients that have only just started, without a warm-up. */
@@ -86,6 +88,13 @@ const REDIS_ONLY = { systems: ['redis'] } as const;
 /** The load of 32 clients with 8 puts in flight each, which also writes the initial records. */
 export const MANY_CLIENTS = closedLoop('routed_put_256_32_clients', 'put', 256, { clients: 32 });
 const COLD: Measurement = { ...MANY_CLIENTS, name: `${MANY_CLIENTS.name}_cold`, isCold: true };
+/** No value expires during a round, so each put renews its key, as in a store of sessions. */
+const EXPIRING: Measurement = {
+  ...MANY_CLIENTS,
+  ...RINGKEEP_ONLY,
+  name: `${MANY_CLIENTS.name}_ttl`,
+  ttlMs: 3_600_000,
+};
 const PUT_16KIB = closedLoop('routed_put_64_16kib', 'put', 64, { valueBytes: LARGE_VALUE_BYTES });
 /** The puts of 16 KiB on filled stores. They have their own section of the report, and their own servers. */
 export const FILLED: Measurement = { ...PUT_16KIB, name: `${PUT_16KIB.name}_filled`, isFilled: true };
@@ -116,6 +125,7 @@ export const MEASUREMENTS: readonly Measurement[] = [
   closedLoop('put_256_10_clients', 'put', 256, { ...RINGKEEP_ONLY, clients: 10 }),
   closedLoop('ycsb_a_256', 'a', 256, RINGKEEP_ONLY),
   closedLoop('ycsb_b_256', 'b', 256, RINGKEEP_ONLY),
+  EXPIRING,
   // From here on, records get longer values. Reads would take those for wrong, and the data slows other loads down.
   closedLoop('put_256_1kib', 'put', 256, { ...RINGKEEP_ONLY, valueBytes: 1_024 }),
   closedLoop('routed_put_256_1kib', 'put', 256, { valueBytes: 1_024 }),
@@ -216,6 +226,13 @@ export function ratiosOf(systems: readonly string[]): Ratio[] {
     toRedis('put_quorum_256_vs_redis_wait_64', 256, 64),
     toRedis('put_quorum_64_vs_redis_wait_64', 64, 64),
     ratio('routed_vs_direct', 'routed puts / direct puts', ringkeep('routed_put_256'), ringkeep('put_256')),
+    ratio(
+      'ttl_vs_plain',
+      "the nodes' CPU time for a put with a time to live / without",
+      ringkeep(EXPIRING.name),
+      ringkeep(MANY_CLIENTS.name),
+      'cpuNodes',
+    ),
     toEtcdPuts('if_version_256', 'direct ifVersion on one partition'),
     toEtcdPuts('increment_256', 'direct increment on one partition'),
   ];

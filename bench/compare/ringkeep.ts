@@ -66,7 +66,7 @@ async function start(context: DriverContext): Promise<Deployment> {
     const space = client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack: 'quorum' });
     await client.partitions();
     return {
-      put: (key, value) => space.put(key, value),
+      put: (key, value, options) => space.put(key, value, options),
       get: (key) => space.get(key),
       space,
       close: () => client.close(),

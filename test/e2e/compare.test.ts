@@ -52,7 +52,13 @@ describe('the comparison', () => {
       redis: ['get_256', 'set_256', 'set_wait_256', 'set_wait_64'],
       ringkeep: [
         ...[...first, 'put_64', 'if_version_256', 'increment_256', ...shared],
-        ...['put_256_10_clients', 'ycsb_a_256', 'ycsb_b_256', 'put_256_1kib'],
+        ...[
+          'put_256_10_clients',
+          'ycsb_a_256',
+          'ycsb_b_256',
+          'routed_put_256_32_clients_ttl',
+          'put_256_1kib',
+        ],
         ...large,
       ],
     });
@@ -62,7 +68,10 @@ describe('the comparison', () => {
     if (process.platform === 'linux') expect(cases.at(-1)!.summary.cpuPercent?.median).toBeGreaterThan(0);
     // On a machine that is busy with other things, nothing at all may end within the second that is measured.
     const stalled = loads.some(({ summary }) => summary.throughput!.median === 0);
-    const unfilled = ratiosOf(SYSTEMS).filter(({ name }) => !name.includes('filled'));
+    const unfilled = ratiosOf(SYSTEMS).filter(
+      ({ name, metric }) =>
+        !name.includes('filled') && (metric !== 'cpuNodes' || process.platform === 'linux'),
+    );
     if (!stalled) expect(ratios.map(({ name }) => name)).toEqual(unfilled.map(({ name }) => name));
     expect(readFileSync(join(root, 'compare.html'), 'utf8')).toContain('ringkeep:put_256');
     expect(readdirSync(data)).toEqual([]);
