@@ -155,7 +155,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a direct client does not ask nodes for the topology',
     breaks: ['G10'],
-    edits: [{ in: 'DirectRoutes.onTopology', call: 'addresses', to: '[]' }],
+    edits: [{ in: 'TopologyWatch.onTopology', call: 'addresses', to: '[]' }],
     test: 'keeps working when all routers are gone, for old clients and for new ones that know only nodes',
   },
 ];

@@ -132,9 +132,10 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: ['G8'],
     edits: [
       {
-        in: 'encodeValue',
-        call: 'set',
-        to: "$, stored.kind === 'value' && stored.version % 50 === 0 && (buffer[buffer.length - 1] ^= 1)",
+        in: 'fillValue',
+        // The first byte of the version selects the values, so that all replicas agree. The log keeps its bytes.
+        first:
+          'if (bytes[at + 1] === 1 && bytes[at + 8] % 50 === 0) (source = Buffer.from(source))[end - 1] ^= 1;',
       },
     ],
     simulation: 'splits',
