@@ -116,11 +116,13 @@ describe('the port of a server', () => {
     socket.write(
       Buffer.concat([OPENING, ...Array.from({ length: 400 }, (_, at) => clientFrame([putRequest(at + 1)]))]),
     );
-    await eventually('unread replies', () => server.stats().replyBytes > 1024 * 1024);
+    // A server that keeps reading ends the stream for its unread replies, and then has none.
+    const hasReadAll = (): boolean => handler.sessions[0]?.requests.length === 400;
+    await eventually('unread replies', () => server.stats().replyBytes > 1024 * 1024 || hasReadAll());
     expect(server.stats().replyBytes).toBeLessThan(2 * 1024 * 1024);
     expect(handler.sessions[0]!.requests.length).toBeLessThan(400);
     socket.resume();
-    await eventually('all requests', () => handler.sessions[0]!.requests.length === 400);
+    await eventually('all requests', hasReadAll);
   });
 
   it('is abandoned by a caller when either direction is cut, but not when the connection is only idle', async () => {
