@@ -88,7 +88,7 @@ const REDIS_ONLY = { systems: ['redis'] } as const;
 /** The load of 32 clients with 8 puts in flight each, which also writes the initial records. */
 export const MANY_CLIENTS = closedLoop('routed_put_256_32_clients', 'put', 256, { clients: 32 });
 const COLD: Measurement = { ...MANY_CLIENTS, name: `${MANY_CLIENTS.name}_cold`, isCold: true };
-/** No value expires during a round, so each put renews its key, as in a store of sessions. */
+/** No value expires during a round. The first such put of each key also reads its old value. */
 const EXPIRING: Measurement = {
   ...MANY_CLIENTS,
   ...RINGKEEP_ONLY,
