@@ -116,7 +116,7 @@ describe('the port of a server', () => {
     socket.write(
       Buffer.concat([OPENING, ...Array.from({ length: 400 }, (_, at) => clientFrame([putRequest(at + 1)]))]),
     );
-    // A server that keeps reading ends the stream for its unread replies, and then has none.
+    // Without backpressure, the server reads all requests and drops the stream, which resets `replyBytes` to 0.
     const hasReadAll = (): boolean => handler.sessions[0]?.requests.length === 400;
     await eventually('unread replies', () => server.stats().replyBytes > 1024 * 1024 || hasReadAll());
     expect(server.stats().replyBytes).toBeLessThan(2 * 1024 * 1024);
