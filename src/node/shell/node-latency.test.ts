@@ -72,6 +72,25 @@ it('does not blame the disk for a pause during an fsync', () => {
   ]);
 });
 
+it.each<Partial<RequestHandle>>([
+  { receivedAt: 999 },
+  { queuedMs: 1 },
+  { appendedAt: 1_001 },
+  { durableAt: 1_032 },
+  { replicatedAt: 1_034 },
+  { operation: 'get' },
+  { follower: 'n3' },
+])('shares the explanation of a stall, except with a request that differs in %o', (difference) => {
+  const marks = { appendedAt: 1_000, durableAt: 1_031, replicatedAt: 1_033, follower: 'n2' };
+  const timingOf = (latency: NodeLatency, changes: Partial<RequestHandle>) =>
+    answer(latency, put(1, 3, { timed: true }), { ...marks, ...changes }, 1_040).timing;
+  const [used, fresh] = [open(pausedDuring([1_002, 1_030])), open(pausedDuring([1_002, 1_030]))];
+  const shared = timingOf(used, {});
+  expect(timingOf(used, {})).toBe(shared);
+  expect(timingOf(used, difference)).toEqual(timingOf(fresh, difference));
+  expect(timingOf(used, difference)).not.toEqual(shared);
+});
+
 it('reports a request that waited in the socket during a pause, with its trace id', () => {
   const latency = open(pausedDuring([500, 1_000]));
   const traceId = '0af7651916cd43dd8448eb211c80319c';

@@ -20,6 +20,7 @@ import {
   type Breakdown,
   isWriteOperation,
   type Reply,
+  type Timing,
   toSlowRequest,
   toTiming,
   traceIdOf,
@@ -60,6 +61,27 @@ function splitIntoStages(
   return stages;
 }
 
+function haveSameStages(one: RequestHandle, other: RequestHandle): boolean {
+  return (
+    one.receivedAt === other.receivedAt &&
+    one.queuedMs === other.queuedMs &&
+    one.appendedAt === other.appendedAt &&
+    one.durableAt === other.durableAt &&
+    one.replicatedAt === other.replicatedAt &&
+    one.operation === other.operation &&
+    one.follower === other.follower
+  );
+}
+
+/** A request that was slow or met a stall, and its explanation. */
+interface Explained {
+  readonly handle: RequestHandle;
+  readonly now: number;
+  readonly code: string;
+  readonly breakdown: Breakdown;
+  readonly timing: Timing;
+}
+
 /** Plain writes that were appended on arrival, and then went through each stage together. */
 export interface WriteGroup {
   /** The number of their calls, of which `deletes` are deletes and the others are puts. */
@@ -90,6 +112,8 @@ export class NodeLatency {
   readonly #level0Files: () => number;
   /** When level 0 was last checked, and when its compactions were last found to be behind. */
   #level0 = { checkedAt: Number.NEGATIVE_INFINITY, behindAt: Number.NEGATIVE_INFINITY };
+  /** One stall delays many requests in the same way, and they share one explanation. */
+  #lastExplained: Explained | null = null;
 
   constructor(nodeId: string, thresholdMs: number, stalls: Stalls, log: Log, level0Files: () => number) {
     this.#level0Files = level0Files;
@@ -161,8 +185,14 @@ export class NodeLatency {
     }
     if (!handle.isTimed && now - this.stalls.waitedSince(arrivedAt) < this.#thresholdMs) return;
     const code = reply.failure?.code ?? 'OK';
-    const breakdown = this.#explain(handle, receivedAt, now, code);
-    if (handle.isTimed) reply.timing = toTiming(breakdown);
+    let last = this.#lastExplained;
+    if (last?.now !== now || last.code !== code || !haveSameStages(last.handle, handle)) {
+      const breakdown = this.#explain(handle, receivedAt, now, code);
+      last = { handle, now, code, breakdown, timing: toTiming(breakdown) };
+      this.#lastExplained = last;
+    }
+    const { breakdown, timing } = last;
+    if (handle.isTimed) reply.timing = timing;
     if (totalMs(breakdown.stages) < this.#thresholdMs) return;
     const request = {
       time: Date.now(),

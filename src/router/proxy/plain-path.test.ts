@@ -43,7 +43,7 @@ function success(request: Request): Reply {
   const value = valueReply(id, Buffer.from(`${key} ${id}`)).value!;
   if (request.get) return { id, end: true, result: 'value', value, timing };
   if (request.gets) return { id, end: true, result: 'values', values: { values: [value, value] }, timing };
-  const receipt = { ...receiptReply(request).receipt!, index: request.sequence };
+  const receipt = { ...receiptReply(request).receipt!, index: request.sequence, salts: null };
   return { id, end: true, result: 'receipt', receipt, timing };
 }
 
@@ -178,6 +178,17 @@ describe('the byte path equals the general code', () => {
     const traced = compare([send(...requests), answer('n1'), answer('n2')], { traceRatio: 0.2 });
     expect(traced.sentPlain.requests).toBeGreaterThan(0);
     expect(traced.sentPlain.requests).toBeLessThan(20);
+  });
+
+  it('when a node names a stall, which matters only to slow requests', () => {
+    const stages = { ...emptyStages(), stall: 60 };
+    const timing = toTiming({ stages, causes: ['paused'], stalledProcess: 'n1', follower: '' });
+    const stalled = answer('n1', (request) => ({ ...success(request), timing }));
+    const threeWrites = send(write(1), remove(2), writes(3));
+    const quick = compare([threeWrites, wait(70), stalled]);
+    expect(quick.sentPlain).toEqual({ requests: 3, replies: 3 });
+    const slow = compare([threeWrites, wait(110), stalled]);
+    expect(slow.latency.slow.latest(9)).toMatchObject([{ causes: ['paused'], stalledProcess: 'n1' }]);
   });
 
   it('in the order of requests that wait for a stream', () => {

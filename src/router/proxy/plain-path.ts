@@ -7,15 +7,19 @@
  * INVARIANT: a get gets a slot only while `SingleFlight` knows no get of its key, and at most KEY_IN_FLIGHT_MAX gets of a
  * key have slots. They are handed over before any other get of the key joins, so none of them ever has to wait.
  */
+import { ByteBuffer } from '../../common/byte-buffer.ts';
 import { assert } from '../../common/errors.ts';
 import { partitionBetween } from '../../common/hash.ts';
 import { ROUTER_REQUESTS_MAX } from '../../common/limits.ts';
 import {
+  isPlainReceipt,
   PLAIN_GET,
   PLAIN_VALUES,
-  type PlainReplies,
+  PlainReplies,
   type PlainRequests,
   plainMemoryBytes,
+  type Reply,
+  writePlainReceipt,
 } from '../../wire/protocol/index.ts';
 import type { ClientStream } from './client-stream.ts';
 import { createForward, PROGRESS_NOTICE_MS, REQUEST_BYTES, timeoutOf } from './forwarded-request.ts';
@@ -54,6 +58,8 @@ export class PlainPath implements PlainEvents {
   #runClient: ClientStream | null = null;
   #runStart = 0;
   #runEnd = 0;
+  readonly #receipt = new ByteBuffer();
+  readonly #receiptCursor = new PlainReplies();
 
   constructor(options: PlainPathOptions) {
     this.#options = options;
@@ -155,6 +161,18 @@ export class PlainPath implements PlainEvents {
     load.release(slots.user[slot]!, slots.bytes[slot]!);
     slots.pipeline[slot]!.endPlain(slots.nodeRequestId[slot]!, slots.user[slot]!);
     this.#release(slot);
+    return true;
+  }
+
+  answerWithReceipt(slot: number, reply: Reply, now: number): boolean {
+    // After a short stall, a node sends all open receipts in this form to name the cause. Only a slow request needs it.
+    const record = this.#receipt;
+    record.clear();
+    if (!reply.end || !reply.receipt || !isPlainReceipt(reply.receipt)) return false;
+    writePlainReceipt(record, reply.id, reply.receipt);
+    const cursor = this.#receiptCursor.open(record.bytes, 0, record.length);
+    if (!cursor.next() || !this.answer(slot, cursor, now)) return false;
+    this.flushAnswers(cursor);
     return true;
   }
 

@@ -70,6 +70,8 @@ export interface PlainEvents {
    * changes nothing, if the general code must handle the reply.
    */
   answer(slot: number, reply: PlainReplies, now: number): boolean;
+  /** Like `answer`, but for an ordinary reply, which it sends at once. It takes only receipts that a record can express. */
+  answerWithReceipt(slot: number, reply: Reply, now: number): boolean;
   /** Sends the answers that still lie in the cursor's bytes. */
   flushAnswers(replies: PlainReplies): void;
   /** Turns a slot into a `ForwardedRequest`, which its pipeline gets through `adopt`. */
@@ -411,7 +413,12 @@ export class RequestPipeline {
   }
 
   #onReplies(replies: Reply[]): void {
-    for (const reply of replies) this.#onReply(reply);
+    const { plain, clock } = this.#options;
+    const now = clock.now();
+    for (const reply of replies) {
+      const slot = this.#sentSlots.get(reply.id);
+      if (slot === NO_SLOT || !plain.answerWithReceipt(slot, reply, now)) this.#onReply(reply);
+    }
     this.#afterReplies();
   }
 

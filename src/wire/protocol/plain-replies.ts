@@ -321,7 +321,8 @@ export function writePlainReply(out: ByteBuffer, reply: Reply): boolean {
   return true;
 }
 
-function isPlainReceipt(receipt: Receipt): boolean {
+/** Returns whether a record can express the receipt. */
+export function isPlainReceipt(receipt: Receipt): boolean {
   const { duplicate, conditionFailed, repeated, salts, transaction, items, counter, index, version } =
     receipt;
   if (duplicate || conditionFailed || repeated || salts || transaction) return false;

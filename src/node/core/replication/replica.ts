@@ -288,7 +288,11 @@ export class Replica {
   // ---------------------------------------------------------------- incoming transfers
 
   get isLearner(): boolean {
-    return this.record?.learners.some(({ id }) => id === this.meta.replica) === true;
+    // This runs for every entry, and a callback would be allocated each time.
+    const learners = this.record?.learners;
+    if (learners === undefined || learners.length === 0) return false;
+    for (const { id } of learners) if (id === this.meta.replica) return true;
+    return false;
   }
 
   /**
