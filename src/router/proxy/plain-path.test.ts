@@ -191,6 +191,16 @@ describe('the byte path equals the general code', () => {
     expect(slow.latency.slow.latest(9)).toMatchObject([{ causes: ['paused'], stalledProcess: 'n1' }]);
   });
 
+  it('for a receipt with a durability that no record can express', () => {
+    const newer = answer('n1', (request) => {
+      const reply = success(request);
+      return { ...reply, receipt: { ...reply.receipt!, durability: 'regions' as never } };
+    });
+    expect(compare([send(write(1)), newer]).replies.get('a')).toMatchObject([
+      { receipt: { durability: 'regions' } },
+    ]);
+  });
+
   it('in the order of requests that wait for a stream', () => {
     const clog = (isClogged: boolean) => (bench: ProxyBench) =>
       void Object.assign(bench.nodes.get('n1')!, { isClogged });

@@ -326,7 +326,9 @@ export function isPlainReceipt(receipt: Receipt): boolean {
   const { duplicate, conditionFailed, repeated, salts, transaction, items, counter, index, version } =
     receipt;
   if (duplicate || conditionFailed || repeated || salts || transaction) return false;
-  return items.length === 0 && counter === 0 && index === version;
+  return (
+    items.length === 0 && counter === 0 && index === version && DURABILITIES.includes(receipt.durability)
+  );
 }
 
 function isPlainTiming({
