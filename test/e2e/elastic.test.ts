@@ -254,7 +254,11 @@ describe('ringkeep rebalance', () => {
       expect(stderr).toContain(text);
     };
     await refused(['rebalance', '--plan', '--abort'], 'cannot be combined', 2);
-    await refused(['rebalance', '--rate', 'fast'], 'bytes, such as 8388608 or 8MiB', 2);
+    await refused(
+      ['rebalance', '--rate', 'fast'],
+      'in bytes. You can also give a unit, as in 500kB or 10MiB',
+      2,
+    );
     await refused(['rebalance', '--rate', '1'], 'bytes per second must be a whole number from');
     await refused(['rebalance', '--lost-after', '1'], 'lost after');
     await refused(['rebalance', '--replication-factor', '4'], 'needs as many nodes, there are 3');

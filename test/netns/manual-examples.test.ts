@@ -464,6 +464,14 @@ describe('the examples of', { timeout: 400_000 }, () => {
             expect((await operator.shell(command!)).replace(/ +/g, ' ')).toContain(head!.replace(/ +/g, ' '));
           },
         },
+        {
+          begins: 'ringkeep slow --profile',
+          async run(code) {
+            await operator.shell(code);
+            const { samples } = JSON.parse(readFileSync(join(operator.home, 'n1.cpuprofile'), 'utf8'));
+            expect(samples.length).toBeGreaterThan(0);
+          },
+        },
         { begins: '{"level":"warn"', cannotRun: OUTPUT },
         {
           begins: 'histogram_quantile',
