@@ -53,13 +53,13 @@ it('measures a running cluster as a user without the right to administer', {
 });
 
 it.each([
-  ['secure', /put, 1 in flight, routed, secure +\d[\d,.]* +[+-]\d/, ['result.html', 'result.json']],
-  ['overload', /slow-reader +\d/, ['result.json']],
-  ['neighbours', /wrong passwords a second +\d[\d,.]* +\d/, ['result.html', 'result.json']],
+  ['secure', /put, 1 in flight, routed, secure +\d[\d,.]* +[+-]\d/],
+  ['overload', /slow-reader +\d/],
+  ['neighbours', /wrong passwords a second +\d[\d,.]* +\d/],
 ])(
   'bench:%s measures to its last row, and leaves nothing behind',
   { timeout: 200_000 },
-  async (study, row, files) => {
+  async (study, row) => {
     const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const args = [
@@ -73,6 +73,6 @@ it.each([
     const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: 190_000 });
     expect(status, stderr).toBe(0);
     expect(stdout).toMatch(row);
-    expect(readdirSync(folder).sort()).toEqual(files);
+    expect(readdirSync(folder).sort()).toEqual(['result.html', 'result.json']);
   },
 );
