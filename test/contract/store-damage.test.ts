@@ -328,3 +328,21 @@ describe('a damaged store', { timeout: 180_000 }, () => {
     expect(await bench.expectRight('', bench.model.set('key-0', 'by another build'))).toBe(0);
   });
 });
+
+it('notices at its start that a table has the valid contents of another one of the same size', async () => {
+  const [own, other] = [new Bench(1), new Bench(2)];
+  for (const bench of [own, other]) {
+    const store = await bench.open();
+    const value = Buffer.from(Array.from({ length: 200 }, () => bench.below(256)));
+    await call((done) => store.write([{ key: bytes('key'), value }], done));
+    await sync(store);
+    await close(store);
+  }
+  const [path, contents] = [...own.files(/ldb/)][0]!;
+  const [foreign] = other.files(/ldb/).values();
+  expect(foreign).toHaveLength(contents.length);
+  fs.writeFileSync(path, foreign!);
+  await expect(own.open({ repairsDamage: false }).then(close)).rejects.toThrow(
+    'the rows of a different table',
+  );
+});
