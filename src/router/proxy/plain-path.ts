@@ -165,7 +165,7 @@ export class PlainPath implements PlainEvents {
   }
 
   answerWithReceipt(slot: number, reply: Reply, now: number): boolean {
-    // After a short stall, a node sends all open receipts in this form to name the cause. Only a slow request needs it.
+    // After a stall, a node sends receipts as ordinary replies, which name the cause. Only slow requests need the cause.
     const record = this.#receipt;
     record.clear();
     if (!reply.end || !reply.receipt || !isPlainReceipt(reply.receipt)) return false;
