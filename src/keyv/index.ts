@@ -21,27 +21,27 @@ export interface KeyvRingkeepOptions {
    * The keyspace for entries without a namespace. Defaults to `keyv`. A namespace uses the keyspace
    * `KEYSPACE:NAMESPACE`.
    */
-  readonly keyspace?: string;
+  readonly keyspace?: string | undefined;
   /**
    * The acknowledgement level of writes. Defaults to the level of the client or the cluster. Deleting a key
    * always waits for at least a quorum, because it reports whether the key existed.
    */
-  readonly ack?: Ack;
+  readonly ack?: Ack | undefined;
   /**
    * If true, failed calls reject. By default, they emit `error` and resolve as if nothing was found or done.
    */
-  readonly throwOnErrors?: boolean;
+  readonly throwOnErrors?: boolean | undefined;
   /**
    * If true, Keyv 6 keys are stored without a namespace prefix, as in Ringkeep 0.1.0. By default, they are
    * stored with the prefix that Keyv 5 uses.
    */
-  readonly bareKeys?: boolean;
+  readonly bareKeys?: boolean | undefined;
   /**
    * If true, the store continues with a new cluster that has replaced the old one at its URL. The calls that
    * discover the new cluster still fail with WRONG_CLUSTER. By default, all later calls fail too. Requires
    * that the store is created from a URL.
    */
-  readonly acceptNewCluster?: boolean;
+  readonly acceptNewCluster?: boolean | undefined;
 }
 
 /** One write of `setMany`. */

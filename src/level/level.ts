@@ -49,7 +49,7 @@ export interface RingkeepLevelOptions<K = string, V = string>
    * Spreads the database over all partitions. All keys of a batch must then share one `{tag}`, and snapshots
    * are not supported. A spread database and a non-spread database of the same name are separate databases.
    */
-  readonly spread?: boolean;
+  readonly spread?: boolean | undefined;
 }
 
 /** The options that abstract-level passes to a read. */

@@ -43,12 +43,12 @@ export interface LossOptions {
    * Drops only the reply to a write of this key, sent alone, in a batch or in a transaction. By default any write matches,
    * including the acquisition of a lock.
    */
-  readonly key?: Key;
+  readonly key?: Key | undefined;
   /**
    * If true, the client retries the write automatically and the retry is answered, so the call succeeds.
    * Default: false.
    */
-  readonly retried?: boolean;
+  readonly retried?: boolean | undefined;
 }
 
 /**
@@ -80,7 +80,7 @@ export interface TestNode {
    * Simulates a full disk: the node accepts no new values, but reads, deletes and expiry go on. With `includingReserve`,
    * the disk has no free byte, and only reads go on.
    */
-  fillDisk(options?: { readonly includingReserve?: boolean }): Promise<void>;
+  fillDisk(options?: { readonly includingReserve?: boolean | undefined }): Promise<void>;
   /** Ends the simulated full disk, so that the node accepts writes again. */
   freeDisk(): Promise<void>;
   /**

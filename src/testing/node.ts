@@ -122,7 +122,11 @@ export class LocalNode implements TestNode {
     return this.#recover(() => this.#context.network.setPaused(this.id, false));
   }
 
-  fillDisk({ includingReserve = false }: { readonly includingReserve?: boolean } = {}): Promise<void> {
+  fillDisk({
+    includingReserve = false,
+  }: {
+    readonly includingReserve?: boolean | undefined;
+  } = {}): Promise<void> {
     return this.#context.enqueue(() => this.#setFreeShare(includingReserve ? 0 : FULL_DISK_FREE_SHARE));
   }
 

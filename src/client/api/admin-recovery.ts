@@ -27,11 +27,11 @@ export interface RecoverOptions {
    * The ids of the nodes that are stopped and whose data is lost for good. Do not list a node that runs again on an
    * empty data directory: it reports the loss of its replicas itself.
    */
-  readonly lostNodes?: readonly string[];
+  readonly lostNodes?: readonly string[] | undefined;
   /** Permits a partition without a surviving replica to start empty. Defaults to false. */
-  readonly allowEmpty?: boolean;
+  readonly allowEmpty?: boolean | undefined;
   /** How long `recover` waits until the partitions serve, in ms. Defaults to two minutes. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** A replica that is left of a partition without a quorum. */
@@ -87,7 +87,7 @@ function toCall(method: string, options: RecoverOptions): RecoverCall {
  * `options`. `goal` completes the sentence "the partitions have not yet…".
  */
 async function repeatUntilDone(
-  options: { readonly timeoutMs?: number },
+  options: { readonly timeoutMs?: number | undefined },
   goal: string,
   step: () => Promise<readonly number[]>,
 ): Promise<void> {
@@ -153,7 +153,7 @@ export class RecoveryOrders {
   }
 
   /** See `ClientAdmin.raiseVersions`. */
-  async raiseVersions(above: number, options: { readonly timeoutMs?: number }): Promise<void> {
+  async raiseVersions(above: number, options: { readonly timeoutMs?: number | undefined }): Promise<void> {
     checkOptionNames('raiseVersions', options, RAISE_NAMES);
     if (!isIntegerIn(above, 0, INDEX_JUMP_FROM_MAX))
       throw invalid(`above must be a whole number from 0 to ${INDEX_JUMP_FROM_MAX}`);

@@ -26,25 +26,25 @@ const EVENTS_NAMES: ReadonlySet<string> = new Set(['after', 'limit', 'timeoutMs'
 /** Options of `admin.sample`. */
 export interface SampleOptions {
   /** The number of hot keys to include: 0 to 1000. Defaults to 0. */
-  readonly hotKeys?: number;
+  readonly hotKeys?: number | undefined;
   /** Includes each node's reads and writes by partition, for `ratesBetween`. Defaults to false. */
-  readonly partitionCounts?: boolean;
+  readonly partitionCounts?: boolean | undefined;
   /** Includes the voters that are behind their leaders, by partition. Defaults to false. */
-  readonly partitionLags?: boolean;
+  readonly partitionLags?: boolean | undefined;
   /** Includes the latest events, at most 100, whose `id` is higher than this. By default, none is included. */
-  readonly eventsAfter?: number;
+  readonly eventsAfter?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** Options of `admin.events`. */
 export interface EventsOptions {
   /** Selects the first events whose `id` is higher than this. By default, the latest events are selected. */
-  readonly after?: number;
+  readonly after?: number | undefined;
   /** The maximum number of events to report: 1 to 1000. Defaults to 100. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** The result of `admin.sample`. */
@@ -58,9 +58,9 @@ export interface SampleResult extends ClusterSample {
 /** Options of `admin.transactions`. */
 export interface TransactionFiguresOptions {
   /** The maximum number of conflict keys to report: 1 to 128. Defaults to 10. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 interface SamplerContext {

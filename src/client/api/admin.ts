@@ -105,33 +105,33 @@ export interface AdminContext {
 /** Options of `admin.health`, `admin.status` and `admin.partitions`. */
 export interface HealthOptions {
   /** The timeout for each process that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** Options of `admin.hot`. */
 export interface HotOptions {
   /** The maximum number of keys, and of partitions, to report: 1 to 1000. Defaults to 10. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** Restricts `keys` to the keys of this partition. By default, the keys of all partitions compete. */
-  readonly partition?: number;
+  readonly partition?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** Options of `admin.slow`. */
 export interface SlowOptions {
   /** The maximum number of entries to report: 1 to 256. Defaults to 20. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** Options of `admin.unsalt`. */
 export interface UnsaltOptions {
   /** The keyspace that contains the key. If omitted, the default keyspace is used. */
-  readonly keyspace?: string;
+  readonly keyspace?: string | undefined;
   /** The timeout of this call, including all retries, in ms. Defaults to the client's `requestTimeoutMs`. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** Options of `admin.salt`. */
@@ -149,7 +149,7 @@ export interface SaltCounterOptions extends SaltOptions {
    * The amount that every increment adds. Must not be 0; defaults to 1. `mixed` allows any amount, but the
    * counter then cannot be read at level `linearizable` or `quorum`.
    */
-  readonly delta?: number | bigint | 'mixed';
+  readonly delta?: number | bigint | 'mixed' | undefined;
 }
 
 /** The partitions and nodes at which a salted key can be read, or a salted counter incremented. */
@@ -416,7 +416,7 @@ export class ClientAdmin {
    * with TOO_OLD, but no write is lost. Resolves when all partitions serve with all their voters. `timeoutMs` defaults
    * to two minutes. Rejects with the same errors as `recover`.
    */
-  raiseVersions(above: number, options: { readonly timeoutMs?: number } = {}): Promise<void> {
+  raiseVersions(above: number, options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     return this.#run(() => this.#recovery.raiseVersions(above, options));
   }
 

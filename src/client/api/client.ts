@@ -333,7 +333,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * @example
    * await db.ready({ timeoutMs: 2_000 });
    */
-  async ready(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+  async ready(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     checkOptionsObject('ready', options);
     await this.context.calls.run(() => this.#runner.ready(timeoutOf(this.context, options)));
   }

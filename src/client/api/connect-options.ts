@@ -23,6 +23,7 @@ import {
   invalid,
   isCodecName,
   isIntegerIn,
+  type WithDefaults,
 } from '../calls/index.ts';
 import {
   CIRCUIT_BREAKER_DEFAULTS,
@@ -41,66 +42,66 @@ export interface ConnectOptions extends AccessOptions {
    * How requests reach the nodes. `routed` (the default) sends them through a router. `direct` sends them
    * straight to each partition's leader.
    */
-  readonly mode?: 'routed' | 'direct';
+  readonly mode?: 'routed' | 'direct' | undefined;
   /**
    * The zone that this process runs in, matching the `--zone` flag of routers and nodes. The client prefers
    * routers in this zone or, in mode `direct`, replicas in this zone.
    */
-  readonly zone?: string;
+  readonly zone?: string | undefined;
   /**
    * Whether to use routers discovered from the cluster in addition to the configured endpoints. Defaults to
    * true.
    */
-  readonly discover?: boolean;
+  readonly discover?: boolean | undefined;
   /**
    * The timeout of an operation, including all retries, in ms. Defaults to 10,000. Time spent queued in the
    * client does not count as long as earlier operations keep getting replies.
    */
-  readonly requestTimeoutMs?: number;
+  readonly requestTimeoutMs?: number | undefined;
   /**
    * The timeout for opening one connection, in ms. Defaults to 3,000. It restarts while the server's first
    * message is arriving.
    */
-  readonly connectTimeoutMs?: number;
+  readonly connectTimeoutMs?: number | undefined;
   /** Codec of the default keyspace; default `msgpack`. */
-  readonly codec?: CodecName;
+  readonly codec?: CodecName | undefined;
   /**
    * The acknowledgement level of writes that do not specify one. Defaults to the cluster's setting for the
    * keyspace, which is `quorum` unless configured otherwise.
    */
-  readonly ack?: Ack;
+  readonly ack?: Ack | undefined;
   /** Backoff, retry budget and attempt timeout settings. */
-  readonly retry?: Partial<RetryOptions>;
+  readonly retry?: { readonly [Name in keyof RetryOptions]?: RetryOptions[Name] | undefined } | undefined;
   /**
    * Makes the calls for an unavailable partition fail at once with CIRCUIT_OPEN, instead of waiting for their
    * timeout (docs/reference/circuit-breaker.md). `true` uses the default thresholds. Defaults to false.
    */
-  readonly circuitBreaker?: boolean | CircuitBreakerOptions;
+  readonly circuitBreaker?: boolean | CircuitBreakerOptions | undefined;
   /**
    * The maximum size of the calls that are queued in the client during a burst, in bytes. Each call counts as
    * its keys and values plus 1 KiB. Defaults to 256 MiB. Calls beyond the limit are rejected with OVERLOADED.
    * Cannot be combined with `operationsMax` or `operationBytesMax`.
    */
-  readonly waitingBytesMax?: number;
+  readonly waitingBytesMax?: number | undefined;
   /**
    * The maximum number of pending operations; 32,768 if only `operationBytesMax` is set. Setting either
    * option disables queueing: calls beyond the limit are rejected with OVERLOADED.
    */
-  readonly operationsMax?: number;
+  readonly operationsMax?: number | undefined;
   /**
    * The maximum total size of the keys and values of pending operations, in bytes; 64 MiB if only
    * `operationsMax` is set.
    */
-  readonly operationBytesMax?: number;
+  readonly operationBytesMax?: number | undefined;
   /** A logger for connection events and warnings. A pino logger is compatible. */
-  readonly logger?: ClientLogger;
+  readonly logger?: ClientLogger | undefined;
   /** A callback that receives every operation and its result. Intended for tests. */
-  readonly recorder?: (event: HistoryEvent) => void;
+  readonly recorder?: ((event: HistoryEvent) => void) | undefined;
 }
 
 /** Connection options with every default filled in. */
 export interface ResolvedOptions
-  extends Required<
+  extends WithDefaults<
     Omit<ConnectOptions, 'ack' | 'circuitBreaker' | 'logger' | 'recorder' | keyof AccessOptions>
   > {
   /** The TLS context and login. Null for plain-text connections. */
@@ -109,7 +110,7 @@ export interface ResolvedOptions
   readonly ack: Ack | null;
   readonly retry: RetryOptions;
   /** The thresholds of the circuit breaker. Null if it is off. */
-  readonly circuitBreaker: Required<CircuitBreakerOptions> | null;
+  readonly circuitBreaker: WithDefaults<CircuitBreakerOptions> | null;
   /** The maximum size of queued calls, in bytes. 0 disables queueing. */
   readonly waitingBytesMax: number;
   readonly logger: ClientLogger | undefined;
@@ -148,7 +149,7 @@ export function checkCodec(codec: CodecName | undefined, fallback: CodecName): C
   return codec;
 }
 
-function resolveRetry(retry: Partial<RetryOptions> | undefined): RetryOptions {
+function resolveRetry(retry: ConnectOptions['retry']): RetryOptions {
   if (retry === undefined) return RETRY_DEFAULTS;
   checkOptionNames('retry', retry, RETRY_NAMES);
   const checkField = (name: Exclude<keyof RetryOptions, 'rateLimited'>, min: number, max: number): number =>

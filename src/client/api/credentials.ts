@@ -27,15 +27,15 @@ export interface TlsOptions {
    * The cluster's CA certificate (`ca.crt`), or several. It may be an intermediate CA. Defaults to
    * `RINGKEEP_CA`, which holds a path or PEM text, or else to the CAs that Node.js trusts.
    */
-  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[];
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
   /** A user's client certificate and any intermediates, used to authenticate. Defaults to `RINGKEEP_CERT`. */
-  readonly cert?: string | Uint8Array | readonly (string | Uint8Array)[];
+  readonly cert?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
   /** The private key of `cert`, without a passphrase. Defaults to `RINGKEEP_KEY`. */
-  readonly key?: string | Uint8Array;
+  readonly key?: string | Uint8Array | undefined;
   /** The host name to verify in every server's certificate. Defaults to the host being connected to. */
-  readonly servername?: string;
+  readonly servername?: string | undefined;
   /** The minimum TLS version. Defaults to `TLSv1.3`. */
-  readonly minVersion?: 'TLSv1.2' | 'TLSv1.3';
+  readonly minVersion?: 'TLSv1.2' | 'TLSv1.3' | undefined;
 }
 
 /** The options of `connect` for a secure cluster. */
@@ -44,13 +44,13 @@ export interface AccessOptions {
    * A token issued by the cluster or by an identity provider, or a function that is called to get a token for
    * each new connection. Defaults to `RINGKEEP_TOKEN`.
    */
-  readonly token?: string | (() => string | Promise<string>);
+  readonly token?: string | (() => string | Promise<string>) | undefined;
   /** The user to authenticate as, together with `password`. Defaults to `RINGKEEP_USERNAME`. */
-  readonly username?: string;
+  readonly username?: string | undefined;
   /** The password of `username`. Defaults to `RINGKEEP_PASSWORD`. */
-  readonly password?: string;
+  readonly password?: string | undefined;
   /** Enables TLS, optionally with custom settings. A `ringkeeps://` URL also enables TLS. */
-  readonly tls?: boolean | TlsOptions;
+  readonly tls?: boolean | TlsOptions | undefined;
 }
 
 const SOURCES = Symbol('TLS sources');

@@ -95,14 +95,14 @@ export interface KeyspaceOptions {
    * The codec that encodes written values. Defaults to the client's codec. Reads always use the codec that
    * the value was stored with.
    */
-  readonly codec?: CodecName;
+  readonly codec?: CodecName | undefined;
   /** The acknowledgement level of writes that do not specify one. Defaults to the client's level. */
-  readonly ack?: Ack;
+  readonly ack?: Ack | undefined;
   /**
    * Caches the results of gets in the memory of this process (docs/develop/scans-and-watches.md). By default, nothing
    * is cached.
    */
-  readonly cache?: CacheOptions;
+  readonly cache?: CacheOptions | undefined;
 }
 
 /**

@@ -57,14 +57,14 @@ export type BatchOperation<T = unknown> =
       readonly type: 'put';
       readonly key: Key;
       readonly value: T;
-      readonly ttlMs?: number;
+      readonly ttlMs?: number | undefined;
     } & BatchConditions)
   | ({ readonly type: 'delete'; readonly key: Key } & BatchConditions)
   | {
       readonly type: 'increment';
       readonly key: Key;
-      readonly delta?: number | bigint;
-      readonly ttlMs?: number;
+      readonly delta?: number | bigint | undefined;
+      readonly ttlMs?: number | undefined;
     }
   | ({ readonly type: 'check'; readonly key: Key } & BatchConditions);
 

@@ -57,6 +57,7 @@ export {
   type ReadLevel,
   type ReadOptions,
   type TouchOptions,
+  type WithDefaults,
   type WriteOptions,
 } from './options.ts';
 export type { PlainRecord } from './plain-record.ts';

@@ -17,25 +17,28 @@ export type Ack = 'leader' | 'quorum' | 'all';
 /** The consistency level of a read. */
 export type ReadLevel = 'linearizable' | 'quorum' | 'session' | 'stale';
 
+/** Options whose defaults have been filled in. Unlike `Required`, this also removes `undefined`. */
+export type WithDefaults<Options> = { [Name in keyof Options]-?: Exclude<Options[Name], undefined> };
+
 /** Options of every operation. */
 export interface CallOptions {
   /** The timeout of this call in ms, including all retries and any time spent queued in the client. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborting this signal stops waiting for the result and rejects the call with CANCELLED. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /**
    * The session that this call belongs to, from `db.session()`. Defaults to the client's shared default
    * session.
    */
-  readonly session?: Session;
+  readonly session?: Session | undefined;
 }
 
 /** Options of a read. */
 export interface ReadOptions extends CallOptions {
   /** The consistency level of the read (docs/concepts/consistency.md). Defaults to `linearizable`. */
-  readonly read?: ReadLevel;
+  readonly read?: ReadLevel | undefined;
   /** The maximum staleness of the returned value, in ms. Allowed only with `read: 'stale'`. */
-  readonly maxStalenessMs?: number;
+  readonly maxStalenessMs?: number | undefined;
 }
 
 /** Options of a write. */
@@ -44,7 +47,7 @@ export interface WriteOptions extends CallOptions {
    * The acknowledgement level of this write. Defaults to the level of the keyspace or the client, or else to
    * the cluster's default.
    */
-  readonly ack?: Ack;
+  readonly ack?: Ack | undefined;
 }
 
 /** Options of a write that the application can safely repeat in a later call. */
@@ -55,7 +58,7 @@ export interface IdempotentOptions extends WriteOptions {
    * call, and a different call with this key rejects with IDEMPOTENCY_CONFLICT. Cannot be used with
    * `ack: 'leader'`.
    */
-  readonly idempotencyKey?: string | Uint8Array;
+  readonly idempotencyKey?: string | Uint8Array | undefined;
 }
 
 /** Options of a write that may depend on a lock. */
@@ -65,29 +68,29 @@ export interface FencedOptions extends IdempotentOptions {
    * executes the write, regardless of what the holder believes (docs/develop/locks.md). The lock must be in the same
    * keyspace, and its name must have the same hash tag as the key. Cannot be used with `ack: 'leader'`.
    */
-  readonly ifFence?: Fence;
+  readonly ifFence?: Fence | undefined;
 }
 
 /** Options of a write that may depend on the key's current state. At most one condition may be set. */
 export interface ConditionalOptions extends FencedOptions {
   /** Write only if the key is absent. */
-  readonly ifAbsent?: boolean;
+  readonly ifAbsent?: boolean | undefined;
   /** Write only if the key has a value. */
-  readonly ifExists?: boolean;
+  readonly ifExists?: boolean | undefined;
   /** Write only if the key's value has this version, as returned by `getEntry` or in a receipt. */
-  readonly ifVersion?: number;
+  readonly ifVersion?: number | undefined;
 }
 
 /** Options of a put. */
 export interface PutOptions extends ConditionalOptions {
   /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 /** Options of `putMany` and `update`. */
 export interface LivingOptions extends WriteOptions {
   /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 /** Options of an increment. */
@@ -95,7 +98,7 @@ export interface IncrementOptions extends FencedOptions {
   /**
    * The counter's time to live in ms, if this call creates the counter. An existing counter keeps its expiry.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 /** Options of `add`, an increment that does not return the counter's value. */
@@ -110,7 +113,7 @@ export interface LeaseOptions extends CallOptions {
    * The time after which the lease or lock expires if it is not renewed, in ms, from 1,000 to 300,000.
    * Defaults to 5,000.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 /** Read levels with their wire names. */

@@ -21,9 +21,9 @@ import { type Attempt, runToCommit } from '../transactions/index.ts';
 /** Options of a call that sends many requests: a lookup, or the maintenance of indexes. */
 export interface CollectionCallOptions {
   /** The timeout of each request or transaction in ms, including all retries. The call may take longer. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborting this signal ends the call with CANCELLED. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The names of the options in `CollectionCallOptions`. */

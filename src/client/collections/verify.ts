@@ -22,7 +22,7 @@ import type { CollectionCallOptions, DirectStore, Reader } from './store.ts';
 /** Options of `verify`. */
 export interface VerifyOptions extends CollectionCallOptions {
   /** Writes the missing entries and deletes the extra ones. Documents are never changed. Defaults to false. */
-  readonly repair?: boolean;
+  readonly repair?: boolean | undefined;
 }
 
 /** The result of `verify`. */

@@ -10,7 +10,7 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { partitionOfRead } from '../../wire/protocol/index.ts';
-import { createSpec } from '../calls/index.ts';
+import { createSpec, type WithDefaults } from '../calls/index.ts';
 import { type CircuitBreakerOptions, type CircuitChange, Circuits, type ProbeResult } from './circuits.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import type { ClientReporter } from './events.ts';
@@ -74,7 +74,7 @@ export class CircuitBreaker {
   #timer: NodeJS.Timeout | null = null;
   #isStopped = false;
 
-  constructor(options: Required<CircuitBreakerOptions>, host: CircuitBreakerHost) {
+  constructor(options: WithDefaults<CircuitBreakerOptions>, host: CircuitBreakerHost) {
     this.#host = host;
     this.#probeTimeoutMs = options.probeTimeoutMs;
     this.#circuits = new Circuits(options);

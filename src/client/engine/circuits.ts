@@ -11,23 +11,25 @@
  * INVARIANT: only a successful probe closes a circuit, and a partition has at most one probe in flight.
  */
 
+import type { WithDefaults } from '../calls/index.ts';
+
 /** The thresholds of the circuit breaker (docs/reference/circuit-breaker.md). */
 export interface CircuitBreakerOptions {
   /** How long a partition may leave all calls unanswered before it is probed, in ms. Defaults to 500. */
-  readonly probeAfterMs?: number;
+  readonly probeAfterMs?: number | undefined;
   /** The timeout of one probe, including its retries, in ms. Defaults to 1,000. */
-  readonly probeTimeoutMs?: number;
+  readonly probeTimeoutMs?: number | undefined;
   /** The number of consecutive failed probes that opens the circuit. Defaults to 3. */
-  readonly probeFailures?: number;
+  readonly probeFailures?: number | undefined;
   /** The pause between the probes of an open circuit, in ms. Defaults to 500. */
-  readonly probeIntervalMs?: number;
+  readonly probeIntervalMs?: number | undefined;
 }
 
 /**
  * The default thresholds. A circuit opens after 3.5 s without an answer, which is well above the one or two
  * seconds of a failover, and well below the default timeout of a call.
  */
-export const CIRCUIT_BREAKER_DEFAULTS: Required<CircuitBreakerOptions> = {
+export const CIRCUIT_BREAKER_DEFAULTS: WithDefaults<CircuitBreakerOptions> = {
   probeAfterMs: 500,
   probeTimeoutMs: 1_000,
   probeFailures: 3,
@@ -67,12 +69,12 @@ const PROBE_IN_FLIGHT = Number.POSITIVE_INFINITY;
 
 /** The circuits of one client. Times are monotonic ms. */
 export class Circuits {
-  readonly #options: Required<CircuitBreakerOptions>;
+  readonly #options: WithDefaults<CircuitBreakerOptions>;
   /** The circuits that are not closed, or whose partition owes an answer. All others are closed. */
   readonly #circuits = new Map<number, Circuit>();
   #openCount = 0;
 
-  constructor(options: Required<CircuitBreakerOptions>) {
+  constructor(options: WithDefaults<CircuitBreakerOptions>) {
     this.#options = options;
   }
 

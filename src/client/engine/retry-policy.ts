@@ -37,7 +37,7 @@ export interface RetryOptions {
    * With false, a call that exceeds a rate limit fails at once with RATE_LIMITED. Scans and watches still wait
    * and retry, and so does a write that may already have taken effect. Defaults to true.
    */
-  readonly rateLimited?: boolean;
+  readonly rateLimited?: boolean | undefined;
 }
 
 /**

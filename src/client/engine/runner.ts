@@ -13,7 +13,7 @@
 import { type Clock, systemClock } from '../../common/clock.ts';
 import { assert, type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { fromFailure, type Reply } from '../../wire/protocol/index.ts';
-import { type OperationSpec, PlainSpec } from '../calls/index.ts';
+import { type OperationSpec, PlainSpec, type WithDefaults } from '../calls/index.ts';
 import { AbortListeners } from './abort-listeners.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import { AttemptSender } from './attempt-sender.ts';
@@ -63,7 +63,7 @@ export interface RunnerOptions extends AdmissionOptions, DialOptions, RoutesOpti
   /** The number of calls in progress at which coalescing starts. Defaults to COALESCE_FROM. */
   readonly coalesceFrom?: number;
   /** The thresholds of the circuit breaker, which always uses the system clock. Off if null or absent. */
-  readonly circuitBreaker?: Required<CircuitBreakerOptions> | null;
+  readonly circuitBreaker?: WithDefaults<CircuitBreakerOptions> | null;
   /** The source of time, timers and randomness. Defaults to the system clock. */
   readonly clock?: Clock;
 }
@@ -189,7 +189,7 @@ export class OperationRunner {
       : new DirectRoutes(host, options, this.#hotKeys);
   }
 
-  #createBreaker(thresholds: Required<CircuitBreakerOptions>): CircuitBreaker {
+  #createBreaker(thresholds: WithDefaults<CircuitBreakerOptions>): CircuitBreaker {
     return new CircuitBreaker(thresholds, {
       cluster: this.cluster,
       reporter: this.#options.reporter,

@@ -36,7 +36,7 @@ interface PendingBatch {
  */
 export class BulkLoader {
   readonly #context: KeyspaceContext;
-  readonly #options: { readonly ack?: Ack };
+  readonly #options: { readonly ack?: Ack | undefined };
   readonly #waiting = new Map<number, PendingBatch>();
   #inFlight = 0;
   #timer: NodeJS.Timeout | undefined;

@@ -12,9 +12,9 @@ import { asPage } from './scan.ts';
 /** Options of `keyspaces`. */
 export interface KeyspacesOptions {
   /** The timeout for each request, including all retries, in ms. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborting this signal ends the call with CANCELLED. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const OPTION_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);

@@ -20,6 +20,7 @@ import {
   type OperationSpec,
   type Receipt,
   type StoredEntry,
+  type WithDefaults,
 } from '../calls/index.ts';
 import { CacheState, type Subscription } from './cache-state.ts';
 import type { KeyspaceContext } from './context.ts';
@@ -29,14 +30,14 @@ import { type FeedOptions, WatchFeed } from './watch-feed.ts';
 /** Options of a near cache. */
 export interface CacheOptions {
   /** The maximum number of cached keys, including keys cached as absent. Defaults to 10,000. */
-  readonly entriesMax?: number;
+  readonly entriesMax?: number | undefined;
   /** The maximum total size of the cached keys and values, in bytes. Defaults to 16 MiB. */
-  readonly bytesMax?: number;
+  readonly bytesMax?: number | undefined;
   /**
    * The maximum staleness of a cached result, in ms. At least 100; defaults to 1,000. Each partition in use
    * is polled about three times per this interval.
    */
-  readonly maxStalenessMs?: number;
+  readonly maxStalenessMs?: number | undefined;
 }
 
 /** Statistics of a near cache. */
@@ -61,7 +62,7 @@ const STALENESS_MS_MIN = 100;
  * Validates the cache options and fills in the defaults.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function resolveCacheOptions(options: CacheOptions): Required<CacheOptions> {
+export function resolveCacheOptions(options: CacheOptions): WithDefaults<CacheOptions> {
   checkOptionNames('cache', options, CACHE_NAMES);
   const {
     entriesMax = ENTRIES_DEFAULT,
@@ -87,7 +88,7 @@ export class NearCache {
    */
   #leaps = 0;
 
-  constructor(context: KeyspaceContext, options: Required<CacheOptions>) {
+  constructor(context: KeyspaceContext, options: WithDefaults<CacheOptions>) {
     this.#context = context;
     this.#state = new CacheState(options, (subscription) => void this.#watch(subscription));
   }

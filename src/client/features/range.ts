@@ -12,13 +12,13 @@ import { checkOptionsObject, encodeKey, invalid, type Key } from '../calls/index
 /** Bounds of a range, besides its prefix. */
 export interface RangeOptions {
   /** Includes only keys greater than this key. */
-  readonly gt?: Key;
+  readonly gt?: Key | undefined;
   /** Includes only keys greater than or equal to this key. */
-  readonly gte?: Key;
+  readonly gte?: Key | undefined;
   /** Includes only keys less than this key. */
-  readonly lt?: Key;
+  readonly lt?: Key | undefined;
   /** Includes only keys less than or equal to this key. */
-  readonly lte?: Key;
+  readonly lte?: Key | undefined;
 }
 
 /** The names of the options in `RangeOptions`. */

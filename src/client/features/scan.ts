@@ -34,22 +34,22 @@ import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rang
 /** Options of a count. */
 export interface CountOptions extends RangeOptions {
   /** The timeout for each page, including all retries, in ms. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborting this signal ends the count or scan with CANCELLED. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of a scan. */
 export interface ScanOptions extends CountOptions {
   /** Scans in descending key order. */
-  readonly reverse?: boolean;
+  readonly reverse?: boolean | undefined;
   /** The maximum number of keys to return. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /**
    * The approximate size of one partition's page, from 1 byte to 1 MiB. Defaults to 1 MiB divided by the
    * number of partitions, but at least 16 KiB.
    */
-  readonly pageBytes?: number;
+  readonly pageBytes?: number | undefined;
 }
 
 /** A key returned by a scan, with its metadata. */

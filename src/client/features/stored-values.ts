@@ -61,15 +61,15 @@ export interface PageOptions {
   /**
    * Reads only this keyspace; the empty string is the default keyspace. If omitted, all keyspaces are read.
    */
-  readonly keyspace?: string;
+  readonly keyspace?: string | undefined;
   /** The cursor of an earlier page to continue from. If omitted, reading starts at the first key. */
-  readonly cursor?: Uint8Array;
+  readonly cursor?: Uint8Array | undefined;
   /** The approximate size of one page, in bytes. Defaults to 1 MiB. */
-  readonly bytesMax?: number;
+  readonly bytesMax?: number | undefined;
   /** The timeout for each page, in ms. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborting this signal rejects the pending page read with CANCELLED. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const PAGE_NAMES = new Set(['partition', 'keyspace', 'cursor', 'bytesMax', 'timeoutMs', 'signal']);

@@ -24,16 +24,16 @@ import { fingerprintOf, type Position, positionsOf, tokenOf } from './watch-posi
 /** Options of a watch. */
 export interface WatchOptions extends RangeOptions {
   /** The `token` of an earlier watch to resume from. By default, the watch starts at the current time. */
-  readonly from?: string;
+  readonly from?: string | undefined;
   /**
    * Delivers the existing entries first, marked `initial: true`, and then their changes, with no gap between
    * the two. Cannot be combined with `from`.
    */
-  readonly snapshot?: boolean;
+  readonly snapshot?: boolean | undefined;
   /** Delivers only keys and versions, without values. */
-  readonly keysOnly?: boolean;
+  readonly keysOnly?: boolean | undefined;
   /** Aborting this signal ends the watch. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** A change of one key, as delivered by a watch. */

@@ -168,7 +168,7 @@ export class ConsumerGroup {
    * `snapshot` in the `options`, it delivers the existing entries first. Running members follow within seconds.
    * Resolves with false if the group does not exist.
    */
-  reset(options: { readonly snapshot?: boolean } = {}): Promise<boolean> {
+  reset(options: { readonly snapshot?: boolean | undefined } = {}): Promise<boolean> {
     return this.#context.calls.run(async () => {
       checkOptionNames('reset', options, RESET_NAMES);
       const snapshot = checkInitialScanOption(options.snapshot);

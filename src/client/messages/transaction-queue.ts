@@ -16,7 +16,7 @@ export interface QueueOptions {
    * The codec that encodes the values of sent messages. Defaults to the codec of the client, or of the
    * transaction's keyspace. A message is always decoded by the codec that it was sent with.
    */
-  readonly codec?: CodecName;
+  readonly codec?: CodecName | undefined;
 }
 
 const QUEUE_NAMES: ReadonlySet<string> = new Set(['codec']);

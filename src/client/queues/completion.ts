@@ -12,7 +12,7 @@ import { isOutage } from './background.ts';
 /** Options of `complete`. `timeoutMs` covers all attempts of its transaction. */
 export interface CompleteOptions extends CallOptions {
   /** The acknowledgement level of the commit: `quorum` or `all`. */
-  readonly ack?: Ack;
+  readonly ack?: Ack | undefined;
 }
 
 /** What the handlers of queues and of consumer groups both receive. */

@@ -40,18 +40,18 @@ export interface TransactionOptions extends CallOptions {
    * The acknowledgement level of the commit in every partition that it writes: `quorum` or `all`. Defaults to
    * the level of the keyspace or the client, but at least to `quorum`.
    */
-  readonly ack?: Ack;
+  readonly ack?: Ack | undefined;
   /**
    * A key of 1 to 64 bytes that identifies the transaction within its keyspace. For 24 hours after it has
    * committed, a repeat does not run the function, and resolves with the first result. The result is stored with
    * the `msgpack` codec, under the key `@transaction:` followed by this key.
    */
-  readonly idempotencyKey?: string | Uint8Array;
+  readonly idempotencyKey?: string | Uint8Array | undefined;
   /**
    * Commit only if the lock acquisition that issued this fence is still valid. The lock may be in any keyspace
    * and have any hash tag.
    */
-  readonly ifFence?: Fence;
+  readonly ifFence?: Fence | undefined;
   /**
    * Lets the client commit this transaction in one request with others that have this option, which raises the
    * rate of many concurrent transactions. They then share their id, and an outage of a partition that one of them

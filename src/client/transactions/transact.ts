@@ -21,7 +21,7 @@ import { runAttempts, type TransactionOptions } from './run.ts';
 /** One operation of `transact`: that of a batch, with any hash tag and in any keyspace. */
 export type TransactOperation<T = unknown> = BatchOperation<T> & {
   /** Defaults to the keyspace of the call. The empty name stands for the default keyspace. */
-  readonly keyspace?: string;
+  readonly keyspace?: string | undefined;
 };
 
 /** The result of one operation of `transact`. Its `version` is 0 unless the operation's condition has failed. */

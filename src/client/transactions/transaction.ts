@@ -32,7 +32,7 @@ import { runToCommit, type TransactionOptions } from './run.ts';
 /** Options of a keyspace within a transaction. */
 export interface TransactionKeyspaceOptions {
   /** The codec that encodes written values. Defaults to the codec of the transaction's own keyspace. */
-  readonly codec?: CodecName;
+  readonly codec?: CodecName | undefined;
 }
 
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
@@ -164,7 +164,7 @@ export class Transaction<T = unknown> {
    * @example
    * await db.transaction((tx) => tx.put('session:1', { user: 1 }, { ttlMs: 60_000 }));
    */
-  put(key: Key, value: T, options: { readonly ttlMs?: number } = {}): void {
+  put(key: Key, value: T, options: { readonly ttlMs?: number | undefined } = {}): void {
     checkOptionNames('put in a transaction', options, WRITE_NAMES);
     this.#write({ type: 'put', key, value, ttlMs: options.ttlMs } as BatchOperation);
   }
@@ -189,7 +189,11 @@ export class Transaction<T = unknown> {
    * @example
    * await db.transaction((tx) => tx.increment('takings', 10));
    */
-  increment(key: Key, delta: number | bigint = 1, options: { readonly ttlMs?: number } = {}): void {
+  increment(
+    key: Key,
+    delta: number | bigint = 1,
+    options: { readonly ttlMs?: number | undefined } = {},
+  ): void {
     checkOptionNames('increment in a transaction', options, WRITE_NAMES);
     this.#write({ type: 'increment', key, delta, ttlMs: options.ttlMs } as BatchOperation);
   }

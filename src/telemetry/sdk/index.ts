@@ -13,13 +13,13 @@ import { createInstrumentation } from './operation-spans.ts';
 /** The options of {@link instrument}. */
 export interface InstrumentOptions {
   /** The provider that creates the spans. Defaults to the global one, which may be registered later. */
-  readonly tracerProvider?: TracerProvider;
+  readonly tracerProvider?: TracerProvider | undefined;
   /**
    * The share of operations outside any span that are offered to the provider's sampler, from 0 to 1. The
    * others cost nothing and carry no trace context. Defaults to 1. With 0, only operations within a span
    * are traced.
    */
-  readonly rootRatio?: number;
+  readonly rootRatio?: number | undefined;
 }
 
 /**
