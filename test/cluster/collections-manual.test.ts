@@ -2,19 +2,17 @@
  * Runs the examples of the two pages on collections as one program, and compares their output with their
  * comments.
  */
-import { readFileSync } from 'node:fs';
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
+import { runnableExamples } from '../support/manual.ts';
 
-const PAGES = ['docs/develop/collections.md', 'docs/reference/collections.md']
-  .map((page) => readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8'))
-  .join('\n');
+const PAGES = ['docs/develop/collections.md', 'docs/reference/collections.md'];
 
 it('the examples print the output that the manual shows', async () => {
   const db = (await openCluster({ nodes: 1 })).connect();
-  const code = [...PAGES.matchAll(/```js\n(.*?)```/gs)].map(([, example]) => example).join('\n');
+  const code = PAGES.flatMap(runnableExamples).join('\n');
   const printed: string[] = [];
   const console = { log: (...values: unknown[]): void => void printed.push(format(...values)) };
   await compileFunction(`return (async () => {${code}})()`, ['db', 'console'])(db, console);

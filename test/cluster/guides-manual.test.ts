@@ -5,6 +5,7 @@ import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
 import { type ConnectOptions, RingkeepError } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
+import { runnableExamples } from '../support/manual.ts';
 
 /** `comments` is the number of outputs that the page shows, and `more` is the output after them. */
 const GUIDES = [
@@ -18,7 +19,7 @@ const GUIDES = [
 it.each(GUIDES)('the examples of $page print the output that it shows', async ({ page, comments, more }) => {
   const cluster = await openCluster();
   const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
-  const examples = [...text.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
+  const examples = runnableExamples(page);
   const printed: string[] = [];
   const log = (...values: unknown[]): void => void printed.push(format(...values));
   const scope = {

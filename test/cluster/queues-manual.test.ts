@@ -1,16 +1,15 @@
 /** Runs the examples of the pages on queues and consumer groups in order, as they are written. */
-import { readFileSync } from 'node:fs';
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
+import { runnableExamples } from '../support/manual.ts';
 import { soon } from '../support/wait.ts';
 
 /** Runs a page's examples as one program. After the first, it waits until `key` has `value`. */
 async function runPage(page: string, key: string, value: number): Promise<string[]> {
   const db = (await openCluster()).connect();
-  const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
-  const [first, ...others] = [...text.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
+  const [first, ...others] = runnableExamples(page);
   const printed: string[] = [];
   const log = (...values: unknown[]): void => void printed.push(format(...values));
   const program = `return (async () => {${first}\nawait handled();\n${others.join('\n')}})()`;

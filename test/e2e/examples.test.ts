@@ -3,13 +3,13 @@
  * real cluster.
  */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import ts from 'typescript';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
+import { docstringExamples, type Example, pageExamples, toJavaScript } from '../support/manual.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** The folders that users import from. */
@@ -20,31 +20,9 @@ const ada = { name: 'Ada' };
 const alan = { name: 'Alan' };
 `;
 
-interface Example {
-  readonly name: string;
-  readonly code: string;
-}
-
-/** The code after `@example` in the docstrings of a file, up to the next tag or the end of the comment. */
-function examplesOf(file: string): Example[] {
-  const text = readFileSync(join(ROOT, file), 'utf8');
-  return [...text.matchAll(/@example\n((?:[ \t]*\*(?! @|\/).*\n)+)/g)].map((match) => {
-    const line = text.slice(0, match.index).split('\n').length;
-    const code = match[1]!.replaceAll(/^[ \t]*\* ?/gm, '');
-    return { name: `${file}:${line}`, code };
-  });
-}
-
-function readmeExamples(): Example[] {
-  const text = readFileSync(join(ROOT, 'README.md'), 'utf8');
-  return [...text.matchAll(/```(?:js|ts)\n([\s\S]*?)```/g)].map((match, at) => ({
-    name: `README.md, example ${at + 1}`,
-    code: match[1]!,
-  }));
-}
-
 /** Makes a program of an example: opens and closes the client where the example does not, points it at `url`. */
-function programOf({ code }: Example, url: string): string {
+function programOf(example: Example, url: string): string {
+  const { code } = example;
   const opens = /\bconnect\(/.test(code);
   const closes = /\b(?:db|cluster)\.close\(/.test(code);
   const source = [
@@ -57,21 +35,10 @@ function programOf({ code }: Example, url: string): string {
     code.includes('import ') ? '' : '}',
     opens || closes ? '' : 'await db.close();',
   ].join('\n');
-  const { outputText } = ts.transpileModule(source, {
-    // Only types are removed, so syntax that this Node.js lacks fails as it would for a user.
-    compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ESNext },
-  });
-  return outputText;
+  return toJavaScript({ ...example, code: source });
 }
 
-const examples = [
-  ...SOURCES.flatMap((folder) =>
-    readdirSync(join(ROOT, folder), { recursive: true }).map((file) => `${folder}/${file}`),
-  )
-    .filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
-    .flatMap(examplesOf),
-  ...readmeExamples(),
-];
+const examples = [...SOURCES.flatMap(docstringExamples), ...pageExamples('README.md')];
 
 /**
  * Runs a program, and returns its standard error or the reason why it could not run. An empty string means
@@ -94,7 +61,7 @@ it('the examples of docstrings and README run as written', async () => {
     for (const [at, example] of examples.entries()) {
       const path = join(directory, `example-${at}.mjs`);
       writeFileSync(path, programOf(example, cluster.url));
-      expect(await complaintOf(path), example.name).toBe('');
+      expect(await complaintOf(path), `${example.file}:${example.line}`).toBe('');
     }
   } finally {
     rmSync(directory, { recursive: true, force: true });
