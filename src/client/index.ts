@@ -215,6 +215,7 @@ export {
   type Message,
   Queue,
   type QueueStats,
+  type QueueStatus,
   Worker,
   type WorkerOptions,
 } from './queues/index.ts';

@@ -1,12 +1,12 @@
 /** Waits for the background work of queues and consumer groups. */
 import { expect, onTestFinished } from 'vitest';
-import type { Queue, QueueStats } from '../../src/client/index.ts';
+import type { Queue, QueueStatus } from '../../src/client/index.ts';
 import { soon } from './wait.ts';
 
 /** Waits until a queue has these numbers of messages, and none in the other states. */
 export async function statsReach(
   queue: Queue<never> | Queue,
-  counts: Partial<QueueStats> = {},
+  counts: Partial<QueueStatus> = {},
 ): Promise<void> {
   await soon(async () =>
     expect(await queue.stats()).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, ...counts }),

@@ -119,7 +119,11 @@ export type Head = readonly [dueTime: number, claimTime: number];
 
 /** The keys of one shard. Text of users comes after the hash tag, so its braces have no effect. */
 export class ShardKeys {
-  /** The prefix of the claim and due rows, which one watch follows together. */
+  /** The prefix of the pause row and of the claim and due rows, which one watch follows together. */
+  readonly watched: string;
+  /** The key that exists while the queue is paused. It sorts before `schedule`, where version 0.2.0 does not look. */
+  readonly paused: string;
+  /** The prefix of the claim and due rows. */
   readonly schedule: string;
   readonly claims: string;
   readonly dues: string;
@@ -131,7 +135,9 @@ export class ShardKeys {
 
   constructor(shard: number) {
     this.#tag = tagOf(shard);
-    this.schedule = `schedule:${this.#tag}:`;
+    this.watched = `schedule:${this.#tag}`;
+    this.paused = `${this.watched}.paused`;
+    this.schedule = `${this.watched}:`;
     this.claims = `${this.schedule}claim:`;
     this.dues = `${this.schedule}due:`;
     this.head = `head:${this.#tag}`;

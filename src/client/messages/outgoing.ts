@@ -1,17 +1,18 @@
 /** Validates and encodes a message that is about to be sent, and gives it its id. */
 
 import { randomBytes } from 'node:crypto';
-import { MESSAGE_GROUP_BYTES_MAX, TTL_MS_MAX } from '../../common/limits.ts';
+import { MESSAGE_GROUP_BYTES_MAX } from '../../common/limits.ts';
 import {
   CODEC_TAGS,
   checkIdempotencyKey,
-  checkNumber,
   checkOptionNames,
   checkSize,
   EncodedValue,
   encodeValue,
+  invalid,
 } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
+import { checkDelay, checkDueTime } from './due-time.ts';
 import { noteKeyUse } from './key-reuse.ts';
 import { checkText, shardOf, TIME_DIGITS, timeText } from './layout.ts';
 import type { Body } from './row-editor.ts';
@@ -20,6 +21,11 @@ import type { Body } from './row-editor.ts';
 export interface SendOptions {
   /** The message is not delivered before this many ms have passed, by the cluster's clock. At most ten years. */
   readonly delayMs?: number | undefined;
+  /**
+   * The message is not delivered before this time, by the cluster's clock: a `Date`, or ms since 1970. A time that has
+   * passed means now. It may be at most ten years ahead, and cannot be combined with `delayMs`.
+   */
+  readonly at?: Date | number | undefined;
   /**
    * The name of the message's group, of 1 to 256 bytes. The messages of a group are handled one at a time, in the
    * order in which their sends were committed.
@@ -37,6 +43,8 @@ export interface Outgoing {
   readonly id: string;
   readonly body: Body;
   readonly delayMs: number;
+  /** When the message is due, in ms since 1970. 0 if `delayMs` applies. */
+  readonly at: number;
   /** The message's group, or the empty string. */
   readonly group: string;
   /** Null if the message has none. */
@@ -45,7 +53,7 @@ export interface Outgoing {
   readonly shard: number | null;
 }
 
-const SEND_NAMES: ReadonlySet<string> = new Set(['delayMs', 'group', 'idempotencyKey']);
+const SEND_NAMES: ReadonlySet<string> = new Set(['delayMs', 'at', 'group', 'idempotencyKey']);
 const COUNTER_DIGITS = 3;
 
 let lastTime = 0;
@@ -74,7 +82,10 @@ export function timeOfId(id: string): number {
  */
 export function prepareMessage(context: KeyspaceContext, value: unknown, options: SendOptions): Outgoing {
   checkOptionNames('send', options, SEND_NAMES);
-  const delayMs = Math.ceil(checkNumber('delayMs', options.delayMs, 0, 0, TTL_MS_MAX));
+  const delayMs = checkDelay(options.delayMs);
+  const at = checkDueTime(options.at);
+  if (at > 0 && options.delayMs !== undefined)
+    throw invalid('a message takes either at or delayMs, not both');
   const { group } = options;
   if (group !== undefined) checkText('group', group, MESSAGE_GROUP_BYTES_MAX);
   const idempotencyKey =
@@ -90,6 +101,7 @@ export function prepareMessage(context: KeyspaceContext, value: unknown, options
     id: newId(),
     body,
     delayMs,
+    at,
     group: group ?? '',
     idempotencyKey,
     shard: hashed && shardOf(hashed),

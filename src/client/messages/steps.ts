@@ -37,6 +37,8 @@ export interface Step<R = unknown> {
   readonly bytes: number;
   /** True if the step makes a message due after a delay. */
   readonly isDelayed?: boolean;
+  /** True if the step must not take effect while the queue is paused. */
+  readonly isPausable?: boolean;
   apply(scope: StepScope): R | Promise<R>;
 }
 
@@ -97,13 +99,13 @@ function timeAfter({ clocks, shard }: StepScope, delayMs: number): number {
 }
 
 /** Writes the rows of a new message. Returns a promise only if it has to read. */
-function store(scope: StepScope, { id, body, delayMs, group }: Outgoing): Promise<void> | undefined {
+function store(scope: StepScope, { id, body, delayMs, at, group }: Outgoing): Promise<void> | undefined {
   const isInline = body.value.length <= INLINE_BYTES_MAX;
   if (!isInline) scope.rows.putBody(keysOf(scope.shard).body(id), body);
   const row = {
     id,
     attempts: 0,
-    time: timeAfter(scope, delayMs),
+    time: at || timeAfter(scope, delayMs),
     body: isInline ? body : body.value.length,
     group,
     sequence: 0,
@@ -147,6 +149,7 @@ export function claimStep(from: Located, version: number, claimKey: string, clai
     guard: key,
     reads: NO_READS,
     bytes: 0,
+    isPausable: true,
     apply: (scope) => {
       const claimed = { ...row, attempts: row.attempts + 1, time: timeAfter(scope, claimMs) };
       scope.rows.delete(key, version);

@@ -20,5 +20,5 @@ export {
   RETRY_NAMES,
   type RetryPolicy,
 } from './retry-policy.ts';
-export { type QueueStats, readStats } from './stats.ts';
+export { type QueueStats, type QueueStatus, readStats } from './stats.ts';
 export { Worker, type WorkerSettings } from './worker.ts';

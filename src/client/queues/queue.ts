@@ -11,10 +11,11 @@ import {
   type SendReceipt,
   timeOfId,
 } from '../messages/index.ts';
-import { checkHandler, checkNoFilter } from './argument-checks.ts';
+import { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks.ts';
 import { Claim, type Delivery } from './claim.ts';
 import type { Completable } from './completion.ts';
 import { DeadLetters } from './dead-letters.ts';
+import { readPaused, setPaused } from './pausing.ts';
 import { type ReceiveOptions, receive } from './receive.ts';
 import { writerOf } from './registry.ts';
 import {
@@ -24,7 +25,7 @@ import {
   type FailureOptions,
   RETRY_NAMES,
 } from './retry-policy.ts';
-import { type QueueStats, readStats } from './stats.ts';
+import { type QueueStatus, readStats } from './stats.ts';
 import { Worker, type WorkerSettings } from './worker.ts';
 
 /** A message, as its handler receives it. */
@@ -131,10 +132,42 @@ export class Queue<T = unknown> {
    * @example
    * const { ready, delayed, active, dead } = await db.queue('invoices').stats();
    */
-  stats(): Promise<QueueStats>;
-  async stats(...given: unknown[]): Promise<QueueStats> {
+  stats(): Promise<QueueStatus>;
+  async stats(...given: unknown[]): Promise<QueueStatus> {
     checkNoFilter(given, 'counts the whole queue');
-    return this.#context.calls.run(() => readStats(this.#context, QUEUE_SHARDS));
+    const context = this.#context;
+    const [stats, paused] = await context.calls.run(() =>
+      Promise.all([readStats(context, QUEUE_SHARDS), readPaused(context)]),
+    );
+    return paused ? { ...stats, paused } : stats;
+  }
+
+  /**
+   * Pauses the queue for the workers of all processes, until `resume`. Once it has resolved, no message is claimed.
+   * Messages that were claimed before are still handled, and sends continue. Workers of version 0.2.0 ignore a pause.
+   *
+   * Rejects with the same errors as a transaction. A repeat is safe.
+   *
+   * @example
+   * await db.queue('invoices').pause();
+   * await db.queue('invoices').resume();
+   */
+  pause(): Promise<void>;
+  async pause(...given: unknown[]): Promise<void> {
+    checkNoArguments(given, 'pause', 'stops all workers of the queue until resume is called');
+    return this.#context.calls.run(() => setPaused(this.#context, true));
+  }
+
+  /**
+   * Ends a pause, if there is one. Rejects like `pause`.
+   *
+   * @example
+   * await db.queue('invoices').resume();
+   */
+  resume(): Promise<void>;
+  async resume(...given: unknown[]): Promise<void> {
+    checkNoArguments(given, 'resume', 'applies to the whole queue');
+    return this.#context.calls.run(() => setPaused(this.#context, false));
   }
 
   /** @internal Claims messages without a worker, for the gateway. Their claims are not extended. */

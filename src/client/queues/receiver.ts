@@ -5,7 +5,6 @@
  * attempt in a crash.
  */
 
-import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import { allowManyListeners } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import {
@@ -25,7 +24,7 @@ import { HeldClaims, isClaim } from './held-claims.ts';
 import type { QueueWriter } from './queue-writer.ts';
 import { type FeedListener, ShardFeed } from './shard-feed.ts';
 import type { Candidate } from './shard-window.ts';
-import { REFUSED } from './step-batcher.ts';
+import { QueuePausedError, REFUSED, STEPS_MAX } from './step-batcher.ts';
 
 /** A new receiver waits this long for its slowest shards, so that it begins with the oldest message. */
 const START_WAIT_MS = 250;
@@ -42,6 +41,8 @@ const SWEEP_WITHIN_MS = 60_000;
  * the leader a round of confirmation, and would only bring messages whose turn has not come.
  */
 const POLL_PAUSE_SHARE = 1 / 2;
+/** After a pause has refused a claim, its consumer waits this long for the watch to report that pause. */
+const PAUSE_REPORT_MS = 50;
 /** The longest timer. When it ends, the estimate of the cluster's time is renewed. */
 const TIMER_MS_MAX = 5 * 60_000;
 
@@ -138,7 +139,7 @@ export class Receiver {
       let bytesLeft = policy.bytesMax ?? Number.POSITIVE_INFINITY;
       deliveries.length < count && bytesLeft > 0;
     ) {
-      const rows = this.#choose(Math.min(BATCH_DEPENDENT_MAX, count - deliveries.length), policy);
+      const rows = this.#choose(Math.min(STEPS_MAX, count - deliveries.length), policy);
       this.#backlogMs = hold && rows.length > 0 ? this.#waitedMs(rows.at(-1)!) : 0;
       if (rows.length === 0) {
         this.#wakeForNextRow();
@@ -226,10 +227,13 @@ export class Receiver {
       const delivery = await this.#claim(candidate, key, policy);
       if (delivery !== null) return delivery;
     } catch (error) {
+      if (error instanceof QueuePausedError) await pause(PAUSE_REPORT_MS, this.#stopController.signal);
+      else {
+        this.#onClaimError(shard, error);
+        // A takeover is not undone: as a due row, the message would lose the record that its last worker crashed.
+        if (!isClaim(candidate)) this.#undoClaim({ shard, key, row: { ...row, attempts: row.attempts + 1 } });
+      }
       this.release(candidate);
-      this.#onClaimError(shard, error);
-      // A takeover is not undone: as a due row, the message would lose the record that its last worker crashed.
-      if (!isClaim(candidate)) this.#undoClaim({ shard, key, row: { ...row, attempts: row.attempts + 1 } });
     }
     this.release({ shard, key });
     return null;

@@ -155,7 +155,8 @@ export class ShardFeed {
     const latest = new Map<string, Change>();
     for (const change of changes) if (!change.touched) latest.set(textOf(change.key), change);
     latest.forEach((change, key) => {
-      if (change.deleted) window.delete(key);
+      if (key === this.#keys.paused) window.isPaused = !change.deleted;
+      else if (change.deleted) window.delete(key);
       else putRow(window, key, change);
     });
   }
@@ -172,10 +173,12 @@ export class ShardFeed {
     const value = stored.found && !this.#ignoresHead ? decodeOrBytes(stored.codec, stored.value) : null;
     const head = isListOf(value, isCount) && value.length === 2 ? (value as unknown as Head) : BEGINNING;
     const window = new ShardWindow(this.shard, keys.due(head[0]));
-    const [claims] = await Promise.all([
+    const [paused, claims] = await Promise.all([
+      getStored(context, keys.paused, { signal: this.#controller.signal }),
       this.#scan(rangeOf(keys.claims, { gte: keys.claim(head[1]) }), Number.POSITIVE_INFINITY),
       this.#extend(window),
     ]);
+    window.isPaused = paused.found;
     for (const claim of claims) putRow(window, textOf(claim.key), claim);
     this.window = window;
     this.hasHead = head !== BEGINNING;
@@ -190,7 +193,7 @@ export class ShardFeed {
   }
 
   #watchOptions(end: string | null): ConstructorParameters<typeof WatchFeed>[1] {
-    const range = rangeOf(this.#keys.schedule, end === null ? {} : { lt: end });
+    const range = rangeOf(this.#keys.watched, end === null ? {} : { lt: end });
     return {
       context: this.#context,
       range,

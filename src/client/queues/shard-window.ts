@@ -22,6 +22,8 @@ export interface Candidate extends Located {
 export class ShardWindow {
   /** The key from which the due rows are unknown. Null if the window has all of them. */
   end: string | null;
+  /** True if the shard has a pause row, so that no row is available. */
+  isPaused = false;
   readonly #shard: number;
   readonly #keys: ShardKeys;
   readonly #dues: Candidate[] = [];
@@ -83,6 +85,7 @@ export class ShardWindow {
 
   /** Returns up to `count` rows that can be claimed at the time `now`: first the expired claims that `allows` accepts. */
   available(count: number, now: number, allows: (claim: Candidate) => boolean): Candidate[] {
+    if (this.isPaused) return [];
     const found = now < this.#firstExpiry ? [] : this.#expiredClaims(now, allows).slice(0, count);
     for (const candidate of this.#dues) {
       if (found.length === count) break;
@@ -113,6 +116,7 @@ export class ShardWindow {
 
   /** Returns a time before which `available` returns no row. */
   nextTime(): number {
+    if (this.isPaused) return Number.POSITIVE_INFINITY;
     return this.#dues.reduce(
       (first, { isTaken, row }) => (isTaken ? first : Math.min(first, row.time)),
       this.#firstExpiry,

@@ -21,6 +21,12 @@ export interface QueueStats {
   readonly dead: number;
 }
 
+/** The result of `queue.stats`. */
+export interface QueueStatus extends QueueStats {
+  /** True while the queue is paused, and otherwise absent. */
+  readonly paused?: boolean;
+}
+
 /** Counts the claims that have not expired at `now`. */
 async function countActive(context: KeyspaceContext, prefix: string, now: number): Promise<number> {
   let active = 0;

@@ -9,7 +9,7 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
-import { asNotApplied, RowEditor, type Step, shardClocksOf } from '../messages/index.ts';
+import { asNotApplied, keysOf, RowEditor, type Step, shardClocksOf } from '../messages/index.ts';
 import { type Attempt, runAttempts, type TransactionOptions } from '../transactions/index.ts';
 
 /** A transaction takes no further value beyond this size. A larger value is sent alone, and so fails alone. */
@@ -20,6 +20,12 @@ export const SLOW_COMMIT_MS = 1_000;
 
 /** The result of a step whose requirement did not hold. */
 export const REFUSED: unique symbol = Symbol('refused');
+
+/** The most steps in a transaction. Each may have a requirement, and the check of the pause row is one more. */
+export const STEPS_MAX = BATCH_DEPENDENT_MAX - 1;
+
+/** Rejects a claim that was not made because the queue is paused. Its message is unchanged. */
+export class QueuePausedError extends Error {}
 
 /** A step that waits for its commit. */
 export interface Pending {
@@ -73,7 +79,7 @@ export class StepBatcher {
 
   /** The number of further steps that fit into a transaction that is about to start. Zero if there is none. */
   get room(): number {
-    return this.#state === 'collecting' ? Math.max(0, BATCH_DEPENDENT_MAX - this.#waiting.length) : 0;
+    return this.#state === 'collecting' ? Math.max(0, STEPS_MAX - this.#waiting.length) : 0;
   }
 
   /** Returns the steps that have only joined to their own batchers, and the others to the caller. */
@@ -108,7 +114,7 @@ export class StepBatcher {
     let bytes = 0;
     for (const { step } of this.#waiting) {
       bytes += step.bytes;
-      if (count === BATCH_DEPENDENT_MAX || (count > 0 && bytes > BATCH_BYTES_TARGET)) break;
+      if (count === STEPS_MAX || (count > 0 && bytes > BATCH_BYTES_TARGET)) break;
       if (step.guard !== null && guards.size === guards.add(step.guard).size) break;
       count++;
     }
@@ -134,6 +140,7 @@ export class StepBatcher {
         const result = step.apply(scope);
         results.push(result instanceof Promise ? await result : result);
       }
+      if (batch.some(({ step }) => step.isPausable)) scope.rows.check(keysOf(shard).paused, 0);
       return { attempt, results };
     };
     const { value, receipt } = await runAttempts(context, run, this.#options);
@@ -145,9 +152,14 @@ export class StepBatcher {
   #refuse(batch: readonly Pending[], attempt: Attempt, { items }: Receipt): void {
     const failed = [...attempt.writes.values()].filter((_, index) => items[index]!.conditionFailed);
     const guards = new Set<string | null>(failed.map(({ key }) => Buffer.from(key).toString()));
-    const others = batch.filter(({ step }) => !guards.has(step.guard));
+    const paused = guards.has(keysOf(this.#shard).paused) ? new QueuePausedError() : null;
+    const others: Pending[] = [];
+    for (const pending of batch) {
+      if (guards.has(pending.step.guard)) pending.resolve(REFUSED);
+      else if (paused !== null && pending.step.isPausable) pending.reject(paused);
+      else others.push(pending);
+    }
     assert(others.length < batch.length, 'a failed requirement belongs to a step');
-    for (const { step, resolve } of batch) if (guards.has(step.guard)) resolve(REFUSED);
     this.#waiting.unshift(...this.#sendHome(others));
   }
 }

@@ -105,6 +105,24 @@ function defineList(listing: Listing): Operation {
   });
 }
 
+function definePauseChange(action: 'pause' | 'resume', summary: string, outcome: string): Operation {
+  return defineOperation({
+    id: `${action}Queue`,
+    method: 'POST',
+    path: `/queues/{queue}/${action}`,
+    tag: 'Queues',
+    summary,
+    description: 'It applies to all workers and receivers. A repeat changes nothing.',
+    query: NAME_QUERY,
+    responses: { 204: { description: outcome } },
+    problems: [409, 507],
+    async handle(call) {
+      await queueIn(call)[action]();
+      return call.reply.code(204).send();
+    },
+  });
+}
+
 export const QUEUE_OPERATIONS: readonly Operation[] = [
   defineList({
     plural: 'queues',
@@ -128,6 +146,12 @@ export const QUEUE_OPERATIONS: readonly Operation[] = [
     },
     handle: (call) => queueIn(call).stats(),
   }),
+  definePauseChange(
+    'pause',
+    'Pause a queue',
+    'No further message is claimed. Sends and existing claims continue.',
+  ),
+  definePauseChange('resume', 'Resume a paused queue', 'Messages are delivered again.'),
   defineList({
     plural: 'groups',
     title: 'Group',

@@ -18,12 +18,16 @@ import {
 
 const DEAD = integer('The number of dead letters.');
 
-export const QUEUE_STATS = object('QueueStats', {
-  ready: integer('Messages that wait only for a worker, or for earlier messages of their group.'),
-  delayed: integer('Messages that wait for the end of their delay, or for their next attempt.'),
-  active: integer('Messages that a worker has claimed.'),
-  dead: DEAD,
-});
+export const QUEUE_STATS = object(
+  'QueueStats',
+  {
+    ready: integer('Messages that wait only for a worker, or for earlier messages of their group.'),
+    delayed: integer('Messages that wait for the end of their delay, or for their next attempt.'),
+    active: integer('Messages that a worker has claimed.'),
+    dead: DEAD,
+  },
+  { paused: flag('True while the queue is paused, and otherwise absent.') },
+);
 
 export const GROUP_STATS = object('GroupStats', {
   keyspace: text('The keyspace that the group consumes. Empty for the default keyspace.'),
