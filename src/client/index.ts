@@ -206,6 +206,7 @@ export {
 } from './groups/index.ts';
 export { type QueueOptions, type SendOptions, type SendReceipt, TransactionQueue } from './messages/index.ts';
 export {
+  type CloseOptions,
   type Completable,
   type CompleteOptions,
   type DeadLetter,
@@ -213,9 +214,11 @@ export {
   DeadLetters,
   type FailureOptions,
   type Message,
+  PermanentError,
   Queue,
   type QueueStats,
   type QueueStatus,
+  RetryLaterError,
   Worker,
   type WorkerOptions,
 } from './queues/index.ts';

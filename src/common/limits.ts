@@ -179,6 +179,17 @@ export const GROUP_LEASE_MS = 10_000;
 export const CONSUMER_CONCURRENCY_MAX = 4_096;
 /** A dead letter keeps this many characters of its error. */
 export const DEAD_LETTER_ERROR_LENGTH_MAX = 2_000;
+/** A dead letter or a log entry keeps this many characters of an error's stack, fields and causes. */
+export const DEAD_LETTER_DETAILS_LENGTH_MAX = 8_000;
+/** The highest `handlerTimeoutMs` and `graceMs`. The timers of Node.js cannot wait much longer. */
+export const HANDLER_WAIT_MS_MAX = 24 * 86_400_000;
+/** After its grace period, a closing worker waits at most this long for the cluster to take its messages back. */
+export const GIVE_BACK_MS = 5_000;
+/**
+ * A worker waits this long before it makes a dead letter of an expired claim, so that the claim's own worker can
+ * reconnect after an outage.
+ */
+export const LAST_CLAIM_WAIT_MS = 5_000;
 /**
  * A consumer group's lag is counted up to this number in each partition, because counting reads the log. Beyond
  * it, `isLagExact` is false.

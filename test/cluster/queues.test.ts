@@ -234,7 +234,16 @@ describe('a worker', () => {
     expect([attempts, errors.length]).toEqual([[1, 2, 3], 3]);
     const error = 'TypeError: failure 3 \ufffd';
     expect(await collect(queue.deadLetters.list())).toEqual([
-      { id, value: 'poison', group: null, change: null, attempts: 3, error, failedAt: expect.any(Number) },
+      {
+        id,
+        value: 'poison',
+        group: null,
+        change: null,
+        attempts: 3,
+        error,
+        details: expect.stringContaining(`${error}\n    at `),
+        failedAt: expect.any(Number),
+      },
     ]);
     isBroken = false;
     expect(await Promise.all([id, id].map((each) => queue.deadLetters.retry(each)))).toContain(false);
@@ -582,7 +591,7 @@ describe('a worker', () => {
     await soon(() => expect(signal).toBeDefined());
     await db.close();
     await expect(worker.done).resolves.toBeUndefined();
-    await statsReach(connect().queue('jobs'), { active: 1 });
+    await statsReach(connect().queue('jobs'), { ready: 1 });
   });
 });
 

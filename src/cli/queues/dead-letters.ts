@@ -78,14 +78,25 @@ function letterJson({ value, change, ...fields }: DeadLetter<Body>): string {
   return escapeJsonControls(`${JSON.stringify(fields).slice(0, -1)},"change":${changeJson}${valueField}}`);
 }
 
-function letterText({ id, value, group, change, attempts, error, failedAt }: DeadLetter<Body>): string {
+function letterText({
+  id,
+  value,
+  group,
+  change,
+  attempts,
+  error,
+  details,
+  failedAt,
+}: DeadLetter<Body>): string {
   const lines = [`${id}  failed at ${new Date(failedAt).toISOString()} after ${plural(attempts, 'attempt')}`];
   if (group !== null) lines.push(`  group:  ${group}`);
   if (change !== null)
     lines.push(`  change: ${change.type} ${keyJson(change.keyBytes)}, version ${change.version}`);
   lines.push(`  error:  ${error}`);
   const valueLines = value === undefined ? [] : [`  value:  ${escapeJsonControls(formatValue(value).json)}`];
-  return [...lines.map(escapeText), ...valueLines].join('\n');
+  const detailLines =
+    details === undefined ? [] : ['  details:', ...details.split('\n').map((line) => `    ${line}`)];
+  return [...lines.map(escapeText), ...valueLines, ...detailLines.map(escapeText)].join('\n');
 }
 
 function printPage(kind: Kind, name: string, flags: PageFlags): Promise<number> {

@@ -413,6 +413,7 @@ export class OperationRunner {
     const fallsBackToHome = this.#hotKeys.fallsBackToHome(attempt, error);
     if (attempt.hedged !== null) return;
     if (fallsBackToHome) return this.#sender.dispatch(operation, this.#clock.now());
+    this.#noteFailure(operation, error, attempt);
     if (operation.isReplicaRead) pipeline.slowAt = this.#clock.now();
     this.#onFailure(operation, error, pipeline.address);
   }
@@ -425,9 +426,15 @@ export class OperationRunner {
     const attempt = operation.attempt!;
     const outcome = operation.isWrite && attempt.state === 'sent' ? 'unknown' : 'not_applied';
     const error = new RingkeepError(code, text, outcome);
+    this.#noteFailure(operation, error, attempt);
     operation.withdraw();
     if (this.#hotKeys.fallsBackToHome(attempt, error)) this.#sender.dispatch(operation, this.#clock.now());
     else this.#onFailure(operation, error);
+  }
+
+  #noteFailure({ partition }: Operation, { code }: RingkeepError, attempt: Attempt | null): void {
+    const waitedMs = attempt?.sentAt ? this.#clock.now() - attempt.sentAt : 0;
+    this.cluster.onRequestFailure?.(partition < 0 ? null : partition, code, waitedMs);
   }
 
   /** Retries, splits or fails an operation that has no attempt in flight. `address` has reported the error. */
@@ -501,6 +508,7 @@ export class OperationRunner {
   #fail(operation: Operation, error: RingkeepError): void {
     if (operation.coalescing !== null) return this.#coalesced.fail(operation, error);
     const { spec, partition, attempt } = operation;
+    this.#noteFailure(operation, error, null);
     this.#end(operation);
     if (error.code === 'WRITE_LOST')
       spec.session?.recordLostWrite(partition, error.epoch ?? 0, attempt?.sentGet ?? null);

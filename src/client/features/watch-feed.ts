@@ -59,6 +59,8 @@ export interface FeedOptions {
   /** The maximum time that a watch request waits for changes (long poll), in ms. */
   readonly waitMs: number;
   readonly signal: AbortSignal;
+  /** Receives each transient error after which a request is repeated. */
+  readonly onRetry?: (error: unknown) => void;
 }
 
 /** Fetches the changes of one partition for a watch, by long polling. */
@@ -254,6 +256,7 @@ export class WatchFeed {
         return reply;
       } catch (error) {
         if (!this.#isTransient(error) || this.#options.signal.aborted) throw error;
+        this.#options.onRetry?.(error);
         await this.#pause(PAUSE_MS);
       }
     }

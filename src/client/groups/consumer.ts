@@ -10,6 +10,7 @@ import {
   type Delivery,
   pause,
   RETRY_PAUSE_MS,
+  reportError,
   retryTransient,
   Worker,
   type WorkerSettings,
@@ -120,11 +121,7 @@ export class Consumer {
   };
 
   readonly #report = (error: unknown, change?: GroupChange): void => {
-    try {
-      this.#settings.onError(error, change);
-    } catch (thrown) {
-      this.#fail(thrown);
-    }
+    void reportError(this.#settings, error, change, this.#fail);
   };
 
   #retry<R>(call: () => Promise<R>): Promise<R> {

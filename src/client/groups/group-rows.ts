@@ -50,6 +50,8 @@ export interface Attempts {
   readonly version: number;
   readonly count: number;
   readonly error: string;
+  /** The stack, fields and causes of the error. */
+  readonly details?: string;
   /** The time of the next attempt, by the clock of the partition's leader. */
   readonly retryAt: number;
 }

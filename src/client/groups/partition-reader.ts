@@ -11,6 +11,7 @@ import { keysOf, newId, packRow } from '../messages/index.ts';
 import {
   backoffMsAfter,
   Completion,
+  errorDetails,
   errorText,
   OutageBackoff,
   pause,
@@ -118,7 +119,14 @@ export class PartitionReader {
   async #read(ownership: Ownership): Promise<boolean> {
     const { source: context, range } = this.#settings;
     const signal = this.#signal;
-    const options = { context, range, keysOnly: false, waitMs: IDLE_OFFSET_MS, signal };
+    const options = {
+      context,
+      range,
+      keysOnly: false,
+      waitMs: IDLE_OFFSET_MS,
+      signal,
+      onRetry: this.#scope.report,
+    };
     const feed = new WatchFeed(this.#partition, options, ownership.offset.position);
     while (!signal.aborted) {
       let items: FeedItem[];
@@ -166,7 +174,10 @@ export class PartitionReader {
     const settings = this.#settings;
     const count = before.count + 1;
     if (this.#suspects-- > 0 || before.count > 0)
-      await ownership.store({ ...ownership.offset, attempts: { ...before, count, error: UNFINISHED } });
+      await ownership.store({
+        ...ownership.offset,
+        attempts: { ...before, count, error: UNFINISHED, details: '' },
+      });
     ownership.throwIfLost();
     const completion = new Completion(settings.context, (body, options) =>
       ownership.complete(settings.transactionContext, item.position, body, options),
@@ -185,10 +196,17 @@ export class PartitionReader {
       await ownership.advance(item.position);
       return true;
     }
-    const pauseMs = failure.isOutage ? this.#outageBackoff.nextMs(settings) : backoffMsAfter(settings, count);
+    const isOutage = await completion.isOutage(failure);
+    const pauseMs = isOutage ? this.#outageBackoff.nextMs(settings) : backoffMsAfter(settings, count);
     const retryAt = ownership.clock.latest() + pauseMs;
     const error = errorText(failure.error);
-    const attempts = { ...before, count: failure.isOutage ? before.count : count, error, retryAt };
+    const attempts = {
+      ...before,
+      count: isOutage ? before.count : count,
+      error,
+      details: errorDetails(failure.error),
+      retryAt,
+    };
     this.#unstored = { attempts, storedCount: count };
     await ownership.store({ ...ownership.offset, attempts });
     this.#unstored = null;
@@ -215,7 +233,11 @@ export class PartitionReader {
     }
   }
 
-  async #storeDeadLetter(ownership: Ownership, item: FeedItem, { count, error }: Attempts): Promise<void> {
+  async #storeDeadLetter(
+    ownership: Ownership,
+    item: FeedItem,
+    { count, error, details }: Attempts,
+  ): Promise<void> {
     const { change, initial, position } = item;
     const partition = this.#partition;
     const { type } = toChange(change, partition, initial, null);
@@ -229,6 +251,7 @@ export class PartitionReader {
       group: '',
       sequence: 0,
       error,
+      details,
       change: { type, key, version, partition, expiresAt, initial, transaction },
     };
     await ownership.store({ ...ownership.offset, position, attempts: null }, (rows) => {

@@ -56,6 +56,8 @@ export interface MessageRow {
   /** The error of a dead letter, and otherwise the empty string. */
   readonly error: string;
   readonly change: FailedChange | null;
+  /** The stack, fields and causes of a dead letter's error. */
+  readonly details?: string | undefined;
 }
 
 /**
@@ -190,10 +192,21 @@ export function keysOf(shard: number): ShardKeys {
 }
 
 /** Returns the stored form of a row: a list that begins with the format's number, and ends early if it can. */
-export function packRow({ id, attempts, time, body, group, sequence, error, change }: MessageRow): unknown[] {
+export function packRow({
+  id,
+  attempts,
+  time,
+  body,
+  group,
+  sequence,
+  error,
+  change,
+  details,
+}: MessageRow): unknown[] {
   const { codec, value } = typeof body === 'number' ? { codec: 0, value: body } : body;
   const fields = withFormat(id, attempts, time, codec, value);
-  if (group !== '' || error !== '' || change !== null) fields.push(group, sequence, error, change);
+  if (group !== '' || error !== '' || change !== null || details) fields.push(group, sequence, error, change);
+  if (details) fields.push(details);
   return fields;
 }
 
@@ -202,17 +215,25 @@ export function packRow({ id, attempts, time, body, group, sequence, error, chan
  * @throws RingkeepError FORMAT_TOO_NEW, or INVALID_ARGUMENT for a value that no queue has written
  */
 export function unpackRow(key: string, stored: unknown): MessageRow {
-  const [id, attempts, time, codec, value, group = '', sequence = 0, error = '', change = null] = checkFormat(
-    key,
-    stored,
-  );
+  const [
+    id,
+    attempts,
+    time,
+    codec,
+    value,
+    group = '',
+    sequence = 0,
+    error = '',
+    change = null,
+    details = '',
+  ] = checkFormat(key, stored);
   const isValid =
-    [id, group, error].every((text) => typeof text === 'string') &&
+    [id, group, error, details].every((text) => typeof text === 'string') &&
     [attempts, time, codec, sequence].every(Number.isSafeInteger) &&
     (Number.isSafeInteger(value) || isUint8Array(value));
   if (!isValid) throw foreignRowError(key);
   const body = typeof value === 'number' ? value : { codec, value };
-  return { id, attempts, time, body, group, sequence, error, change } as MessageRow;
+  return { id, attempts, time, body, group, sequence, error, change, details } as MessageRow;
 }
 
 /** Returns the fields of a stored list after its format's number. Throws like `unpackRow`. */

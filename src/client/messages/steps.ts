@@ -193,12 +193,12 @@ export function retryStep({ key, row }: Located, delayMs: number): Step<void> {
 }
 
 /** Returns the step that turns a claimed message into a dead letter. Its group continues without it. */
-export function deadLetterStep(claim: Located, error: string): Step<void> {
+export function deadLetterStep(claim: Located, error: string, details = ''): Step<void> {
   const { shard, key, row } = claim;
   const apply = async (scope: StepScope): Promise<void> => {
     const time = scope.clocks.of(shard).earliest();
     scope.rows.delete(key, 'exists');
-    scope.rows.put(keysOf(shard).dead(row.id), packRow({ ...row, time, error }));
+    scope.rows.put(keysOf(shard).dead(row.id), packRow({ ...row, time, error, details }));
     if (row.group !== '') await leaveGroup(scope, row);
   };
   return { guard: key, reads: readsToLeave(claim), bytes: 0, apply };
@@ -207,7 +207,7 @@ export function deadLetterStep(claim: Located, error: string): Step<void> {
 /** Returns the step that makes a dead letter a new message with the same id, at the end of its group. */
 export function resendStep({ shard, key, row }: Located): Step<void> {
   const apply = async (scope: StepScope): Promise<void> => {
-    const fresh = { ...row, attempts: 0, time: 0, error: '' };
+    const fresh = { ...row, attempts: 0, time: 0, error: '', details: '' };
     scope.rows.delete(key, 'exists');
     if (row.group === '') schedule(scope, fresh);
     else await joinGroup(scope, fresh);

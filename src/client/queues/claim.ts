@@ -15,11 +15,18 @@ import {
   type Step,
   unpackRow,
 } from '../messages/index.ts';
+import type { RetryRequest } from './handler-errors.ts';
 import type { QueueWriter } from './queue-writer.ts';
 import { backoffMsAfter, type RetryPolicy } from './retry-policy.ts';
 import { REFUSED } from './step-batcher.ts';
 
 const RECEIPT = /^(\d{1,2})\.([0-9a-z]{1,40}\.[0-9a-z]{1,40})$/;
+
+/** What a worker knows about a failure besides its text. */
+interface FailOptions {
+  readonly details?: string;
+  readonly retry?: RetryRequest;
+}
 
 /** One claim of a message. */
 export class Claim implements Located {
@@ -65,11 +72,17 @@ export class Claim implements Located {
   }
 
   /** Schedules the next attempt, or makes the message a dead letter. Resolves with null if the claim had ended. */
-  async fail(error: string, policy: RetryPolicy): Promise<'retried' | 'dead' | null> {
+  async fail(
+    error: string,
+    policy: RetryPolicy,
+    { details = '', retry = null }: FailOptions = {},
+  ): Promise<'retried' | 'dead' | null> {
     const { attempts } = this.row;
-    if (attempts >= policy.attemptsMax)
-      return (await this.#commit(deadLetterStep(this, error))) ? 'dead' : null;
-    return (await this.#commit(retryStep(this, backoffMsAfter(policy, attempts)))) ? 'retried' : null;
+    if (retry === 'never' || attempts >= policy.attemptsMax)
+      return (await this.#commit(deadLetterStep(this, error, details))) ? 'dead' : null;
+    return (await this.#commit(retryStep(this, retry ?? backoffMsAfter(policy, attempts))))
+      ? 'retried'
+      : null;
   }
 
   /** Makes the message due again after `delayMs`, without counting this attempt. */

@@ -1,13 +1,20 @@
 /**
  * Runs a handler together with its calls of `complete`, for messages and changes alike.
- * INVARIANT: `complete` commits only while its handler runs, and the handler's run ends only after that commit.
+ * INVARIANT: `complete` commits only if its function ends before the handler is aborted, and the handler's run ends
+ * only after that commit.
  */
 
+import { isGeneratorFunction } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Ack, type CallOptions, checkOptionNames, invalid, OPTION_NAMES } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { type Attempt, runAttempts, Transaction } from '../transactions/index.ts';
 import { isOutage } from './background.ts';
+import { type RetryRequest, retryRequestOf } from './handler-errors.ts';
+import { type Outages, outagesOf } from './outages.ts';
+
+/** A closing client finishes its pending calls, so the function of `complete` may continue for this long. */
+const CLOSING_FUNCTION_MS = 1_000;
 
 /** Options of `complete`. `timeoutMs` covers all attempts of its transaction. */
 export interface CompleteOptions extends CallOptions {
@@ -20,8 +27,8 @@ export interface Completable {
   /** The number of this attempt, starting at 1. */
   readonly attempt: number;
   /**
-   * Aborted when this process learns that another one may have taken over, or when the client closes. It is only a
-   * hint, because it fires late if this process is paused.
+   * Aborted when the handler times out, when the grace period of `close` ends, when the client closes, or when this
+   * process learns that another one may have taken over. It fires late if this process is paused.
    */
   readonly signal: AbortSignal;
   /**
@@ -63,15 +70,15 @@ export async function commitWith(
 /** Why an attempt has failed. */
 export interface Failure {
   readonly error: unknown;
-  /** True if the cluster could not run `complete`. That says nothing about the message, so the attempt does not count. */
-  readonly isOutage: boolean;
+  /** What the error asks for, if it is a `PermanentError` or a `RetryLaterError`. */
+  readonly retry: RetryRequest;
 }
 
 /** One delivery to a handler. */
 export class Completion {
   /** True once a call of `complete` is known to have committed. */
   isCompleted = false;
-  /** True if the client closed while the handler ran. It may have returned without doing its work. */
+  /** True if the worker or the client closed while the handler ran. It may have returned without doing its work. */
   isInterrupted = false;
   readonly #context: KeyspaceContext;
   readonly #commit: (body: Body, options: CompleteOptions) => Promise<unknown>;
@@ -80,14 +87,38 @@ export class Completion {
   /** The failure of the last call of `complete`. */
   #failure: Failure | null = null;
   #hasEnded = false;
+  readonly #onAbort: (reason: RingkeepError) => void;
+  readonly #outages: Outages;
+  readonly #startedAt: number;
+  /** Why the handler has been aborted, or null. */
+  #abortReason: RingkeepError | null = null;
+  /** True once the function of `complete` may neither start nor continue. */
+  #isBodyAborted = false;
+  #rejectBody: ((reason: unknown) => void) | null = null;
+  #endHandler: ((failure: Failure | null) => void) | null = null;
+  #timer: NodeJS.Timeout | undefined;
 
-  constructor(context: KeyspaceContext, commit: (body: Body, options: CompleteOptions) => Promise<unknown>) {
+  /** `onAbort` must abort the handler's signal. It is called after a timeout or an interruption. */
+  constructor(
+    context: KeyspaceContext,
+    commit: (body: Body, options: CompleteOptions) => Promise<unknown>,
+    onAbort: (reason: RingkeepError) => void = () => {},
+  ) {
     this.#context = context;
     this.#commit = commit;
+    this.#onAbort = onAbort;
+    this.#outages = outagesOf(context);
+    this.#startedAt = context.clock().now();
   }
 
   /** Implements `Completable.complete`. It is a field, so that a handler can destructure its argument. */
   readonly complete = ((body: Body = () => {}, options: CompleteOptions = {}) => {
+    if (this.#abortReason !== null) {
+      const refusal = Promise.reject(this.#abortReason);
+      // A handler need not await `complete`, so this must not be an unhandled rejection.
+      refusal.catch(() => undefined);
+      return refusal;
+    }
     if (this.#hasEnded)
       return Promise.reject(invalid('the handler has ended; await complete inside the handler'));
     if (this.isCompleted || this.#pending !== null)
@@ -95,7 +126,7 @@ export class Completion {
     const committing = this.#checkAndCommit(body, options);
     this.#pending = committing.then(
       () => this.#record(null),
-      (error: unknown) => this.#record({ error, isOutage: isOutage(error) }),
+      (error: unknown) => this.#record(failureOf(error)),
     );
     return committing;
   }) as Completable['complete'];
@@ -104,7 +135,22 @@ export class Completion {
     if (typeof body !== 'function') throw invalid('complete takes a function');
     checkOptionNames('complete', options, OPTION_NAMES.write);
     const { calls, requestTimeoutMs } = this.#context;
-    return calls.run(() => this.#commit(body, { ...options }), options.timeoutMs ?? requestTimeoutMs);
+    return calls.run(
+      () => this.#commit(this.#abortable(body), { ...options }),
+      options.timeoutMs ?? requestTimeoutMs,
+    );
+  }
+
+  /** Aborts the function and not the transaction, so that a commit that has been sent keeps a known outcome. */
+  #abortable(body: Body): Body {
+    // The transaction refuses a generator, and must see it for that.
+    if (isGeneratorFunction(body)) return body;
+    return (tx) =>
+      new Promise((resolve, reject) => {
+        if (this.#isBodyAborted) return reject(this.#abortReason);
+        this.#rejectBody = reject;
+        Promise.resolve(body(tx)).then(resolve, reject);
+      });
   }
 
   #record(failure: Failure | null): void {
@@ -113,17 +159,78 @@ export class Completion {
     this.isCompleted = failure === null;
   }
 
-  /** Runs the handler. Resolves with its failure, or else with that of its last call of `complete`, or with null. */
-  async run(handler: () => unknown): Promise<Failure | null> {
-    let thrown: { readonly error: unknown } | null = null;
+  /**
+   * Runs the handler until it ends, times out or is interrupted. Resolves with its failure, or else with that of its
+   * last call of `complete`, or with null. What an aborted handler throws later is ignored.
+   */
+  async run(handler: () => unknown, timeoutMs = Number.POSITIVE_INFINITY): Promise<Failure | null> {
+    if (timeoutMs < Number.POSITIVE_INFINITY)
+      this.#timer = setTimeout(() => this.#timeOut(timeoutMs), timeoutMs);
+    const thrown = await new Promise<Failure | null>((resolve) => {
+      this.#endHandler = resolve;
+      void this.#call(handler);
+    });
+    await this.#pending;
+    clearTimeout(this.#timer);
+    return thrown ?? (this.isInterrupted ? null : this.#failure);
+  }
+
+  async #call(handler: () => unknown): Promise<void> {
     try {
       await handler();
+      this.#end(null);
     } catch (error) {
-      thrown = { error };
+      this.#end(failureOf(error));
     }
-    this.#hasEnded = true;
-    this.isInterrupted = this.#context.calls.isClosed;
-    await this.#pending;
-    return thrown === null ? this.#failure : { ...thrown, isOutage: this.#failure?.isOutage ?? false };
   }
+
+  #end(failure: Failure | null): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.isInterrupted ||= this.#context.calls.isClosed;
+    this.#endHandler?.(failure);
+  }
+
+  /** Aborts the running handler without a failure. Unless `isCompleted` after `run`, its work must be given back. */
+  interrupt(reason: RingkeepError): void {
+    if (this.#abortReason !== null || (this.#hasEnded && this.#pending === null)) return;
+    this.isInterrupted = true;
+    this.#abort(reason, null);
+  }
+
+  #timeOut(timeoutMs: number): void {
+    const error = new RingkeepError(
+      'DEADLINE_EXCEEDED',
+      `the handler did not end within handlerTimeoutMs (${timeoutMs} ms)`,
+    );
+    this.#abort(error, failureOf(error));
+  }
+
+  #abort(reason: RingkeepError, failure: Failure | null): void {
+    const abortBody = (): void => {
+      this.#isBodyAborted = true;
+      this.#rejectBody?.(reason);
+    };
+    this.#abortReason = reason;
+    clearTimeout(this.#timer);
+    if (this.#context.calls.isDraining) this.#timer = setTimeout(abortBody, CLOSING_FUNCTION_MS);
+    else abortBody();
+    this.#end(failure);
+    this.#onAbort(reason);
+  }
+
+  /**
+   * Resolves with whether an outage has caused the failure of `run`. That says nothing about the message, so the
+   * attempt does not count. It may have to ask the cluster. Never rejects.
+   */
+  async isOutage({ error, retry }: Failure): Promise<boolean> {
+    if (retry === 'never') return false;
+    const completeError = this.#failure?.error;
+    if (isOutage(completeError)) return true;
+    return this.#outages.explain(this.#context, [error, completeError], this.#startedAt);
+  }
+}
+
+function failureOf(error: unknown): Failure {
+  return { error, retry: retryRequestOf(error) };
 }

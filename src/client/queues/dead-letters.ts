@@ -41,6 +41,11 @@ export interface DeadLetter<T = unknown> {
   readonly attempts: number;
   /** The name and message of the last error, shortened to 2,000 characters. */
   readonly error: string;
+  /**
+   * The last error with its stack, its fields such as `code`, and its causes, in up to 8,000 characters. It is text
+   * for people. Absent if `error` says all that is known.
+   */
+  readonly details?: string;
   /** When it became a dead letter, in ms since 1970 by the cluster's clock. */
   readonly failedAt: number;
 }
@@ -102,7 +107,7 @@ export class DeadLetters<T = unknown> {
       ...(limit !== undefined && { limit }),
     };
     for await (const letter of this.#scan(DEAD_PREFIX, bounds)) {
-      const { id, group, change, attempts, error, time: failedAt } = letter.row;
+      const { id, group, change, attempts, error, details, time: failedAt } = letter.row;
       const body = (change?.type ?? 'put') === 'put' ? await readBody(this.#context, letter) : null;
       yield {
         id,
@@ -117,6 +122,7 @@ export class DeadLetters<T = unknown> {
         attempts,
         error,
         failedAt,
+        ...(details && details !== error && { details }),
       };
     }
   }

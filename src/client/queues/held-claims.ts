@@ -9,15 +9,12 @@ import { keysOf, type Located } from '../messages/index.ts';
 
 interface AttemptLimit {
   readonly attemptsMax: number;
+  readonly claimMs: number;
 }
 
 /** Returns whether a row is a claim, and not a due row. */
 export function isClaim({ shard, key }: Located): boolean {
   return key.startsWith(keysOf(shard).claims);
-}
-
-function mustRunAlone(from: Located, { attemptsMax }: AttemptLimit): boolean {
-  return from.row.attempts === attemptsMax - 1 && isClaim(from);
 }
 
 /** The claims of one receiver's workers. */
@@ -27,12 +24,22 @@ export class HeldClaims {
   readonly #takenOver = new Set<string>();
   /** The key of the claim that must run alone, or null. */
   #alone: string | null = null;
+  readonly #attemptsOf: (claim: Located, claimMs: number) => number;
+
+  /** `attemptsOf` returns the attempts that the message of an expired claim has used. */
+  constructor(attemptsOf: (claim: Located, claimMs: number) => number) {
+    this.#attemptsOf = attemptsOf;
+  }
+
+  #mustRunAlone(from: Located, { attemptsMax, claimMs }: AttemptLimit): boolean {
+    return isClaim(from) && this.#attemptsOf(from, claimMs) === attemptsMax - 1;
+  }
 
   /** Records the claim `key`, which replaces the row `from`. */
   add(key: string, from: Located, limit: AttemptLimit): void {
     this.#keys.add(key);
     if (isClaim(from)) this.#takenOver.add(key);
-    if (mustRunAlone(from, limit)) this.#alone = key;
+    if (this.#mustRunAlone(from, limit)) this.#alone = key;
   }
 
   /** Forgets a claim. Returns true if it may have kept this process from taking over others. */
@@ -45,12 +52,12 @@ export class HeldClaims {
   /** Returns whether this process may take over a claim once it has expired. */
   allows(claim: Located, limit: AttemptLimit): boolean {
     if (this.#keys.has(claim.key) || this.#alone !== null) return false;
-    return this.#takenOver.size === 0 || !mustRunAlone(claim, limit);
+    return this.#takenOver.size === 0 || !this.#mustRunAlone(claim, limit);
   }
 
   /** Returns those of the allowed `rows` that may also be claimed together. */
   separate<R extends Located>(rows: R[], limit: AttemptLimit): R[] {
-    const alone = rows.find((row) => mustRunAlone(row, limit));
+    const alone = rows.find((row) => this.#mustRunAlone(row, limit));
     return alone === undefined ? rows : [alone];
   }
 }

@@ -5,16 +5,26 @@
 export { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks.ts';
 export { isFatal, pause, RETRY_PAUSE_MS, retryTransient } from './background.ts';
 export type { Claim, Delivery } from './claim.ts';
-export { type Completable, type CompleteOptions, Completion, commitWith } from './completion.ts';
+export {
+  type Completable,
+  type CompleteOptions,
+  Completion,
+  commitWith,
+  type Failure,
+} from './completion.ts';
 export { type DeadLetter, type DeadLetterListOptions, DeadLetters } from './dead-letters.ts';
+export { errorLogger, reportError } from './error-report.ts';
+export { errorDetails, errorText } from './error-text.ts';
+export { type CloseOptions, checkGraceMs, GracePeriod } from './grace-period.ts';
+export { PermanentError, RetryLaterError } from './handler-errors.ts';
+export { outagesOf } from './outages.ts';
 export { type Message, Queue, type WorkerOptions } from './queue.ts';
 export type { ReceiveOptions } from './receive.ts';
 export {
   backoffMsAfter,
   checkConcurrency,
+  checkHandlerTimeout,
   checkRetryPolicy,
-  errorLogger,
-  errorText,
   type FailureOptions,
   OutageBackoff,
   RETRY_NAMES,

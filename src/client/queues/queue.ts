@@ -15,13 +15,14 @@ import { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks
 import { Claim, type Delivery } from './claim.ts';
 import type { Completable } from './completion.ts';
 import { DeadLetters } from './dead-letters.ts';
+import { errorLogger } from './error-report.ts';
 import { readPaused, setPaused } from './pausing.ts';
 import { type ReceiveOptions, receive } from './receive.ts';
 import { writerOf } from './registry.ts';
 import {
   checkConcurrency,
+  checkHandlerTimeout,
   checkRetryPolicy,
-  errorLogger,
   type FailureOptions,
   RETRY_NAMES,
 } from './retry-policy.ts';
@@ -49,9 +50,19 @@ export interface WorkerOptions<T = unknown> extends FailureOptions<Message<T>> {
    * living worker extends its claims, so a handler may take longer. Defaults to 30,000.
    */
   readonly claimMs?: number | undefined;
+  /**
+   * The time after which a handler has failed with DEADLINE_EXCEEDED, in ms. Its signal is then aborted, its slot is
+   * free, and it can no longer complete the message. By default, there is no limit.
+   */
+  readonly handlerTimeoutMs?: number | undefined;
 }
 
-const WORKER_NAMES: ReadonlySet<string> = new Set([...RETRY_NAMES, 'concurrency', 'claimMs']);
+const WORKER_NAMES: ReadonlySet<string> = new Set([
+  ...RETRY_NAMES,
+  'concurrency',
+  'claimMs',
+  'handlerTimeoutMs',
+]);
 
 /**
  * A durable queue of messages (docs/develop/queues.md). It need not be created in advance.
@@ -114,6 +125,7 @@ export class Queue<T = unknown> {
       shards: QUEUE_SHARDS,
       concurrency: checkConcurrency(options.concurrency ?? 1),
       claimMs: Math.ceil(checkNumber('claimMs', options.claimMs, CLAIM_MS, CLAIM_MS_MIN, CLAIM_MS_MAX)),
+      handlerTimeoutMs: checkHandlerTimeout(options.handlerTimeoutMs),
       describe: ({ claim: { row }, body }) => ({
         id: row.id,
         value: decodeOrBytes(body.codec, body.value) as T,

@@ -20,7 +20,9 @@ import {
 } from '../messages/index.ts';
 import { isFatal, pause, RETRY_PAUSE_MS, retryTransient } from './background.ts';
 import { Claim, type Delivery, readBody } from './claim.ts';
+import { ExpiredClaims } from './expired-claims.ts';
 import { HeldClaims, isClaim } from './held-claims.ts';
+import { outagesOf } from './outages.ts';
 import type { QueueWriter } from './queue-writer.ts';
 import { type FeedListener, ShardFeed } from './shard-feed.ts';
 import type { Candidate } from './shard-window.ts';
@@ -72,7 +74,8 @@ export class Receiver {
   readonly #clocks: ShardClocks;
   readonly #stopController = new AbortController();
   readonly #subscribers = new Set<Subscriber>();
-  readonly #held = new HeldClaims();
+  readonly #expired: ExpiredClaims;
+  readonly #held = new HeldClaims((claim, claimMs) => this.#expired.attemptsOf(claim, claimMs));
   /** The shards in which a write has failed, until one succeeds. A claim there would block a handler's slot. */
   readonly #suspended = new Set<number>();
   /** The time of each shard's next row, and the local time since which it has been that. */
@@ -91,6 +94,7 @@ export class Receiver {
     this.#writer = writer;
     this.#context = writer.context;
     this.#clocks = shardClocksOf(writer.context);
+    this.#expired = new ExpiredClaims(writer.context);
     const listener: FeedListener = {
       onChange: () => this.#notify(),
       onError: (error) => this.#report(error),
@@ -221,6 +225,10 @@ export class Receiver {
 
   async #deliver(candidate: Candidate, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null> {
     const { shard, row } = candidate;
+    if (hold && this.#expired.mustAwaitWorker(candidate, policy.attemptsMax)) {
+      void this.#postpone(candidate);
+      return null;
+    }
     const key = keysOf(shard).claim(this.#clocks.of(shard).earliest(), newId());
     if (hold) this.#held.add(key, candidate, policy);
     try {
@@ -239,6 +247,13 @@ export class Receiver {
     return null;
   }
 
+  /** Offers an expired claim again when its worker has had the time to extend it. It takes no slot meanwhile. */
+  async #postpone(claim: Candidate): Promise<void> {
+    await this.#expired.awaitWorker(claim).catch((error: unknown) => this.#onClaimError(claim.shard, error));
+    this.release(claim);
+    this.#notify();
+  }
+
   /** Gives back a claim that may have been committed. No handler has seen it, so it must not cost an attempt. */
   #undoClaim(claim: Located): void {
     const giveBack = (): Promise<void> => new Claim(this.#writer, claim).giveBack(0);
@@ -246,8 +261,13 @@ export class Receiver {
   }
 
   async #claim(candidate: Candidate, key: string, policy: ClaimPolicy): Promise<Delivery | null> {
-    const { shard, row, version } = candidate;
-    const claiming = this.#writer.commit('claim', shard, claimStep(candidate, version, key, policy.claimMs));
+    const { shard, version } = candidate;
+    const row = { ...candidate.row, attempts: this.#expired.attemptsOf(candidate, policy.claimMs) };
+    const claiming = this.#writer.commit(
+      'claim',
+      shard,
+      claimStep({ ...candidate, row }, version, key, policy.claimMs),
+    );
     // A body row never changes, so it can be read during the claim, unless that claim is likely to fail.
     const readsEarly = typeof row.body === 'number' && !this.#isContended;
     const reading = readsEarly ? readBody(this.#context, candidate).catch(() => undefined) : undefined;
@@ -345,6 +365,8 @@ export class Receiver {
   }
 
   #report(error: unknown): void {
+    // A client that has never reached its cluster sends no request that could fail.
+    if (this.#context.cluster.partitions === 0) outagesOf(this.#context).record(null);
     for (const subscriber of this.#subscribers) subscriber.onError(error);
   }
 

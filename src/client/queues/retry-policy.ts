@@ -1,10 +1,8 @@
 /** Defines what happens after a handler has failed, for queues and consumer groups alike. */
 
-import { inspect } from 'node:util';
 import { backoff } from '../../common/backoff.ts';
-import { CONSUMER_CONCURRENCY_MAX, DEAD_LETTER_ERROR_LENGTH_MAX, TTL_MS_MAX } from '../../common/limits.ts';
+import { CONSUMER_CONCURRENCY_MAX, HANDLER_WAIT_MS_MAX, TTL_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, invalid, isIntegerIn } from '../calls/index.ts';
-import type { KeyspaceContext } from '../features/index.ts';
 import { RETRY_PAUSE_MS } from './background.ts';
 
 /** The options for failures of the handler, which receives an `Item`: a message or a change. */
@@ -20,7 +18,8 @@ export interface FailureOptions<Item> {
   readonly backoffMsMax?: number | undefined;
   /**
    * Receives each `error` that the consumer survives: that of a handler, with its `item`, and those of the cluster.
-   * If this function throws, the consumer stops with that error. By default, the errors go to the client's `logger`.
+   * If this function throws or rejects, the consumer stops with that error. By default, the errors go to the client's
+   * `logger`, or without one to stderr, at a limited rate.
    */
   readonly onError?: ((error: unknown, item?: Item) => void) | undefined;
 }
@@ -55,9 +54,10 @@ export function checkRetryPolicy(options: FailureOptions<never>): RetryPolicy {
   return { attemptsMax, backoffMs, backoffMsMax };
 }
 
-/** Returns the default of `onError` for a consumer whose rows are in the keyspace of `context`. */
-export function errorLogger({ logger, name: keyspace }: KeyspaceContext): (error: unknown) => void {
-  return (error) => logger?.warn({ keyspace, reason: errorText(error) }, 'consumer error');
+/** Returns the option `handlerTimeoutMs`, which is Infinity by default, or throws INVALID_ARGUMENT. */
+export function checkHandlerTimeout(timeoutMs: number | undefined): number {
+  if (timeoutMs === Number.POSITIVE_INFINITY) return timeoutMs;
+  return checkNumber('handlerTimeoutMs', timeoutMs, Number.POSITIVE_INFINITY, 1, HANDLER_WAIT_MS_MAX);
 }
 
 /** Returns the option `concurrency`, or throws INVALID_ARGUMENT. */
@@ -88,13 +88,4 @@ export class OutageBackoff {
 
 function withJitter(longestMs: number): number {
   return Math.ceil(longestMs * (1 - Math.random() / 2));
-}
-
-/** Returns the text that a dead letter keeps of whatever a handler has thrown. */
-export function errorText(error: unknown): string {
-  const { name, message } = Object(error) as Partial<Error>;
-  const isError = typeof name === 'string' && typeof message === 'string';
-  const text = isError ? `${name}: ${message}` : typeof error === 'string' ? error : inspect(error);
-  // The round trip through UTF-8 replaces lone surrogates, which cannot be stored.
-  return Buffer.from(text.slice(0, DEAD_LETTER_ERROR_LENGTH_MAX)).toString();
 }

@@ -199,6 +199,7 @@ export class ShardFeed {
       range,
       keysOnly: false,
       waitMs: WAIT_MS,
+      onRetry: (error) => this.#listener.onError(error),
       signal: this.#controller.signal,
     };
   }

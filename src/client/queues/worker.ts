@@ -12,9 +12,12 @@ import { isFatal, retryTransient } from './background.ts';
 import type { Claim, Delivery } from './claim.ts';
 import { CLAIM_LOST, type ClaimKeeper, ClaimKeepers } from './claim-keeper.ts';
 import { type Completable, Completion, commitWith, type Failure } from './completion.ts';
+import { reportError } from './error-report.ts';
+import { errorDetails, errorText } from './error-text.ts';
+import { type CloseOptions, checkGraceMs, GracePeriod } from './grace-period.ts';
 import type { Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
-import { errorText, OutageBackoff, type RetryPolicy } from './retry-policy.ts';
+import { OutageBackoff, type RetryPolicy } from './retry-policy.ts';
 import { SLOW_COMMIT_MS } from './step-batcher.ts';
 
 /** Describes a worker whose handler receives an `Item`. */
@@ -26,6 +29,7 @@ export interface WorkerSettings<Item> extends RetryPolicy {
   readonly shards: number;
   readonly concurrency: number;
   readonly claimMs: number;
+  readonly handlerTimeoutMs?: number;
   /** Returns the fields of an item besides those of `Completable`. */
   describe(delivery: Delivery): Omit<Item, keyof Completable>;
   handler(item: Item): unknown;
@@ -66,10 +70,20 @@ export class Worker {
   readonly #receiver: Receiver;
   readonly #unsubscribe: () => void;
   readonly #keepers: ClaimKeepers;
-  /** The keepers of the handlers that are running. */
-  readonly #running = new Set<ClaimKeeper>();
+  /** The deliveries whose handlers are running. */
+  readonly #running = new Set<Completion>();
   readonly #outageBackoff = new OutageBackoff();
-  readonly #closeController = new AbortController();
+  /** Aborted when a write that ends a claim may no longer be repeated. */
+  readonly #retryController = new AbortController();
+  readonly #grace = new GracePeriod(
+    (reason) => {
+      for (const completion of this.#running) completion.interrupt(reason);
+    },
+    () => this.#abandon(),
+  );
+  #isClosing = false;
+  /** Lets a closing client continue. */
+  #releaseClient = (): void => {};
   /** Resumes the messages whose claims were slow, and which wait for a slot. */
   readonly #lateClaims: (() => void)[] = [];
   #finish = (): void => {};
@@ -84,7 +98,7 @@ export class Worker {
     const { context, shards } = settings;
     if (context.closeSignal.aborted) throw closedError();
     this.#settings = settings;
-    allowManyListeners(this.#closeController.signal);
+    allowManyListeners(this.#retryController.signal);
     this.#freeSlots = settings.concurrency;
     this.#keepers = new ClaimKeepers(context.clock(), settings.claimMs, (error) => this.#report(error));
     this.#receiver = receiverOf(context, shards);
@@ -102,11 +116,15 @@ export class Worker {
 
   /**
    * Takes no further message, and resolves when the running handlers have ended and their messages are
-   * acknowledged. Never rejects. Do not await it inside a handler, which would then wait for itself.
+   * acknowledged. With `graceMs` in `options`, it aborts the handlers that still run after that time, gives their
+   * messages back without counting the attempt, and does not wait for them. A later call can shorten the period.
+   *
+   * Rejects only with INVALID_ARGUMENT. Do not await it inside a handler, which would then wait for itself.
    */
-  close(): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
+    this.#grace.limit(checkGraceMs(options));
     this.#stop();
-    return this.done.catch(() => undefined);
+    await this.done.catch(() => undefined);
   }
 
   /** Calls `close`, to support `await using`. */
@@ -115,23 +133,33 @@ export class Worker {
   }
 
   readonly #onClientClosed = (): void => {
-    for (const keeper of this.#running) {
-      keeper.stop();
-      keeper.abort(closedError());
-    }
+    this.#releaseClient = this.#settings.context.calls.hold();
+    this.#retryController.abort();
+    this.#grace.end(closedError());
     this.#stop();
   };
 
-  get #isClosing(): boolean {
-    return this.#closeController.signal.aborted;
-  }
-
   #stop(): void {
-    this.#closeController.abort();
+    this.#isClosing = true;
+    if (!this.#grace.isLimited) this.#retryController.abort();
     // The subscription outlasts the handlers, so that the client's other workers know whose claims these are.
     if (this.#unfinished > 0 && !this.#settings.context.closeSignal.aborted) return;
     this.#unsubscribe();
-    if (this.#unfinished > 0) return;
+    if (this.#unfinished === 0) this.#end();
+  }
+
+  #abandon(): void {
+    const text =
+      'the worker has closed without an answer from the cluster; its messages return when their claims expire';
+    this.#report(new RingkeepError('UNAVAILABLE', text, 'unknown'));
+    this.#unsubscribe();
+    this.#end();
+  }
+
+  #end(): void {
+    this.#retryController.abort();
+    this.#grace.dispose();
+    this.#releaseClient();
     this.#settings.context.closeSignal.removeEventListener('abort', this.#onClientClosed);
     this.#keepers.close();
     this.#finish();
@@ -143,11 +171,9 @@ export class Worker {
   }
 
   #report(error: unknown, item?: Completable): void {
-    try {
-      this.#settings.onError(error, item);
-    } catch (thrown) {
-      this.#fail(thrown);
-    }
+    // `destroy` fails the pending writes, which is what its caller has asked for.
+    if (item === undefined && error instanceof RingkeepError && error.code === 'CLOSED') return;
+    void reportError(this.#settings, error, item, (thrown) => this.#fail(thrown));
   }
 
   /** Waits for the end of the turn, so that all slots that it frees are filled with one claim. */
@@ -212,39 +238,54 @@ export class Worker {
     const { claim } = delivery;
     const keeper = this.#keepers.keep(claim);
     if (!hasSlot) await this.#takeSlot();
-    if (settings.context.closeSignal.aborted) {
+    if (this.#grace.isOver) {
       keeper.stop();
       this.#freeSlot();
       // No handler has seen the message. If this fails, it returns when its claim expires.
       return claim.giveBack(0).catch(() => undefined);
     }
-    const completion = new Completion(settings.context, async (body, options) => {
-      const finish = (attempt: Attempt): Promise<void> => this.#acknowledgeIn(attempt, claim);
-      const value = await commitWith(settings.transactionContext, body, options, finish, CLAIM_LOST);
-      keeper.stop();
-      return value;
-    });
+    const completion = new Completion(
+      settings.context,
+      async (body, options) => {
+        const finish = (attempt: Attempt): Promise<void> => this.#acknowledgeIn(attempt, claim);
+        const value = await commitWith(settings.transactionContext, body, options, finish, CLAIM_LOST);
+        keeper.stop();
+        return value;
+      },
+      (reason) => keeper.abort(reason),
+    );
     const item = Object.assign(new HandlerArgument(claim, completion, keeper), settings.describe(delivery));
-    this.#running.add(keeper);
-    const failure = await completion.run(() => settings.handler(item));
-    this.#running.delete(keeper);
-    keeper.stop();
+    this.#running.add(completion);
+    const failure = await completion.run(() => settings.handler(item), settings.handlerTimeoutMs);
+    this.#running.delete(completion);
     this.#freeSlot();
     if (failure !== null) this.#report(failure.error, item);
-    if (!completion.isCompleted && !completion.isInterrupted) await this.#settle(claim, failure, item);
+    const isOutage = failure !== null && !completion.isCompleted && (await completion.isOutage(failure));
+    keeper.stop();
+    if (completion.isCompleted) return;
+    if (completion.isInterrupted) await this.#retry(() => claim.giveBack(0));
+    else if (failure === null) await this.#acknowledge(claim, item);
+    else await this.#retry(() => this.#recordFailure(claim, failure, isOutage));
   }
 
-  /** Ends a claim. It is safe to repeat that after any error, so it is repeated until the worker closes. */
-  async #settle(claim: Claim, failure: Failure | null, item: Completable): Promise<void> {
+  /** Repeats a write that ends a claim, which is safe after any error, until the worker closes. */
+  #retry(write: () => Promise<void>): Promise<void> {
+    return retryTransient(write, this.#retryController.signal, (error) => this.#report(error));
+  }
+
+  async #recordFailure(claim: Claim, { error, retry }: Failure, isOutage: boolean): Promise<void> {
+    const settings = this.#settings;
+    if (!isOutage) await claim.fail(errorText(error), settings, { details: errorDetails(error), retry });
+    else await claim.giveBack(typeof retry === 'number' ? retry : this.#outageBackoff.nextMs(settings));
+  }
+
+  #acknowledge(claim: Claim, item: Completable): Promise<void> {
     let tries = 0;
-    const end = async (): Promise<void> => {
+    return this.#retry(async () => {
       tries++;
-      if (failure?.isOutage) await claim.giveBack(this.#outageBackoff.nextMs(this.#settings));
-      else if (failure !== null) await claim.fail(errorText(failure.error), this.#settings);
-      else if (!(await claim.acknowledge()) && tries === 1)
+      if (!(await claim.acknowledge()) && tries === 1)
         this.#report(new RingkeepError('FENCED', `${CLAIM_LOST}, so it was not acknowledged`), item);
-    };
-    await retryTransient(end, this.#closeController.signal, (error) => this.#report(error));
+    });
   }
 
   async #acknowledgeIn(attempt: Attempt, claim: Claim): Promise<void> {

@@ -76,7 +76,10 @@ export const DEAD_LETTER = object(
     error: text('The error of the last attempt.'),
     failedAt: integer('When it became a dead letter, in ms since 1970.'),
   },
-  VALUE_FIELDS,
+  {
+    details: text('The error with its stack, fields and causes, if a worker of the SDK has recorded them.'),
+    ...VALUE_FIELDS,
+  },
 );
 
 /** Describes a queue or a consumer group in a list. It has either `stats` or a `problem`. */

@@ -94,7 +94,9 @@ function ChangeDialog({ source, subject, canChange, change, onClose }: ChangeDia
         )
       }
     >
-      {letter && <LetterPart label={`Error of attempt ${letter.attempts}`} text={letter.error} />}
+      {letter && (
+        <LetterPart label={`Error of attempt ${letter.attempts}`} text={letter.details ?? letter.error} />
+      )}
       {letter && (
         <LetterPart label="Value" text={layOutValue(letter)} isBytes={letter.value instanceof Uint8Array} />
       )}
