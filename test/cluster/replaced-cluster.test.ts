@@ -12,8 +12,9 @@ const REFUSAL = {
   ),
 };
 
-async function replace(old: OperatedCluster): Promise<OperatedCluster> {
+async function replace(old: OperatedCluster, inBetween = (): void => {}): Promise<OperatedCluster> {
   await old.close();
+  inBetween();
   return openCluster({ nodes: 1, port: Number(new URL(old.url).port) });
 }
 
@@ -49,10 +50,16 @@ it('a Keyv store continues with the new cluster only with acceptNewCluster', asy
     store.namespace = 'pages';
     await store.set('a', 'old');
   }
-  const fresh = (await replace(old)).connect(OPTIONS);
+  // A client may reconnect once more after its last call, and so find the new cluster without any call failing.
+  // Only a call that is already pending is certain to discover it.
+  let discovery: Promise<unknown> | undefined;
+  const replaced = await replace(old, () => {
+    discovery = following.get('a').catch((error: unknown) => error);
+  });
+  const fresh = replaced.connect(OPTIONS);
 
-  for (const store of [strict, following, strict])
-    await expect(store.get('a')).rejects.toMatchObject(REFUSAL);
+  expect(await discovery).toMatchObject(REFUSAL);
+  for (let calls = 0; calls < 2; calls++) await expect(strict.get('a')).rejects.toMatchObject(REFUSAL);
   expect(await following.get('a')).toBeUndefined();
   expect(await following.set('a', 'new')).toBe(true);
   expect(await fresh.keyspace('keyv:pages').get('a')).toBe('new');
