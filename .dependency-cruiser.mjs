@@ -131,7 +131,18 @@ const DIRECTIONS = {
     queues: ['transactions', 'messages', 'features', 'engine', 'calls'],
     groups: ['queues', 'transactions', 'messages', 'features', 'calls'],
     collections: ['transactions', 'features', 'engine', 'calls'],
-    api: ['collections', 'groups', 'queues', 'messages', 'transactions', 'features', 'engine', 'calls'],
+    'read-through': ['transactions', 'features', 'engine', 'calls'],
+    api: [
+      'read-through',
+      'collections',
+      'groups',
+      'queues',
+      'messages',
+      'transactions',
+      'features',
+      'engine',
+      'calls',
+    ],
   },
 
   'src/router': {

@@ -222,6 +222,7 @@ export {
   Worker,
   type WorkerOptions,
 } from './queues/index.ts';
+export type { Loader, LoadOptions } from './read-through/index.ts';
 export {
   Snapshot,
   SnapshotKeyspace,

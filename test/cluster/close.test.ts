@@ -75,6 +75,7 @@ const CALLS: [string, Prepare][] = [
     putEncoded: (keys) => keys.putEncoded('k', Uint8Array.of(1), 0),
     get: (keys) => keys.get('k'),
     getEntry: (keys) => keys.getEntry('k'),
+    getOrLoad: (keys) => keys.getOrLoad('k', () => keys.get('{t}a')),
     delete: (keys) => keys.delete('k'),
     expire: (keys) => keys.expire('k', LONG_MS),
     persist: (keys) => keys.persist('k'),

@@ -11,6 +11,7 @@ import { runnableExamples } from '../support/manual.ts';
 const GUIDES = [
   { page: 'docs/develop/keys.md', comments: 4, more: [] },
   { page: 'docs/develop/failures.md', comments: 1, more: [] },
+  { page: 'docs/develop/caching.md', comments: 4, more: [] },
   { page: 'docs/develop/locks.md', comments: 0, more: [] },
   { page: 'docs/develop/scans-and-watches.md', comments: 3, more: [] },
   { page: 'docs/develop/transactions.md', comments: 5, more: ['payment:1 { paid: 10 }'] },

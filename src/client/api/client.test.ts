@@ -293,6 +293,7 @@ describe('null in place of options', () => {
     ['count', (db, options) => db.count('k', options)],
     ['lease', (db, options) => db.lease('k', 1, options)],
     ['lock', (db, options) => db.lock('k', options)],
+    ['getOrLoad', (db, options) => db.getOrLoad('k', () => 1, options)],
     ['tryLock', (db, options) => db.tryLock('k', options)],
     ['keyspaces', (db, options) => db.keyspaces(options)],
     ['ready', (db, options) => db.ready(options)],

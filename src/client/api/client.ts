@@ -41,6 +41,7 @@ import {
 import { ConsumerGroup } from '../groups/index.ts';
 import type { QueueOptions } from '../messages/index.ts';
 import { Queue } from '../queues/index.ts';
+import { ReadThrough } from '../read-through/index.ts';
 import { Snapshot, type SnapshotOptions } from '../transactions/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
@@ -92,6 +93,7 @@ export class RingkeepClient extends DefaultKeyspace {
       ackAllClientId,
     });
     const clientDefaults = { name: '', codec, ack };
+    const readThrough = new ReadThrough();
     const context: CachedContext = {
       ...clientDefaults,
       clientDefaults,
@@ -102,13 +104,14 @@ export class RingkeepClient extends DefaultKeyspace {
       recorder,
       logger: options.logger,
       clock: () => leaseClockFor(endpoints),
-      calls: new PendingCalls(() => isInsideFunction(runner.cluster)),
+      calls: new PendingCalls(() => isInsideFunction(runner.cluster) || readThrough.isInsideLoader),
       closeSignal: closeController.signal,
       watchSlots: new WatchSlots(),
       invalidate: (keyspace, key) => {
         for (const cache of this.#caches.values()) cache.invalidate(keyspace, key);
       },
       cache: null,
+      readThrough,
     };
     super(context);
     this.#closeController = closeController;
@@ -366,7 +369,8 @@ export class RingkeepClient extends DefaultKeyspace {
   close(): Promise<void> {
     this.context.calls.drain(() => this.#runner.close());
     this.#closeController.abort();
-    return isInsideFunction(this.#runner.cluster) ? Promise.resolve() : this.#runner.whenClosed();
+    const isNested = isInsideFunction(this.#runner.cluster) || this.context.readThrough.isInsideLoader;
+    return isNested ? Promise.resolve() : this.#runner.whenClosed();
   }
 
   /**
@@ -378,6 +382,7 @@ export class RingkeepClient extends DefaultKeyspace {
     this.#closeController.abort();
     this.#destroyController.abort();
     this.#runner.destroy();
+    this.context.readThrough.destroy();
   }
 
   /** Calls `close`, to support `await using`. */

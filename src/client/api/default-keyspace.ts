@@ -32,6 +32,7 @@ import type {
   WatchOptions,
 } from '../features/index.ts';
 import type { ConsumeOptions, Consumer, GroupChange } from '../groups/index.ts';
+import type { Loader, LoadOptions } from '../read-through/index.ts';
 import type {
   Transaction,
   TransactionOptions,
@@ -72,6 +73,11 @@ export class DefaultKeyspace {
   /** Reads a value with its version; see {@link Keyspace.getEntry}. */
   getEntry<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
     return this.#default.getEntry(key, options) as Promise<Entry<T> | undefined>;
+  }
+
+  /** Reads a value of the default keyspace, and calls `load` if it is absent; see {@link Keyspace.getOrLoad}. */
+  getOrLoad<T = unknown>(key: Key, load: Loader<T>, options?: LoadOptions): Promise<T> {
+    return (this.#default as Keyspace<T>).getOrLoad(key, load, options);
   }
 
   /** Deletes a key of the default keyspace; see {@link Keyspace.delete}. */

@@ -80,6 +80,7 @@ import {
   type WatchOptions,
 } from '../features/index.ts';
 import { type ConsumeOptions, Consumer, type GroupChange } from '../groups/index.ts';
+import type { Loader, LoadOptions, ReadThrough } from '../read-through/index.ts';
 import {
   runTransact,
   runTransaction,
@@ -109,7 +110,10 @@ export interface KeyspaceOptions {
  * The settings and client services that a keyspace's calls use, together with its near cache. `cache` is null
  * if caching is off.
  */
-export type CachedContext = KeyspaceContext & { readonly cache: NearCache | null };
+export type CachedContext = KeyspaceContext & {
+  readonly cache: NearCache | null;
+  readonly readThrough: ReadThrough;
+};
 
 /**
  * Converts an argument validation error into a rejected promise, so that callers receive all errors in the
@@ -248,6 +252,30 @@ export class Keyspace<T = unknown> {
    */
   getEntry(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | undefined> {
     return read(this.#context, asEntry<T>, key, options);
+  }
+
+  /**
+   * Reads a value like `get`. If the key is absent, one caller in the whole cluster runs its `load` function and
+   * stores the result for `ttlMs`, while the others wait (docs/develop/caching.md). The result is not stored if the
+   * key is written or deleted during the load, so it never replaces a newer value.
+   *
+   * Rejects with the error that `load` throws, which is not cached, or with RingkeepError: DEADLINE_EXCEEDED if there
+   * is no value within `timeoutMs`, INVALID_ARGUMENT if a loader depends on its own key, or the errors of `get` and `put`.
+   *
+   * @example
+   * const page = await db.getOrLoad('page:front', async () => '<h1>News</h1>', { ttlMs: 60_000 });
+   */
+  getOrLoad(key: Key, load: Loader<T>, options?: LoadOptions): Promise<T>;
+  /** Reads or loads a value that may not exist. If `load` returns `undefined`, nothing is stored. */
+  getOrLoad(key: Key, load: Loader<T | undefined>, options?: LoadOptions): Promise<T | undefined>;
+  getOrLoad(
+    key: Key,
+    load: Loader<T | undefined>,
+    options: LoadOptions = NO_OPTIONS,
+  ): Promise<T | undefined> {
+    const { calls, readThrough } = this.#context;
+    // The call ends at its timeout even if the loader hangs, so `close` needs no limit of its own.
+    return calls.run(() => readThrough.getOrLoad<T>(this.#context, this.admitted, key, load, options));
   }
 
   /**

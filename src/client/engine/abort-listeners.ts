@@ -5,23 +5,23 @@
 import type { Operation } from './operation.ts';
 
 /** Tracks the abort signals of one client's pending operations. */
-export class AbortListeners {
-  readonly #bySignal = new Map<AbortSignal, Set<Operation>>();
+export class AbortListeners<Call = Operation> {
+  readonly #bySignal = new Map<AbortSignal, Set<Call>>();
   readonly #onAbort: (event: Event) => void;
 
-  constructor(cancel: (operation: Operation) => void) {
+  constructor(cancel: (operation: Call) => void) {
     this.#onAbort = ({ target }) => {
       for (const operation of this.#bySignal.get(target as AbortSignal) ?? []) cancel(operation);
     };
   }
 
-  add(signal: AbortSignal, operation: Operation): void {
+  add(signal: AbortSignal, operation: Call): void {
     const operations = this.#bySignal.get(signal) ?? new Set();
     if (operations.size === 0) signal.addEventListener('abort', this.#onAbort);
     this.#bySignal.set(signal, operations.add(operation));
   }
 
-  remove(signal: AbortSignal, operation: Operation): void {
+  remove(signal: AbortSignal, operation: Call): void {
     const operations = this.#bySignal.get(signal);
     if (!operations?.delete(operation) || operations.size > 0) return;
     this.#bySignal.delete(signal);

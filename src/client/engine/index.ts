@@ -2,6 +2,7 @@
  * The client engine sends operations to the cluster and drives them to completion. It handles routing,
  * deduplication, retries and deadlines. Start reading at runner.ts.
  */
+export { AbortListeners } from './abort-listeners.ts';
 export { CallTimer } from './call-timer.ts';
 export {
   CIRCUIT_BREAKER_DEFAULTS,

@@ -2,6 +2,7 @@
  * Exports the client features that are built on single operations: scans, watches, read views, the near
  * cache, leases, locks, updates, multi-key calls and history recording.
  */
+export { acquire, type LeaseTarget } from './acquire.ts';
 export * from './bulk.ts';
 export { BulkLoader } from './bulk-loader.ts';
 export { CallDeadline } from './call-deadline.ts';
@@ -9,9 +10,9 @@ export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { HistoryRecorder } from './history.ts';
 export { type KeyspacesOptions, listKeyspaces } from './keyspace-list.ts';
-export { Lease } from './lease.ts';
+export { ignoreRingkeepError, Lease } from './lease.ts';
 export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from './lease-clock.ts';
-export { type Lock, takeLease, takeLock, tryLock } from './lock.ts';
+export { holderName, type Lock, leaseTarget, takeLease, takeLock, tryLock } from './lock.ts';
 export { type CacheFigures, type CacheOptions, NearCache, resolveCacheOptions } from './near-cache.ts';
 export { admitted, closedError, PendingCalls } from './pending-calls.ts';
 export {

@@ -25,7 +25,7 @@ export interface HeldRow<F extends Fence | null> {
    * Removes the row and, for a lock, the row with its fencing token. The receipt has `applied: false` if the
    * row is gone or belongs to another holder.
    */
-  remove(version: number): Promise<Receipt>;
+  remove(version: number): Promise<Pick<Receipt, 'applied'>>;
 }
 
 /**

@@ -15,6 +15,7 @@ import { assert } from '../../common/errors.ts';
 import { keyText } from '../../common/text.ts';
 import {
   asEntry,
+  type BatchConditions,
   type BatchOperation,
   batchSpec,
   type CallDefaults,
@@ -54,8 +55,12 @@ export type Lock = Lease<Fence>;
  * Returns a unique name for a lock holder. It contains the host and process id, so that operators can find
  * the holder, and a random suffix.
  */
-function holderName(): string {
+export function holderName(): string {
   return `${hostname()}/${process.pid}/${randomBytes(8).toString('hex')}`;
+}
+
+function takeCondition(staleVersion: number): BatchConditions {
+  return staleVersion === 0 ? { ifAbsent: true } : { ifVersion: staleVersion };
 }
 
 function describeExpiry(expiresAt: number | null): string {
@@ -88,7 +93,7 @@ function rowOperations(context: KeyspaceContext) {
  * Returns the storage operations for acquiring a lease, which is a key that holds a value as long as it is
  * renewed.
  */
-function leaseTarget(
+export function leaseTarget(
   context: KeyspaceContext,
   key: Key,
   value: Uint8Array,
@@ -98,7 +103,8 @@ function leaseTarget(
   // `encodeKey` copies a key that was passed as bytes, so the caller cannot modify it later.
   const row = encodeKey(key);
   return {
-    take: (_staleVersion, options) => rows.put(row, value, { ...options, ttlMs, ifAbsent: true }),
+    take: (staleVersion, options) =>
+      rows.put(row, value, { ...options, ttlMs, ...takeCondition(staleVersion) }),
     read: (options) => rows.getEntry(row, options),
     isOrphaned: () => false,
     describe: ({ expiresAt }) => `${keyText(row)} has a value ${describeExpiry(expiresAt)}`,
@@ -138,7 +144,7 @@ function lockTarget(context: KeyspaceContext, lock: Key, ttlMs: number): LeaseTa
   });
   return {
     take: (staleVersion, options) => {
-      const condition = staleVersion === 0 ? { ifAbsent: true } : { ifVersion: staleVersion };
+      const condition = takeCondition(staleVersion);
       const putLease: BatchOperation = { type: 'put', key: lease, value: holder, ttlMs, ...condition };
       return rows.batch([putLease, { type: 'put', key: fence, value: '' }], options);
     },

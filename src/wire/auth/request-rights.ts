@@ -3,9 +3,10 @@
  * INVARIANT: every operation field that is set in a request is checked, not only the one that `operation`
  * names. An unknown operation is refused.
  */
+
 import { managedRights, type Right, type Rights } from '../../access/policy/index.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import { managedIn } from '../../common/managed-keyspaces.ts';
+import { LOAD_LEASE_PREFIX, managedIn } from '../../common/managed-keyspaces.ts';
 import {
   type BatchItem,
   type PlainRequests,
@@ -187,6 +188,8 @@ export function refusalHint(rights: Rights, request: Request): string {
   const hint = managedKeyspaceHint((findTransactionRefusal(rights, request) ?? request).keyspace);
   if (hint !== null && !request.salt) return hint;
   const keys = [key, ...((request.batch ?? request.transact)?.items ?? []).map((item) => item.key)];
+  if (toLatin1(key).startsWith(LOAD_LEASE_PREFIX))
+    return `; getOrLoad needs read and write on its lease, which is ${LOAD_LEASE_PREFIX} followed by the key (see docs/reference/caching.md)`;
   return keys.some((each) => /^@(lock|fence):/.test(toLatin1(each.subarray(0, 7))))
     ? '; a lock needs grants for its keys, which start with @lock: and @fence: (see docs/operate/users.md)'
     : '';

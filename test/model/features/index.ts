@@ -8,6 +8,7 @@ import { copies } from './copies.ts';
 import { faults } from './faults.ts';
 import { groups } from './groups.ts';
 import { idempotency } from './idempotency.ts';
+import { loads } from './loads.ts';
 import { locks } from './locks.ts';
 import { profiles } from './profiles.ts';
 import { queues } from './queues.ts';
@@ -30,6 +31,7 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   collections,
   idempotency,
   locks,
+  loads,
   salts,
   closing,
   reads,

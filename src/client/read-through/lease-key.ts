@@ -1,0 +1,27 @@
+/**
+ * Names the row of the lease that a loader holds.
+ * INVARIANT: the name never changes between releases, because all clients of a cluster must agree on it.
+ */
+
+import { createHash } from 'node:crypto';
+import { partitionOf } from '../../common/hash.ts';
+import { LOAD_LEASE_PREFIX } from '../../common/managed-keyspaces.ts';
+
+/** The bytes of a key beyond this length are replaced with a hash, so that the longest key has a lease too. */
+const KEPT_BYTES_MAX = 1_024;
+
+/**
+ * Returns `@load:KEY#N`, with the lowest number that puts the row into the partition of the key. A load then depends
+ * on one partition, and one log entry stores the value and ends the lease. Braces around the key, as for a lock, would
+ * not work for all keys, and would need a second grant for each prefix.
+ */
+export function leaseKeyOf(key: Uint8Array, partitions: number): Uint8Array {
+  const hash = key.length > KEPT_BYTES_MAX ? createHash('sha256').update(key).digest('hex') : '';
+  const start = Buffer.concat([Buffer.from(LOAD_LEASE_PREFIX), key.subarray(0, KEPT_BYTES_MAX)]);
+  const partition = partitionOf(key, partitions);
+  // The search ends: a candidate either has the key's hash tag, or has none and is hashed with its number.
+  for (let number = 0; ; number++) {
+    const candidate = Buffer.concat([start, Buffer.from(`${hash}#${number}`)]);
+    if (partitionOf(candidate, partitions) === partition) return candidate;
+  }
+}

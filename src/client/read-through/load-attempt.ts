@@ -1,0 +1,138 @@
+/**
+ * Sends the requests of one attempt to load a key. A lease keeps other clients from loading it too. The key is read
+ * and written as in a transaction, because a condition could not notice that an absent key was deleted.
+ * INVARIANT: a value is stored only if nothing has written or deleted the key since `begin`. This does not depend on
+ * the lease, so a loader that has lost its lease may still store its value.
+ */
+
+import type { TransactionItem, TransactionRead } from '../../wire/protocol/index.ts';
+import { ackName, asStored, getSpec, type StoredEntry } from '../calls/index.ts';
+import {
+  acquire,
+  admitted,
+  CallDeadline,
+  holderName,
+  ignoreRingkeepError,
+  type KeyspaceContext,
+  type Lease,
+  type LeaseTarget,
+  leaseTarget,
+} from '../features/index.ts';
+import { TransactionRequests } from '../transactions/index.ts';
+import type { LoadSettings } from './options.ts';
+import type { StepQueue } from './step-queue.ts';
+
+/** An encoded value with its codec tag. */
+export type Encoded = Pick<StoredEntry, 'value' | 'codec'>;
+
+/** The key to be loaded, and the means to reach it. */
+export interface LoadTarget {
+  readonly context: KeyspaceContext;
+  readonly key: Uint8Array;
+  readonly leaseKey: Uint8Array;
+  readonly steps: StepQueue;
+  /** Returns the timeout of the next request, in ms. */
+  readonly timeoutMs: () => number;
+}
+
+/** One attempt to load a key. Always call `end`. */
+export class LoadAttempt {
+  readonly #target: LoadTarget;
+  #lease: Lease | null = null;
+  /** The read that has found the key absent. Null unless the attempt may still store a value. */
+  #read: TransactionRead | null = null;
+  #isRefreshing = false;
+  #isStored = false;
+
+  constructor(target: LoadTarget) {
+    this.#target = target;
+  }
+
+  /** Takes the lease. Resolves with false if another client holds it, or if the key has a value by now. */
+  async begin(): Promise<boolean> {
+    const { context, timeoutMs } = this.#target;
+    this.#lease = await acquire(admitted(context), 'tryLock', { timeoutMs: timeoutMs() }, (ttlMs) =>
+      this.#leaseTarget(ttlMs),
+    );
+    if (this.#lease !== null) this.#read = await this.#readAbsent();
+    return this.#read !== null;
+  }
+
+  /** Stores a value and removes the lease. Resolves with false if the key may have been written since `begin`. */
+  async store(encoded: Encoded, { ttlMs, ack }: LoadSettings): Promise<boolean> {
+    if (this.#read === null) return false;
+    const { context, key, leaseKey } = this.#target;
+    const reads = [this.#read];
+    const items: TransactionItem[] = [
+      { keyspace: context.name, key, operation: 'put', put: { ...encoded, ttlMs } },
+      // If the lease has passed to another loader, this write makes that one obsolete.
+      { keyspace: context.name, key: leaseKey, operation: 'delete', delete: {} },
+    ];
+    this.#read = null;
+    const { transaction } = await this.#requests().commit(items, reads, ackName(ack));
+    this.#isStored = !transaction!.conflict;
+    return this.#isStored;
+  }
+
+  /** Resolves with true if nothing has written or deleted the key since `begin`. */
+  async isUnchanged(): Promise<boolean> {
+    return this.#read !== null && (await this.#requests().validate([this.#read])) === null;
+  }
+
+  /** Releases the lease. Never rejects, because the lease also expires by itself. */
+  async end(): Promise<void> {
+    this.#read = null;
+    await this.#lease?.release().catch(ignoreRingkeepError);
+  }
+
+  #requests(): TransactionRequests {
+    const { context, timeoutMs } = this.#target;
+    return new TransactionRequests(context, new CallDeadline({}, timeoutMs()));
+  }
+
+  async #readAbsent(): Promise<TransactionRead | null> {
+    const { context, key, timeoutMs } = this.#target;
+    const spec = getSpec(context, asStored, key, { timeoutMs: timeoutMs() });
+    spec.transactional = { tracked: true };
+    const { found, seenIndex } = await context.runner.submit(spec);
+    return found ? null : { keyspace: context.name, key, index: seenIndex };
+  }
+
+  /**
+   * Replaces the read with a newer one. A leader remembers a limited number of writes, so in a busy partition it
+   * could otherwise never accept the value of a slow loader.
+   */
+  async #refreshRead(): Promise<void> {
+    if (this.#isRefreshing) return;
+    this.#isRefreshing = true;
+    const refresh = async (): Promise<void> => {
+      if (this.#read === null) return;
+      // In this order, the validation covers all writes up to the newer read.
+      const newer = await this.#readAbsent();
+      this.#read = (await this.isUnchanged()) ? newer : null;
+    };
+    await this.#target.steps.run('later', refresh).catch(ignoreRingkeepError);
+    this.#isRefreshing = false;
+  }
+
+  #leaseTarget(ttlMs: number): LeaseTarget<null> {
+    const { context, leaseKey } = this.#target;
+    const plain = leaseTarget({ ...context, codec: 'string' }, leaseKey, Buffer.from(holderName()), ttlMs);
+    return {
+      ...plain,
+      // A program that copies a whole keyspace may have dropped the time to live.
+      isOrphaned: ({ expiresAt }) => expiresAt === null,
+      heldRow: (takenVersion) => {
+        const row = plain.heldRow(takenVersion);
+        return {
+          fence: null,
+          renew: (version, timeoutMs) => {
+            void this.#refreshRead();
+            return row.renew(version, timeoutMs);
+          },
+          remove: async (version) => (this.#isStored ? { applied: true } : row.remove(version)),
+        };
+      },
+    };
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * Runs the `getOrLoad` calls of one client. A call gets its key, and after a miss joins the key's shared load
+ * (shared-load.ts) until that has a result, or the call's own timeout or signal ends the wait.
+ * INVARIANT: each call decodes its own copy of the value, so a miss returns the same as a hit.
+ */
+
+import { AsyncResource } from 'node:async_hooks';
+import { toLatin1 } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { escapeText, keyText } from '../../common/text.ts';
+import { decodeValue, encodeKey, invalid, type Key, type ReadOptions, timeoutOf } from '../calls/index.ts';
+import { AbortListeners } from '../engine/index.ts';
+import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
+import type { Encoded } from './load-attempt.ts';
+import { LoaderScope } from './loader-scope.ts';
+import { type Loader, type LoadOptions, splitArguments } from './options.ts';
+import { SharedLoad, type Waiter } from './shared-load.ts';
+import { StepQueue } from './step-queue.ts';
+
+/** Ends a waiting call with an error. */
+type Stop = (code: 'CANCELLED' | 'CLOSED' | 'DEADLINE_EXCEEDED') => void;
+
+interface Call extends Pick<Waiter, 'context' | 'settings' | 'calledAt' | 'parent'> {
+  readonly key: Uint8Array;
+  readonly options: ReadOptions;
+}
+
+const AWAITED: Readonly<Record<SharedLoad['phase'], string>> = {
+  reading: 'the cluster',
+  polling: 'the loader of another client; raise timeoutMs if loading takes this long',
+  loading: 'the loader; raise timeoutMs if loading takes this long',
+  storing: 'the cluster to store the value',
+};
+
+function describeCall({ key }: Call): string {
+  return `getOrLoad of "${escapeText(keyText(key))}"`;
+}
+
+function stopError(code: Parameters<Stop>[0], call: Call, { phase, mayStore }: SharedLoad): RingkeepError {
+  const outcome = mayStore ? 'unknown' : 'not_applied';
+  if (code === 'CLOSED') return new RingkeepError(code, 'the client was closed', outcome);
+  if (code === 'CANCELLED')
+    return new RingkeepError(code, 'aborted by the caller', outcome, { cause: call.options.signal?.reason });
+  return new RingkeepError(code, `${describeCall(call)} timed out waiting for ${AWAITED[phase]}`, outcome);
+}
+
+/** The loads of one client. */
+export class ReadThrough {
+  /** The loads in progress, by keyspace and key. */
+  readonly #loads = new Map<string, SharedLoad>();
+  /** The queue of each partition. */
+  readonly #steps: StepQueue[] = [];
+  readonly #scope = new LoaderScope<SharedLoad>();
+  readonly #stops = new Set<Stop>();
+  readonly #aborts = new AbortListeners<Stop>((stop) => stop('CANCELLED'));
+
+  /** True if the caller is a part of a running loader of this client. */
+  get isInsideLoader(): boolean {
+    return Boolean(this.#scope.current?.owner);
+  }
+
+  /** Implements `Keyspace.getOrLoad`. It reads through `keyspace`, which may have a near cache. */
+  async getOrLoad<T>(
+    context: KeyspaceContext,
+    keyspace: { get(key: Key, options: ReadOptions): Promise<T | undefined> },
+    given: Key,
+    load: Loader<T | undefined>,
+    loadOptions: LoadOptions,
+  ): Promise<T | undefined> {
+    const [settings, options] = splitArguments(context, load, loadOptions);
+    const key = encodeKey(given);
+    const call = {
+      context,
+      settings,
+      key,
+      options,
+      calledAt: performance.now(),
+      parent: this.#scope.current,
+    };
+    const deadline = new CallDeadline(options, timeoutOf(context, options));
+    const cached = await keyspace.get(key, options);
+    if (cached !== undefined) return cached;
+    deadline.throwIfAborted();
+    const result = await this.#join(call);
+    if (result === null) return undefined;
+    if (options.session !== undefined) {
+      // A shared load uses the default session. This get makes the call's own session see the value too.
+      const { nextOptions } =
+        options.timeoutMs === undefined ? new CallDeadline(options, context.requestTimeoutMs) : deadline;
+      await keyspace.get(key, { ...nextOptions, read: 'linearizable' });
+    }
+    return decodeValue(result.codec, Buffer.from(result.value)) as T;
+  }
+
+  /** Rejects all waiting calls with CLOSED, which aborts their loaders. */
+  destroy(): void {
+    for (const stop of this.#stops) stop('CLOSED');
+  }
+
+  #join(call: Call): Promise<Encoded | null> {
+    const { context, key, parent } = call;
+    const name = `${context.name.length}:${context.name}${toLatin1(key)}`;
+    const running = this.#loads.get(name);
+    if (parent?.owner && running?.dependsOn(parent.owner))
+      throw invalid(
+        `${describeCall(call)} would wait for itself, because the loader of that key depends on this call`,
+      );
+    if (running !== undefined) return this.#wait(call, running);
+    const partition = partitionOf(key, context.cluster.partitions);
+    this.#steps[partition] ??= new StepQueue();
+    const load = new SharedLoad(context, key, this.#steps[partition], this.#scope);
+    this.#loads.set(name, load);
+    const result = this.#wait(call, load);
+    void context.calls.track(load.run(() => this.#loads.delete(name)));
+    return result;
+  }
+
+  #wait(call: Call, load: SharedLoad): Promise<Encoded | null> {
+    const { context, calledAt, options } = call;
+    const { signal, timeoutMs } = options;
+    const missedAt = performance.now();
+    // As for other calls, only an explicit timeout includes the time in the client's queues during a burst.
+    const endsAt = (): number =>
+      timeoutMs === undefined
+        ? Math.max(missedAt, load.timedFrom) + context.requestTimeoutMs
+        : calledAt + timeoutMs;
+    let waiter: Waiter;
+    const result = new Promise<Encoded | null>((resolve, reject) => {
+      waiter = { ...call, resource: new AsyncResource('RingkeepLoader'), endsAt, resolve, reject };
+      load.add(waiter);
+    });
+    const stop: Stop = (code) => load.fail(waiter, stopError(code, call, load));
+    let timer: NodeJS.Timeout | undefined;
+    const checkTime = (): void => {
+      const remainingMs = Math.ceil(endsAt() - performance.now());
+      if (remainingMs > 0) timer = setTimeout(checkTime, remainingMs);
+      else stop('DEADLINE_EXCEEDED');
+    };
+    checkTime();
+    this.#stops.add(stop);
+    if (signal !== undefined) this.#aborts.add(signal, stop);
+    return result.finally(() => {
+      clearTimeout(timer);
+      this.#stops.delete(stop);
+      if (signal !== undefined) this.#aborts.remove(signal, stop);
+    });
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * Gets a value for all calls of one client that have missed the same key. Each round finds the value, waits for the
+ * loader of another client, or runs the loader of the oldest call. Rounds follow each other until no call is left.
+ * INVARIANT: a call gets only a result that was current at some time after the call was made. A call that follows a
+ * delete therefore never gets the result of a loader that began before that delete.
+ * INVARIANT: calls that arrive while a loader runs do not extend its time, so a hung loader is always replaced.
+ */
+
+import type { AsyncResource } from 'node:async_hooks';
+import { backoff } from '../../common/backoff.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { asStored, CODEC_TAGS, checkSize, encodeValue, getSpec, type StoredEntry } from '../calls/index.ts';
+import type { KeyspaceContext } from '../features/index.ts';
+import { leaseKeyOf } from './lease-key.ts';
+import { type Encoded, LoadAttempt, type LoadTarget } from './load-attempt.ts';
+import type { LoaderRun, LoaderScope } from './loader-scope.ts';
+import type { LoadSettings } from './options.ts';
+import type { StepQueue } from './step-queue.ts';
+
+/** The bounds of the pause between polls while another client loads the key, in ms. */
+const PAUSE_MS_MIN = 10;
+const PAUSE_MS_MAX = 250;
+
+/** A call that has missed its key. Times are in ms on the monotonic clock. */
+export interface Waiter {
+  readonly context: KeyspaceContext;
+  readonly settings: LoadSettings;
+  readonly calledAt: number;
+  /** The async context of the call, in which its loader runs. */
+  readonly resource: AsyncResource;
+  /** The loader that has made the call, if any. */
+  readonly parent: LoaderRun<SharedLoad> | undefined;
+  /** Returns the time at which the call times out. */
+  endsAt(): number;
+  /** Ends the call with a value, or with null if the loader has returned `undefined`. */
+  resolve(result: Encoded | null): void;
+  reject(error: unknown): void;
+}
+
+/** The result of a round. It applies to the calls that were made up to the time `asOf`. */
+type RoundResult = { readonly asOf: number } & (
+  | { readonly value: Encoded | null }
+  | { readonly error: unknown }
+);
+
+/** The load of one key, and the calls that wait for it. */
+export class SharedLoad {
+  /** What the calls are waiting for. */
+  phase: 'reading' | 'polling' | 'loading' | 'storing' = 'reading';
+  readonly #waiters = new Set<Waiter>();
+  readonly #target: LoadTarget;
+  readonly #scope: LoaderScope<SharedLoad>;
+  /** The time at which the first step left the queue. */
+  #startedAt: number | null = null;
+  /** Ends the running loader or the pause. */
+  #interrupt: ((reason: unknown) => void) | null = null;
+
+  constructor(context: KeyspaceContext, key: Uint8Array, steps: StepQueue, scope: LoaderScope<SharedLoad>) {
+    const timeoutMs = (): number => Math.max(context.requestTimeoutMs, this.#remainingMs);
+    this.#target = { context, key, leaseKey: leaseKeyOf(key, context.cluster.partitions), steps, timeoutMs };
+    this.#scope = scope;
+  }
+
+  /** The time from which a default timeout counts. It advances while the load is in a queue that makes progress. */
+  get timedFrom(): number {
+    return this.#startedAt ?? this.#target.steps.answeredAt;
+  }
+
+  /** True if a value may still be stored after one of the calls has given up. */
+  get mayStore(): boolean {
+    return this.phase === 'storing' || (this.phase === 'loading' && this.#waiters.size > 1);
+  }
+
+  /** The time until the last of the present calls times out, in ms. */
+  get #remainingMs(): number {
+    let endsAt = 0;
+    for (const waiter of this.#waiters) endsAt = Math.max(endsAt, waiter.endsAt());
+    return endsAt - performance.now();
+  }
+
+  add(waiter: Waiter): void {
+    this.#waiters.add(waiter);
+  }
+
+  /** Rejects one call. The load continues if others wait for it. */
+  fail(waiter: Waiter, error: unknown): void {
+    if (!this.#waiters.delete(waiter)) return;
+    waiter.reject(error);
+    if (this.#waiters.size === 0) this.#interrupt?.(error);
+  }
+
+  /** Returns whether this load is `other`, or its loader waits for `other` through nested calls. */
+  dependsOn(other: SharedLoad): boolean {
+    const dependents = new Set([other]);
+    for (const load of dependents)
+      for (const { parent } of load.#waiters) if (parent?.owner) dependents.add(parent.owner);
+    return dependents.has(this);
+  }
+
+  /** Runs rounds until no call is left, and then calls `onEnd` at once. Never rejects. */
+  async run(onEnd: () => void): Promise<void> {
+    for (let polls = 0; this.#waiters.size > 0; ) {
+      const attempt = new LoadAttempt(this.#target);
+      const result = await this.#runRound(attempt).catch((error) => ({ error, asOf: performance.now() }));
+      // A program may exit as soon as its call ends, so release the lease first.
+      await attempt.end();
+      if (result !== null) this.#deliver(result);
+      else if (this.#waiters.size > 0) await this.#pause(polls++);
+    }
+    onEnd();
+  }
+
+  #deliver(result: RoundResult): void {
+    for (const waiter of this.#waiters) {
+      if (waiter.calledAt > result.asOf) continue;
+      this.#waiters.delete(waiter);
+      if ('error' in result) waiter.reject(result.error);
+      else waiter.resolve(result.value);
+    }
+    this.phase = 'reading';
+  }
+
+  async #pause(polls: number): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(
+        resolve,
+        backoff(PAUSE_MS_MIN, PAUSE_MS_MAX, polls) * (0.5 + Math.random() / 2),
+      );
+      this.#interrupt = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+    });
+    this.#interrupt = null;
+  }
+
+  /** Resolves with null if the round has no result for any call. */
+  async #runRound(attempt: LoadAttempt): Promise<RoundResult | null> {
+    const { steps } = this.#target;
+    const found = await steps.run(this.#startedAt === null ? 'first' : 'later', () =>
+      this.#findOrBegin(attempt),
+    );
+    if (found !== 'begun') return found;
+    const [owner] = this.#waiters;
+    if (owner === undefined) return null;
+    const loadedAt = performance.now();
+    const loaded = await this.#runLoader(owner);
+    if (loaded === null) return null;
+    const { context, settings } = owner;
+    const bytes =
+      loaded.value === undefined ? null : checkSize(context, encodeValue(context.codec, loaded.value));
+    const value = bytes && { value: bytes, codec: CODEC_TAGS[context.codec] };
+    this.phase = 'storing';
+    return steps.run('later', async () => {
+      const asOf = performance.now();
+      if (await (value === null ? attempt.isUnchanged() : attempt.store(value, settings)))
+        return { value, asOf };
+      // The calls that preceded the loader can use its value, so constant deletes cannot starve them.
+      return (await this.#find()) ?? { value, asOf: loadedAt };
+    });
+  }
+
+  /** Resolves with the key's value if it has one, and otherwise begins the attempt unless another client is loading. */
+  async #findOrBegin(attempt: LoadAttempt): Promise<RoundResult | 'begun' | null> {
+    const { steps, leaseKey } = this.#target;
+    this.#startedAt ??= steps.answeredAt;
+    if (this.#waiters.size === 0) return null;
+    const [lease, result] = await Promise.all([this.#get(leaseKey), this.#find()]);
+    if (result !== null || this.#waiters.size === 0) return result;
+    const isHeld = lease.found && lease.expiresAt > 0;
+    const hasBegun = !isHeld && (await attempt.begin());
+    this.phase = hasBegun ? 'loading' : 'polling';
+    return hasBegun ? 'begun' : null;
+  }
+
+  async #find(): Promise<RoundResult | null> {
+    const { context, key } = this.#target;
+    const asOf = performance.now();
+    const value = await this.#get(key);
+    if (!value.found) return null;
+    // A near cache may still list the key as absent.
+    context.invalidate(context.name, key);
+    return { value, asOf };
+  }
+
+  async #get(key: Uint8Array): Promise<StoredEntry> {
+    const { context, steps, timeoutMs } = this.#target;
+    const stored = await context.runner.submit(getSpec(context, asStored, key, { timeoutMs: timeoutMs() }));
+    steps.answeredAt = performance.now();
+    return stored;
+  }
+
+  /** Runs the loader of a call. Resolves with null if it was given up, so that the next call may run its own. */
+  async #runLoader(owner: Waiter): Promise<{ readonly value: unknown } | null> {
+    const controller = new AbortController();
+    const interrupted = new Promise<null>((resolve) => {
+      this.#interrupt = (reason) => {
+        resolve(null);
+        controller.abort(reason);
+      };
+    });
+    const expire = (): void =>
+      this.#interrupt?.(new RingkeepError('DEADLINE_EXCEEDED', 'the loader timed out'));
+    const timer = setTimeout(expire, Math.max(1, Math.ceil(this.#remainingMs)));
+    const { load } = owner.settings;
+    const callLoader = async () => ({ value: await load({ signal: controller.signal }) });
+    try {
+      return await owner.resource.runInAsyncScope(() =>
+        this.#scope.run(this, () => Promise.race([interrupted, callLoader()])),
+      );
+    } catch (error) {
+      // The loader of a call that has ended may have failed for that reason, as when it uses the call's own signal.
+      if (!this.#waiters.has(owner)) return null;
+      throw error;
+    } finally {
+      clearTimeout(timer);
+      this.#interrupt = null;
+    }
+  }
+}
