@@ -52,6 +52,8 @@ export default {
     'ringkeep.BatchOperation.__type.ttlMs',
     'ringkeep.BatchOperation.__type.type',
     'ringkeep.BatchOperation.__type.value',
+    'ringkeep.ChangeValue.__type.type',
+    'ringkeep.ChangeValue.__type.value',
     'ringkeep.ClientEvents.connect.__type.address',
     'ringkeep.ClientEvents.connect.__type.nodeId',
     'ringkeep.ClientEvents.connect.__type.role',

@@ -8,7 +8,7 @@ process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'c
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench,console}/**/*.test.ts',
-  'test/{all,sim,contract,store,fuzz,deploy}/**/*.test.ts',
+  'test/{all,sim,contract,store,fuzz,deploy,types}/**/*.test.ts',
   'test/model/check.test.ts',
   'test/mutants/list.test.ts',
 ];
@@ -36,6 +36,7 @@ const SLOW = [
   'test/sim/{more-seeds,archive-retention,moves-under-writes,recovery,revoked-views,transactions}.test.ts',
   'test/sim/sickness/*.test.ts',
   'test/store/{model,value-log,version-order,views}.test.ts',
+  'test/types/*.test.ts',
 ];
 const WITH_CLUSTER = ['test/{cluster,gateway}/**/*.test.ts'];
 /** Of these, the ones that `npm test` runs: at least one for each feature. */

@@ -180,6 +180,7 @@ export {
   type CacheFigures,
   type CacheOptions,
   type Change,
+  type ChangeValue,
   type CountOptions,
   type KeyspacesOptions,
   type Lease,
@@ -196,6 +197,7 @@ export {
   type WatchOptions,
 } from './features/index.ts';
 export {
+  type ChangeHandler,
   type ConsumeOptions,
   Consumer,
   ConsumerGroup,

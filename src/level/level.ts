@@ -103,7 +103,7 @@ function explainCrossPartition(error: unknown): never {
  * import { RingkeepLevel } from 'ringkeep/level';
  *
  * const client = connect('ringkeep://127.0.0.1:7400');
- * const db = new RingkeepLevel(client, { name: 'users', valueEncoding: 'json' });
+ * const db = new RingkeepLevel<string, { born: number }>(client, { name: 'users', valueEncoding: 'json' });
  * await db.batch([
  *   { type: 'put', key: 'ada', value: { born: 1815 } },
  *   { type: 'put', key: 'alan', value: { born: 1912 } },

@@ -16,8 +16,6 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const SOURCES = ['src/client', 'src/keyv', 'src/level', 'src/testing'];
 /** The names that an example may use without importing them. */
 const PRELUDE = `import { connect } from 'ringkeep';
-const ada = { name: 'Ada' };
-const alan = { name: 'Alan' };
 `;
 
 /** Makes a program of an example: opens and closes the client where the example does not, points it at `url`. */

@@ -4,15 +4,15 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
 import { runProgram } from '../support/command.ts';
-import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import { runnableExamples } from '../support/manual.ts';
+import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
 import { soon } from '../support/wait.ts';
 
-const PAGE = readFileSync(join(ROOT, 'docs/develop/testing.md'), 'utf8');
-const RECIPES = [...PAGE.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code).join('\n');
+const RECIPES = runnableExamples('docs/develop/testing.md').join('\n');
 const MORE = `
 import { connect, RingkeepError } from 'ringkeep';
 test('the plain SDK, on disks', async () => {

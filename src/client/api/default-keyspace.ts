@@ -19,6 +19,8 @@ import type {
   WriteOptions,
 } from '../calls/index.ts';
 import type {
+  Change,
+  ChangeValue,
   CountOptions,
   Lease,
   Lock,
@@ -31,7 +33,7 @@ import type {
   Watch,
   WatchOptions,
 } from '../features/index.ts';
-import type { ConsumeOptions, Consumer, GroupChange } from '../groups/index.ts';
+import { type ChangeHandler, type ConsumeArguments, type ConsumeOptions, Consumer } from '../groups/index.ts';
 import type { Loader, LoadOptions } from '../read-through/index.ts';
 import type {
   Transaction,
@@ -134,6 +136,11 @@ export class DefaultKeyspace {
     return this.#default.transaction(body, options);
   }
 
+  /** Returns the default keyspace as a part of the transaction `tx`; see {@link Keyspace.within}. */
+  within<V>(tx: Transaction<V>): Transaction {
+    return this.#default.within(tx);
+  }
+
   /** Applies checks and writes of any keys atomically; see {@link Keyspace.transact}. */
   transact(operations: Iterable<TransactOperation>, options?: TransactionOptions): Promise<TransactReceipt> {
     return this.#default.transact(operations, options);
@@ -170,17 +177,28 @@ export class DefaultKeyspace {
   }
 
   /** Watches the default keyspace; see {@link Keyspace.watch}. */
-  watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T> {
+  watch<T = unknown>(
+    prefix?: Key,
+    options?: WatchOptions & { readonly keysOnly?: false | undefined },
+  ): Watch<T, Change<T> & ChangeValue<T>>;
+  /** Watches with options that may include `keysOnly`, so that even a put may have no value. */
+  watch<T = unknown>(prefix?: Key, options?: WatchOptions): Watch<T>;
+  /** Makes the method callable on a value of the type `RingkeepClient | Keyspace`. */
+  watch(prefix?: Key, options?: WatchOptions): Watch;
+  watch<T>(prefix?: Key, options?: WatchOptions): Watch<T> {
     return (this.#default as Keyspace<T>).watch(prefix, options);
   }
 
   /** Joins a consumer group of keys in the default keyspace; see {@link Keyspace.consume}. */
-  consume<T = unknown>(
-    prefix: Key,
-    options: ConsumeOptions<T>,
-    handler: (change: GroupChange<T>) => unknown,
-  ): Consumer {
-    return (this.#default as Keyspace<T>).consume(prefix, options, handler);
+  consume<T = unknown>(prefix: Key, handler: ChangeHandler<T>, options: ConsumeOptions<T>): Consumer;
+  /** Joins a consumer group, with the options before the handler. */
+  consume<T = unknown>(prefix: Key, options: ConsumeOptions<T>, handler: ChangeHandler<T>): Consumer;
+  /** Makes the method callable on a value of the type `RingkeepClient | Keyspace`. */
+  consume(prefix: Key, handler: ChangeHandler, options: ConsumeOptions): Consumer;
+  /** Does the same with the options before the handler. */
+  consume(prefix: Key, options: ConsumeOptions, handler: ChangeHandler): Consumer;
+  consume<T>(prefix: Key, ...given: ConsumeArguments<T>): Consumer {
+    return Consumer.start(this.context, prefix, given);
   }
 
   /**

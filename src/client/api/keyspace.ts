@@ -50,6 +50,8 @@ import {
   admitted,
   type CacheFigures,
   type CacheOptions,
+  type Change,
+  type ChangeValue,
   type CountOptions,
   clearPrefix,
   closedError,
@@ -79,9 +81,10 @@ import {
   Watch,
   type WatchOptions,
 } from '../features/index.ts';
-import { type ConsumeOptions, Consumer, type GroupChange } from '../groups/index.ts';
+import { type ChangeHandler, type ConsumeArguments, type ConsumeOptions, Consumer } from '../groups/index.ts';
 import type { Loader, LoadOptions, ReadThrough } from '../read-through/index.ts';
 import {
+  checkTransaction,
   runTransact,
   runTransaction,
   type Transaction,
@@ -163,7 +166,7 @@ function write<R extends Receipt, A, B, C>(
  * `sessions` is different from key `s1` of keyspace `session`.
  *
  * @example
- * const sessions = db.keyspace<Session>('sessions', { codec: 'json' });
+ * const sessions = db.keyspace<{ user: string }>('sessions', { codec: 'json' });
  * await sessions.put('1', { user: 'ada' });
  */
 export class Keyspace<T = unknown> {
@@ -324,7 +327,7 @@ export class Keyspace<T = unknown> {
    * `unknown` outcome is not retried.
    *
    * @example
-   * const { value } = await db.update('user:1', (user) => ({ ...user, visits: (user?.visits ?? 0) + 1 }));
+   * const { value } = await db.update<{ visits: number }>('user:1', (user) => ({ ...user, visits: (user?.visits ?? 0) + 1 }));
    */
   update(
     key: Key,
@@ -356,7 +359,7 @@ export class Keyspace<T = unknown> {
    * key appears twice, either value may win.
    *
    * @example
-   * const results = await db.putMany([['user:1', ada], ['user:2', alan]]);
+   * const results = await db.putMany([['user:1', { name: 'Ada' }], ['user:2', { name: 'Alan' }]]);
    * const failed = results.filter((result) => !result.ok);
    */
   putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
@@ -494,6 +497,20 @@ export class Keyspace<T = unknown> {
   }
 
   /**
+   * Returns this keyspace as a part of the transaction `tx`, with its value type and its codec. Reads bypass the
+   * near cache, and the commit has the transaction's `ack`.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT if `tx` is not a transaction
+   * @example
+   * const prices = db.keyspace<number>('prices', { codec: 'json' });
+   * await db.transaction((tx) => prices.within(tx).put('tea', 4));
+   */
+  within<V>(tx: Transaction<V>): Transaction<T> {
+    const { name, codec } = this.#context;
+    return checkTransaction(this.#context, tx).keyspace<T>(name, { codec });
+  }
+
+  /**
    * Applies checks and writes of any keys atomically. It is like `batch`, except that the keys may have any hash
    * tags, and that each operation may name its `keyspace`. A failed condition is not an error: the receipt has
    * `applied: false`. Conflicts are retried, and errors are those of `transaction`.
@@ -586,6 +603,12 @@ export class Keyspace<T = unknown> {
    * setTimeout(() => changes.close(), 100);
    * for await (const { type, key, value } of changes) console.log(type, key, value);
    */
+  watch(
+    prefix?: Key,
+    options?: WatchOptions & { readonly keysOnly?: false | undefined },
+  ): Watch<T, Change<T> & ChangeValue<T>>;
+  /** Watches with options that may include `keysOnly`, so that even a put may have no value. */
+  watch(prefix?: Key, options?: WatchOptions): Watch<T>;
   watch(prefix: Key = '', options: WatchOptions = {}): Watch<T> {
     return new Watch<T>(this.#context, prefix, options);
   }
@@ -600,13 +623,18 @@ export class Keyspace<T = unknown> {
    *
    * @throws RingkeepError INVALID_ARGUMENT for a bad option, or CLOSED
    * @example
-   * const consumer = db.consume('order:', { group: 'totals' }, (change) =>
-   *   change.complete((tx) => tx.increment('orders-changed')),
-   * );
+   * const consumer = db.consume('order:', async (change) => {
+   *   await change.complete((tx) => tx.increment('orders-changed'));
+   * }, { group: 'totals' });
    * await consumer.close();
    */
-  consume(prefix: Key, options: ConsumeOptions<T>, handler: (change: GroupChange<T>) => unknown): Consumer {
-    return Consumer.start(this.#context, prefix, options, handler);
+  consume(prefix: Key, handler: ChangeHandler<T>, options: ConsumeOptions<T>): Consumer;
+  /** Joins a consumer group, with the options before the handler. */
+  consume(prefix: Key, options: ConsumeOptions<T>, handler: ChangeHandler<T>): Consumer;
+  /** Makes the method callable on a union of keyspaces with different value types. */
+  consume(prefix: Key, options: ConsumeOptions, handler: ChangeHandler): Consumer;
+  consume(prefix: Key, ...given: ConsumeArguments<T>): Consumer {
+    return Consumer.start(this.#context, prefix, given);
   }
 
   /**

@@ -45,7 +45,7 @@ export {
 } from './scan.ts';
 export * from './stored-values.ts';
 export { type Compute, computeValue, runUpdate, storedValue, type UpdateResult } from './update.ts';
-export { type Change, toChange, Watch, type WatchOptions } from './watch.ts';
+export { type Change, type ChangeValue, toChange, Watch, type WatchOptions } from './watch.ts';
 export { type FeedItem, WatchFeed } from './watch-feed.ts';
 export type { Position } from './watch-position.ts';
 export { WatchSlots } from './watch-slots.ts';

@@ -74,6 +74,15 @@ export interface Change<T = unknown> {
   readonly transaction?: string;
 }
 
+/**
+ * Relates the `value` of a change to its `type`, so that checking the type narrows the value. Watches deliver
+ * `Change<T> & ChangeValue<T>`, and consumer groups `GroupChange<T> & ChangeValue<T>`.
+ */
+export type ChangeValue<T = unknown> =
+  | { readonly type: 'put'; readonly value: T }
+  | { readonly type: 'delete'; readonly value: undefined }
+  | { readonly type: 'touch'; readonly value: undefined };
+
 const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snapshot', 'keysOnly', 'signal']);
 /** The maximum time that a watch request waits for changes (long poll), in ms. */
 const WAIT_MS = 15_000;
@@ -88,8 +97,10 @@ type Decode = (codec: number, value: Uint8Array) => unknown;
  * Throws TOO_OLD if the log no longer reaches back to `from`; in that case, start a new watch with
  * `snapshot: true`. A watch that cannot start within the client's `requestTimeoutMs` throws the underlying
  * error, as a get does.
+ *
+ * `Item` is the type of the changes. It includes {@link ChangeValue} unless the watch may have `keysOnly`.
  */
-export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
+export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements AsyncIterable<Item> {
   readonly #context: KeyspaceContext;
   readonly #range: Range;
   readonly #options: WatchOptions;
@@ -198,7 +209,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
   }
 
   /** Yields the changes. A watch can be iterated only once. */
-  async *[Symbol.asyncIterator](): AsyncGenerator<Change<T>, void, undefined> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<Item, void, undefined> {
     if (this.#iterating) throw invalid('a watch can be iterated only once; create another watch');
     this.#iterating = true;
     try {
@@ -210,7 +221,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
     }
   }
 
-  async *#changes(feeds: readonly WatchFeed[]): AsyncGenerator<Change<T>, void, undefined> {
+  async *#changes(feeds: readonly WatchFeed[]): AsyncGenerator<Item, void, undefined> {
     const { signal } = this.#abortController;
     const { keysOnly = false } = this.#options;
     const { cluster, name } = this.#context;
@@ -221,7 +232,7 @@ export class Watch<T = unknown> implements AsyncIterable<Change<T>> {
       const event = toChange<T>(change, partition, initial, keysOnly ? null : this.#decode);
       // The entries of the initial scan were already recorded in the history as scan reads.
       if (!initial) recorder?.recordChange(watchName, name, change);
-      yield event;
+      yield event as Item;
     }
   }
 }

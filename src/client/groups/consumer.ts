@@ -18,7 +18,7 @@ import {
 import { createGroup, DEAD_LETTER_SHARDS, type Definition } from './group-rows.ts';
 import { HandlerSlots } from './handler-slots.ts';
 import { Membership } from './membership.ts';
-import { type ConsumeOptions, type ConsumerSettings, checkConsumer, type GroupChange } from './options.ts';
+import { type ConsumeArguments, type ConsumerSettings, checkConsumer, type GroupChange } from './options.ts';
 import { PartitionReader, type ReaderScope } from './partition-reader.ts';
 
 interface Reading {
@@ -32,7 +32,7 @@ interface Reading {
  * process alive until it is closed.
  *
  * @example
- * const consumer = db.consume('order:', { group: 'mailer' }, (change) => console.log(change.key));
+ * const consumer = db.consume('order:', (change) => console.log(change.key), { group: 'mailer' });
  * await consumer.ready();
  * await consumer.close();
  */
@@ -55,14 +55,9 @@ export class Consumer {
   #failure: { readonly error: unknown } | null = null;
 
   /** @internal Use `db.consume`. */
-  static start<T>(
-    source: KeyspaceContext,
-    prefix: Key,
-    options: ConsumeOptions<T>,
-    handler: (change: GroupChange<T>) => unknown,
-  ): Consumer {
+  static start<T>(source: KeyspaceContext, prefix: Key, given: ConsumeArguments<T>): Consumer {
     if (source.closeSignal.aborted) throw closedError();
-    return new Consumer(checkConsumer(source, prefix, options, handler));
+    return new Consumer(checkConsumer(source, prefix, given));
   }
 
   private constructor(settings: ConsumerSettings) {

@@ -4,4 +4,4 @@
  */
 export { Consumer } from './consumer.ts';
 export { ConsumerGroup, type GroupPartition, type GroupStats } from './group.ts';
-export type { ConsumeOptions, Gap, GroupChange } from './options.ts';
+export type { ChangeHandler, ConsumeArguments, ConsumeOptions, Gap, GroupChange } from './options.ts';

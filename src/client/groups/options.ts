@@ -8,7 +8,13 @@ import {
 } from '../../common/limits.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { checkNumber, checkOptionNames, encodeKey, invalid, type Key } from '../calls/index.ts';
-import { type Change, type KeyspaceContext, type Range, rangeOf } from '../features/index.ts';
+import {
+  type Change,
+  type ChangeValue,
+  type KeyspaceContext,
+  type Range,
+  rangeOf,
+} from '../features/index.ts';
 import { keyspaceOf } from '../messages/index.ts';
 import {
   type Completable,
@@ -26,6 +32,9 @@ export interface GroupChange<T = unknown> extends Change<T>, Completable {
   /** True if the change was a dead letter and has been retried. Later changes of its key may have been handled. */
   readonly late: boolean;
 }
+
+/** The handler of a consumer group. Checking the `type` of its `change` narrows the `value`. */
+export type ChangeHandler<T = unknown> = (change: GroupChange<T> & ChangeValue<T>) => unknown;
 
 /** Changes of one partition that a consumer group cannot deliver. */
 export interface Gap {
@@ -62,6 +71,11 @@ export interface ConsumeOptions<T = unknown> extends FailureOptions<GroupChange<
   readonly onGap?: ((gap: Gap) => unknown) | undefined;
 }
 
+/** The arguments of `consume` after the prefix, in either order. */
+export type ConsumeArguments<T> =
+  | [ChangeHandler<T>, ConsumeOptions<T>]
+  | [ConsumeOptions<T>, ChangeHandler<T>];
+
 /** The validated arguments of `consume`. */
 export interface ConsumerSettings extends RetryPolicy {
   readonly group: string;
@@ -80,6 +94,7 @@ export interface ConsumerSettings extends RetryPolicy {
   onError(error: unknown, change?: GroupChange): void;
 }
 
+const USAGE = 'a prefix, a function and { group }';
 const CONSUME_NAMES: ReadonlySet<string> = new Set([
   ...RETRY_NAMES,
   ...['group', 'snapshot', 'concurrency', 'leaseMs', 'onGap'],
@@ -106,10 +121,12 @@ export function checkInitialScanOption(snapshot = false): boolean {
 export function checkConsumer<T>(
   source: KeyspaceContext,
   prefix: Key,
-  options: ConsumeOptions<T>,
-  handler: (change: GroupChange<T>) => unknown,
+  [first, second]: ConsumeArguments<T>,
 ): ConsumerSettings {
-  checkHandler(handler, 'a prefix, { group } and a function');
+  const ordered = typeof first === 'function' ? [first, second] : [second, first];
+  const [handler, options] = ordered as [ChangeHandler<T>, ConsumeOptions<T>];
+  checkHandler(handler, USAGE);
+  if (options === undefined) throw invalid(`consume takes ${USAGE}`);
   checkOptionNames('consume', options, CONSUME_NAMES);
   const { group, onGap = null } = options;
   if (onGap !== null && typeof onGap !== 'function') throw invalid('onGap must be a function');

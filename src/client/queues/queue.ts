@@ -9,8 +9,10 @@ import {
   queueContext,
   type SendOptions,
   type SendReceipt,
+  type TransactionQueue,
   timeOfId,
 } from '../messages/index.ts';
+import { checkTransaction, type Transaction } from '../transactions/index.ts';
 import { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks.ts';
 import { Claim, type Delivery } from './claim.ts';
 import type { Completable } from './completion.ts';
@@ -103,6 +105,18 @@ export class Queue<T = unknown> {
     return this.#context.calls.run(() =>
       writerOf(this.#context).send(prepareMessage(this.#context, value, options)),
     );
+  }
+
+  /**
+   * Returns this queue as a part of the transaction `tx`, with its value type and its codec.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT if `tx` is not a transaction
+   * @example
+   * const invoices = db.queue<{ order: number }>('invoices');
+   * await db.transaction((tx) => invoices.within(tx).send({ order: 7 }));
+   */
+  within<V>(tx: Transaction<V>): TransactionQueue<T> {
+    return checkTransaction(this.#context, tx).queue<T>(this.name, { codec: this.#context.codec });
   }
 
   /**

@@ -18,6 +18,7 @@ export {
 export {
   checkNoOptions,
   checkOneKey,
+  checkTransaction,
   runTransaction,
   TRANSACTION_SCAN_NAMES,
   Transaction,

@@ -54,7 +54,7 @@ export function addToCounter(
   if (before !== undefined && before.codec !== CODEC_COUNTER)
     throw new RingkeepError(
       'NOT_A_COUNTER',
-      `${keyText(key)} holds a value that is not a counter; delete it first, or use another key`,
+      `${keyText(key)} holds a value that is not a counter; delete it first, or use another key (only increment creates a counter, and put does not)`,
     );
   const sum = (before === undefined ? 0n : parseCounter(before.value)!) + delta;
   if (!isInt64(sum))

@@ -89,6 +89,11 @@ export class Transaction<T = unknown> {
     return 'Transaction';
   }
 
+  /** @internal The id of the cluster in which the transaction commits. */
+  get clusterId(): string {
+    return this.#context.cluster.clusterId;
+  }
+
   /** @internal The attempt that this object belongs to, for the features that are built on transactions. */
   get attempt(): Attempt {
     return this.#attempt;
@@ -184,6 +189,7 @@ export class Transaction<T = unknown> {
   /**
    * Buffers the addition of `delta` to a counter, without reading it. Other increments of the counter therefore
    * cause no conflict, unless the transaction also reads it. `ttlMs` applies if the commit creates the counter.
+   * A number that `put` has written is not a counter, so set the first value with `increment` too.
    * The transaction rejects with NOT_A_COUNTER, COUNTER_OVERFLOW or COUNTER_SALTED if it cannot be added.
    *
    * @example
@@ -228,6 +234,18 @@ export class Transaction<T = unknown> {
   queue<V = unknown>(name: string, options: QueueOptions = {}): TransactionQueue<V> {
     return new TransactionQueue<V>(queueContext(this.#context, name, options), this.#attempt);
   }
+}
+
+/**
+ * Returns the argument of the method `within` of an object that has this `context`.
+ * @throws RingkeepError INVALID_ARGUMENT if it is not a transaction, or is known to belong to another cluster
+ */
+export function checkTransaction<T>({ cluster }: KeyspaceContext, tx: Transaction<T>): Transaction<T> {
+  if (!(tx instanceof Transaction)) throw invalid('within takes the `tx` of a transaction');
+  const hasConnected = cluster.partitions > 0;
+  if (hasConnected && cluster.clusterId !== tx.clusterId)
+    throw invalid('within was given a transaction of another cluster; a transaction cannot span clusters');
+  return tx;
 }
 
 /** Implements `Keyspace.transaction`. */

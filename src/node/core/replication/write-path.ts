@@ -70,7 +70,8 @@ interface AckAllWaiter extends Waiter {
 
 /** The error messages of writes that were committed and then refused by the state machine. */
 export const REFUSAL_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
-  NOT_A_COUNTER: 'the key holds a value that is not a counter; delete it first, or use another key',
+  NOT_A_COUNTER:
+    'the key holds a value that is not a counter; delete it first, or use another key (only increment creates a counter, and put does not)',
   COUNTER_OVERFLOW: 'the counter would leave the signed 64-bit range; it keeps its value',
   IDEMPOTENCY_CONFLICT: 'a different write has used this idempotency key; give each write its own',
   OVERLOADED: 'the limit of client sessions has been reached; retry later',
