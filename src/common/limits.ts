@@ -214,6 +214,13 @@ export const CLIENT_WAITING_BYTES_MAX = 256 * 1024 * 1024;
  * call.
  */
 export const CLIENT_CALL_BYTES = 1024;
+/** Maximum number of transactions and updates that an SDK client runs at once. Further ones are queued. */
+export const CLIENT_TRANSACTIONS_RUNNING_MAX = 1_024;
+/**
+ * Bytes charged for each queued transaction or update in addition to its keys and values. Their total is limited by
+ * `waitingBytesMax`, separately from that of other calls.
+ */
+export const CLIENT_TRANSACTION_BYTES = 4 * 1024;
 /**
  * The defaults of `operationsMax` and `operationBytesMax` if only the other is set: the open operations, and the
  * total bytes of their keys and values, of a client that does not queue operations. Beyond these, calls fail with

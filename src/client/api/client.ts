@@ -35,6 +35,7 @@ import {
   type PageOptions,
   PendingCalls,
   resolveCacheOptions,
+  Scheduler,
   scanPages,
   WatchSlots,
 } from '../features/index.ts';
@@ -67,7 +68,7 @@ export class RingkeepClient extends DefaultKeyspace {
   readonly #runner: OperationRunner;
   readonly #reporter: ClientReporter;
   readonly #closeController: AbortController;
-  readonly #destroyController = new AbortController();
+  readonly #destroyController: AbortController;
   readonly #caches = new Map<string, NearCache>();
   /** Administrative operations: health, status, events, hot-key statistics and salting. */
   readonly admin: ClientAdmin;
@@ -78,6 +79,7 @@ export class RingkeepClient extends DefaultKeyspace {
   constructor(options: ResolvedOptions, transport: Transport, admin: AdminTransport) {
     const clientId = randomBytes(CLIENT_ID_BYTES);
     const closeController = new AbortController();
+    const destroyController = new AbortController();
     const session = new Session();
     allowManyListeners(closeController.signal);
     const { endpoints, codec, ack, requestTimeoutMs } = options;
@@ -105,6 +107,7 @@ export class RingkeepClient extends DefaultKeyspace {
       logger: options.logger,
       clock: () => leaseClockFor(endpoints),
       calls: new PendingCalls(() => isInsideFunction(runner.cluster) || readThrough.isInsideLoader),
+      scheduler: new Scheduler(options, destroyController.signal),
       closeSignal: closeController.signal,
       watchSlots: new WatchSlots(),
       invalidate: (keyspace, key) => {
@@ -115,6 +118,7 @@ export class RingkeepClient extends DefaultKeyspace {
     };
     super(context);
     this.#closeController = closeController;
+    this.#destroyController = destroyController;
     this.defaultSession = session;
     this.#reporter = reporter;
     this.#runner = runner;

@@ -334,10 +334,7 @@ export class Keyspace<T = unknown> {
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: LivingOptions = NO_OPTIONS,
   ): Promise<UpdateResult<T>> {
-    return this.asOneCall(
-      (keyspace) => runUpdate(this.#context, keyspace, key, compute, options),
-      options?.timeoutMs ?? this.#context.requestTimeoutMs,
-    );
+    return this.asOneCall((keyspace) => runUpdate(this.#context, keyspace, key, compute, options));
   }
 
   /**
@@ -490,10 +487,7 @@ export class Keyspace<T = unknown> {
     body: (tx: Transaction<T>) => R | Promise<R>,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<R> {
-    return this.#context.calls.run(
-      () => runTransaction(this.#context, body, options),
-      options?.timeoutMs ?? this.#context.requestTimeoutMs,
-    );
+    return this.#context.calls.run(() => runTransaction(this.#context, body, options));
   }
 
   /**

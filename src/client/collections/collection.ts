@@ -20,7 +20,7 @@ import {
 } from '../features/index.ts';
 import {
   type Attempt,
-  type CallIdentity,
+  type RunSettings,
   runToCommit,
   Transaction,
   type TransactionOptions,
@@ -113,11 +113,10 @@ export class Collection<T = unknown> {
   #write(write: DocumentWrite, options: TransactionOptions): Promise<void> {
     refuseTtl(options);
     const identity = options?.idempotencyKey === undefined ? null : identifyWrite(this.#context, write);
-    return this.#commit(
-      (attempt) => deferWrite(this.#storeIn(attempt), this.#definitions, write),
-      options,
+    return this.#commit((attempt) => deferWrite(this.#storeIn(attempt), this.#definitions, write), options, {
       identity,
-    );
+      bytes: write.id.length + (write.content?.bytes.length ?? 0),
+    });
   }
 
   /**
@@ -139,7 +138,7 @@ export class Collection<T = unknown> {
     return this.#commit(
       (attempt) => attempt.runFunction((documents) => documents.update(id, compute), this.#within(attempt)),
       options,
-      identifyUpdate(this.#context, id, compute),
+      { identity: identifyUpdate(this.#context, id, compute) },
     );
   }
 
@@ -249,13 +248,9 @@ export class Collection<T = unknown> {
   #commit<R>(
     body: (attempt: Attempt) => R | Promise<R>,
     options: TransactionOptions,
-    identity: CallIdentity | null,
+    settings: RunSettings,
   ): Promise<R> {
-    const { calls, requestTimeoutMs } = this.#context;
-    return calls.run(
-      () => runToCommit(this.#context, body, options, identity),
-      options?.timeoutMs ?? requestTimeoutMs,
-    );
+    return this.#context.calls.run(() => runToCommit(this.#context, body, options, settings));
   }
 
   #store(callName: string, options: CollectionCallOptions): DirectStore {

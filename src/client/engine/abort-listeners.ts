@@ -2,10 +2,9 @@
  * Maps abort signals to the operations that they cancel. Each signal gets a single listener for all of its
  * operations, because the cost of adding a listener grows with the number of existing listeners.
  */
-import type { Operation } from './operation.ts';
 
 /** Tracks the abort signals of one client's pending operations. */
-export class AbortListeners<Call = Operation> {
+export class AbortListeners<Call> {
   readonly #bySignal = new Map<AbortSignal, Set<Call>>();
   readonly #onAbort: (event: Event) => void;
 

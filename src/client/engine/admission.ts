@@ -23,7 +23,8 @@ export interface AdmissionOptions {
   readonly waitingBytesMax?: number;
 }
 
-function overloadedError(text: string): RingkeepError {
+/** Returns the error for a call that the client refuses because too many are pending. */
+export function overloadedError(text: string): RingkeepError {
   return new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
 }
 
@@ -32,6 +33,8 @@ export class Admission {
   /** The number of calls that have begun and not yet ended. */
   activeCount = 0;
   #activeBytes = 0;
+  /** How many of the active calls are long polls. Those have their own limit (features/watch-slots.ts). */
+  #pollCount = 0;
   readonly #options: AdmissionOptions;
   readonly #backlog: Backlog;
 
@@ -66,7 +69,8 @@ export class Admission {
           'wait for some of them to finish, or raise the limit',
       );
     }
-    const size = this.activeCount;
+    if (operation.spec.kind === 'watch') return null;
+    const size = this.activeCount - this.#pollCount;
     const bytes = this.#activeBytes;
     if (size === 0 || (size < operationsMax && bytes + operation.bytes <= operationBytesMax)) return null;
     return overloadedError(`${size} operations with ${bytes} bytes are pending in this client`);
@@ -76,14 +80,16 @@ export class Admission {
   begin(operation: Operation): void {
     operation.hasBegun = true;
     this.activeCount += 1;
-    this.#activeBytes += operation.bytes;
+    if (operation.spec.kind === 'watch') this.#pollCount += 1;
+    else this.#activeBytes += operation.bytes;
   }
 
   /** Stops counting an operation that has ended. */
   end(operation: Operation): void {
     if (operation.hasBegun) {
       this.activeCount -= 1;
-      this.#activeBytes -= operation.bytes;
+      if (operation.spec.kind === 'watch') this.#pollCount -= 1;
+      else this.#activeBytes -= operation.bytes;
     }
     if (operation.backlogQueue !== null) this.#backlog.remove(operation, operation.backlogQueue);
   }

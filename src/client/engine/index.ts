@@ -3,6 +3,7 @@
  * deduplication, retries and deadlines. Start reading at runner.ts.
  */
 export { AbortListeners } from './abort-listeners.ts';
+export { type AdmissionOptions, overloadedError } from './admission.ts';
 export { CallTimer } from './call-timer.ts';
 export {
   CIRCUIT_BREAKER_DEFAULTS,
@@ -13,6 +14,7 @@ export {
 export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
 export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
+export { type Linked, LinkedList } from './linked-list.ts';
 export { Operation } from './operation.ts';
 export { copyError } from './retry-decision.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';

@@ -15,8 +15,8 @@ export interface Linked<T> {
 /** A list in the order of insertion. */
 export class LinkedList<T extends Linked<T>> {
   first: T | null = null;
+  last: T | null = null;
   size = 0;
-  #last: T | null = null;
 
   has(member: T): boolean {
     return member.list === this;
@@ -26,10 +26,10 @@ export class LinkedList<T extends Linked<T>> {
   add(member: T): void {
     assert(member.list === null, 'a member is in one list at a time');
     member.list = this;
-    member.previous = this.#last;
-    if (this.#last === null) this.first = member;
-    else this.#last.next = member;
-    this.#last = member;
+    member.previous = this.last;
+    if (this.last === null) this.first = member;
+    else this.last.next = member;
+    this.last = member;
     this.size += 1;
   }
 
@@ -39,7 +39,7 @@ export class LinkedList<T extends Linked<T>> {
     const { previous, next } = member;
     if (previous === null) this.first = next;
     else previous.next = next;
-    if (next === null) this.#last = previous;
+    if (next === null) this.last = previous;
     else next.previous = previous;
     member.list = null;
     member.previous = null;

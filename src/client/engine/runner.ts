@@ -93,7 +93,7 @@ export class OperationRunner {
   readonly #hotKeys: HotKeys;
   readonly #breaker: CircuitBreaker | null;
   readonly #ready = new ReadyWaiters();
-  readonly #aborts = new AbortListeners((operation) => this.#cancel(operation));
+  readonly #aborts = new AbortListeners<Operation>((operation) => this.#cancel(operation));
   /** Queues the operations that cannot start yet during a burst. */
   readonly #backlog: Backlog;
   readonly #admission: Admission;

@@ -7,7 +7,8 @@
 import { RingkeepError } from '../../common/errors.ts';
 import type { CallOptions } from '../calls/index.ts';
 
-function cancelled({ reason: cause }: AbortSignal): RingkeepError {
+/** Returns the error of a call whose signal was aborted between two operations. */
+export function cancelled({ reason: cause }: AbortSignal): RingkeepError {
   return new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause });
 }
 
@@ -16,12 +17,17 @@ export class CallDeadline {
   readonly #signal: CallOptions['signal'];
   readonly #session: CallOptions['session'];
   /** The time at which the call times out, in ms on the monotonic clock. */
-  readonly endsAt: number;
+  endsAt: number;
 
   constructor({ signal, session }: CallOptions, timeoutMs: number) {
     this.#signal = signal;
     this.#session = session;
     this.endsAt = performance.now() + timeoutMs;
+  }
+
+  /** Postpones the deadline to `endsAt`, if that is later. */
+  extendTo(endsAt: number): void {
+    this.endsAt = Math.max(this.endsAt, endsAt);
   }
 
   /** The time until the deadline in ms. It is negative once the deadline has passed. */

@@ -7,6 +7,7 @@ import type { ClientLogger, ClusterInfo, OperationRunner } from '../engine/index
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { PendingCalls } from './pending-calls.ts';
+import type { Scheduler } from './scheduler.ts';
 import type { WatchSlots } from './watch-slots.ts';
 
 /** The settings and client services shared by all operations of one keyspace. */
@@ -20,6 +21,8 @@ export interface KeyspaceContext extends CallDefaults {
   readonly clock: () => LeaseClock;
   /** Admits the calls of the application, and makes `close` wait for them. */
   readonly calls: PendingCalls;
+  /** Queues the client's transactions and updates. */
+  readonly scheduler: Scheduler;
   /** Aborted when the client is closed, which stops background activity such as watches. */
   readonly closeSignal: AbortSignal;
   /** Limits the number of watch requests that the client has in flight. */

@@ -9,6 +9,7 @@ export { CallDeadline } from './call-deadline.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { HistoryRecorder } from './history.ts';
+export { nameOf } from './key-name.ts';
 export { type KeyspacesOptions, listKeyspaces } from './keyspace-list.ts';
 export { ignoreRingkeepError, Lease } from './lease.ts';
 export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from './lease-clock.ts';
@@ -43,6 +44,8 @@ export {
   toScannedEntry,
   toScannedKey,
 } from './scan.ts';
+export { type Queueing, ScheduledCall } from './scheduled-call.ts';
+export { Scheduler } from './scheduler.ts';
 export * from './stored-values.ts';
 export { type Compute, computeValue, runUpdate, storedValue, type UpdateResult } from './update.ts';
 export { type Change, type ChangeValue, toChange, Watch, type WatchOptions } from './watch.ts';

@@ -27,11 +27,11 @@ import {
   type Receipt,
   refuseLeaderAck,
   type StoredEntry,
-  timeoutOf,
 } from '../calls/index.ts';
-import { SideWrites } from '../engine/index.ts';
-import { CallDeadline } from './call-deadline.ts';
+import { SideWrites, type WrittenKey } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
+import { nameOf } from './key-name.ts';
+import { ScheduledCall } from './scheduled-call.ts';
 
 /** The result of `update`. */
 export interface UpdateResult<T> {
@@ -111,18 +111,28 @@ export async function runUpdate<T>(
   checkTtl(ttlMs);
   if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
   refuseLeaderAck(checkAck(ack, context.ack));
-  const deadline = new CallDeadline(options, timeoutOf(context, options));
+  let isComputing = false;
+  const call = new ScheduledCall(context, options, () => (isComputing ? null : 0));
+  const { deadline } = call;
   const key = encodeKey(given);
   const codec = CODEC_TAGS[context.codec];
   const writeOptions = { ...(ack === undefined ? {} : { ack }), ...(ttlMs === undefined ? {} : { ttlMs }) };
   const sideWrites = new SideWrites(context, 'update');
-  for (let calls = 1; ; calls++) {
+  const keys = (): Map<string, WrittenKey> =>
+    new Map([[nameOf(context.name, key), { keyspace: context.name, key }]]);
+  /** Resolves with null if the update must be repeated. */
+  const attempt = async (calls: number): Promise<UpdateResult<T> | null> => {
     const stored = await context.runner.submit(getSpec(context, asStored, key, deadline.nextOptions));
     sideWrites.beforeRepeat(
       (written) => written.keyspace === context.name && Buffer.compare(written.key, key) === 0,
     );
-    const value = await sideWrites.run(() => computeValue(stored, compute));
+    isComputing = true;
+    const value = await sideWrites.run(() =>
+      call.race(computeValue(stored, compute), 'the function of update'),
+    );
+    isComputing = false;
     if (value === undefined) return { value: storedValue<T>(stored), receipt: null, calls };
+    if (call.mustTakeTurn(keys)) return null;
     const bytes = encodeValue(context.codec, value);
     const condition = stored.found ? { ifVersion: stored.version } : { ifAbsent: true };
     const receipt = await target.putEncoded(key, bytes, codec, {
@@ -131,8 +141,22 @@ export async function runUpdate<T>(
       ...condition,
     });
     if (receipt.applied) return { value: decodeValue(codec, bytes) as T, receipt, calls };
-    if (await deadline.pause(pauseMs(calls))) continue;
-    const text = `update conflicted with another write in each of ${calls} attempts`;
-    throw new RingkeepError('DEADLINE_EXCEEDED', text, 'not_applied');
-  }
+    call.recordConflict();
+    return null;
+  };
+  return call.run(async () => {
+    for (let calls = 1; ; calls++) {
+      const startedAt = performance.now();
+      call.beginAttempt();
+      const result = await attempt(calls);
+      if (result !== null) return result;
+      const attemptMs = performance.now() - startedAt;
+      const turn = call.takeTurn({ keys: keys(), attemptMs, marginMs: 0, timeoutCode: 'DEADLINE_EXCEEDED' });
+      if (turn !== null) await turn;
+      else if (!(await deadline.pause(pauseMs(calls)))) {
+        const text = `update conflicted with another write in each of ${calls} attempts`;
+        throw new RingkeepError('DEADLINE_EXCEEDED', text, 'not_applied');
+      }
+    }
+  });
 }

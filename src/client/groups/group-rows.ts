@@ -86,7 +86,12 @@ export async function readRow(
 
 /** Commits the writes of `edit`. The receipt has `conditionFailed` if a requirement did not hold. */
 export async function writeRows(context: KeyspaceContext, edit: (rows: RowEditor) => void): Promise<Receipt> {
-  const { receipt } = await runAttempts(context, (attempt) => edit(new RowEditor(attempt, context.name)), {});
+  const { receipt } = await runAttempts(
+    context,
+    (attempt) => edit(new RowEditor(attempt, context.name)),
+    {},
+    { isUrgent: true },
+  );
   return receipt!;
 }
 

@@ -143,7 +143,7 @@ export class StepBatcher {
       if (batch.some(({ step }) => step.isPausable)) scope.rows.check(keysOf(shard).paused, 0);
       return { attempt, results };
     };
-    const { value, receipt } = await runAttempts(context, run, this.#options);
+    const { value, receipt } = await runAttempts(context, run, this.#options, { isUrgent: true });
     if (receipt?.conditionFailed) return this.#refuse(batch, value.attempt, receipt);
     if (receipt !== null) clocks.of(shard).observe(receipt.logTime, sentAt);
     for (const [index, { resolve }] of batch.entries()) resolve(value.results[index]);

@@ -26,9 +26,9 @@ import {
   type TransactionalFields,
 } from '../calls/index.ts';
 import type { SideWrites, WrittenKey } from '../engine/index.ts';
-import { type CallDeadline, isWithin, type KeyspaceContext } from '../features/index.ts';
+import { isWithin, type KeyspaceContext, nameOf, type ScheduledCall } from '../features/index.ts';
 import { OpenCalls } from './open-calls.ts';
-import { boundsOf, nameOf, type Patch, patchPage, spanOfPage, withPageReader } from './patches.ts';
+import { boundsOf, type Patch, patchPage, spanOfPage, withPageReader } from './patches.ts';
 import { combineWrites, patchOf } from './write-buffer.ts';
 
 const TRACKED: TransactionalFields = { tracked: true };
@@ -56,28 +56,31 @@ export class Attempt {
   readonly calls = new OpenCalls();
   readonly #sideWrites: SideWrites;
   readonly #context: KeyspaceContext;
-  readonly #deadline: CallDeadline;
+  readonly #call: ScheduledCall;
   /** The result of every key that was requested, so that it is read only once. */
   readonly #results = new Map<string, Promise<StoredEntry>>();
   /** The gets that were sent before the function asked for them. */
   readonly #prefetched = new Map<string, Promise<StoredEntry>>();
   #size: TransactionSize = { reads: 0, items: 0, dependentItems: 0, itemBytes: 0, keyBytes: 0 };
   #hasEnded = false;
+  #isInFunction = false;
+  #pendingReads = 0;
   /** The deferred steps that have not started. */
   readonly #deferred: (() => Promise<void>)[] = [];
   /** Settles when the deferred steps that have started are finished. Null if none has started. */
   #deferredRun: Promise<void> | null = null;
 
   /** Creates an attempt. The client must know the cluster's number of partitions. */
-  constructor(context: KeyspaceContext, deadline: CallDeadline, sideWrites: SideWrites) {
+  constructor(context: KeyspaceContext, call: ScheduledCall, sideWrites: SideWrites) {
     this.#sideWrites = sideWrites;
     this.#context = context;
-    this.#deadline = deadline;
+    this.#call = call;
   }
 
   /**
    * Calls a function of the application, and resolves with its result. Rejects with INVALID_ARGUMENT if it forgets an
-   * `await`, or repeats a write through the client that made it conflict.
+   * `await`, or repeats a write through the client that made it conflict. Does not wait for the function beyond the
+   * end of the call.
    */
   runFunction<A, R>(body: (argument: A) => R | Promise<R>, argument: A): Promise<R> {
     const run = async (): Promise<R> => {
@@ -85,11 +88,21 @@ export class Attempt {
         throw invalid(
           'the function of a transaction is a generator, which would never run; use an async function',
         );
+      this.#isInFunction = true;
       const value = await body(argument);
-      await this.calls.finish(this.#deadline.remainingMs);
+      this.#isInFunction = false;
+      await this.calls.finish(this.#call.deadline.remainingMs);
       return value;
     };
-    return this.#sideWrites.run(run, (call) => this.calls.trackClientCall(call));
+    return this.#sideWrites.run(
+      () => this.#call.race(run(), 'the function of the transaction'),
+      (call) => this.calls.trackClientCall(call),
+    );
+  }
+
+  /** True while the application's function waits for something other than the cluster. */
+  get isIdle(): boolean {
+    return this.#isInFunction && !this.#hasEnded && this.#pendingReads === 0 && !this.calls.hasClientCall;
   }
 
   /** Returns whether the attempt has read a key, alone or as a part of a range. */
@@ -169,7 +182,7 @@ export class Attempt {
   }
 
   #sendGet(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
-    const spec = callSpec(this.#context, 'get', asStored, key, this.#deadline.nextOptions);
+    const spec = callSpec(this.#context, 'get', asStored, key, this.#call.deadline.nextOptions);
     spec.keyspace = keyspace;
     return this.#submit(spec);
   }
@@ -180,6 +193,7 @@ export class Attempt {
   }
 
   readonly #onReadError = (error: unknown): never => {
+    this.#pendingReads--;
     this.readErrors.add(error);
     throw error;
   };
@@ -208,7 +222,9 @@ export class Attempt {
     const known = this.#results.get(name);
     if (known !== undefined) return known;
     this.#grow({ reads: 1, keyBytes: transactionKeyBytes({ keyspace, key }) });
+    this.#pendingReads++;
     const result = (this.#prefetched.get(name) ?? this.#sendGet(keyspace, key)).then((stored) => {
+      this.#pendingReads--;
       if (!this.#hasEnded) this.reads.push({ keyspace, key, index: stored.seenIndex });
       return stored;
     }, this.#onReadError);
@@ -228,9 +244,11 @@ export class Attempt {
     return withPageReader(context, async (spec) => {
       this.checkOpen();
       const { keyspace, scan } = spec;
-      const { signal = null, timeoutMs = 0 } = this.#deadline.nextOptions;
+      const { signal = null, timeoutMs = 0 } = this.#call.deadline.nextOptions;
       const deadline = performance.now() + timeoutMs;
+      this.#pendingReads++;
       const page: ScanPage = await this.#submit({ ...spec, signal, deadline }).catch(this.#onReadError);
+      this.#pendingReads--;
       const span = spanOfPage(keyspace, scan!, page);
       const { from, to } = boundsOf(keyspace, span);
       const read = { keyspace, key: from, to, isRange: true, partition: scan!.partition, index: page.index };

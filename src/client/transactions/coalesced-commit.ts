@@ -16,8 +16,7 @@ import {
   transactionKeyBytes,
 } from '../../wire/protocol/index.ts';
 import type { CallOptions } from '../calls/index.ts';
-import type { CallDeadline } from '../features/index.ts';
-import { nameOf } from './patches.ts';
+import { type CallDeadline, nameOf } from '../features/index.ts';
 
 /** The members' remaining times differ by at most this share, because all of them time out with the first. */
 const DEADLINE_SPREAD = 0.1;

@@ -5,7 +5,7 @@
 export type { Attempt } from './attempt.ts';
 export type { CallIdentity } from './marker.ts';
 export { TransactionRequests } from './requests.ts';
-export { runAttempts, runToCommit, type TransactionOptions } from './run.ts';
+export { type RunSettings, runAttempts, runToCommit, type TransactionOptions } from './run.ts';
 export { Snapshot, SnapshotKeyspace } from './snapshot.ts';
 export { type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';
 export {

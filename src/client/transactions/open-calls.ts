@@ -25,7 +25,7 @@ function afterTurn(callback: () => void): void {
 
 /** The calls that one run of a transaction's function has made, and that have not settled. */
 export class OpenCalls {
-  /** True if the run was refused. What remains of it may then continue without effect. */
+  /** True if the run was refused or interrupted. What remains of it may then continue without effect. */
   isRefused = false;
   readonly #calls = new Set<OpenCall>();
   #turn = 0;
@@ -107,6 +107,11 @@ export class OpenCalls {
     const isUpdating = [...this.#calls].some(({ name }) => name === 'update');
     if (forgotten !== undefined || isUpdating || this.#hasFailed || this.#hasWritten)
       throw this.#refuse(forgotten ?? calls[0] ?? unfinished);
+  }
+
+  /** True while the function waits for a call that it has made through a client. */
+  get hasClientCall(): boolean {
+    return this.#clientCalls > 0;
   }
 
   get #isPending(): boolean {

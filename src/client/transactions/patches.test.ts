@@ -4,7 +4,8 @@ import { expect, it } from 'vitest';
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import type { ScanOperation } from '../../wire/protocol/index.ts';
 import type { ScanPage } from '../calls/index.ts';
-import { boundsOf, type Content, nameOf, type Patch, patchPage, spanOfPage } from './patches.ts';
+import { nameOf } from '../features/index.ts';
+import { boundsOf, type Content, type Patch, patchPage, spanOfPage } from './patches.ts';
 
 /** In ascending order, as latin1. */
 const KEYS = ['\0', 'a', 'a\0', 'ab', 'b', '\xff', '\xff\xff'];

@@ -2,15 +2,15 @@
  * Applies changes that only the client knows to the rows that nodes return: a transaction's own writes, and the
  * transactions and sub-counters that a snapshot must add. Each page is patched separately, so the ordinary scan
  * code merges, orders and limits the result.
- * Keys are named by their position in a node's storage order (wire/protocol/keyspace-cursor.ts), as latin1.
+ * Keys are named as in features/key-name.ts.
  */
 
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, isInt64, keyText, parseCounter } from '../../common/text.ts';
-import { keyspaceEnd, keyspaceStart, type ScanOperation } from '../../wire/protocol/index.ts';
+import { keyspaceEnd, type ScanOperation } from '../../wire/protocol/index.ts';
 import type { OperationSpec, ScanPage, ScanRow } from '../calls/index.ts';
-import type { KeyspaceContext } from '../features/index.ts';
+import { type KeyspaceContext, nameOf } from '../features/index.ts';
 
 /** A stored value without its key. Undefined stands for an absent key. */
 export type Content = Pick<ScanRow, 'value' | 'codec' | 'version' | 'expiresAt'>;
@@ -29,16 +29,6 @@ export interface Patch {
 export interface Span {
   readonly from: string;
   readonly to: string;
-}
-
-/** Returns the name of a key. */
-export function nameOf(keyspace: string, key: Uint8Array): string {
-  // The characters of an ASCII name are its bytes, which saves two buffers for every read and write.
-  const isAscii = Buffer.byteLength(keyspace) === keyspace.length;
-  const prefix = isAscii
-    ? String.fromCharCode(keyspace.length) + keyspace
-    : toLatin1(keyspaceStart(keyspace));
-  return prefix + toLatin1(key);
 }
 
 /**

@@ -1,8 +1,8 @@
 /**
  * Runs the attempts of a transaction until one commits or the time is up. An attempt runs the transaction's
  * body, and then commits its writes together with a list of its reads, or only validates the reads.
- * INVARIANT: another attempt follows only a conflict, which is final for every retry of that attempt's request.
- * At most one attempt therefore takes effect.
+ * INVARIANT: another attempt follows only one that sent no commit, or a conflict, which is final for every retry of
+ * that attempt's request. At most one attempt therefore takes effect.
  * INVARIANT: a value or an error of the body reaches the caller only if the body has seen a consistent state.
  */
 
@@ -14,6 +14,7 @@ import {
   type Receipt,
   type TransactionConflict,
   type TransactionItem,
+  type TransactionRead,
 } from '../../wire/protocol/index.ts';
 import {
   type Ack,
@@ -21,16 +22,15 @@ import {
   type CallOptions,
   checkAck,
   checkOptionNames,
-  checkSignal,
   type Fence,
   invalid,
   lockChecks,
   OPTION_NAMES,
-  timeoutOf,
 } from '../calls/index.ts';
 import { isInsideFunction, SideWrites } from '../engine/index.ts';
-import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
+import { type CallDeadline, type KeyspaceContext, type Queueing, ScheduledCall } from '../features/index.ts';
 import { Attempt } from './attempt.ts';
+import { contendedKeys } from './contended-keys.ts';
 import { type CallIdentity, identifyFunction, Marker } from './marker.ts';
 import { TransactionRequests } from './requests.ts';
 
@@ -84,12 +84,23 @@ const PAUSE_MS_MAX = 50;
  */
 const COMMIT_MARGIN_MS = 500;
 
-/** The result of an attempt that did not conflict, or its conflict. */
-type AttemptResult<R> = Outcome<R> | { readonly conflict: TransactionConflict };
+/** An attempt that must be repeated. Without a conflict, it has sent no commit because it is another's turn. */
+interface Repeat {
+  readonly conflict: TransactionConflict | null;
+}
+
+type AttemptResult<R> = Outcome<R> | Repeat;
+
+/** What the SDK, and not the application, says about a transaction. */
+export interface RunSettings extends Queueing {
+  /** Identifies the call. It applies only with an idempotency key. */
+  readonly identity?: CallIdentity | null;
+}
 
 class Run<R> {
   readonly #context: KeyspaceContext;
   readonly #body: (attempt: Attempt) => R | Promise<R>;
+  readonly #call: ScheduledCall;
   readonly #deadline: CallDeadline;
   readonly #requests: TransactionRequests;
   readonly #ack: AckName;
@@ -100,20 +111,21 @@ class Run<R> {
   readonly #mayCoalesce: boolean;
   #lastConflict: TransactionConflict | null = null;
   #conflicts = 0;
+  /** Null while the transaction waits in a queue, so that it holds no values there. */
+  #attempt: Attempt | null = null;
 
   constructor(
     context: KeyspaceContext,
     body: (attempt: Attempt) => R | Promise<R>,
     options: TransactionOptions,
-    identity: CallIdentity | null,
+    settings: RunSettings,
   ) {
     checkOptionNames('transaction', options, OPTION_NAMES.transaction);
-    checkSignal(options.signal);
     const { ack, ifFence: fence, idempotencyKey, coalesce = false } = options;
     if (typeof coalesce !== 'boolean') throw invalid('coalesce must be true or false');
     if (ack === 'leader')
       throw new RingkeepError('CONDITION_UNSUPPORTED', 'a transaction requires ack: quorum or ack: all');
-    const timeoutMs = timeoutOf(context, options);
+    this.#call = new ScheduledCall(context, options, () => this.#progress, settings);
     this.#context = context;
     this.#body = body;
     // The writes of a nested transaction must be attributed to the function that makes them (side-writes.ts).
@@ -122,48 +134,74 @@ class Run<R> {
     this.#marker =
       idempotencyKey === undefined
         ? null
-        : new Marker(context, idempotencyKey, identity ?? identifyFunction(body));
+        : new Marker(context, idempotencyKey, settings.identity ?? identifyFunction(body));
     this.#fenceChecks =
       fence === undefined ? [] : lockChecks(fence).map((check) => ({ ...check, keyspace: fence.keyspace }));
     if (fence !== undefined && typeof fence.keyspace !== 'string')
       throw invalid('ifFence must be the `fence` of a lock');
-    this.#marginMs = Math.min(COMMIT_MARGIN_MS, timeoutMs / 10);
-    this.#deadline = new CallDeadline(options, timeoutMs);
+    this.#marginMs = Math.min(COMMIT_MARGIN_MS, this.#call.timeoutMs / 10);
+    this.#deadline = this.#call.deadline;
     this.#requests = new TransactionRequests(context, this.#deadline);
   }
 
-  async run(): Promise<Outcome<R>> {
+  run(): Promise<Outcome<R>> {
+    return this.#call.run(() => this.#repeat());
+  }
+
+  get #progress(): number | null {
+    return this.#attempt?.isIdle ? null : this.#conflicts + (this.#attempt?.reads.length ?? 0);
+  }
+
+  async #repeat(): Promise<Outcome<R>> {
     const { cluster, runner } = this.#context;
-    if (cluster.partitions === 0) await runner.ready(this.#deadline.remainingMs);
+    if (cluster.partitions === 0)
+      await this.#call.race(runner.ready(this.#deadline.remainingMs), 'connecting to the cluster');
+    const sideWrites = new SideWrites(this.#context, 'transaction');
+    let reads: readonly TransactionRead[] = [];
     try {
-      return await this.#repeat();
+      for (;;) {
+        this.#deadline.throwIfAborted();
+        const startedAt = performance.now();
+        this.#call.beginAttempt();
+        this.#attempt = new Attempt(this.#context, this.#call, sideWrites);
+        this.#attempt.prefetch(reads);
+        const result = await this.#runAttempt(this.#attempt);
+        if (!('conflict' in result)) return result;
+        reads = this.#attempt.reads;
+        sideWrites.beforeRepeat((written) => this.#attempt!.hasRead(written));
+        await this.#prepareRepeat(result, performance.now() - startedAt);
+      }
     } finally {
       this.#requests.release();
     }
   }
 
-  async #repeat(): Promise<Outcome<R>> {
-    const sideWrites = new SideWrites(this.#context, 'transaction');
-    let attempt = new Attempt(this.#context, this.#deadline, sideWrites);
-    for (;;) {
-      this.#deadline.throwIfAborted();
-      const startedAt = performance.now();
-      const result = await this.#runAttempt(attempt);
-      if (!('conflict' in result)) return result;
-      const attemptMs = performance.now() - startedAt;
-      this.#lastConflict = result.conflict;
+  /** Waits for the client's other transactions on the same keys. If there are none, the rival is another writer. */
+  #prepareRepeat({ conflict }: Repeat, attemptMs: number): Promise<void> {
+    if (conflict !== null) {
+      this.#lastConflict = conflict;
       this.#conflicts++;
-      const reserves = this.#conflicts >= RESERVE_AFTER_CONFLICTS || attemptMs >= SLOW_ATTEMPT_MS;
-      // Others wait behind a reservation, so pause only if the last few have not helped.
-      if (!reserves || this.#conflicts > UNPAUSED_CONFLICTS_MAX) await this.#pause(result.conflict);
-      this.#checkTime();
-      const { reads, writes } = attempt;
-      if (reserves)
-        await this.#requests.reserve(reads, [...writes.values(), ...this.#fenceChecks], attemptMs);
-      sideWrites.beforeRepeat((written) => attempt.hasRead(written));
-      attempt = new Attempt(this.#context, this.#deadline, sideWrites);
-      attempt.prefetch(reads);
+      this.#call.recordConflict();
     }
+    const turn = this.#call.takeTurn({
+      keys: contendedKeys(this.#attempt!, this.#context.cluster.partitions),
+      attemptMs,
+      marginMs: this.#marginMs,
+      timeoutCode: 'CONFLICT',
+    });
+    if (turn === null) return conflict === null ? Promise.resolve() : this.#backOff(conflict, attemptMs);
+    this.#attempt = null;
+    this.#requests.release();
+    return turn;
+  }
+
+  async #backOff(conflict: TransactionConflict, attemptMs: number): Promise<void> {
+    const reserves = this.#conflicts >= RESERVE_AFTER_CONFLICTS || attemptMs >= SLOW_ATTEMPT_MS;
+    // Others wait behind a reservation, so pause only if the last few have not helped.
+    if (!reserves || this.#conflicts > UNPAUSED_CONFLICTS_MAX) await this.#pause(conflict);
+    this.#checkTime();
+    const { reads, writes } = this.#attempt!;
+    if (reserves) await this.#requests.reserve(reads, [...writes.values(), ...this.#fenceChecks], attemptMs);
   }
 
   async #pause(conflict: TransactionConflict): Promise<void> {
@@ -200,6 +238,8 @@ class Run<R> {
     if (items.length === 0)
       return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
     this.#checkTime();
+    if (this.#call.mustTakeTurn(() => contendedKeys(attempt, this.#context.cluster.partitions)))
+      return { conflict: null };
     let receipt: Receipt | null = null;
     // A transaction that has conflicted is likely to conflict again, which would refuse its whole group.
     if (this.#mayCoalesce && this.#conflicts === 0) {
@@ -215,13 +255,15 @@ class Run<R> {
   /** Rethrows the body's error, unless the body may have thrown it because its reads were inconsistent. */
   async #onBodyError(attempt: Attempt, error: unknown): Promise<AttemptResult<R>> {
     attempt.end();
-    if (attempt.readErrors.has(error)) throw this.#explainTimeout(error);
+    const isInterrupted = this.#call.interruption !== null;
+    attempt.calls.isRefused ||= isInterrupted;
+    if (isInterrupted || attempt.readErrors.has(error)) throw this.#explainTimeout(error);
     const conflict = await this.#validate(attempt);
     if (conflict === null) throw error;
     return conflict;
   }
 
-  async #validate({ reads }: Attempt): Promise<{ readonly conflict: TransactionConflict } | null> {
+  async #validate({ reads }: Attempt): Promise<Repeat | null> {
     try {
       const conflict = await this.#requests.validate(reads);
       return conflict && { conflict };
@@ -239,14 +281,14 @@ class Run<R> {
   }
 }
 
-/** Runs `body` as a transaction, again after each conflict. `identity` applies only with an idempotency key. */
+/** Runs `body` as a transaction, again after each conflict. */
 export async function runAttempts<R>(
   context: KeyspaceContext,
   body: (attempt: Attempt) => R | Promise<R>,
   options: TransactionOptions,
-  identity: CallIdentity | null = null,
+  settings: RunSettings = {},
 ): Promise<Outcome<R>> {
-  return new Run(context, body, options, identity).run();
+  return new Run(context, body, options, settings).run();
 }
 
 /** Runs `body` like `runAttempts`, and resolves with its result. Rejects with FENCED if `ifFence` does not hold. */
@@ -254,9 +296,9 @@ export async function runToCommit<R>(
   context: KeyspaceContext,
   body: (attempt: Attempt) => R | Promise<R>,
   options: TransactionOptions,
-  identity: CallIdentity | null = null,
+  settings: RunSettings = {},
 ): Promise<R> {
-  const { value, isFenced } = await runAttempts(context, body, options, identity);
+  const { value, isFenced } = await runAttempts(context, body, options, settings);
   if (!isFenced) return value;
   throw new RingkeepError(
     'FENCED',

@@ -27,8 +27,8 @@ import {
   throwUnexpectedReply,
   timeoutOf,
 } from '../calls/index.ts';
-import { CallDeadline, type KeyspaceContext, mapBounded } from '../features/index.ts';
-import { addToCounter, nameOf, type Patch } from './patches.ts';
+import { CallDeadline, type KeyspaceContext, mapBounded, nameOf } from '../features/index.ts';
+import { addToCounter, type Patch } from './patches.ts';
 
 /** Options of `db.snapshot`. They apply to taking the snapshot, and not to its reads. */
 export type SnapshotOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;

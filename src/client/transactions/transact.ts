@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
-import type { TransactionItem } from '../../wire/protocol/index.ts';
+import { batchBytes, type TransactionItem } from '../../wire/protocol/index.ts';
 import {
   type BatchItemResult,
   type BatchOperation,
@@ -12,10 +12,9 @@ import {
   encodeItem,
   invalid,
 } from '../calls/index.ts';
-import type { KeyspaceContext } from '../features/index.ts';
+import { type KeyspaceContext, nameOf } from '../features/index.ts';
 import { queueContext, TransactionQueue } from '../messages/index.ts';
 import type { Attempt } from './attempt.ts';
-import { nameOf } from './patches.ts';
 import { runAttempts, type TransactionOptions } from './run.ts';
 
 /** One operation of `transact`: that of a batch, with any hash tag and in any keyspace. */
@@ -123,7 +122,8 @@ export async function runTransact(
   };
   // Version 0.2.0 finds the fingerprint in the result.
   const identity = { fingerprint, hasWritten: (result: unknown) => result === fingerprint };
-  const { isRepeat, receipt, isFenced } = await runAttempts(context, body, options, identity);
+  const bytes = messages.reduce((sum, { value }) => sum + value.bytes.length, batchBytes(items));
+  const { isRepeat, receipt, isFenced } = await runAttempts(context, body, options, { identity, bytes });
   return {
     applied: receipt?.conditionFailed !== true,
     id: receipt?.transaction?.id || null,

@@ -259,6 +259,6 @@ export async function runTransaction<T, R>(
     context,
     (attempt) => attempt.runFunction(body, new Transaction<T>(context, attempt)),
     options,
-    identifyFunction(body),
+    { identity: identifyFunction(body) },
   );
 }

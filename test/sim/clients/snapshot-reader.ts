@@ -2,14 +2,10 @@
  * Takes and reads a snapshot of the whole simulated cluster, with the same requests as take-snapshot.ts and snapshot.ts
  * of src/client/transactions/. The snapshot must equal the ghost logs at the moment between its holds and its releases.
  */
+
 import type { ScanRow } from '../../../src/client/calls/results.ts';
-import {
-  addToCounter,
-  nameOf,
-  type Patch,
-  patchPage,
-  spanOfPage,
-} from '../../../src/client/transactions/patches.ts';
+import { nameOf } from '../../../src/client/features/key-name.ts';
+import { addToCounter, type Patch, patchPage, spanOfPage } from '../../../src/client/transactions/patches.ts';
 import { findUnfinishedParts } from '../../../src/client/transactions/take-snapshot.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';

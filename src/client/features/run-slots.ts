@@ -1,0 +1,194 @@
+/**
+ * Limits how many transactions of one client load the cluster at once, and queues the others. The limit grows while
+ * transactions end well within their timeouts, and shrinks while they do not. A transaction that waits for the
+ * application or for an unavailable partition causes no load, and is not counted meanwhile.
+ * INVARIANT: at most CLIENT_TRANSACTIONS_RUNNING_MAX transactions run, whether they are counted or not.
+ */
+
+import { CLIENT_TRANSACTIONS_RUNNING_MAX } from '../../common/limits.ts';
+import { type Linked, LinkedList } from '../engine/index.ts';
+
+/** The limit returns to this value after a burst, because the transactions of the next one may be larger. */
+const LIMIT_INITIAL = 32;
+const LIMIT_MIN = 2;
+/** Conflicts lower the limit only this far, because other clients may cause them. */
+const LIMIT_MIN_AFTER_CONFLICTS = 8;
+/** One fast transaction raises the limit by at most this much. */
+const GROWTH_MAX = 3;
+/** A transaction should take at most this long, and at most a tenth of its timeout. */
+const TARGET_MS_MAX = 500;
+/** While transactions wait, the running ones are examined at this interval. */
+const REVIEW_INTERVAL_MS = 10;
+/** A transaction is stalled if another has ended that started this long after its last reply. */
+const STALL_MS = 100;
+/** If no transaction ends, one more starts as a probe after STALL_MS, and then at intervals that double up to this. */
+const PROBE_INTERVAL_MS_MAX = 1_000;
+
+/** A transaction as the slots see it. */
+export interface SlotUser {
+  readonly timeoutMs: number;
+  /** Returns a number that changes with each reply, or null while the transaction waits for the application. */
+  progress(): number | null;
+  /** Called when a transaction that had to wait may start. */
+  wake(): void;
+}
+
+/** A transaction that waits or runs. */
+export interface Slot extends Linked<Slot> {
+  readonly user: SlotUser;
+  readonly lane: string;
+  /** Null while the transaction waits. */
+  startedAt: number | null;
+  progress: number | null;
+  progressAt: number;
+  isCounted: boolean;
+  /** False once the transaction has been left uncounted, so that its duration says nothing about the load. */
+  isSample: boolean;
+}
+
+/** How a transaction has ended. `withdrawn` covers the ends that say nothing about the cluster. */
+export type SlotOutcome = 'answered' | 'unanswered' | 'withdrawn';
+
+/** The running and waiting transactions of one client. */
+export class RunSlots {
+  /** When the cluster last answered a transaction, in monotonic ms. */
+  answeredAt = -Infinity;
+  /** A moving average of the time that a transaction runs. */
+  typicalMs = 0;
+  /** The waiting transactions. The lanes are served in rotation, so that a burst in one does not hold up the others. */
+  readonly #lanes = new Map<string, LinkedList<Slot>>();
+  readonly #running = new LinkedList<Slot>();
+  #limit = LIMIT_INITIAL;
+  #counted = 0;
+  /** The shortest run of the current burst. */
+  #fastestMs = Infinity;
+  /** The latest start of a transaction that was answered in good time. */
+  #overtakenAt = -Infinity;
+  #lastStartAt = 0;
+  #probeIntervalMs = STALL_MS;
+  #reviewTimer: NodeJS.Timeout | undefined;
+
+  /** Starts a transaction, or queues it in a lane. The caller must pass the result to `release` in either case. */
+  request(user: SlotUser, lane: string): Slot {
+    const slot: Slot = {
+      user,
+      lane,
+      startedAt: null,
+      progress: 0,
+      progressAt: 0,
+      isCounted: true,
+      isSample: true,
+      list: null,
+      previous: null,
+      next: null,
+    };
+    if (this.#lanes.size === 0 && this.#hasRoom) this.#start(slot);
+    else {
+      if (!this.#lanes.has(lane)) this.#lanes.set(lane, new LinkedList());
+      this.#lanes.get(lane)!.add(slot);
+      this.#reviewTimer ??= setInterval(() => this.#review(), REVIEW_INTERVAL_MS).unref();
+    }
+    return slot;
+  }
+
+  /** Removes a transaction, and starts those that now have room. */
+  release(slot: Slot, outcome: SlotOutcome): void {
+    if (!this.#running.delete(slot)) return this.#dequeue(slot);
+    if (slot.isCounted) this.#counted--;
+    if (outcome !== 'withdrawn') this.#adapt(slot, outcome === 'answered');
+    if (this.#lanes.size === 0) {
+      this.#limit += Math.max(-1, Math.min(1, LIMIT_INITIAL - this.#limit));
+      this.#fastestMs = Infinity;
+      if (this.#running.size === 0) this.#limit = LIMIT_INITIAL;
+    }
+    this.#startWaiting();
+  }
+
+  /** Lowers the limit, because transactions conflict less if fewer of them overlap. */
+  recordConflict(): void {
+    if (this.#limit > LIMIT_MIN_AFTER_CONFLICTS) this.#limit--;
+  }
+
+  get #hasRoom(): boolean {
+    return this.#counted < this.#limit && this.#running.size < CLIENT_TRANSACTIONS_RUNNING_MAX;
+  }
+
+  #adapt({ user: { timeoutMs }, startedAt, isSample }: Slot, isAnswered: boolean): void {
+    const now = performance.now();
+    const durationMs = Math.max(1, now - startedAt!);
+    if (isAnswered && isSample) {
+      this.#fastestMs = Math.min(this.#fastestMs, durationMs);
+      this.typicalMs += (durationMs - this.typicalMs) / 8;
+    }
+    // Transactions with many or long round trips do not become faster if fewer of them run.
+    const targetMs = Math.max(
+      Math.min(TARGET_MS_MAX, timeoutMs / 10),
+      Math.min(2 * this.#fastestMs, timeoutMs / 3),
+    );
+    if (isAnswered) {
+      this.answeredAt = now;
+      this.#probeIntervalMs = STALL_MS;
+      if (durationMs <= targetMs) this.#overtakenAt = Math.max(this.#overtakenAt, startedAt!);
+    }
+    if (!isSample || this.#lanes.size === 0) return;
+    // Over one round of transactions, these steps scale the limit by the ratio of the target to the duration.
+    const step = Math.min(isAnswered ? GROWTH_MAX : 0, targetMs / durationMs - 1);
+    this.#limit = Math.max(LIMIT_MIN, Math.min(CLIENT_TRANSACTIONS_RUNNING_MAX, this.#limit + step));
+  }
+
+  #start(slot: Slot): void {
+    this.#lastStartAt = performance.now();
+    slot.startedAt = this.#lastStartAt;
+    slot.progressAt = this.#lastStartAt;
+    this.#running.add(slot);
+    this.#counted++;
+  }
+
+  #dequeue(slot: Slot): void {
+    const lane = this.#lanes.get(slot.lane)!;
+    lane.delete(slot);
+    if (lane.size === 0) this.#lanes.delete(slot.lane);
+  }
+
+  #startWaiting(): void {
+    while (this.#lanes.size > 0 && this.#hasRoom) this.#startNext('first');
+  }
+
+  #startNext(end: 'first' | 'last'): void {
+    const [name, lane] = this.#lanes.entries().next().value!;
+    const slot = lane[end]!;
+    this.#dequeue(slot);
+    if (this.#lanes.delete(name)) this.#lanes.set(name, lane);
+    this.#start(slot);
+    slot.user.wake();
+  }
+
+  #review(): void {
+    const now = performance.now();
+    this.#recount(now);
+    this.#startWaiting();
+    if (this.#lanes.size === 0) {
+      clearInterval(this.#reviewTimer);
+      this.#reviewTimer = undefined;
+      return;
+    }
+    const quietMs = now - Math.max(this.#lastStartAt, this.answeredAt);
+    if (quietMs < this.#probeIntervalMs || this.#running.size >= CLIENT_TRANSACTIONS_RUNNING_MAX) return;
+    // Only another transaction can tell an unavailable partition from a busy cluster. The newest one is the least
+    // likely to resemble those that are running.
+    this.#probeIntervalMs = Math.min(PROBE_INTERVAL_MS_MAX, 2 * this.#probeIntervalMs);
+    this.#startNext('last');
+  }
+
+  #recount(now: number): void {
+    this.#counted = 0;
+    for (let slot = this.#running.first; slot !== null; slot = slot.next) {
+      const progress = slot.user.progress();
+      if (progress !== slot.progress) slot.progressAt = now;
+      slot.progress = progress;
+      slot.isCounted = progress !== null && slot.progressAt + STALL_MS > this.#overtakenAt;
+      if (slot.isCounted) this.#counted++;
+      else slot.isSample = false;
+    }
+  }
+}

@@ -1,0 +1,285 @@
+/**
+ * Takes one transaction or update through its waits: for a slot (run-slots.ts), for its turn on contended keys
+ * (key-turns.ts), and for the application's function. Its timeout, its signal and `destroy` end each of them.
+ * INVARIANT: no commit is in flight during a wait, so an interrupted call has the outcome `not_applied`.
+ * INVARIANT: only an answer to another call extends the deadline of a waiting call, and never an explicit `timeoutMs`.
+ * INVARIANT: a call that waits for a turn has no slot, and a call inside the function of another waits for neither.
+ */
+
+import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { RESERVATION_MS_MAX } from '../../common/limits.ts';
+import { escapeText, keyText } from '../../common/text.ts';
+import { type CallOptions, checkSignal, timeoutOf } from '../calls/index.ts';
+import { isInsideFunction, retryClass, type WrittenKey } from '../engine/index.ts';
+import { CallDeadline, cancelled } from './call-deadline.ts';
+import type { KeyspaceContext } from './context.ts';
+import type { Turn } from './key-turns.ts';
+import type { Slot, SlotOutcome, SlotUser } from './run-slots.ts';
+import type { Scheduler } from './scheduler.ts';
+
+/** A request that is pending at the deadline gets this long to fail, because its own error names the cause. */
+const REQUEST_GRACE_MS = 250;
+/** A call gives up its turn after this many conflicts in it, which other clients have caused. */
+const TURN_CONFLICTS_MAX = 4;
+/** The estimated memory of each key on which a call waits for its turn. */
+const TURN_KEY_BYTES = 512;
+/** The lane of the calls whose turn has begun. */
+const TURN_LANE = 'turn';
+
+/** How a call is queued. */
+export interface Queueing {
+  /** The size of the keys and values that the call holds while it waits. */
+  readonly bytes?: number;
+  /** True for the bookkeeping of workers and consumers, which limits itself and must not wait behind a burst. */
+  readonly isUrgent?: boolean;
+}
+
+/** Keys by their names (key-name.ts). */
+type NamedKeys = ReadonlyMap<string, WrittenKey>;
+
+/** What a call needs in order to take turns. */
+export interface TurnRequest {
+  readonly keys: NamedKeys;
+  /** The duration of the call's last attempt. */
+  readonly attemptMs: number;
+  /** The time that must remain at the commit. */
+  readonly marginMs: number;
+  /** The code of the error if the call's own `timeoutMs` ends before its turn. */
+  readonly timeoutCode: ErrorCode;
+}
+
+interface TurnWait extends TurnRequest {
+  /** A key on which another call comes first. */
+  readonly busyKey: WrittenKey;
+}
+
+const WITHDRAWALS: ReadonlySet<ErrorCode> = new Set(['CANCELLED', 'CLOSED']);
+
+function outcomeOf(error: unknown): SlotOutcome {
+  if (!(error instanceof RingkeepError)) return 'answered';
+  if (WITHDRAWALS.has(error.code)) return 'withdrawn';
+  return error.code !== 'DEADLINE_EXCEEDED' && retryClass(error.code) === 'never' ? 'answered' : 'unanswered';
+}
+
+/** One call of `transaction`, `update` or a method that is built on them. */
+export class ScheduledCall implements SlotUser {
+  readonly deadline: CallDeadline;
+  readonly timeoutMs: number;
+  readonly progress: SlotUser['progress'];
+  /** The error with which the call was interrupted, if it was. */
+  interruption: RingkeepError | null = null;
+  readonly #scheduler: Scheduler;
+  readonly #keyspace: string;
+  readonly #signal: AbortSignal | undefined;
+  /** True without an explicit `timeoutMs`: time in a queue then counts only while the queue stands still. */
+  readonly #isSliding: boolean;
+  readonly #mayWait: boolean;
+  readonly #bytes: number;
+  #slot: Slot | null = null;
+  /** A call takes one turn at most, so this stays set after the turn. */
+  #turn: Turn | null = null;
+  #turnConflicts = 0;
+  #turnMs = 0;
+  #turnTimer: NodeJS.Timeout | undefined;
+  #isQueued = false;
+  #onWake: (() => void) | null = null;
+
+  /** Throws INVALID_ARGUMENT for a bad `timeoutMs` or `signal`. */
+  constructor(
+    context: KeyspaceContext,
+    options: CallOptions,
+    progress: SlotUser['progress'],
+    queueing: Queueing = {},
+  ) {
+    checkSignal(options.signal);
+    this.timeoutMs = timeoutOf(context, options);
+    this.deadline = new CallDeadline(options, this.timeoutMs);
+    this.progress = progress;
+    this.#scheduler = context.scheduler;
+    this.#keyspace = context.name;
+    this.#signal = options.signal ?? undefined;
+    this.#isSliding = options.timeoutMs === undefined;
+    this.#mayWait = !queueing.isUrgent && !isInsideFunction();
+    this.#bytes = queueing.bytes ?? 0;
+  }
+
+  /** Runs the call's `steps`, at once if a slot is free, and settles like them. Rejects with OVERLOADED if the queue is full. */
+  async run<R>(steps: () => Promise<R>): Promise<R> {
+    let failure: unknown;
+    try {
+      if (this.#mayWait && !this.#requestSlot(`${this.#isSliding}:${this.#keyspace}`)) {
+        // Nothing is sent while the application makes its calls in a synchronous loop, which may take seconds.
+        queueMicrotask(() => this.#slide(performance.now()));
+        await this.#wait(null);
+      }
+      return await steps();
+    } catch (error) {
+      failure = error;
+      throw error;
+    } finally {
+      const outcome = this.#isQueued || !this.#mayWait ? 'withdrawn' : outcomeOf(failure);
+      if (outcome !== 'withdrawn') this.#scheduler.lastFailure = outcome === 'answered' ? undefined : failure;
+      this.#endTurn(outcome === 'answered');
+      this.#releaseSlot(outcome);
+    }
+  }
+
+  wake(): void {
+    this.#onWake?.();
+  }
+
+  /** Returns whether other calls are taking turns on one of the keys, so that this one should join them. */
+  mustTakeTurn(keys: () => NamedKeys): boolean {
+    const { turns } = this.#scheduler;
+    return (
+      !turns.isEmpty &&
+      this.#mayWait &&
+      this.#turn === null &&
+      [...keys().keys()].some((name) => turns.has(name))
+    );
+  }
+
+  /** Takes the call's turn on its keys, unless it has had one. Returns null if it need not wait for other calls. */
+  takeTurn(request: TurnRequest): Promise<void> | null {
+    if (!this.#mayWait || this.#turn !== null || request.keys.size === 0) return null;
+    const { turns } = this.#scheduler;
+    const [, busyKey] = [...request.keys].find(([name]) => turns.has(name)) ?? [];
+    this.#turnMs = RESERVATION_MS_MAX + 2 * request.attemptMs;
+    this.#turn = turns.join(request.keys.keys(), (answeredAt) => {
+      this.#slide(answeredAt);
+      this.wake();
+    });
+    return busyKey === undefined ? null : this.#waitForTurn({ ...request, busyKey });
+  }
+
+  async #waitForTurn(wait: TurnWait): Promise<void> {
+    this.#releaseSlot('withdrawn');
+    this.#slide(performance.now());
+    await this.#wait(wait);
+    if (!this.#requestSlot(TURN_LANE)) await this.#wait(wait);
+  }
+
+  /** Limits the time for which the next attempt keeps the turn, because its function or a partition may hang. */
+  beginAttempt(): void {
+    if (this.#turn !== null) this.#turnTimer = setTimeout(() => this.#endTurn(false), this.#turnMs).unref();
+  }
+
+  /** Records that the cluster has refused an attempt because of a conflict. */
+  recordConflict(): void {
+    clearTimeout(this.#turnTimer);
+    if (this.#mayWait) this.#scheduler.slots.recordConflict();
+    if (this.#turn !== null && ++this.#turnConflicts === TURN_CONFLICTS_MAX) this.#endTurn(false);
+  }
+
+  /** Passes the call's turn on, if it has one. */
+  #endTurn(isAnswered: boolean): void {
+    if (this.#turn === null) return;
+    clearTimeout(this.#turnTimer);
+    this.#scheduler.turns.leave(this.#turn, isAnswered ? performance.now() : undefined);
+  }
+
+  /** Settles like `work`, which may never settle, unless the call ends first. `subject` names the work in the error. */
+  race<R>(work: Promise<R>, subject: string): Promise<R> {
+    return this.#interruptible(
+      work,
+      () => {
+        const { remainingMs } = this.deadline;
+        return remainingMs > 0 || this.progress() === null ? remainingMs : remainingMs + REQUEST_GRACE_MS;
+      },
+      () =>
+        new RingkeepError(
+          'DEADLINE_EXCEEDED',
+          `${subject} did not end within the timeout of ${Math.round(this.timeoutMs)} ms, so nothing was written`,
+        ),
+    );
+  }
+
+  /** Returns true if the call may run at once. */
+  #requestSlot(lane: string): boolean {
+    this.#slot = this.#scheduler.slots.request(this, lane);
+    return this.#slot.startedAt !== null;
+  }
+
+  #releaseSlot(outcome: SlotOutcome): void {
+    if (this.#slot !== null) this.#scheduler.slots.release(this.#slot, outcome);
+    this.#slot = null;
+  }
+
+  #slide(answeredAt: number): void {
+    if (this.#isSliding) this.deadline.extendTo(answeredAt + this.timeoutMs);
+  }
+
+  /** Waits for the slot that the call has requested, or else for its turn. */
+  async #wait(turn: TurnWait | null): Promise<void> {
+    const scheduler = this.#scheduler;
+    const bytes = this.#bytes + (turn?.keys.size ?? 0) * TURN_KEY_BYTES;
+    const remainingMs = (): number => {
+      if (this.#slot !== null) this.#slide(scheduler.slots.answeredAt);
+      // Every turn ends, and the next call then learns whether the queue has made progress.
+      else if (this.#isSliding && this.#turn!.blockedKeys > 0) return Infinity;
+      return this.deadline.remainingMs;
+    };
+    const tooLate = (): RingkeepError => this.#queueTimeout(turn);
+    this.#isQueued = true;
+    scheduler.addWaiting(bytes);
+    try {
+      const woken = new Promise<void>((resolve) => {
+        this.#onWake = resolve;
+      });
+      const graceMs = this.#isSliding ? REQUEST_GRACE_MS : 0;
+      await this.#interruptible(woken, () => remainingMs() + graceMs, tooLate);
+    } finally {
+      scheduler.removeWaiting(bytes);
+    }
+    // Under lasting overload, every call would otherwise start just before its deadline, and none would commit.
+    const neededMs = Math.min(this.timeoutMs / 2, 2 * scheduler.slots.typicalMs + (turn?.marginMs ?? 0));
+    if (remainingMs() <= neededMs) throw tooLate();
+    this.#isQueued = false;
+  }
+
+  #queueTimeout(turn: TurnWait | null): RingkeepError {
+    const { lastFailure: cause } = this.#scheduler;
+    const busyKey = turn && { keyspace: turn.busyKey.keyspace, key: Buffer.from(turn.busyKey.key) };
+    const where = busyKey === null ? '' : ` on the key "${escapeText(keyText(busyKey.key))}"`;
+    const reason = cause instanceof Error ? `. The last of those failed with ${cause.message}` : '';
+    return new RingkeepError(
+      turn === null || this.#isSliding ? 'DEADLINE_EXCEEDED' : turn.timeoutCode,
+      `the call timed out behind other transactions or updates of this client${where}, so nothing was written${reason}`,
+      'not_applied',
+      { cause, ...busyKey },
+    );
+  }
+
+  #interruptible<R>(work: Promise<R>, remainingMs: () => number, timeout: () => RingkeepError): Promise<R> {
+    const { aborts, destroySignal } = this.#scheduler;
+    const signal = this.#signal;
+    return new Promise<R>((resolve, reject) => {
+      let timer: NodeJS.Timeout | undefined;
+      const stop = (): void => {
+        clearTimeout(timer);
+        aborts.remove(destroySignal, check);
+        if (signal !== undefined) aborts.remove(signal, check);
+      };
+      const fail = (error: unknown): void => {
+        stop();
+        reject(error);
+      };
+      const check = (): void => {
+        const leftMs = remainingMs();
+        if (signal?.aborted) this.interruption = cancelled(signal);
+        else if (destroySignal.aborted)
+          this.interruption = new RingkeepError('CLOSED', 'the client was closed');
+        else if (leftMs <= 0) this.interruption = timeout();
+        if (this.interruption !== null) fail(this.interruption);
+        else if (leftMs < Infinity) timer = setTimeout(check, Math.ceil(leftMs));
+      };
+      aborts.add(destroySignal, check);
+      if (signal !== undefined) aborts.add(signal, check);
+      work.then((result) => {
+        stop();
+        resolve(result);
+      }, fail);
+      check();
+    });
+  }
+}

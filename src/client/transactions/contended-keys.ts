@@ -1,0 +1,32 @@
+/** Chooses the keys on which a transaction takes turns with the others of its client (features/key-turns.ts). */
+
+import { NO_BYTES } from '../../common/bytes.ts';
+import { partitionOf } from '../../common/hash.ts';
+import type { WrittenKey } from '../engine/index.ts';
+import { isWithin, nameOf } from '../features/index.ts';
+import type { Attempt } from './attempt.ts';
+
+/**
+ * Returns, by name, the keys on which an attempt would conflict with another like it: those that it reads and writes,
+ * and those that it locks for writing. A range into which it writes is represented by its first key. Readers of a key
+ * take no turns, and neither do its writers in their home partition, because they can commit at the same time.
+ */
+export function contendedKeys({ reads, writes }: Attempt, partitions: number): Map<string, WrittenKey> {
+  const keys = new Map<string, WrittenKey>();
+  const written = [...writes].filter(([, { check }]) => !check);
+  if (written.length === 0) return keys;
+  for (const { keyspace, key, to, isRange } of reads) {
+    const name = nameOf(keyspace, key);
+    const isWritten = isRange
+      ? written.some(
+          ([, item]) =>
+            item.keyspace === keyspace && isWithin({ from: key, to: to!, prefix: NO_BYTES }, item.key),
+        )
+      : writes.has(name) && !writes.get(name)!.check;
+    if (isWritten) keys.set(name, { keyspace, key });
+  }
+  const home = partitionOf(written[0]![1].key, partitions);
+  for (const [name, { keyspace, key }] of written)
+    if (partitionOf(key, partitions) !== home) keys.set(name, { keyspace, key });
+  return keys;
+}

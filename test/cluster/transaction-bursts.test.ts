@@ -1,0 +1,229 @@
+/** Many transactions and updates of one client at once, and functions that never end. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { CallOptions, RingkeepClient, RingkeepError, Transaction } from '../../src/client/index.ts';
+import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { eventually } from '../support/wait.ts';
+
+let cluster: OperatedCluster;
+let db: RingkeepClient;
+
+beforeAll(async () => {
+  cluster = await sharedCluster({ nodes: 1, partitions: 6 });
+  db = cluster.connect();
+  await db.ready();
+});
+afterAll(() => cluster.close());
+
+const never = (): Promise<never> => new Promise(() => {});
+
+function burst<R>(count: number, call: (at: number) => Promise<R>): Promise<R[]> {
+  return Promise.all(Array.from({ length: count }, (_, at) => call(at)));
+}
+
+/** Makes `count` calls at once, and counts their results by error code and outcome. */
+async function tally(count: number, call: (at: number) => Promise<unknown>): Promise<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  const results = await burst(count, (at) =>
+    call(at).then(
+      () => 'ok',
+      ({ code, outcome }: RingkeepError) => `${code}/${outcome}`,
+    ),
+  );
+  for (const result of results) counts[result] = (counts[result] ?? 0) + 1;
+  return counts;
+}
+
+async function addOne(tx: Transaction, key: string): Promise<void> {
+  tx.put(key, ((await tx.get<number>(key)) ?? 0) + 1);
+}
+
+describe('a burst', () => {
+  it('of collection puts is stored whole, without holding up other work, and close waits for it', async () => {
+    const client = cluster.connect();
+    const users = client.collection('users', { indexes: { email: { on: 'email', unique: true } } });
+    let stored = 0;
+    const puts = burst(1_500, (at) =>
+      users.put(`u${at}`, { email: `${at}@example.com` }).then(() => stored++),
+    );
+    await Promise.all([client.transaction((tx) => addOne(tx, 'beside')), client.queue('beside').send(1)]);
+    expect(stored).toBeLessThan(750);
+    await client.close();
+    expect(await puts).toHaveLength(1_500);
+  });
+
+  it('on one key may take longer than the request timeout, and runs each function about twice', async () => {
+    const client = cluster.connect({ requestTimeoutMs: 3_000 });
+    let runs = 0;
+    await burst(200, (at) =>
+      client.transaction(async (tx) => {
+        runs++;
+        await addOne(tx, 'stock');
+        await sleep(16);
+        tx.put(`order:${at}`, 1);
+      }),
+    );
+    expect(await db.get('stock')).toBe(200);
+    expect(runs).toBeLessThan(440);
+  });
+
+  it('of updates and transactions from two clients loses no write of one key', async () => {
+    const clients = [db, cluster.connect()];
+    await burst<unknown>(300, (at) =>
+      at % 4 < 2
+        ? clients[at % 2]!.update('shared', (count = 0) => (count as number) + 1)
+        : clients[at % 2]!.transaction((tx) => addOne(tx, 'shared')),
+    );
+    expect(await db.get('shared')).toBe(300);
+  });
+
+  it('takes turns on overlapping keys in any order, and on a range into which it inserts', async () => {
+    let runs = 0;
+    await burst(200, (at) =>
+      db.transaction(async (tx) => {
+        runs++;
+        if (at % 4 > 0) {
+          await addOne(tx, `ring:${at % 5}`);
+          return addOne(tx, `ring:${(at + 1) % 5}`);
+        }
+        let seats = 0;
+        for await (const _ of tx.scan('{seats}:')) seats++;
+        if (seats < 40) tx.put(`{seats}:${at}`, 1);
+      }),
+    );
+    expect(await db.getMany([0, 1, 2, 3, 4].map((at) => `ring:${at}`))).toEqual([60, 60, 60, 60, 60]);
+    expect(await db.count('{seats}:')).toBe(40);
+    expect(runs).toBeLessThan(500);
+  });
+
+  it('does not count functions that wait for the application, or queue the transactions inside them', async () => {
+    let entered = 0;
+    const allEntered = eventually('all functions to run', () => entered === 200);
+    const results = await tally(200, (at) =>
+      db.transaction(async () => {
+        entered++;
+        await allEntered;
+        await db.transaction((tx) => tx.put(`nested:${at}`, 1));
+      }),
+    );
+    expect(results).toEqual({ ok: 200 });
+  });
+
+  it('goes on when a function hangs in its turn', async () => {
+    const controller = new AbortController();
+    let hasHung = false;
+    let committed = 0;
+    const results = await tally(10, async () => {
+      let runs = 0;
+      const body = (tx: Transaction): Promise<void> => {
+        if (++runs === 1 || hasHung) return addOne(tx, 'hang');
+        hasHung = true;
+        return never();
+      };
+      await db.transaction(body, { signal: controller.signal });
+      if (++committed === 9) controller.abort();
+    });
+    expect(results).toEqual({ ok: 9, 'CANCELLED/not_applied': 1 });
+  });
+
+  it('keeps an explicit timeoutMs, commits what fits, and names the key to the others', async () => {
+    const slowAdd = (tx: Transaction): Promise<void> => sleep(50).then(() => addOne(tx, 'sale'));
+    const errors = await burst(100, () =>
+      db.transaction(slowAdd, { timeoutMs: 3_000 }).catch((error) => error),
+    );
+    expect(errors.filter((error) => error === undefined).length).toBeGreaterThan(10);
+    expect(errors.at(-1)).toMatchObject({
+      code: 'CONFLICT',
+      outcome: 'not_applied',
+      key: Buffer.from('sale'),
+    });
+  });
+
+  it.each([{ waitingBytesMax: 1_000_000 }, { operationBytesMax: 4_000_000 }])(
+    'is refused beyond %o',
+    async (limit) => {
+      const client = cluster.connect(limit);
+      const value = 'x'.repeat(100_000);
+      const put = (at: number): Promise<unknown> =>
+        client.transact([{ type: 'put', key: `large:${at}`, value }]);
+      const results = await tally(100, put);
+      expect(Object.keys(results)).toEqual(['ok', 'OVERLOADED/not_applied']);
+      expect(await tally(38, put)).toEqual({ ok: 38 });
+    },
+  );
+
+  it('ends with a shared signal, or with destroy', async () => {
+    const controller = new AbortController();
+    const client = cluster.connect();
+    await client.ready();
+    const aborted = tally(2_000, () => client.transaction(never, { signal: controller.signal }));
+    const destroyed = tally(2_000, () => client.transaction(never));
+    controller.abort();
+    expect(await aborted).toEqual({ 'CANCELLED/not_applied': 2_000 });
+    client.destroy();
+    expect(await destroyed).toEqual({ 'CLOSED/not_applied': 2_000 });
+  });
+
+  it('for an unavailable partition ends, and does not hold up the other partitions', async () => {
+    const small = await openCluster({ nodes: 2, rf: 1, partitions: 4 });
+    const client = small.connect({ requestTimeoutMs: 4_000 });
+    const healthy = [...'abcdefghijklmnop'].find((key) => small.leaderOf(key) !== small.leaderOf('{down}'))!;
+    await client.ready();
+    await small.leaderOf('{down}').kill();
+    let failed = 0;
+    const stuck = burst(500, (at) =>
+      client.transaction((tx) => addOne(tx, `{down}${at}`)).catch(() => failed++),
+    );
+    await client.transaction((tx) => addOne(tx, healthy));
+    expect(failed).toBe(0);
+    await stuck;
+    expect(failed).toBe(500);
+  });
+});
+
+type Hang = (body: () => Promise<number>, options: CallOptions) => Promise<unknown>;
+
+describe.each<[string, Hang]>([
+  ['a transaction', (body, options) => db.transaction(async (tx) => tx.put('late', await body()), options)],
+  ['an update', (body, options) => db.update('late', body, options)],
+  ["a collection's update", (body, options) => db.collection('late').update('late', body, options)],
+])('the function of %s', (_name, call) => {
+  it('does not outlast the timeout', async () => {
+    await expect(call(never, { timeoutMs: 300 })).rejects.toMatchObject({
+      code: 'DEADLINE_EXCEEDED',
+      outcome: 'not_applied',
+    });
+  });
+
+  it('does not outlast the signal, and writes nothing if it continues', async () => {
+    const controller = new AbortController();
+    let resume = (_value: number): void => {};
+    const body = (): Promise<number> =>
+      new Promise((resolve) => {
+        resume = resolve;
+        setImmediate(() => controller.abort('gone'));
+      });
+    await expect(call(body, { signal: controller.signal })).rejects.toMatchObject({
+      code: 'CANCELLED',
+      outcome: 'not_applied',
+      cause: 'gone',
+    });
+    resume(1);
+    await db.put('after', 1);
+    expect([await db.get('late'), await db.collection('late').get('late')]).toEqual([undefined, undefined]);
+  });
+});
+
+it('does not count the long polls of idle workers towards operationsMax', async () => {
+  const client = cluster.connect({ operationsMax: 40 });
+  for (let at = 0; at < 5; at++) {
+    await db.queue(`idle${at}`).send(1);
+    await new Promise((resolve) => client.queue(`idle${at}`).consume(resolve, { onError() {} }));
+  }
+  await eventually(
+    '40 puts to be admitted',
+    async () => (await tally(40, (at) => client.put(`free:${at}`, 1))).ok === 40,
+  );
+  expect(await tally(41, (at) => client.put(`free:${at}`, 1))).toHaveProperty('OVERLOADED/not_applied');
+  await client.close();
+});
