@@ -1,6 +1,6 @@
 /** Many transactions and updates of one client at once, and functions that never end. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { CallOptions, RingkeepClient, RingkeepError, Transaction } from '../../src/client/index.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { eventually } from '../support/wait.ts';
@@ -40,16 +40,18 @@ async function addOne(tx: Transaction, key: string): Promise<void> {
 
 describe('a burst', () => {
   it('of collection puts is stored whole, without holding up other work, and close waits for it', async () => {
-    const client = cluster.connect();
+    const warn = vi.fn();
+    const client = cluster.connect({ logger: { debug() {}, info() {}, warn } });
     const users = client.collection('users', { indexes: { email: { on: 'email', unique: true } } });
     let stored = 0;
-    const puts = burst(1_500, (at) =>
+    const puts = burst(1_000, (at) =>
       users.put(`u${at}`, { email: `${at}@example.com` }).then(() => stored++),
     );
     await Promise.all([client.transaction((tx) => addOne(tx, 'beside')), client.queue('beside').send(1)]);
-    expect(stored).toBeLessThan(750);
+    expect(stored).toBeLessThan(500);
     await client.close();
-    expect(await puts).toHaveLength(1_500);
+    expect(await puts).toHaveLength(1_000);
+    expect(warn).not.toHaveBeenCalled();
   });
 
   it('on one key may take longer than the request timeout, and runs each function about twice', async () => {
@@ -165,7 +167,7 @@ describe('a burst', () => {
   });
 
   it('for an unavailable partition ends, and does not hold up the other partitions', async () => {
-    const small = await openCluster({ nodes: 2, rf: 1, partitions: 4 });
+    const small = await openCluster({ nodes: 2, replicationFactor: 1, partitions: 4 });
     const client = small.connect({ requestTimeoutMs: 4_000 });
     const healthy = [...'abcdefghijklmnop'].find((key) => small.leaderOf(key) !== small.leaderOf('{down}'))!;
     await client.ready();

@@ -73,8 +73,9 @@ export async function readOrProposeCatalog(
   // The scan need not be a part of the transaction, because a competing first write also writes the catalog.
   const first = await reader.direct.scan(documentRange(), { limit: 1 }).next();
   if (first.done) return { catalog: addIndexes(EMPTY, definitions, 'ready'), isStored: false };
-  // The document may come from a first write that has committed since the catalog was read.
-  stored = await readStored(reader);
+  // The document may come from a first write that has committed since the catalog was read. A transaction would
+  // see its earlier read again. It is going to conflict, but must not warn of missing indexes before that.
+  stored = await readStored(reader.direct);
   return { catalog: stored ?? EMPTY, isStored: stored !== null };
 }
 

@@ -1,4 +1,5 @@
 /** Transactions with a function and without one, across all keyspaces. */
+import type { RingkeepError, Transaction } from '../../../src/client/index.ts';
 import { call } from '../calls.ts';
 import { claimsOf, drawOperations } from '../operations.ts';
 import { type Claims, drawProgram, PROGRAM_REFUSALS } from '../program.ts';
@@ -50,6 +51,26 @@ export function transactions({ history }: World): Feature {
       },
     },
     actions: {
+      // The history does not get its writes, so a read that shows one of them is an anomaly.
+      'transaction that is aborted in its function': {
+        weight: 1,
+        mayFail: PROGRAM_REFUSALS,
+        async run(actor) {
+          const [program, controller] = [drawProgram(actor), new AbortController()];
+          const hangs = actor.chance(0.5);
+          const body = async (tx: Transaction): Promise<void> => {
+            await program(tx);
+            controller.abort();
+            if (hangs) await new Promise(() => {});
+          };
+          await actor.db.transaction(body, { signal: controller.signal }).then(
+            () => Promise.reject(new Error('an aborted transaction has committed')),
+            (error: RingkeepError) => {
+              if (error.code !== 'CANCELLED' || error.outcome !== 'not_applied') throw error;
+            },
+          );
+        },
+      },
       'transaction that throws': {
         weight: 2,
         mayFail: PROGRAM_REFUSALS,
