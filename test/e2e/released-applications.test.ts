@@ -12,7 +12,7 @@ import * as present from '../../src/client/index.ts';
 import { contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
-import { collect, numbers, statsReach } from '../support/consumers.ts';
+import { collect, gate, numbers, statsReach } from '../support/consumers.ts';
 import { freePort, prepareCluster } from '../support/processes.ts';
 import { LAST_RELEASE } from '../support/releases.ts';
 import { httpSchema, missingFrom } from '../support/surface.ts';
@@ -115,6 +115,31 @@ describe.each(BUILDS)('clients of both builds in a %s cluster', (servers) => {
     const third = join(0);
     await writeRound();
     await third.close();
+  });
+
+  it('read all but the busy partition of a closing member of a consumer group', async () => {
+    const { clients } = await start(servers);
+    const db = clients[1]!;
+    const options = { group: 'totals', snapshot: true };
+    const { partition } = await db.put('order:slow', 0);
+    const [started, finished] = [gate(), gate()];
+    const slow = db.consume('order:', options, () => {
+      started.open();
+      return finished.opened;
+    });
+    await started.opened;
+    const closing = slow.close();
+    const seen: number[] = [];
+    const others = clients.map((client) =>
+      client.consume('order:', options, (change) => seen.push(change.partition)),
+    );
+    const receipts = await Promise.all(IDS.map((id) => db.put(`order:${id}`, id)));
+    const idle = receipts.map((receipt) => receipt.partition).filter((each) => each !== partition);
+    await soon(() => expect(seen.toSorted()).toEqual(idle.sort()));
+    finished.open();
+    await closing;
+    await soon(() => expect(seen).toHaveLength(IDS.length));
+    await Promise.all(others.map((consumer) => consumer.close()));
   });
 
   it('share a collection with its indexes', async () => {

@@ -4,10 +4,15 @@
  * INVARIANT: a process has at most one reader per partition. A new one starts when the previous one has ended.
  */
 
+import { RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners, decodeOrBytes, type Key } from '../calls/index.ts';
 import { closedError, type KeyspaceContext, toChange } from '../features/index.ts';
 import {
+  type CloseOptions,
+  type Completion,
+  checkGraceMs,
   type Delivery,
+  GracePeriod,
   pause,
   RETRY_PAUSE_MS,
   reportError,
@@ -48,8 +53,18 @@ export class Consumer {
   readonly #stopController = new AbortController();
   readonly #readings = new Map<number, Reading>();
   readonly #created: Promise<Definition>;
-  /** Resolves before `done` settles, without marking its rejection as handled. */
+  readonly #running = new Set<Completion>();
+  readonly #grace = new GracePeriod(
+    (reason) => {
+      for (const completion of this.#running) completion.interrupt(reason);
+    },
+    () => this.#abandon(),
+  );
+  /** Resolves when `done` settles, without marking its rejection as handled. */
   readonly #ended: Promise<void>;
+  #finish = (): void => {};
+  /** Lets a closing client continue. */
+  #releaseClient = (): void => {};
   /** Handles the dead letters that are retried. */
   #worker: Worker | null = null;
   #failure: { readonly error: unknown } | null = null;
@@ -66,10 +81,13 @@ export class Consumer {
     allowManyListeners(this.#stopController.signal);
     settings.context.closeSignal.addEventListener('abort', this.#onClientClosed);
     this.#created = this.#retry(() => createGroup(settings));
-    this.#ended = this.#run();
+    this.#ended = new Promise((resolve) => {
+      this.#finish = resolve;
+    });
     this.done = this.#ended.then(() => {
       if (this.#failure !== null) throw this.#failure.error;
     });
+    void this.#run();
   }
 
   /**
@@ -84,12 +102,19 @@ export class Consumer {
   }
 
   /**
-   * Starts no further handler, and resolves when the running ones have ended, the offsets are stored, and the other
-   * members can take the partitions. Never rejects. Do not await it inside a handler, which would then wait for itself.
+   * Starts no further handler, and hands the idle partitions to the other members at once. Resolves when the running
+   * handlers have ended and their partitions are handed over too. With `graceMs` in `options`, it aborts the handlers
+   * that still run after that time, gives their changes back without counting the attempt, and does not wait for them.
+   * A later call can shorten the period.
+   *
+   * Rejects only with INVALID_ARGUMENT. Do not await it inside a handler, which would then wait for itself.
    */
-  close(): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
+    const graceMs = checkGraceMs(options);
+    this.#grace.limit(graceMs);
+    void this.#worker?.close({ graceMs });
     this.#stop();
-    return this.done.catch(() => undefined);
+    await this.done.catch(() => undefined);
   }
 
   /** Calls `close`, to support `await using`. */
@@ -103,11 +128,10 @@ export class Consumer {
     this.#assign([], null);
   };
 
-  /** The client waits for the handover of the partitions, unless that would mean waiting for a handler. */
   readonly #onClientClosed = (): void => {
-    const { calls, requestTimeoutMs } = this.#settings.context;
+    this.#releaseClient = this.#settings.context.calls.hold();
     this.#stop();
-    if (this.#slots.isIdle) void this.#ended.then(calls.hold(requestTimeoutMs));
+    this.#grace.end(closedError());
   };
 
   readonly #fail = (error: unknown): void => {
@@ -135,7 +159,21 @@ export class Consumer {
       this.#fail(error);
     }
     await Promise.all([this.#worker?.close(), this.#readersEnded()]);
+    this.#end();
+  }
+
+  #abandon(): void {
+    const text =
+      'the consumer has closed without releasing all its partitions; the other members take them when its lease ends';
+    this.#report(new RingkeepError('UNAVAILABLE', text, 'unknown'));
+    this.#end();
+  }
+
+  #end(): void {
+    this.#grace.dispose();
+    this.#releaseClient();
     this.#settings.context.closeSignal.removeEventListener('abort', this.#onClientClosed);
+    this.#finish();
   }
 
   #readersEnded(): Promise<unknown> {
@@ -154,6 +192,7 @@ export class Consumer {
       settings,
       slots: this.#slots,
       crashSlot: this.#crashSlot,
+      running: this.#running,
       member,
       lostSignal,
       leaveSignal: leaving.signal,
@@ -163,12 +202,22 @@ export class Consumer {
       for await (const assigned of membership.assignments(partitions, signal))
         if (!signal.aborted) this.#assign(assigned, scope);
     } finally {
-      leaving.abort();
       this.#assign([], null);
-      // While the lease lasts, no other process takes a partition whose handler is still running.
-      if (signal.aborted) await this.#readersEnded();
+      if (signal.aborted) await this.#handOver(membership, leaving);
+      leaving.abort();
       await membership.leave();
     }
+  }
+
+  /** Waits for the stopped readers. While the lease lasts, no other process takes the partition of a running handler. */
+  async #handOver(membership: Membership, leaving: AbortController): Promise<void> {
+    const { signal } = leaving;
+    this.#slots.whenIdle(() => leaving.abort());
+    const mark = (): Promise<void> => membership.markClosing(this.#settings.leaseMs, signal);
+    // If this fails, the idle partitions only pass to the others later.
+    if (!signal.aborted && !this.#grace.isOver)
+      await retryTransient(mark, signal, this.#report).catch(() => undefined);
+    await Promise.race([this.#readersEnded(), this.#ended]);
   }
 
   /** Stops the readers of all other partitions, and starts those of `partitions` in `scope`. */
@@ -194,7 +243,10 @@ export class Consumer {
       concurrency: 1,
       claimMs: settings.leaseMs,
       describe: describeRetried,
-      handler: (change) => this.#slots.run(() => settings.handler(change)),
+      sharedSlots: {
+        take: () => this.#slots.take(this.#stopController.signal),
+        free: () => this.#slots.free(),
+      },
       onError: this.#report,
     };
     return new Worker(worker);

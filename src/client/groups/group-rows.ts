@@ -26,8 +26,12 @@ import type { ConsumerSettings } from './options.ts';
 
 const DEFINITION_KEY = '{group}:definition';
 const CREATED_KEY = '{group}:created';
+/** The hash tag of the rows that concern the whole group. Their keys begin with it. */
+export const GROUP_TAG = '{group}';
 /** The keys of the leases of the group's processes begin with this prefix. */
 export const MEMBER_PREFIX = '{group}:member:';
+/** The keys of the leases that mark members as closing begin with this prefix. */
+export const CLOSING_PREFIX = '{group}:closing:';
 /** The number of shards of the queue of dead letters. */
 export const DEAD_LETTER_SHARDS = 1;
 
@@ -54,6 +58,8 @@ export interface Attempts {
   readonly details?: string;
   /** The time of the next attempt, by the clock of the partition's leader. */
   readonly retryAt: number;
+  /** Present only while the last attempt is unfinished: when it began, by the same clock. */
+  readonly startedAt?: number;
 }
 
 /** The progress of a group in one partition. */

@@ -4,28 +4,58 @@
 export class HandlerSlots {
   readonly #count: number;
   #free: number;
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting = new Set<() => void>();
+  readonly #onIdle: (() => void)[] = [];
 
   constructor(count: number) {
     this.#count = count;
     this.#free = count;
   }
 
-  /** True while no job is running. */
+  /** True while no slot is taken. */
   get isIdle(): boolean {
     return this.#free === this.#count;
   }
 
-  /** Runs `job` as soon as a slot is free, and resolves with its result. */
-  async run<R>(job: () => R | Promise<R>): Promise<R> {
-    if (this.#free > 0) this.#free--;
-    else await new Promise<void>((resolve) => void this.#waiting.push(resolve));
+  /** Calls `listener` once, as soon as no slot is taken. */
+  whenIdle(listener: () => void): void {
+    if (this.isIdle) listener();
+    else this.#onIdle.push(listener);
+  }
+
+  /** Takes a slot as soon as one is free. Resolves with false, and takes none, if `signal` is aborted first. */
+  async take(signal: AbortSignal): Promise<boolean> {
+    if (signal.aborted) return false;
+    if (this.#free > 0) {
+      this.#free--;
+      return true;
+    }
+    return new Promise((resolve) => {
+      const wake = (abortEvent?: Event): void => {
+        this.#waiting.delete(wake);
+        signal.removeEventListener('abort', wake);
+        resolve(abortEvent === undefined);
+      };
+      this.#waiting.add(wake);
+      signal.addEventListener('abort', wake);
+    });
+  }
+
+  /** Gives back a slot that `take` has taken. */
+  free(): void {
+    const [next] = this.#waiting;
+    if (next === undefined) this.#free++;
+    else next();
+    if (this.isIdle) for (const listener of this.#onIdle.splice(0)) listener();
+  }
+
+  /** Runs `job` in a slot, and resolves with its result, or with false if `signal` is aborted first. */
+  async run(job: () => Promise<boolean>, signal: AbortSignal): Promise<boolean> {
+    if (!(await this.take(signal))) return false;
     try {
       return await job();
     } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#free++;
-      else next();
+      this.free();
     }
   }
 }

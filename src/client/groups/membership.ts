@@ -5,7 +5,7 @@
  */
 
 import { hostname } from 'node:os';
-import { allowManyListeners } from '../calls/index.ts';
+import { allowManyListeners, decodeOrBytes } from '../calls/index.ts';
 import {
   admitted,
   closedError,
@@ -16,14 +16,32 @@ import {
   Watch,
 } from '../features/index.ts';
 import { newId } from '../messages/index.ts';
-import { MEMBER_PREFIX } from './group-rows.ts';
+import { type Member, shareOf } from './assignment.ts';
+import { CLOSING_PREFIX, GROUP_TAG, MEMBER_PREFIX } from './group-rows.ts';
+
+/** The value of a member's lease. Members of SDK 0.2.0 write `true`, and do not read it. */
+const MEMBER_FORMAT = 2;
+
+async function readMembers(context: KeyspaceContext): Promise<Member[]> {
+  const closing = new Set<string>();
+  const members: Member[] = [];
+  // The marks of closing members sort before the members.
+  for await (const { key, value } of scanStored(context, GROUP_TAG, {})) {
+    if (key.startsWith(CLOSING_PREFIX)) closing.add(key.slice(CLOSING_PREFIX.length));
+    if (!key.startsWith(MEMBER_PREFIX)) continue;
+    const id = key.slice(MEMBER_PREFIX.length);
+    members.push({
+      id,
+      isClosing: closing.has(id),
+      takesOver: decodeOrBytes(value.codec, value.value) !== true,
+    });
+  }
+  return members;
+}
 
 /** Resolves with the ids of a group's living members, the oldest first. An id ends with a host and a process id. */
 export async function listMembers(context: KeyspaceContext): Promise<string[]> {
-  const members: string[] = [];
-  for await (const { key } of scanStored(context, MEMBER_PREFIX, {}))
-    members.push(key.slice(MEMBER_PREFIX.length));
-  return members;
+  return (await readMembers(context)).map(({ id }) => id);
 }
 
 /** One lease of a process in a group. After its loss, the process joins again under another id. */
@@ -31,6 +49,7 @@ export class Membership {
   readonly id: string;
   readonly #context: KeyspaceContext;
   readonly #lease: Lease;
+  #closingLease: Lease | null = null;
   readonly #lostController = new AbortController();
   readonly #onLost = (): void => this.#lostController.abort(this.#lease.signal.reason ?? closedError());
 
@@ -44,7 +63,7 @@ export class Membership {
 
   static async join(context: KeyspaceContext, leaseMs: number): Promise<Membership> {
     const id = `${newId()}/${hostname()}/${process.pid}`;
-    const lease = await takeLease(admitted(context), MEMBER_PREFIX + id, true, { ttlMs: leaseMs });
+    const lease = await takeLease(admitted(context), MEMBER_PREFIX + id, MEMBER_FORMAT, { ttlMs: leaseMs });
     return new Membership(context, id, lease);
   }
 
@@ -55,30 +74,38 @@ export class Membership {
 
   /** Yields this member's share of `partitions`, now and whenever it may have changed, until it is no member. */
   async *assignments(partitions: readonly number[], signal: AbortSignal): AsyncGenerator<number[]> {
-    const watch = new Watch(this.#context, MEMBER_PREFIX, { keysOnly: true, signal });
+    const watch = new Watch(this.#context, GROUP_TAG, { keysOnly: true, signal });
     const close = (): void => watch.close();
     this.lostSignal.addEventListener('abort', close);
     try {
       await watch.ready();
       const changes = watch[Symbol.asyncIterator]();
       while (!this.lostSignal.aborted) {
-        const members = await listMembers(this.#context);
-        const rank = members.indexOf(this.id);
-        if (rank < 0) return;
-        yield partitions.filter((_, index) => index % members.length === rank);
+        const members = await readMembers(this.#context);
+        if (!members.some(({ id }) => id === this.id)) return;
+        yield shareOf(this.id, members, partitions);
         let next = await changes.next();
         while (next.value?.type === 'touch') next = await changes.next();
         if (next.done) return;
       }
+    } catch (error) {
+      // The loss of the lease cancels the watch, whose error would hide that cause.
+      throw this.lostSignal.aborted ? this.lostSignal.reason : error;
     } finally {
       this.lostSignal.removeEventListener('abort', close);
       watch.close();
     }
   }
 
-  /** Ends the lease. Never rejects, because a lease that cannot be released expires. */
+  /** Makes the other members take this one's share. Each partition stays with it until it is released. */
+  async markClosing(leaseMs: number, signal: AbortSignal): Promise<void> {
+    const options = { ttlMs: leaseMs, signal };
+    this.#closingLease = await takeLease(admitted(this.#context), CLOSING_PREFIX + this.id, true, options);
+  }
+
+  /** Ends the leases. Never rejects, because a lease that cannot be released expires. */
   async leave(): Promise<void> {
     this.#context.closeSignal.removeEventListener('abort', this.#onLost);
-    await this.#lease[Symbol.asyncDispose]();
+    await Promise.all([this.#lease, this.#closingLease].map((lease) => lease?.[Symbol.asyncDispose]()));
   }
 }

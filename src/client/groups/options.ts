@@ -20,6 +20,7 @@ import {
   type Completable,
   checkConcurrency,
   checkHandler,
+  checkHandlerTimeout,
   checkRetryPolicy,
   errorLogger,
   type FailureOptions,
@@ -64,6 +65,11 @@ export interface ConsumeOptions<T = unknown> extends FailureOptions<GroupChange<
    */
   readonly leaseMs?: number | undefined;
   /**
+   * The time after which a handler has failed with DEADLINE_EXCEEDED, in ms. Its signal is then aborted, it can no
+   * longer complete the change, and its partition continues without waiting for it. By default, there is no limit.
+   */
+  readonly handlerTimeoutMs?: number | undefined;
+  /**
    * Makes the group continue after a `gap`. It calls this function, and then delivers the partition's current entries,
    * marked `initial: true`. Keys that were deleted during the gap are not reported. Without this option, or if the
    * function throws, the consumer stops instead.
@@ -89,6 +95,7 @@ export interface ConsumerSettings extends RetryPolicy {
   readonly snapshot: boolean;
   readonly concurrency: number;
   readonly leaseMs: number;
+  readonly handlerTimeoutMs: number;
   readonly onGap: ((gap: Gap) => unknown) | null;
   handler(change: GroupChange): unknown;
   onError(error: unknown, change?: GroupChange): void;
@@ -97,7 +104,7 @@ export interface ConsumerSettings extends RetryPolicy {
 const USAGE = 'a prefix, a function and { group }';
 const CONSUME_NAMES: ReadonlySet<string> = new Set([
   ...RETRY_NAMES,
-  ...['group', 'snapshot', 'concurrency', 'leaseMs', 'onGap'],
+  ...['group', 'snapshot', 'concurrency', 'leaseMs', 'handlerTimeoutMs', 'onGap'],
 ]);
 
 /**
@@ -144,6 +151,7 @@ export function checkConsumer<T>(
     snapshot: checkInitialScanOption(options.snapshot),
     concurrency: checkConcurrency(options.concurrency ?? CONSUMER_CONCURRENCY_MAX),
     leaseMs: Math.ceil(leaseMs),
+    handlerTimeoutMs: checkHandlerTimeout(options.handlerTimeoutMs),
     onGap,
     handler,
     onError: options.onError ?? errorLogger(context),

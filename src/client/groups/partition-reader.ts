@@ -5,7 +5,8 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { decodeOrBytes } from '../calls/index.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { decodeOrBytes, encodeKey } from '../calls/index.ts';
 import { type FeedItem, toChange, WatchFeed } from '../features/index.ts';
 import { keysOf, newId, packRow } from '../messages/index.ts';
 import {
@@ -13,12 +14,14 @@ import {
   Completion,
   errorDetails,
   errorText,
+  type Failure,
   OutageBackoff,
+  outagesOf,
   pause,
   RETRY_PAUSE_MS,
   retryTransient,
 } from '../queues/index.ts';
-import { type Attempts, INITIAL_SCAN_POSITION, requireDefinition } from './group-rows.ts';
+import { type Attempts, GROUP_TAG, INITIAL_SCAN_POSITION, requireDefinition } from './group-rows.ts';
 import type { HandlerSlots } from './handler-slots.ts';
 import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
 import { IDLE_OFFSET_MS, Ownership, UNSTORED_CHANGES_MAX } from './ownership.ts';
@@ -31,6 +34,8 @@ export interface ReaderScope {
   readonly slots: HandlerSlots;
   /** Retries the changes that were running during a crash one at a time, so that a further crash costs only its cause an attempt. */
   readonly crashSlot: HandlerSlots;
+  /** The deliveries whose handlers are running. */
+  readonly running: Set<Completion>;
   /** The id of this process in the group. */
   readonly member: string;
   /** Aborted when the membership's lease is lost, or the client closes. */
@@ -146,7 +151,7 @@ export class PartitionReader {
   async #deliver(ownership: Ownership, item: FeedItem): Promise<boolean> {
     const { version } = item.change;
     for (;;) {
-      const before = this.#attemptsOf(version, ownership.offset.attempts);
+      const before = this.#attemptsOf(version, ownership);
       if (before.count >= this.#settings.attemptsMax) {
         await this.#storeDeadLetter(ownership, item, before);
         return true;
@@ -154,63 +159,119 @@ export class PartitionReader {
       if (before.retryAt > 0) await this.#waitUntil(ownership, before.retryAt);
       const { slots, crashSlot } = this.#scope;
       const attempt = (): Promise<boolean> =>
-        slots.run(async () => !this.#signal.aborted && this.#attempt(ownership, item, before));
-      const isHandled = await (before.error === UNFINISHED ? crashSlot.run(attempt) : attempt());
+        slots.run(() => this.#attempt(ownership, item, before), this.#signal);
+      const isHandled = await (before.error === UNFINISHED
+        ? crashSlot.run(attempt, this.#signal)
+        : attempt());
       if (isHandled || this.#signal.aborted) return isHandled;
     }
   }
 
   /** Returns the attempts of the next change, given the stored ones. */
-  #attemptsOf(version: number, stored: Attempts | null): Attempts {
+  #attemptsOf(version: number, { offset, clock }: Ownership): Attempts {
+    const stored = offset.attempts;
     const unstored = this.#unstored;
     this.#unstored = null;
     if (stored?.version !== version) return { version, count: 0, error: '', retryAt: 0 };
     const isSameAttempt = unstored?.attempts.version === version && unstored.storedCount === stored.count;
-    return isSameAttempt ? unstored.attempts : stored;
+    if (isSameAttempt) return unstored.attempts;
+    const { startedAt, ...attempts } = stored;
+    const isCutOff =
+      stored.error === UNFINISHED &&
+      startedAt !== undefined &&
+      this.#hasSeenOutage(clock.latest() - startedAt);
+    return isCutOff ? { ...attempts, count: attempts.count - 1 } : attempts;
   }
 
-  /** Calls the handler once. Resolves with false if it has failed. */
+  /** Returns whether the offset or the leases were unavailable in the last `ms`, which explains an unfinished attempt. */
+  #hasSeenOutage(ms: number): boolean {
+    const { context } = this.#settings;
+    const since = context.clock().now() - ms;
+    const partitions = [this.#partition, partitionOf(encodeKey(GROUP_TAG), context.cluster.partitions)];
+    return partitions.some((partition) => outagesOf(context).hasSeen(since, partition));
+  }
+
+  /** Calls the handler once. Resolves with whether the offset has passed the change. */
   async #attempt(ownership: Ownership, item: FeedItem, before: Attempts): Promise<boolean> {
-    const settings = this.#settings;
     const count = before.count + 1;
-    if (this.#suspects-- > 0 || before.count > 0)
-      await ownership.store({
-        ...ownership.offset,
-        attempts: { ...before, count, error: UNFINISHED, details: '' },
-      });
+    if (this.#suspects-- > 0 || before.count > 0) {
+      const attempts = {
+        ...before,
+        count,
+        error: UNFINISHED,
+        details: '',
+        startedAt: ownership.clock.earliest(),
+      };
+      await ownership.store({ ...ownership.offset, attempts });
+    }
     ownership.throwIfLost();
-    const completion = new Completion(settings.context, (body, options) =>
-      ownership.complete(settings.transactionContext, item.position, body, options),
-    );
-    const change: GroupChange = {
-      ...toChange(item.change, this.#partition, item.initial, decodeOrBytes),
-      late: false,
-      attempt: count,
-      signal: this.#scope.lostSignal,
-      complete: completion.complete,
-    };
-    const failure = await completion.run(() => settings.handler(change));
-    if (failure !== null) this.#scope.report(failure.error, change);
-    if (completion.isCompleted || completion.isInterrupted) return completion.isCompleted;
+    if (this.#signal.aborted) return this.#giveBack(ownership, before);
+    const { completion, failure } = await this.#runHandler(ownership, item, count);
+    if (completion.isCompleted) return true;
+    if (completion.isInterrupted) return this.#giveBack(ownership, before);
     if (failure === null) {
       await ownership.advance(item.position);
       return true;
     }
-    const isOutage = await completion.isOutage(failure);
-    const pauseMs = isOutage ? this.#outageBackoff.nextMs(settings) : backoffMsAfter(settings, count);
-    const retryAt = ownership.clock.latest() + pauseMs;
-    const error = errorText(failure.error);
-    const attempts = {
-      ...before,
-      count: isOutage ? before.count : count,
-      error,
-      details: errorDetails(failure.error),
-      retryAt,
-    };
+    const attempts = this.#attemptsAfter(ownership, before, failure, await completion.isOutage(failure));
+    const isPermanent = failure.retry === 'never';
     this.#unstored = { attempts, storedCount: count };
-    await ownership.store({ ...ownership.offset, attempts });
+    if (isPermanent) await this.#storeDeadLetter(ownership, item, attempts);
+    else await ownership.store({ ...ownership.offset, attempts });
     this.#unstored = null;
+    return isPermanent;
+  }
+
+  /** Takes back the record of an attempt that does not count. The release of the partition stores that. */
+  #giveBack(ownership: Ownership, before: Attempts): false {
+    if (ownership.offset.attempts !== null) ownership.offset = { ...ownership.offset, attempts: before };
     return false;
+  }
+
+  async #runHandler(
+    ownership: Ownership,
+    item: FeedItem,
+    attempt: number,
+  ): Promise<{ completion: Completion; failure: Failure | null }> {
+    const { settings, lostSignal, running, report } = this.#scope;
+    const controller = new AbortController();
+    const completion = new Completion(
+      settings.context,
+      (body, options) => ownership.complete(settings.transactionContext, item.position, body, options),
+      (reason) => controller.abort(reason),
+    );
+    const change: GroupChange = {
+      ...toChange(item.change, this.#partition, item.initial, decodeOrBytes),
+      late: false,
+      attempt,
+      // Node.js creates the signal on first use, and most handlers never use it.
+      get signal() {
+        return controller.signal;
+      },
+      complete: completion.complete,
+    };
+    const onLost = (): void => controller.abort(lostSignal.reason);
+    if (lostSignal.aborted) onLost();
+    lostSignal.addEventListener('abort', onLost);
+    running.add(completion);
+    const failure = await completion.run(() => settings.handler(change), settings.handlerTimeoutMs);
+    running.delete(completion);
+    lostSignal.removeEventListener('abort', onLost);
+    if (failure !== null) report(failure.error, change);
+    return { completion, failure };
+  }
+
+  #attemptsAfter(
+    { clock }: Ownership,
+    before: Attempts,
+    { error, retry }: Failure,
+    isOutage: boolean,
+  ): Attempts {
+    const settings = this.#settings;
+    const count = isOutage ? before.count : before.count + 1;
+    const backoffMs = isOutage ? this.#outageBackoff.nextMs(settings) : backoffMsAfter(settings, count);
+    const retryAt = clock.latest() + (typeof retry === 'number' ? retry : backoffMs);
+    return { ...before, count, error: errorText(error), details: errorDetails(error), retryAt };
   }
 
   async #waitUntil(ownership: Ownership, time: number): Promise<void> {

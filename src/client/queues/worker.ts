@@ -30,6 +30,8 @@ export interface WorkerSettings<Item> extends RetryPolicy {
   readonly concurrency: number;
   readonly claimMs: number;
   readonly handlerTimeoutMs?: number;
+  /** A limit that the worker shares with other handlers. `take` resolves with false if the worker is closing. */
+  readonly sharedSlots?: { take(): Promise<boolean>; free(): void };
   /** Returns the fields of an item besides those of `Completable`. */
   describe(delivery: Delivery): Omit<Item, keyof Completable>;
   handler(item: Item): unknown;
@@ -238,7 +240,9 @@ export class Worker {
     const { claim } = delivery;
     const keeper = this.#keepers.keep(claim);
     if (!hasSlot) await this.#takeSlot();
-    if (this.#grace.isOver) {
+    const isAdmitted = settings.sharedSlots === undefined || (await settings.sharedSlots.take());
+    if (this.#grace.isOver || !isAdmitted) {
+      if (isAdmitted) settings.sharedSlots?.free();
       keeper.stop();
       this.#freeSlot();
       // No handler has seen the message. If this fails, it returns when its claim expires.
@@ -258,6 +262,7 @@ export class Worker {
     this.#running.add(completion);
     const failure = await completion.run(() => settings.handler(item), settings.handlerTimeoutMs);
     this.#running.delete(completion);
+    settings.sharedSlots?.free();
     this.#freeSlot();
     if (failure !== null) this.#report(failure.error, item);
     const isOutage = failure !== null && !completion.isCompleted && (await completion.isOutage(failure));

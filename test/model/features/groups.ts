@@ -1,5 +1,6 @@
 /** Consumer groups whose handlers fail now and then, and whose members join and leave. */
-import type { GroupChange } from '../../../src/client/index.ts';
+import { once } from 'node:events';
+import { type GroupChange, RetryLaterError } from '../../../src/client/index.ts';
 import { Feed } from '../feeds.ts';
 import { SPACES, TAGS } from '../keys.ts';
 import { TIMEOUT_MS } from '../target.ts';
@@ -30,20 +31,42 @@ export function groups({ history }: World): Feature {
             snapshot,
           );
           let completions = 0;
+          /** True once the handlers of the first member wait until they are aborted. */
+          let isHanging = false;
           const handle = async (change: GroupChange): Promise<void> => {
             if (change.attempt === 1 && actor.chance(0.1)) throw new Error('the handler fails once');
+            if (change.attempt === 1 && actor.chance(0.05))
+              throw new RetryLaterError('the handler is busy', { delayMs: 5 });
             if (!completes) return feed.addAtLeastOnce(change);
-            await change.complete((tx) => tx.keyspace(LEDGER).increment(group));
+            await change.complete((tx) => actor.db.keyspace(LEDGER).within(tx).increment(group));
             completions++;
             feed.add(change);
           };
-          const options = { group, snapshot, leaseMs: TIMEOUT_MS, ...RETRIES };
-          const members = [0, 1].map(() => actor.keyspace(space).consume(feed.prefix, options, handle));
+          const options = {
+            group,
+            snapshot,
+            leaseMs: TIMEOUT_MS,
+            handlerTimeoutMs: 2 * TIMEOUT_MS,
+            ...RETRIES,
+          };
+          const members = [
+            actor
+              .keyspace(space)
+              .consume(
+                feed.prefix,
+                (change) => (isHanging ? once(change.signal, 'abort') : handle(change)),
+                options,
+              ),
+            actor.keyspace(space).consume(feed.prefix, options, handle),
+          ];
           const lifetime = async (): Promise<void> => {
             await Promise.all(members.map((member) => member.ready()));
             feed.onReady();
             await feed.catchUp();
-            await members[0]!.close();
+            isHanging = actor.chance(0.5);
+            // Other actors write during this call, so that some handlers are running afterwards.
+            await actor.db.group(group).stats();
+            await members[0]!.close({ graceMs: isHanging ? actor.pick([0, 50]) : undefined });
             await feed.catchUp();
           };
           const closed = lifetime().finally(() => Promise.all(members.map((member) => member.close())));

@@ -1,0 +1,219 @@
+/** How the members of a consumer group close, and how their handlers time out, fail and outlast outages. */
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import {
+  type ConnectOptions,
+  type GroupChange,
+  PermanentError,
+  RetryLaterError,
+  type RingkeepClient,
+} from '../../src/client/index.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { collect, gate, numbers } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
+
+const group = 'g';
+/** The lease outlasts every test, so that only a handover can move a partition. */
+const OPTIONS = { group, snapshot: true, leaseMs: 300_000, backoffMs: 1, onError: () => {} };
+
+let cluster: OperatedCluster;
+const clients: RingkeepClient[] = [];
+beforeAll(async () => {
+  cluster = await sharedCluster({ nodes: 1, partitions: 6 });
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  for (const client of clients.splice(0)) client.destroy();
+  await cluster.clear();
+});
+afterAll(() => cluster.close());
+
+function connect(options?: Partial<ConnectOptions>): RingkeepClient {
+  return clients[clients.push(cluster.connect(options)) - 1]!;
+}
+
+/** Returns a handler that runs `act`, and the changes that it has received. */
+function recorded(act: (change: GroupChange) => unknown = () => {}) {
+  const calls: GroupChange[] = [];
+  return {
+    calls,
+    handler: (change: GroupChange) => calls.push(change) && act(change),
+    reaches: (count: number) => soon(() => expect(calls).toHaveLength(count)),
+  };
+}
+
+const hang = (): Promise<never> => new Promise(() => {});
+const fail = (): Promise<never> => Promise.reject(new Error('failed'));
+const statsMatch = (db: RingkeepClient, stats: object): Promise<void> =>
+  soon(async () => expect(await db.group(group).stats()).toMatchObject(stats));
+
+describe('a closing member', () => {
+  it('hands over all partitions but that of its running handler, also those that wait for a slot', async () => {
+    const db = connect();
+    const { opened, open } = gate();
+    const slow = recorded(({ complete }) => opened.then(() => complete()));
+    const { partition } = await db.put('a:slow', 0);
+    const consumer = db.consume('a:', slow.handler, { ...OPTIONS, concurrency: 1 });
+    await slow.reaches(1);
+    const receipts = await Promise.all(numbers(30).map((number) => db.put(`a:${number}`, number)));
+    const closing = consumer.close();
+    const next = recorded();
+    connect().consume('a:', next.handler, OPTIONS);
+    await next.reaches(receipts.filter((receipt) => receipt.partition !== partition).length);
+    expect(next.calls.map((change) => change.partition)).not.toContain(partition);
+    // Other versions of the SDK read these rows.
+    const [id] = (await db.group(group).stats())!.members;
+    const rows = () => db.keyspace('@group:g').getMany([`{group}:member:${id}`, `{group}:closing:${id}`]);
+    expect(await rows()).toEqual([2, true]);
+    open();
+    await closing;
+    await next.reaches(30);
+    expect(next.calls.map(({ key }) => key)).not.toContain('a:slow');
+    expect(slow.calls.map(({ signal }) => signal.aborted)).toEqual([false]);
+    expect(await rows()).toEqual([undefined, undefined]);
+  });
+
+  it.each(['the grace period', 'the client'])(
+    'aborts its handler and uses no attempt when %s ends',
+    async (end) => {
+      const db = connect();
+      await db.put('{a}', 1);
+      const { calls, handler, reaches } = recorded(({ attempt }) => (attempt === 1 ? fail() : hang()));
+      for (const round of numbers(3)) {
+        const client = connect();
+        const consumer = client.consume('{a}', handler, { ...OPTIONS, attemptsMax: 2 });
+        await reaches(round + 2);
+        void consumer.close({ graceMs: 300_000 });
+        await (end === 'the client' ? client.close() : consumer.close({ graceMs: 10 }));
+        await consumer.done;
+        await expect(calls.at(-1)!.complete()).rejects.toMatchObject({ code: 'CLOSED' });
+      }
+      expect(calls.map(({ attempt, signal }) => `${attempt} ${signal.aborted}`)).toEqual([
+        '1 false',
+        '2 true',
+        '2 true',
+        '2 true',
+      ]);
+      await statsMatch(db, { members: [], dead: 0 });
+    },
+  );
+
+  it('ends while it joins, while it waits for a partition, and from inside its handler', async () => {
+    const db = connect();
+    await db.put('{a}', 1);
+    await db.consume('{a}', hang, OPTIONS).close();
+    const { opened, open } = gate();
+    const { handler, reaches } = recorded(() => opened.then(() => first.close({ graceMs: 0 })));
+    const first = db.consume('{a}', handler, OPTIONS);
+    await reaches(1);
+    void first.close();
+    const second = db.consume('{a}', hang, OPTIONS);
+    await statsMatch(db, { members: [expect.any(String), expect.any(String)] });
+    await second.close();
+    open();
+    await first.done;
+    await statsMatch(db, { members: [] });
+  });
+
+  it('ends after its grace period although the cluster does not answer', async () => {
+    const db = connect({ requestTimeoutMs: 300_000 });
+    await db.put('{a}', 1);
+    const { handler, reaches } = recorded(hang);
+    const onError = vi.fn();
+    const consumer = db.consume('{a}', handler, { ...OPTIONS, onError });
+    await reaches(1);
+    await cluster.nodes[0]!.pause();
+    await consumer.close({ graceMs: 0 });
+    await cluster.nodes[0]!.resume();
+    expect(String(onError.mock.calls)).toContain('without releasing');
+  });
+});
+
+describe('a handler', () => {
+  it('fails after its timeout and frees its slot, also for a retried dead letter', async () => {
+    const db = connect();
+    await db.put('{a}1', 'hang');
+    const { calls, handler, reaches } = recorded(({ value }) => value === 'hang' && hang());
+    db.consume('{a}', handler, { ...OPTIONS, handlerTimeoutMs: 20, attemptsMax: 2, concurrency: 1 });
+    await statsMatch(db, { dead: 1 });
+    const { deadLetters } = db.group(group);
+    expect(await collect(deadLetters.list())).toMatchObject([
+      { attempts: 2, error: expect.stringContaining('handlerTimeoutMs') },
+    ]);
+    await deadLetters.retryAll();
+    await statsMatch(db, { dead: 1, retried: 0 });
+    expect(new Set(calls.splice(0).map(({ signal }) => signal.reason.code))).toEqual(
+      new Set(['DEADLINE_EXCEEDED']),
+    );
+    await db.put('{a}2', 'return');
+    await reaches(1);
+  });
+
+  it('makes a dead letter at once with PermanentError, and gives its retry back when it closes', async () => {
+    const db = connect();
+    await db.put('{a}', 1);
+    const error = new PermanentError('no address', { cause: new Error('the cause') });
+    const { handler, reaches } = recorded(({ late }) => (late ? hang() : Promise.reject(error)));
+    const consumer = db.consume('{a}', handler, { ...OPTIONS, attemptsMax: Infinity });
+    await statsMatch(db, { dead: 1, lag: 0 });
+    const [letter] = await collect(db.group(group).deadLetters.list());
+    expect(letter).toMatchObject({ attempts: 1, error: expect.stringContaining('no address') });
+    expect(JSON.stringify(letter)).toContain('the cause');
+    await db.group(group).deadLetters.retryAll();
+    await reaches(2);
+    await consumer.close({ graceMs: 0 });
+    const next = recorded();
+    db.consume('{a}', next.handler, OPTIONS);
+    await next.reaches(1);
+    expect(next.calls).toMatchObject([{ late: true, attempt: 1 }]);
+  });
+
+  it('sets its pause with RetryLaterError, which is printed without onError', async () => {
+    const print = vi.spyOn(console, 'error').mockImplementation(() => {});
+    const db = connect();
+    await db.put('{a}', 1);
+    const times: number[] = [];
+    const { handler, reaches } = recorded(() => {
+      if (times.push(cluster.now()) === 1) throw new RetryLaterError('busy', { delayMs: 90_000 });
+    });
+    db.consume('{a}', handler, { ...OPTIONS, group: 'printing', onError: undefined });
+    await soon(async () =>
+      expect((await db.group('printing').stats())?.partitions).toMatchObject([{ state: 'retrying' }]),
+    );
+    await cluster.advance(90_000);
+    await reaches(2);
+    expect(times[1]! - times[0]!).toBeGreaterThan(89_000);
+    expect(String(print.mock.calls)).toMatch(/group "printing": attempt 1 of the change of "\{a\}".*busy/);
+  });
+
+  it.each(['fails', 'returns'])('makes no dead letter if its last attempt %s in an outage', async (end) => {
+    const db = connect();
+    await db.put('{a}', 1);
+    const { opened, open } = gate();
+    const { calls, handler, reaches } = recorded(async ({ attempt }) => {
+      await (attempt === 1 ? fail() : opened);
+      if (end === 'fails') await db.put('effect', 1, { timeoutMs: 500 });
+    });
+    const onError = vi.fn();
+    connect({ requestTimeoutMs: 500 }).consume('{a}', handler, {
+      ...OPTIONS,
+      leaseMs: 2_000,
+      attemptsMax: 2,
+      onError,
+    });
+    await reaches(2);
+    await cluster.nodes[0]!.kill();
+    open();
+    onError.mockClear();
+    await soon(() => expect(onError.mock.calls.length).toBeGreaterThan(3));
+    await cluster.nodes[0]!.restart();
+    await statsMatch(db, { lag: 0, dead: 0, partitions: [{ state: 'following' }] });
+    expect(calls[2]).toMatchObject({ attempt: 2 });
+  });
+});
+
+it('refuses bad arguments', async () => {
+  const db = connect();
+  expect(() => db.consume('a', hang, undefined as never)).toThrow('a prefix, a function and { group }');
+  expect(() => db.consume('a', hang, { group, handlerTimeoutMs: NaN })).toThrow('handlerTimeoutMs');
+  await expect(db.consume('a', hang, OPTIONS).close({ grace: 1 } as never)).rejects.toThrow('"grace"');
+});
