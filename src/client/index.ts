@@ -206,7 +206,13 @@ export {
   type GroupPartition,
   type GroupStats,
 } from './groups/index.ts';
-export { type QueueOptions, type SendOptions, type SendReceipt, TransactionQueue } from './messages/index.ts';
+export {
+  type Occurrence,
+  type QueueOptions,
+  type SendOptions,
+  type SendReceipt,
+  TransactionQueue,
+} from './messages/index.ts';
 export {
   type CloseOptions,
   type Completable,
@@ -225,6 +231,13 @@ export {
   type WorkerOptions,
 } from './queues/index.ts';
 export type { Loader, LoadOptions } from './read-through/index.ts';
+export {
+  type CatchUp,
+  type Schedule,
+  type ScheduleListOptions,
+  type ScheduleOptions,
+  Schedules,
+} from './schedules/index.ts';
 export {
   Snapshot,
   SnapshotKeyspace,

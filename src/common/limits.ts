@@ -165,6 +165,14 @@ export const QUEUE_NAME_BYTES_MAX = 56;
 export const QUEUE_SHARDS = 12;
 /** The longest `group` of a message. It is stored in several rows of each message. */
 export const MESSAGE_GROUP_BYTES_MAX = 256;
+/** The most schedules of a queue, because every consumer follows them all. Concurrent creations can exceed it. */
+export const SCHEDULES_MAX = 1_000;
+/** The longest name of a schedule. It is stored in each of its messages. */
+export const SCHEDULE_NAME_BYTES_MAX = 128;
+/** The longest cron expression. It has room for a list of all minutes and all hours. */
+export const CRON_BYTES_MAX = 512;
+/** A schedule's `catchUp` applies once it is this far behind. A failover or a restart of a worker takes less. */
+export const SCHEDULE_MISSED_MS = 60_000;
 /** The default `claimMs`: the time after which the message of a silent worker is delivered again. */
 export const CLAIM_MS = 30_000;
 /** The range of `claimMs`. A shorter claim could not be extended across a failover. */

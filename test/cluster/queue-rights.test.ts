@@ -35,6 +35,29 @@ function fail(): never {
   throw new Error('poison');
 }
 
+it('lets a sender set a schedule, a consumer fire it, and an inspector list it', async () => {
+  const { addUser } = await start();
+  const queueFor = async (right: string) => (await addUser(right, `${right} --queue mail`)).db.queue('mail');
+  const [sender, consumer, inspector] = [
+    await queueFor('send'),
+    await queueFor('consume'),
+    await queueFor('inspect'),
+  ];
+  await sender.schedules.set('tick', 'secret', { cron: '* * * * * *', group: 'g' });
+  const values: unknown[] = [];
+  const worker = consumer.consume(({ value }) => values.push(value));
+  await soon(() => expect(values).toContain('secret'));
+  await worker.close();
+  expect(await collect(inspector.schedules.list())).toMatchObject([{ value: 'secret' }]);
+  const calls = {
+    list: () => collect(sender.schedules.list()),
+    set: () => inspector.schedules.set('tick', 1, { cron: '@daily' }),
+    delete: () => inspector.schedules.delete('tick'),
+  };
+  await expectDenied(calls, '--queue mail');
+  expect(await sender.schedules.delete('tick')).toBe(true);
+});
+
 it('separates the senders, consumers and inspectors of a queue', async () => {
   const { admin, addUser } = await start();
   const sender = await addUser(

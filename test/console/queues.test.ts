@@ -84,6 +84,31 @@ it('leads from the depth of a queue to its dead letters by keyboard, and retries
   await expectText(card(page, 'Queue ..'), /Delayed\s+1/);
 });
 
+it('shows that a queue is paused, and its schedules', async () => {
+  const { db, page } = await start();
+  const queue = db.queue('reports');
+  await queue.schedules.set('daily', 1, {
+    cron: '30 6 * * MON-FRI',
+    timeZone: 'Europe/Berlin',
+    group: 'sales',
+  });
+  await queue.schedules.set(MARKUP, 1, { cron: '@hourly', catchUp: 'latest' });
+  await queue.pause();
+  await button(page, 'Refresh').click();
+  await expectText(card(page, 'Queues'), /reports\s+paused/);
+  await page.getByRole('link', { name: 'reports' }).click();
+  await expectText(card(page, 'Queue reports'), 'The queue is paused');
+  await expectText(card(page, 'Schedules'), /30 6 \* \* MON-FRI\s+Europe\/Berlin\s+Send all\s+Never/);
+  await page.clock.setFixedTime(Date.now() + 2 * 3_600_000);
+  await button(page, 'Refresh').click();
+  await expectText(card(page, 'Schedules'), 'overdue');
+  await expectNoMarkup(page);
+  await expectAccessible(page);
+  await queue.resume();
+  await button(page, 'Refresh').click();
+  await page.getByText('The queue is paused').waitFor({ state: 'detached' });
+});
+
 it("shows a consumer group's lag and partitions, and retries its dead letters", async () => {
   const { db, page } = await start();
   const consumer = db.consume('order:', { group: 'totals', attemptsMax: 1 }, refuse);

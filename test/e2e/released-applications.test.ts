@@ -86,6 +86,29 @@ describe.each(BUILDS)('clients of both builds in a %s cluster', (servers) => {
       expect(await collect(client.queue('jobs').deadLetters.list())).toMatchObject([{ value: { id: 0 } }]);
   });
 
+  it('share the messages of a schedule, which keep their occurrence in the hands of a released worker', async () => {
+    const [old, queue] = (await start(servers)).clients.map((client) => client.queue('jobs')) as [
+      present.Queue,
+      present.Queue,
+    ];
+    const failing = old.consume(() => Promise.reject(new Error('failed')), { ...RETRIES, attemptsMax: 2 });
+    const { nextAt } = await queue.schedules.set('tick', 'job', { cron: '* * * * * *' });
+    const [times, held] = [[] as number[], gate()];
+    const worker = queue.consume(({ occurrence }) => held.opened.then(() => times.push(occurrence!.at)));
+    await soon(async () => expect((await old.stats()).dead).toBeGreaterThan(1));
+    await failing.close();
+    await failing.done;
+    const { lastAt } = await queue.schedules.set('tick', 'job', { cron: '0 0 29 2 *' });
+    expect((await collect(old.deadLetters.list()))[0]).toMatchObject({ value: 'job', attempts: 2 });
+    await old.deadLetters.retryAll();
+    held.open();
+    await statsReach(old);
+    await worker.close();
+    expect(times.toSorted()).toEqual(
+      numbers((lastAt! - nextAt) / 1_000 + 1).map((at) => nextAt + at * 1_000),
+    );
+  });
+
   it('share a consumer group, and hand its partitions to each other', async () => {
     const { clients } = await start(servers);
     const db = clients[1]!;

@@ -83,6 +83,10 @@ async function fillWithExisting(
     await consumer.close();
     return path.replace('{id}', (await list()).json.deadLetters[0].id);
   }
+  if (template.includes('{schedule}')) {
+    await db.queue(name).schedules.set('a', 1, { cron: '@yearly' });
+    return fillWithNames(path);
+  }
   if (!/\{(receipt|id)\}/.test(template)) return fillWithNames(template);
   await db.queue(name).send(1);
   const [{ id, receipt }] = (await http.send('POST', `/v1/queues/${name}/receive`)).json.messages;

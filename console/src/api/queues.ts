@@ -2,7 +2,7 @@
 import { type Bytes, fromBase64, toBase64Url, utf8 } from '../text/bytes.ts';
 import { elementTexts, fieldText } from '../text/json.ts';
 import { type RequestOptions, request, requestJson } from './http.ts';
-import type { DeadLetterFields, GroupFigures, Listed, QueueFigures } from './types.ts';
+import type { DeadLetterFields, GroupFigures, Listed, QueueFigures, ScheduleFields } from './types.ts';
 
 const PAGE_SIZE = 10;
 /** A dialog cannot be closed during a change. Changing all dead letters may take many commits. */
@@ -58,6 +58,17 @@ export async function readFigures<K extends Kind>(
   signal: AbortSignal,
 ): Promise<FiguresByKind[K]> {
   return (await requestAbout(source, '', { signal })).json();
+}
+
+/** Returns a page of a queue's schedules. */
+export async function listSchedules(
+  source: Source,
+  cursor: string,
+  signal: AbortSignal,
+): Promise<Page<ScheduleFields>> {
+  const response = await requestAbout(source, '/schedules', { query: { cursor, limit: PAGE_SIZE }, signal });
+  const page = await response.json();
+  return { rows: page.schedules, cursor: page.cursor };
 }
 
 function parseDeadLetter(json: string): DeadLetter {

@@ -66,7 +66,7 @@ export async function measureClockOffsetMs(node: ClusterProcess): Promise<number
 }
 
 /** Controls the wall clock of one process through libfaketime. */
-class FakeClock {
+export class FakeClock {
   readonly #node: ClusterProcess;
   readonly #path: string;
   #removeWrapper = (): void => {};

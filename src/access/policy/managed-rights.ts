@@ -30,7 +30,7 @@ const INSPECT: readonly Need[] = [
 /** The grants behind each right. docs/reference/rights.md is generated from them and their docstrings. */
 export const NEEDS: Readonly<Record<ManagedKind, Readonly<Record<string, readonly Need[]>>>> = {
   queue: {
-    /** Sending, also in a transaction. */
+    /** Sending, also in a transaction, and setting and deleting schedules. */
     // A sender reads the rows of groups and idempotency keys, and the leader's time. None has a message's value.
     send: [
       ['write', ''],
@@ -38,7 +38,7 @@ export const NEEDS: Readonly<Record<ManagedKind, Readonly<Record<string, readonl
     ],
     /** Running workers, retrying and deleting dead letters, and all that `send` and `inspect` allow. */
     consume: CONSUME,
-    /** `stats`, and listing dead letters. It can read every message. */
+    /** `stats`, and listing schedules and dead letters. It can read every message. */
     inspect: INSPECT,
   },
   group: {

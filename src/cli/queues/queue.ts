@@ -17,6 +17,7 @@ import {
   withCluster,
 } from '../shared/index.ts';
 import { addDeadLetterCommands } from './dead-letters.ts';
+import { addScheduleCommands } from './schedules.ts';
 import {
   addListCommand,
   defineNamed,
@@ -69,7 +70,9 @@ async function send(name: string, text: string, flags: SendFlags): Promise<void>
 
 /** Adds the command `queue`. */
 export function addQueueCommand(program: Command, setStatus: SetStatus): void {
-  const queue = program.command('queue').description('show queues, send messages, and manage dead letters');
+  const queue = program
+    .command('queue')
+    .description('show queues, send messages, and manage schedules and dead letters');
   const examples = ['queue', 'queue dead invoices', 'queue retry invoices --all'];
   queue.addHelpText('after', formatHelp(examples, STATES_HELP));
   addListCommand(queue, 'count the messages of all queues (the default)', LISTING, setStatus);
@@ -99,4 +102,5 @@ export function addQueueCommand(program: Command, setStatus: SetStatus): void {
     .addHelpText('after', formatHelp(sendExamples, sendHelp))
     .action(send);
   addDeadLetterCommands(queue, 'queue', setStatus);
+  addScheduleCommands(queue, setStatus);
 }

@@ -37,6 +37,14 @@ export interface FailedChange {
   readonly transaction: string;
 }
 
+/** One of the times at which a schedule sends a message. */
+export interface Occurrence {
+  /** The name of the schedule. */
+  readonly schedule: string;
+  /** The time that its cron expression has named, in ms since 1970. The message may be sent and handled later. */
+  readonly at: number;
+}
+
 /** The state of a message, which is the value of its due, claim, next or dead row. */
 export interface MessageRow {
   readonly id: string;
@@ -58,6 +66,7 @@ export interface MessageRow {
   readonly change: FailedChange | null;
   /** The stack, fields and causes of a dead letter's error. */
   readonly details?: string | undefined;
+  readonly occurrence?: Occurrence | undefined;
 }
 
 /**
@@ -121,7 +130,7 @@ export type Head = readonly [dueTime: number, claimTime: number];
 
 /** The keys of one shard. Text of users comes after the hash tag, so its braces have no effect. */
 export class ShardKeys {
-  /** The prefix of the pause row and of the claim and due rows, which one watch follows together. */
+  /** The prefix of the pause row, the timers of schedules, and the claim and due rows, which one watch follows together. */
   readonly watched: string;
   /** The key that exists while the queue is paused. It sorts before `schedule`, where version 0.2.0 does not look. */
   readonly paused: string;
@@ -191,18 +200,18 @@ export function keysOf(shard: number): ShardKeys {
   return shardKeys[shard];
 }
 
+/**
+ * Returns the stored form of an occurrence. Version 0.2.0 drops unknown fields when it claims or retries a message, but
+ * keeps `change`. It needs the other three properties to list a dead letter.
+ */
+function asChange(occurrence: Occurrence): object {
+  return { type: 'put', key: Buffer.from(occurrence.schedule), version: 0, occurrence };
+}
+
 /** Returns the stored form of a row: a list that begins with the format's number, and ends early if it can. */
-export function packRow({
-  id,
-  attempts,
-  time,
-  body,
-  group,
-  sequence,
-  error,
-  change,
-  details,
-}: MessageRow): unknown[] {
+export function packRow(row: MessageRow): unknown[] {
+  const { id, attempts, time, body, group, sequence, error, details, occurrence } = row;
+  const change = occurrence ? asChange(occurrence) : row.change;
   const { codec, value } = typeof body === 'number' ? { codec: 0, value: body } : body;
   const fields = withFormat(id, attempts, time, codec, value);
   if (group !== '' || error !== '' || change !== null || details) fields.push(group, sequence, error, change);
@@ -233,7 +242,9 @@ export function unpackRow(key: string, stored: unknown): MessageRow {
     (Number.isSafeInteger(value) || isUint8Array(value));
   if (!isValid) throw foreignRowError(key);
   const body = typeof value === 'number' ? value : { codec, value };
-  return { id, attempts, time, body, group, sequence, error, change, details } as MessageRow;
+  const row = { id, attempts, time, body, group, sequence, error, change, details } as MessageRow;
+  const occurrence = (change as Pick<MessageRow, 'occurrence'> | null)?.occurrence;
+  return occurrence ? { ...row, change: null, occurrence } : row;
 }
 
 /** Returns the fields of a stored list after its format's number. Throws like `unpackRow`. */
@@ -249,6 +260,7 @@ export function withFormat(...fields: unknown[]): unknown[] {
   return [ROW_FORMAT, ...fields];
 }
 
-function foreignRowError(key: string): RingkeepError {
+/** Returns the error for a row that has an unexpected value. */
+export function foreignRowError(key: string): RingkeepError {
   return invalid(`the row ${JSON.stringify(key)} was not written by a queue or a consumer group; delete it`);
 }

@@ -14,7 +14,7 @@ import {
 import type { KeyspaceContext } from '../features/index.ts';
 import { checkDelay, checkDueTime } from './due-time.ts';
 import { noteKeyUse } from './key-reuse.ts';
-import { checkText, shardOf, TIME_DIGITS, timeText } from './layout.ts';
+import { checkText, type Occurrence, shardOf, TIME_DIGITS, timeText } from './layout.ts';
 import type { Body } from './row-editor.ts';
 
 /** Options of a message. */
@@ -51,6 +51,8 @@ export interface Outgoing {
   readonly idempotencyKey: Uint8Array | null;
   /** The shard that the group or the idempotency key determines. Null if any shard will do. */
   readonly shard: number | null;
+  /** Present if a schedule sends the message. */
+  readonly occurrence?: Occurrence;
 }
 
 const SEND_NAMES: ReadonlySet<string> = new Set(['delayMs', 'at', 'group', 'idempotencyKey']);

@@ -99,7 +99,10 @@ function timeAfter({ clocks, shard }: StepScope, delayMs: number): number {
 }
 
 /** Writes the rows of a new message. Returns a promise only if it has to read. */
-function store(scope: StepScope, { id, body, delayMs, at, group }: Outgoing): Promise<void> | undefined {
+function store(
+  scope: StepScope,
+  { id, body, delayMs, at, group, occurrence }: Outgoing,
+): Promise<void> | undefined {
   const isInline = body.value.length <= INLINE_BYTES_MAX;
   if (!isInline) scope.rows.putBody(keysOf(scope.shard).body(id), body);
   const row = {
@@ -111,6 +114,7 @@ function store(scope: StepScope, { id, body, delayMs, at, group }: Outgoing): Pr
     sequence: 0,
     error: '',
     change: null,
+    occurrence,
   };
   return group === '' ? void schedule(scope, row) : joinGroup(scope, row);
 }

@@ -8,6 +8,7 @@ import {
   type Body,
   discardStep,
   type Located,
+  type Occurrence,
   resendStep,
   type Step,
   shardOf,
@@ -26,6 +27,8 @@ export interface DeadLetter<T = unknown> {
   readonly value: T | undefined;
   /** The group of the message, or null. */
   readonly group: string | null;
+  /** Present if a schedule has sent the message. */
+  readonly occurrence?: Occurrence;
   /** For a consumer group, the change that failed. Null for a queue. */
   readonly change: {
     /** The kind of change. */
@@ -123,6 +126,7 @@ export class DeadLetters<T = unknown> {
         error,
         failedAt,
         ...(details && details !== error && { details }),
+        ...(letter.row.occurrence && { occurrence: letter.row.occurrence }),
       };
     }
   }

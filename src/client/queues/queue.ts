@@ -4,6 +4,7 @@ import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common
 import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import {
+  type Occurrence,
   prepareMessage,
   type QueueOptions,
   queueContext,
@@ -12,6 +13,7 @@ import {
   type TransactionQueue,
   timeOfId,
 } from '../messages/index.ts';
+import { Schedules } from '../schedules/index.ts';
 import { checkTransaction, type Transaction } from '../transactions/index.ts';
 import { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks.ts';
 import { Claim, type Delivery } from './claim.ts';
@@ -41,6 +43,8 @@ export interface Message<T = unknown> extends Completable {
   readonly group: string | null;
   /** When `send` was called, in ms since 1970 by the sender's clock. */
   readonly sentAt: number;
+  /** The schedule that has sent the message, and the time for which it did. Absent for other messages. */
+  readonly occurrence?: Occurrence;
 }
 
 /** Options of `queue.consume`. */
@@ -80,6 +84,8 @@ export class Queue<T = unknown> {
   readonly name: string;
   /** The messages whose attempts have all failed. */
   readonly deadLetters: DeadLetters<T>;
+  /** The recurring jobs. */
+  readonly schedules: Schedules<T>;
   readonly #clientContext: KeyspaceContext;
   readonly #context: KeyspaceContext;
 
@@ -89,6 +95,7 @@ export class Queue<T = unknown> {
     this.#clientContext = clientContext;
     this.#context = queueContext(clientContext, name, options);
     this.deadLetters = new DeadLetters<T>(this.#context);
+    this.schedules = new Schedules<T>(this.#context);
   }
 
   /**
@@ -145,6 +152,7 @@ export class Queue<T = unknown> {
         value: decodeOrBytes(body.codec, body.value) as T,
         group: row.group || null,
         sentAt: timeOfId(row.id),
+        ...(row.occurrence && { occurrence: { ...row.occurrence } }),
       }),
       handler,
       onError: options.onError ?? errorLogger(this.#context),

@@ -9,6 +9,7 @@
 import { asBuffer } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount, isListOf } from '../../common/json-shape.ts';
+import { managedIn } from '../../common/managed-keyspaces.ts';
 import type { Change } from '../../wire/protocol/index.ts';
 import { allowManyListeners, decodeOrBytes, type ScanRow } from '../calls/index.ts';
 import {
@@ -29,6 +30,7 @@ import {
   shardClocksOf,
   unpackRow,
 } from '../messages/index.ts';
+import { SCHEDULE_SHARD, Scheduler } from '../schedules/index.ts';
 import { isFatal, pause, RETRY_PAUSE_MS } from './background.ts';
 import { PAGE_ROWS, ShardWindow } from './shard-window.ts';
 
@@ -63,6 +65,8 @@ export class ShardFeed {
   readonly #keys: ShardKeys;
   readonly #signal: AbortSignal;
   readonly #listener: FeedListener;
+  /** Null unless the shard holds the schedules of a queue. The watch then also covers their timers. */
+  readonly #scheduler: Scheduler | null;
   /** The head at which the window began, until a sweep has looked before it. */
   #unswept: Head | null = null;
   /** True if a sweep has found a row, so that the next window must ignore the head. */
@@ -76,6 +80,10 @@ export class ShardFeed {
     this.#keys = keysOf(shard);
     this.#signal = signal;
     this.#listener = listener;
+    const hasSchedules = shard === SCHEDULE_SHARD && managedIn(context.name)?.kind === 'queue';
+    this.#scheduler = hasSchedules
+      ? new Scheduler(context, signal, (error) => listener.onError(error))
+      : null;
     signal.addEventListener('abort', () => this.#controller.abort());
   }
 
@@ -124,6 +132,7 @@ export class ShardFeed {
     let end = window.end;
     let watch = this.#watch(position, end);
     while (!this.#controller.signal.aborted) {
+      this.#scheduler?.setEnabled(!window.isPaused);
       this.#listener.onChange();
       if (window.needsPage) {
         await this.#extend(window);
@@ -156,6 +165,7 @@ export class ShardFeed {
     for (const change of changes) if (!change.touched) latest.set(textOf(change.key), change);
     latest.forEach((change, key) => {
       if (key === this.#keys.paused) window.isPaused = !change.deleted;
+      else if (this.#scheduler?.isTimer(key)) this.#scheduler.update(key, change.deleted ? null : change);
       else if (change.deleted) window.delete(key);
       else putRow(window, key, change);
     });
@@ -173,12 +183,14 @@ export class ShardFeed {
     const value = stored.found && !this.#ignoresHead ? decodeOrBytes(stored.codec, stored.value) : null;
     const head = isListOf(value, isCount) && value.length === 2 ? (value as unknown as Head) : BEGINNING;
     const window = new ShardWindow(this.shard, keys.due(head[0]));
-    const [paused, claims] = await Promise.all([
+    const [paused, claims, timers] = await Promise.all([
       getStored(context, keys.paused, { signal: this.#controller.signal }),
       this.#scan(rangeOf(keys.claims, { gte: keys.claim(head[1]) }), Number.POSITIVE_INFINITY),
+      this.#scheduler ? this.#scan(rangeOf(this.#scheduler.prefix, {}), Number.POSITIVE_INFINITY) : [],
       this.#extend(window),
     ]);
     window.isPaused = paused.found;
+    this.#scheduler?.reset(timers);
     for (const claim of claims) putRow(window, textOf(claim.key), claim);
     this.window = window;
     this.hasHead = head !== BEGINNING;

@@ -1,7 +1,12 @@
 /** Generates the OpenAPI 3.1 document from the descriptions with which requests are validated. */
 import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../common/errors.ts';
-import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
+import {
+  KEY_BYTES_MAX,
+  KEYSPACE_BYTES_MAX,
+  QUEUE_NAME_BYTES_MAX,
+  SCHEDULE_NAME_BYTES_MAX,
+} from '../../common/limits.ts';
 import { VERSION } from '../../common/version.ts';
 import { type Fields, PROBLEM_SCHEMA, type Schema, text } from '../schemas/index.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
@@ -43,6 +48,7 @@ const PATH_PARAMETERS: Fields = {
   key: text(`The key, of 1 to ${KEY_BYTES_MAX} bytes.`, { minLength: 1 }),
   queue: text(`The queue's name, of 1 to ${QUEUE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),
   group: text(`The consumer group's name, of 1 to ${QUEUE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),
+  schedule: text(`The schedule's name, of 1 to ${SCHEDULE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),
   receipt: text('The `receipt` with which the message was received.', { minLength: 1 }),
   id: text('The `id` of the dead letter.', { minLength: 1 }),
 };

@@ -1,19 +1,12 @@
 /** Lists, retries and deletes dead letters. Queues and consumer groups have the same operations. */
 
 import type { DeadLetters } from '../../client/index.ts';
-import { GATEWAY_PAGE_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
-import {
-  type Call,
-  defineOperation,
-  JSON_TYPE,
-  type Operation,
-  Problem,
-  problemOf,
-  schema,
-} from '../http/index.ts';
+import { GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
+import { type Call, defineOperation, type Operation, Problem, problemOf, schema } from '../http/index.ts';
 import { DEAD_LETTER, type DeadLetterFields } from '../schemas/index.ts';
 import { formatWithValue, keyField } from './entries.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
+import { type PageQuery, sendPage } from './value-pages.ts';
 
 const { integer, list, object, orNull, text } = schema;
 
@@ -37,36 +30,19 @@ interface Source {
   find(call: Call): { readonly deadLetters: DeadLetters };
 }
 
-interface PageQuery {
-  readonly limit: number;
-  readonly cursor?: string;
-}
-
-async function listPage(call: Call<PageQuery>, deadLetters: DeadLetters): Promise<unknown> {
-  const { limit, cursor } = call.query;
-  const letters: string[] = [];
-  let [bytes, last, next] = [0, '', null as string | null];
-  // One more letter shows whether there is a next page.
-  for await (const { value, change, ...rest } of deadLetters.listStored({
-    after: cursor || undefined,
-    limit: limit + 1,
-  })) {
-    if (letters.length === limit || bytes >= GATEWAY_PAGE_BYTES_MAX || call.request.raw.socket.destroyed) {
-      next = last;
-      break;
-    }
-    const fields: DeadLetterFields = {
-      ...rest,
-      change: change && { type: change.type, ...keyField(change.keyBytes), version: change.version },
-    };
-    letters.push(formatWithValue(fields, value));
-    bytes += letters.at(-1)!.length;
-    call.reserve(bytes);
-    last = rest.id;
-  }
-  return call.reply
-    .type(JSON_TYPE)
-    .send(`{"deadLetters":[${letters.join(',')}],"cursor":${JSON.stringify(next)}}`);
+function listPage(call: Call<PageQuery>, deadLetters: DeadLetters): Promise<unknown> {
+  return sendPage(call, {
+    field: 'deadLetters',
+    read: (options) => deadLetters.listStored(options),
+    format({ value, change, ...rest }) {
+      const fields: DeadLetterFields = {
+        ...rest,
+        change: change && { type: change.type, ...keyField(change.keyBytes), version: change.version },
+      };
+      return formatWithValue(fields, value);
+    },
+    cursorOf: ({ id }) => id,
+  });
 }
 
 /** Rethrows the error of an operation on all dead letters, which takes several commits and may have made some. */

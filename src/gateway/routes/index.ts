@@ -12,6 +12,7 @@ import { MESSAGE_OPERATIONS } from './messages.ts';
 import { PLAYGROUND_OPERATIONS } from './playground.ts';
 import { QUEUE_OPERATIONS } from './queues.ts';
 import { RANGE_OPERATIONS } from './ranges.ts';
+import { SCHEDULE_OPERATIONS } from './schedules.ts';
 import { TRANSACTION_OPERATION } from './transaction.ts';
 import { WATCH_OPERATION } from './watch.ts';
 
@@ -24,6 +25,7 @@ export const OPERATIONS: readonly Operation[] = [
   WATCH_OPERATION,
   ...MESSAGE_OPERATIONS,
   ...QUEUE_OPERATIONS,
+  ...SCHEDULE_OPERATIONS,
   ...DEAD_LETTER_OPERATIONS,
   ...LOGIN_OPERATIONS,
   ...CLUSTER_OPERATIONS,

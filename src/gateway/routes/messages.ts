@@ -23,7 +23,7 @@ import {
   TTL_MS_MAX,
 } from '../../common/limits.ts';
 import { type Call, defineOperation, JSON_TYPE, type Operation, Problem, schema } from '../http/index.ts';
-import { type JsonCodec, VALUE_FIELDS } from '../schemas/index.ts';
+import { type JsonCodec, OCCURRENCE_FIELD, VALUE_FIELDS } from '../schemas/index.ts';
 import { idempotencyKeyOf } from './call-options.ts';
 import { formatWithValue } from './entries.ts';
 import { NAME_QUERY, queueIn } from './queue-names.ts';
@@ -73,7 +73,7 @@ const MESSAGE = object(
     group: orNull(text("The message's group.")),
     sentAt: integer("When the message was sent, in ms since 1970 by the sender's clock."),
   },
-  VALUE_FIELDS,
+  { ...OCCURRENCE_FIELD, ...VALUE_FIELDS },
 );
 
 interface ReceiveBody {
@@ -96,7 +96,7 @@ async function formatWithinBudget(call: Call, deliveries: readonly Delivery[]): 
     for (const { claim, body } of deliveries) {
       const { id, attempts: attempt, group } = claim.row;
       const fields = { id, receipt: claim.receipt, attempt, group: group || null, sentAt: timeOfId(id) };
-      const message = formatWithValue(fields, body);
+      const message = formatWithValue({ ...fields, occurrence: claim.row.occurrence }, body);
       bytes += message.length;
       call.reserve(bytes);
       messages.push(message);

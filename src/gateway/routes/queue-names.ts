@@ -11,7 +11,11 @@ export const NAME_QUERY = {
   ),
 };
 
-function nameIn(call: Call, kind: 'queue' | 'group'): string {
+/**
+ * Returns a name in the path.
+ * @throws Problem
+ */
+export function nameIn(call: Call, kind: 'queue' | 'group' | 'schedule'): string {
   const { encoding } = call.query as { readonly encoding?: string };
   const label = `the name of the ${kind}`;
   const name = textOf(bytesOfUrlText(call.pathText(kind), encoding, label));

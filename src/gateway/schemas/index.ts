@@ -8,5 +8,6 @@ export * from './load.ts';
 export * from './playground.ts';
 export * from './problem.ts';
 export * from './queues.ts';
+export * from './schedules.ts';
 export * from './schema.ts';
 export * as schema from './schema.ts';

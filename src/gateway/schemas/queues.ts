@@ -3,6 +3,7 @@ import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
 import { PARTITION } from './cluster.ts';
 import { KEY_FIELDS, VALUE_FIELDS } from './fields.ts';
 import { PROBLEM_SCHEMA } from './problem.ts';
+import { OCCURRENCE_FIELD } from './schedules.ts';
 import {
   choice,
   flag,
@@ -78,6 +79,7 @@ export const DEAD_LETTER = object(
   },
   {
     details: text('The error with its stack, fields and causes, if a worker of the SDK has recorded them.'),
+    ...OCCURRENCE_FIELD,
     ...VALUE_FIELDS,
   },
 );

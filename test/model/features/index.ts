@@ -14,6 +14,7 @@ import { profiles } from './profiles.ts';
 import { queues } from './queues.ts';
 import { reads } from './reads.ts';
 import { salts } from './salts.ts';
+import { schedules } from './schedules.ts';
 import { storage } from './storage.ts';
 import { transactions } from './transactions.ts';
 import { views } from './views.ts';
@@ -25,6 +26,7 @@ import { writes } from './writes.ts';
  * They start in the reverse order, so that `archive` sees all writes, and `bytePath` starts before any transaction.
  */
 export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
+  schedules,
   queues,
   writes,
   transactions,

@@ -38,7 +38,8 @@ function previewOf({ value }: DeadLetter): string {
   return typeof value === 'string' ? value.slice(0, PREVIEW_LENGTH) : formatBytes(value.length);
 }
 
-function originOf({ change, group, id }: DeadLetter): string {
+function originOf({ change, group, id, occurrence }: DeadLetter): string {
+  if (occurrence) return `schedule ${spell(occurrence.schedule)}, ${formatDateTime(occurrence.at)}`;
   if (change !== null) return `${change.type} of ${formatKey(keyOf(change))}`;
   return group === null ? id : `${id}, group ${spell(group)}`;
 }

@@ -8,6 +8,7 @@ import { type Column, Table } from '../../ui/table.tsx';
 import { DeadLetters, type DeadLettersProps } from './dead-letters.tsx';
 import { lagOf, rangeOf, spell } from './labels.ts';
 import { noteOf, useGentlePoll } from './loading.tsx';
+import { Schedules } from './schedules.tsx';
 
 const STATE_TONES: Readonly<Record<GroupPartitionFigures['state'], Tone>> = {
   following: 'good',
@@ -41,14 +42,22 @@ const PARTITION_COLUMNS: readonly Column<GroupPartitionFigures>[] = [
   { title: 'Past gaps', kind: 'number', cell: ({ gaps }) => formatNumber(gaps) },
 ];
 
-function QueueStats({ stats: { ready, delayed, active, dead } }: { stats: QueueFigures }) {
+function QueueStats({ stats: { ready, delayed, active, dead, paused } }: { stats: QueueFigures }) {
   return (
-    <dl class="stats">
-      <Stat label="Ready" value={formatNumber(ready)} note="waiting for a worker" />
-      <Stat label="Delayed" value={formatNumber(delayed)} note="waiting for a delay or a retry" />
-      <Stat label="Active" value={formatNumber(active)} note="claimed by a worker" />
-      <Stat label="Dead letters" value={formatNumber(dead)} note="failed in every attempt" />
-    </dl>
+    <>
+      {paused && (
+        <Notice tone="warning">
+          The queue is paused. It accepts messages, but its workers and schedules wait for{' '}
+          <code>ringkeep queue resume</code>.
+        </Notice>
+      )}
+      <dl class="stats">
+        <Stat label="Ready" value={formatNumber(ready)} note="waiting for a worker" />
+        <Stat label="Delayed" value={formatNumber(delayed)} note="waiting for a delay or a retry" />
+        <Stat label="Active" value={formatNumber(active)} note="claimed by a worker" />
+        <Stat label="Dead letters" value={formatNumber(dead)} note="failed in every attempt" />
+      </dl>
+    </>
   );
 }
 
@@ -92,6 +101,7 @@ export function Details(props: Omit<DeadLettersProps, 'count'>) {
           <QueueStats stats={data} />
         )}
       </Card>
+      {source.kind === 'queue' && <Schedules source={source} round={round} />}
       <DeadLetters {...props} count={data?.dead ?? null} />
       {group && (
         <Card title="Partitions" note="One member handles the changes of each partition, in order">

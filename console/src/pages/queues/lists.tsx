@@ -18,6 +18,8 @@ interface Look<Figures> {
   readonly advice: ComponentChildren;
   /** The line below an entry's name. */
   readonly describe?: (stats: Figures) => string;
+  /** What stands beside an entry's name. */
+  readonly badge?: (stats: Figures) => ComponentChildren;
   /** The cells after the name, by the title of their column. */
   readonly cells: Readonly<Record<string, (stats: Figures) => ComponentChildren>>;
 }
@@ -41,6 +43,7 @@ const QUEUES: Look<QueueFigures> = {
       A queue appears here with its first message, as from <code>db.queue(name).send(value)</code>.
     </>
   ),
+  badge: ({ paused }) => paused && <Badge tone="warning">paused</Badge>,
   cells: {
     Ready: ({ ready }) => formatNumber(ready),
     Delayed: ({ delayed }) => formatNumber(delayed),
@@ -66,12 +69,16 @@ const GROUPS: Look<GroupFigures> = {
 };
 const LOOKS: { readonly [K in Kind]: Look<FiguresByKind[K]> } = { queue: QUEUES, group: GROUPS };
 
-function columnsOf<Figures>(kind: Kind, { describe, cells }: Look<Figures>): Column<Listed<Figures>>[] {
+function columnsOf<Figures>(
+  kind: Kind,
+  { describe, badge, cells }: Look<Figures>,
+): Column<Listed<Figures>>[] {
   const nameCell = ({ name, stats, problem }: Listed<Figures>) => (
     <>
       <a class="source-name" href={linkTo('queues', { [kind]: name })}>
         <code>{spell(name)}</code>
-      </a>
+      </a>{' '}
+      {stats && badge?.(stats)}
       {problem && <small class="bad-text error-text">{asSentence(problem.detail)}</small>}
       {stats && describe && <small class="error-text">{describe(stats)}</small>}
     </>

@@ -1,0 +1,202 @@
+/**
+ * Sets, lists and deletes the schedules of a queue.
+ * INVARIANT: setting a schedule never moves its `nextAt` back to an occurrence that has been sent, nor past one that
+ * is due and that its `catchUp` would send.
+ */
+
+import { CRON_BYTES_MAX, SCHEDULE_NAME_BYTES_MAX, SCHEDULES_MAX } from '../../common/limits.ts';
+import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
+import { countRows, getStored, type KeyspaceContext, scanStored } from '../features/index.ts';
+import { type Body, checkText, prepareMessage, RowEditor } from '../messages/index.ts';
+import { type Attempt, runToCommit } from '../transactions/index.ts';
+import { readClusterTime } from './cluster-time.ts';
+import { parseCron } from './cron.ts';
+import { type LoadedSchedule, sendDue } from './firing.ts';
+import { CATCH_UP_POLICIES, type CatchUp } from './occurrences.ts';
+import {
+  deleteRows,
+  readState,
+  type ScheduleState,
+  stateKey,
+  unpackState,
+  valueKey,
+  writeState,
+} from './rows.ts';
+
+/** Options of `schedules.set`. */
+export interface ScheduleOptions {
+  /** When to send: minute, hour, day, month and weekday, as in `30 6 * * MON-FRI`. Seconds may precede them. */
+  readonly cron: string;
+  /** The IANA time zone of `cron`, such as `Europe/Berlin`. Defaults to `UTC`. */
+  readonly timeZone?: string | undefined;
+  /**
+   * What is sent if occurrences have been missed by more than a minute, because no worker ran, the queue was paused
+   * or the cluster was down: `all` of them (the default), only the `latest`, or `none`.
+   */
+  readonly catchUp?: CatchUp | undefined;
+  /** The group of the messages. With one, a job starts only when the one before it has ended. */
+  readonly group?: string | undefined;
+}
+
+/** A recurring job. */
+export interface Schedule<T = unknown> {
+  /** The name of the schedule, which is unique in its queue. */
+  readonly name: string;
+  /** The cron expression. */
+  readonly cron: string;
+  /** The time zone of the expression. */
+  readonly timeZone: string;
+  /** Which missed occurrences are sent. */
+  readonly catchUp: CatchUp;
+  /** The group of the messages, or null. */
+  readonly group: string | null;
+  /** The first occurrence that has not been sent, in ms since 1970. It lies in the past while no worker runs. */
+  readonly nextAt: number;
+  /** The last occurrence that has been sent, in ms since 1970, or null. */
+  readonly lastAt: number | null;
+  /** The value of each message. */
+  readonly value: T;
+}
+
+/** Options of `schedules.list`. */
+export interface ScheduleListOptions {
+  /** Lists only the schedules whose names follow this one. */
+  readonly after?: string | undefined;
+  /** The most schedules to list. */
+  readonly limit?: number | undefined;
+}
+
+const SET_NAMES: ReadonlySet<string> = new Set(['cron', 'timeZone', 'catchUp', 'group']);
+const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit']);
+
+function checkName(name: string): string {
+  checkText('the name of a schedule', name, SCHEDULE_NAME_BYTES_MAX);
+  return name;
+}
+
+function checkDefinition(options: ScheduleOptions): Omit<ScheduleState, 'nextAt' | 'lastAt'> {
+  if (typeof options === 'object') checkOptionNames('schedules.set', options, SET_NAMES);
+  if (options?.cron === undefined)
+    throw invalid("schedules.set takes a name, a value, and options such as { cron: '0 6 * * *' }");
+  const { cron, timeZone = 'UTC', catchUp = 'all', group = null } = options;
+  checkText('cron', cron, CRON_BYTES_MAX);
+  checkText('timeZone', timeZone, CRON_BYTES_MAX);
+  if (!CATCH_UP_POLICIES.includes(catchUp)) throw invalid("catchUp must be 'all', 'latest' or 'none'");
+  return { cron, timeZone, catchUp, group };
+}
+
+/**
+ * The recurring jobs of a queue (docs/develop/schedules.md). Each sends one message for each occurrence of its cron
+ * expression, as long as any process consumes the queue.
+ *
+ * @example
+ * const reports = db.queue('reports');
+ * await reports.schedules.set('daily', { kind: 'sales' }, { cron: '0 6 * * *', timeZone: 'Europe/Berlin' });
+ */
+export class Schedules<T = unknown> {
+  readonly #context: KeyspaceContext;
+
+  /** @internal Use `queue.schedules`. */
+  constructor(context: KeyspaceContext) {
+    this.#context = context;
+  }
+
+  /**
+   * Creates or changes the schedule with this `name`, which sends `value`. Any number of processes may call it at each
+   * start, or again after an error: that neither skips nor repeats an occurrence. A new `cron` or `timeZone` applies
+   * from now on.
+   *
+   * Rejects with INVALID_ARGUMENT for a bad expression, time zone or option, and with the errors of a transaction.
+   *
+   * @example
+   * const { nextAt } = await db.queue('chores').schedules.set('sweep', null, { cron: '@hourly', catchUp: 'latest' });
+   */
+  set(name: string, value: T, options: ScheduleOptions): Promise<Schedule<T>> {
+    const context = this.#context;
+    return context.calls.run(async () => {
+      checkName(name);
+      const definition = checkDefinition(options);
+      const { body } = prepareMessage(context, value, { group: options.group });
+      const next = await parseCron(definition.cron, definition.timeZone);
+      for (;;) {
+        const now = await readClusterTime(context);
+        const wanted = { name, body, state: { ...definition, nextAt: next(now), lastAt: null } };
+        const state = await runToCommit(context, (attempt) => this.#store(attempt, wanted, now), {});
+        if (state !== null) return { name, ...state, value };
+      }
+    });
+  }
+
+  /** Stores a schedule. Resolves with null if its former timing has more due occurrences, which must be sent first. */
+  async #store(attempt: Attempt, wanted: LoadedSchedule, now: number): Promise<ScheduleState | null> {
+    const { name, body } = wanted;
+    const { cron, timeZone, catchUp, group } = wanted.state;
+    const rows = new RowEditor(attempt, this.#context.name);
+    const write = (state: ScheduleState): ScheduleState => {
+      writeState(rows, name, state);
+      return state;
+    };
+    const stored = await readState(rows, name);
+    rows.putBody(valueKey(name), body);
+    if (stored === null) {
+      await this.#checkRoom();
+      return write(wanted.state);
+    }
+    let state = { ...stored, catchUp, group };
+    // Processes that start together do not conflict, because they leave an equal state unwritten.
+    if (stored.cron === cron && stored.timeZone === timeZone)
+      return stored.catchUp === catchUp && stored.group === group ? stored : write(state);
+    if (state.nextAt <= now) state = write(await sendDue(this.#context, rows, { name, state, body }, now));
+    if (state.nextAt <= now) return null;
+    const next = await parseCron(cron, timeZone);
+    return write({ ...state, cron, timeZone, nextAt: next(Math.max(now, state.lastAt ?? 0)) });
+  }
+
+  /** Counts outside the transaction, so that the creations of different schedules do not conflict. */
+  async #checkRoom(): Promise<void> {
+    if ((await countRows(this.#context, stateKey(), {})) >= SCHEDULES_MAX)
+      throw invalid(`a queue can have ${SCHEDULES_MAX} schedules; let one job send the messages of many`);
+  }
+
+  /** Deletes a schedule. The messages that it has sent stay. Resolves with false if there is none with this `name`. */
+  delete(name: string): Promise<boolean> {
+    const context = this.#context;
+    return context.calls.run(() => {
+      checkName(name);
+      const remove = async (attempt: Attempt): Promise<boolean> => {
+        const rows = new RowEditor(attempt, context.name);
+        const exists = (await rows.get(stateKey(name))) !== undefined;
+        deleteRows(rows, name);
+        return exists;
+      };
+      return runToCommit(context, remove, {});
+    });
+  }
+
+  /** Yields the schedules in the order of their names. */
+  async *list(options: ScheduleListOptions = {}): AsyncGenerator<Schedule<T>, void, undefined> {
+    for await (const { value, ...fields } of this.listStored(options))
+      yield { ...fields, value: decodeOrBytes(value.codec, value.value) as T };
+  }
+
+  /** @internal Yields the schedules with their values as they are stored, for the command line and the gateway. */
+  listStored(options: ScheduleListOptions = {}): AsyncGenerator<Schedule<Body>, void, undefined> {
+    return this.#context.calls.iterate(this.#read(options));
+  }
+
+  async *#read(options: ScheduleListOptions): AsyncGenerator<Schedule<Body>, void, undefined> {
+    checkOptionNames('list', options, LIST_NAMES);
+    const { after, limit } = options;
+    const bounds = {
+      ...(after !== undefined && { gt: stateKey(checkName(after)) }),
+      ...(limit !== undefined && { limit }),
+    };
+    for await (const { key, value: row } of scanStored(this.#context, stateKey(), bounds)) {
+      const name = key.slice(stateKey().length);
+      const state = unpackState(key, decodeOrBytes(row.codec, row.value));
+      const { found, codec, value } = await getStored(this.#context, valueKey(name), {});
+      // The schedule may have been deleted since the scan.
+      if (found) yield { name, ...state, value: { codec, value } };
+    }
+  }
+}
