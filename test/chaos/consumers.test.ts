@@ -46,6 +46,7 @@ const REQUIRED_EVENTS = [
     ['redelivered', 'FENCED', 'unknown', 'threw', 'killed its worker'].map((event) => `${kind} ${event}`),
   ),
   ...['send unknown', 'send repeated', 'duplicate refused'],
+  ...['message timed out', 'message outlasted its grace period', 'message closed its client'],
 ];
 
 interface Round {
@@ -151,7 +152,12 @@ async function checkDeadLetters(db: RingkeepClient, rounds: readonly Round[]): P
   expect
     .soft(sorted(changes.map(({ change, value }) => [change!.key, value])), 'dead changes')
     .toEqual(sorted(poisoned.map(({ lane, poison }) => [`source:{${lane}}:poison`, { poison }])));
-  const letters = [...messages, ...changes];
+  const permanent = messages.filter(({ error }) => error === 'PermanentError: poison');
+  expect
+    .soft(sorted(permanent.map(({ value }) => value)), 'permanent failures')
+    .toEqual(sorted(poisoned.filter(({ lane, poison }) => poison === 'throws' && lane % 3 === 0)));
+  expect.soft(permanent.filter(({ attempts }) => attempts === SETTINGS.attemptsMax)).toEqual([]);
+  const letters = [...messages, ...changes].filter((letter) => !permanent.includes(letter));
   expect.soft(letters.filter(({ attempts }) => attempts !== SETTINGS.attemptsMax)).toEqual([]);
   expect.soft(letters.filter(({ error }) => !/^Error: poison$|may have crashed$/.test(error))).toEqual([]);
   const rows = db.keyspace(`@queue:${SETTINGS.queue}`);
@@ -161,7 +167,7 @@ async function checkDeadLetters(db: RingkeepClient, rounds: readonly Round[]): P
   expect
     .soft(left, 'rows that are left')
     .toEqual([poisoned.filter(({ padding }) => padding).length, 0, 0, 0]);
-  return letters.length;
+  return letters.length + permanent.length;
 }
 
 /** Returns the number of index entries. */

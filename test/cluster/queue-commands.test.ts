@@ -85,7 +85,9 @@ describe('queue', () => {
     const value = '{"id":12345678901234567890,"price":1.10}';
     await run('queue', 'send', 'mail', value, '--group', 'ada');
     const [id] = await failAll('mail', 1);
-    expect((await run('queue', 'dead', 'mail')).stdout.split('\n')).toEqual([
+    const [summary, details] = (await run('queue', 'dead', 'mail')).stdout.split('  details:\n');
+    expect(details).toMatch(/^ {4}Error: no paper\n( +at .*\n)+$/);
+    expect(summary!.split('\n')).toEqual([
       expect.stringMatching(`^${id}  failed at \\S+Z after 1 attempt$`),
       '  group:  ada',
       '  error:  Error: no paper',

@@ -366,7 +366,8 @@ export class RingkeepClient extends DefaultKeyspace {
 
   /**
    * Closes the client gracefully: refuses new calls with CLOSED, waits for the pending ones to finish, and then
-   * closes all connections. It ends watches, workers, consumers and waits for a lock, and does not wait for handlers.
+   * closes all connections. It ends watches, workers, consumers and waits for a lock, and does not wait for handlers:
+   * it aborts them, and gives their messages back without counting the attempt.
    * It waits for the function of a transaction or an update only until that call's timeout. Inside such a function,
    * which would wait for itself, it resolves at once, and the client closes afterwards. Never rejects.
    */

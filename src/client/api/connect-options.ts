@@ -93,7 +93,7 @@ export interface ConnectOptions extends AccessOptions {
    * `operationsMax` is set.
    */
   readonly operationBytesMax?: number | undefined;
-  /** A logger for connection events and warnings. A pino logger is compatible. */
+  /** A logger for connection events, warnings and the errors of workers. A pino logger is compatible. */
   readonly logger?: ClientLogger | undefined;
   /** A callback that receives every operation and its result. Intended for tests. */
   readonly recorder?: ((event: HistoryEvent) => void) | undefined;

@@ -23,8 +23,8 @@ import {
 
 /** The id, partition count and value size limit of one cluster. Only the method `observe` modifies them. */
 export class ClusterInfo {
-  /** Observes failed requests, also those that are retried, with the time since they were sent. Workers learn of outages here. */
-  onRequestFailure: ((partition: number | null, code: ErrorCode, waitedMs: number) => void) | null = null;
+  /** Observes failed requests, also those that are retried. Workers learn of outages here. */
+  onRequestFailure: ((partition: number | null, code: ErrorCode) => void) | null = null;
   /** The cluster's id. Empty before the first contact. */
   clusterId = '';
   /** The number of partitions. 0 before the first contact. */

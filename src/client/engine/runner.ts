@@ -413,7 +413,6 @@ export class OperationRunner {
     const fallsBackToHome = this.#hotKeys.fallsBackToHome(attempt, error);
     if (attempt.hedged !== null) return;
     if (fallsBackToHome) return this.#sender.dispatch(operation, this.#clock.now());
-    this.#noteFailure(operation, error, attempt);
     if (operation.isReplicaRead) pipeline.slowAt = this.#clock.now();
     this.#onFailure(operation, error, pipeline.address);
   }
@@ -426,19 +425,18 @@ export class OperationRunner {
     const attempt = operation.attempt!;
     const outcome = operation.isWrite && attempt.state === 'sent' ? 'unknown' : 'not_applied';
     const error = new RingkeepError(code, text, outcome);
-    this.#noteFailure(operation, error, attempt);
     operation.withdraw();
     if (this.#hotKeys.fallsBackToHome(attempt, error)) this.#sender.dispatch(operation, this.#clock.now());
     else this.#onFailure(operation, error);
   }
 
-  #noteFailure({ partition }: Operation, { code }: RingkeepError, attempt: Attempt | null): void {
-    const waitedMs = attempt?.sentAt ? this.#clock.now() - attempt.sentAt : 0;
-    this.cluster.onRequestFailure?.(partition < 0 ? null : partition, code, waitedMs);
+  #noteFailure({ partition }: Operation, { code }: RingkeepError): void {
+    this.cluster.onRequestFailure?.(partition < 0 ? null : partition, code);
   }
 
   /** Retries, splits or fails an operation that has no attempt in flight. `address` has reported the error. */
   #onFailure(operation: Operation, error: RingkeepError, address?: string): void {
+    this.#noteFailure(operation, error);
     if (operation.coalescing !== null && this.#coalesced.trySplit(operation, error)) return;
     const now = this.#clock.now();
     if (error.code === 'NO_QUORUM') this.#routes.suspectStaleTopology(now);
@@ -508,7 +506,7 @@ export class OperationRunner {
   #fail(operation: Operation, error: RingkeepError): void {
     if (operation.coalescing !== null) return this.#coalesced.fail(operation, error);
     const { spec, partition, attempt } = operation;
-    this.#noteFailure(operation, error, null);
+    this.#noteFailure(operation, error);
     this.#end(operation);
     if (error.code === 'WRITE_LOST')
       spec.session?.recordLostWrite(partition, error.epoch ?? 0, attempt?.sentGet ?? null);

@@ -164,8 +164,7 @@ export class Completion {
    * last call of `complete`, or with null. What an aborted handler throws later is ignored.
    */
   async run(handler: () => unknown, timeoutMs = Number.POSITIVE_INFINITY): Promise<Failure | null> {
-    if (timeoutMs < Number.POSITIVE_INFINITY)
-      this.#timer = setTimeout(() => this.#timeOut(timeoutMs), timeoutMs);
+    if (timeoutMs < Number.POSITIVE_INFINITY) this.#limit(timeoutMs);
     const thrown = await new Promise<Failure | null>((resolve) => {
       this.#endHandler = resolve;
       void this.#call(handler);
@@ -198,6 +197,19 @@ export class Completion {
     this.#abort(reason, null);
   }
 
+  /** Probes the cluster shortly before the timeout, because an outage that causes it may be over just afterwards. */
+  #limit(timeoutMs: number): void {
+    const endsAt = performance.now() + timeoutMs;
+    const probe = (): void => {
+      void this.#outages.probeAll();
+      this.#timer = setTimeout(
+        () => this.#timeOut(timeoutMs),
+        Math.max(0, Math.ceil(endsAt - performance.now())),
+      );
+    };
+    this.#timer = setTimeout(probe, Math.max(timeoutMs / 2, timeoutMs - this.#outages.probeMs));
+  }
+
   #timeOut(timeoutMs: number): void {
     const error = new RingkeepError(
       'DEADLINE_EXCEEDED',
@@ -227,7 +239,7 @@ export class Completion {
     if (retry === 'never') return false;
     const completeError = this.#failure?.error;
     if (isOutage(completeError)) return true;
-    return this.#outages.explain(this.#context, [error, completeError], this.#startedAt);
+    return this.#outages.explain([error, completeError], this.#startedAt);
   }
 }
 

@@ -3,16 +3,18 @@
  * INVARIANT: a timeout is excused only by evidence of an outage, so a handler that is always too slow runs out of attempts.
  */
 
+import { performance } from 'node:perf_hooks';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { getStored, type KeyspaceContext, mapBounded } from '../features/index.ts';
+import { getStored, type KeyspaceContext } from '../features/index.ts';
 import { partitionTags } from '../messages/index.ts';
-import { isFatal, isOutage } from './background.ts';
+import { isOutage } from './background.ts';
 import { causesOf } from './error-text.ts';
 
-/** A request that times out sooner than this says nothing about the cluster. */
-const SILENCE_MS = 500;
-/** A probe waits for this share of `requestTimeoutMs`, which is longer on slow links, but at least for `SILENCE_MS`. */
+/** A probe waits for this share of `requestTimeoutMs`, which is longer on slow links, but at least for the minimum. */
 const PROBE_TIMEOUT_SHARE = 1 / 10;
+const PROBE_MS_MIN = 1_000;
+/** A partition is silent if this process has been idle for this share of a probe's timeout while waiting for it. */
+const SILENT_SHARE = 1 / 2;
 
 /** The errors that a handler can also cause in a healthy cluster: by its own timeouts, signals and load. */
 const AMBIGUOUS_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -34,21 +36,25 @@ const OUTAGE_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 export class Outages {
   /** When a request for each partition last met an outage. Null stands for the whole cluster. */
   readonly #seenAt = new Map<number | null, number>();
-  readonly #clock: KeyspaceContext['clock'];
-  #probing: Promise<boolean> | null = null;
+  readonly #context: KeyspaceContext;
+  /** The probes in progress, by partition. */
+  readonly #probes = new Map<number, Promise<void>>();
+  /** The timeout of a probe, in ms. */
+  readonly probeMs: number;
 
   /** Use `outagesOf`. */
-  constructor({ cluster, clock }: KeyspaceContext) {
-    this.#clock = clock;
-    cluster.onRequestFailure = (partition, code, waitedMs) => {
-      if (OUTAGE_CODES.has(code) || (code === 'DEADLINE_EXCEEDED' && waitedMs >= SILENCE_MS))
-        this.record(partition);
+  constructor(context: KeyspaceContext) {
+    this.#context = context;
+    this.probeMs = Math.max(PROBE_MS_MIN, PROBE_TIMEOUT_SHARE * context.requestTimeoutMs);
+    context.cluster.onRequestFailure = (partition, code) => {
+      if (OUTAGE_CODES.has(code)) this.record(partition);
+      else if (code === 'DEADLINE_EXCEEDED' && partition !== null) void this.#probe(partition);
     };
   }
 
   /** Records that a partition is unavailable now, or the whole cluster for null. */
   record(partition: number | null): void {
-    this.#seenAt.set(partition, this.#clock().now());
+    this.#seenAt.set(partition, this.#context.clock().now());
   }
 
   /** Returns whether a partition, or by default any, was unavailable at or after the time `since`. */
@@ -58,27 +64,39 @@ export class Outages {
   }
 
   /** Resolves with whether an outage explains what a handler that started at `since` has `thrown`. Never rejects. */
-  async explain(context: KeyspaceContext, thrown: readonly unknown[], since: number): Promise<boolean> {
+  async explain(thrown: readonly unknown[], since: number): Promise<boolean> {
     const errors = thrown.flatMap(causesOf).filter((each) => each instanceof RingkeepError);
     if (errors.some((each) => isOutage(each) && !AMBIGUOUS_CODES.has(each.code))) return true;
     if (!errors.some(({ code }) => AMBIGUOUS_CODES.has(code))) return false;
-    return this.hasSeen(since) || (await this.#probe(context)) || this.hasSeen(since);
+    if (!this.hasSeen(since)) await this.probeAll();
+    return this.hasSeen(since);
   }
 
-  /** Resolves with true if a partition does not answer a read. A silent node may not have failed any request yet. */
-  #probe(context: KeyspaceContext): Promise<boolean> {
-    const timeoutMs = Math.max(SILENCE_MS, PROBE_TIMEOUT_SHARE * context.requestTimeoutMs);
-    const read = (tag: string): Promise<unknown> => getStored(context, `probe:${tag}`, { timeoutMs });
-    this.#probing ??= mapBounded(partitionTags(context.cluster.partitions), read)
-      .then(
-        () => false,
-        (error: RingkeepError) =>
-          !isFatal(error) && error.code !== 'RATE_LIMITED' && error.code !== 'OVERLOADED',
-      )
-      .finally(() => {
-        this.#probing = null;
-      });
-    return this.#probing;
+  /** Records the partitions that do not answer a read, because a silent node returns no errors. Never rejects. */
+  async probeAll(): Promise<void> {
+    await Promise.all(Array.from({ length: this.#context.cluster.partitions }, (_, at) => this.#probe(at)));
+  }
+
+  #probe(partition: number): Promise<void> {
+    if (!this.#probes.has(partition)) {
+      // The engine may be in the middle of handling a failure, so the read starts afterwards.
+      const reading = Promise.resolve().then(() => this.#read(partition));
+      this.#probes.set(
+        partition,
+        reading.finally(() => this.#probes.delete(partition)),
+      );
+    }
+    return this.#probes.get(partition)!;
+  }
+
+  async #read(partition: number): Promise<void> {
+    const context = this.#context;
+    if (context.closeSignal.aborted) return;
+    const key = `probe:${partitionTags(context.cluster.partitions)[partition]}`;
+    const before = performance.eventLoopUtilization();
+    await getStored(context, key, { timeoutMs: this.probeMs }).catch(() => undefined);
+    // Only idle time counts, because a handler that blocks the event loop delays every reply.
+    if (performance.eventLoopUtilization(before).idle >= SILENT_SHARE * this.probeMs) this.record(partition);
   }
 }
 

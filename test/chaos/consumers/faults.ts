@@ -50,6 +50,11 @@ function pauseBeforeComplete(kind: 'message' | 'change'): Fault {
 export const AIMED_FAULTS: Readonly<Record<string, Fault>> = {
   'pause in a message': pauseBeforeComplete('message'),
   'pause in a change': pauseBeforeComplete('change'),
+  'deploy in a message': async ({ worker }) => {
+    const { kills } = worker;
+    worker.tell('deploy');
+    await eventually('a deployment', () => worker.kills > kills || null);
+  },
 };
 
 /** Faults that may happen at any moment. */

@@ -1,11 +1,13 @@
 /**
  * A worker of consumers.test.ts: `node worker.mjs SETTINGS`, with the `SETTINGS` of workload.ts as JSON. It consumes the queue and
  * the changes, and prints the name of each notable event on a line. After the input line `message` or `change`, it pauses itself
- * in the next such handler, just before `complete`. It imports the built package, as applications do.
+ * in the next such handler, just before `complete`. After `deploy`, it closes its client in the next message, and exits.
+ * It imports the built package, as applications do.
  */
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { connect } from 'ringkeep';
+import { connect, PermanentError, RetryLaterError } from 'ringkeep';
 
 const { seed, queue, receipts, group, collection, indexes, documents, claimMs, attemptsMax } = JSON.parse(
   process.argv[2],
@@ -15,8 +17,10 @@ const people = db.collection(collection, { indexes });
 const say = (event) => process.stdout.write(`${event}\n`);
 
 let pauseIn = null;
+let isDeploymentDue = false;
 createInterface({ input: process.stdin }).on('line', (kind) => {
-  pauseIn = kind;
+  if (kind === 'deploy') isDeploymentDue = true;
+  else pauseIn = kind;
 });
 
 /** Returns a function that draws up to eight numbers, which depend only on the seed and on `name`. */
@@ -77,7 +81,32 @@ function optionsOf(kind) {
   return { attemptsMax, backoffMs: 20, backoffMsMax: 200, onError };
 }
 
-function onMessage(message) {
+/** Ends some attempts early: by an error that controls the retry, a timeout, or closing the worker or the client. */
+async function disturb({ value: { lane, position, poison }, attempt, signal }) {
+  if (poison === 'throws' && lane % 3 === 0) throw new PermanentError('poison');
+  if (poison !== undefined || attempt > 1) return;
+  const draw = drawsOf(`disturbance ${lane} ${position}`)(300);
+  if (draw < 3) throw new RetryLaterError('a passing failure', { delayMs: 300 });
+  if (isDeploymentDue) {
+    isDeploymentDue = false;
+    await db.close();
+    say('message closed its client');
+    // Only this signal makes the test restart the process.
+    process.kill(process.pid, 'SIGKILL');
+  } else if (draw < 6 && Math.random() < 0.7) {
+    await once(signal, 'abort');
+    if (signal.reason.code === 'DEADLINE_EXCEEDED') say('message timed out');
+  } else if (draw === 6 && Math.random() < 0.5) {
+    const previous = worker;
+    worker = startWorker();
+    await previous.close({ graceMs: 20 });
+    say('message outlasted its grace period');
+  }
+}
+
+async function onMessage(message) {
+  // An aborted handler continues, so its `complete` must be refused.
+  await disturb(message);
   const { lane, position, poisonChange } = message.value;
   return handle('message', `${lane} ${position}`, message, async (tx) => {
     await append(tx, `messages:{${lane}}`, position);
@@ -94,7 +123,13 @@ function onChange(change) {
   );
 }
 
-db.queue(queue).consume(onMessage, { ...optionsOf('message'), concurrency: 16, claimMs });
+function startWorker() {
+  // The timeout outlasts a pause of the process, after which `complete` must be refused by the cluster.
+  const options = { ...optionsOf('message'), concurrency: 16, claimMs, handlerTimeoutMs: 3 * claimMs };
+  return db.queue(queue).consume(onMessage, options);
+}
+
+let worker = startWorker();
 db.consume('source:', { ...optionsOf('change'), group, leaseMs: claimMs }, onChange);
 
 // These two handlers acknowledge by returning, so their effects happen at least once.

@@ -19,6 +19,7 @@ import { storage } from './storage.ts';
 import { transactions } from './transactions.ts';
 import { views } from './views.ts';
 import { watches } from './watches.ts';
+import { workers } from './workers.ts';
 import { writes } from './writes.ts';
 
 /**
@@ -28,6 +29,7 @@ import { writes } from './writes.ts';
 export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   schedules,
   queues,
+  workers,
   writes,
   transactions,
   collections,

@@ -1,0 +1,132 @@
+/** An outage of the cluster is reported, makes no dead letters, and does not keep a worker from closing. */
+import { once } from 'node:events';
+import { setTimeout as delay, setImmediate } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Message, RingkeepClient } from '../../src/client/index.ts';
+import { ExpiredClaims } from '../../src/client/queues/expired-claims.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { gate, numbers, statsReach } from '../support/consumers.ts';
+import { soon } from '../support/wait.ts';
+
+const ONE_ATTEMPT = { attemptsMax: 1, backoffMs: 0, backoffMsMax: 0, onError: () => {} };
+
+let cluster: OperatedCluster;
+beforeAll(async () => {
+  cluster = await sharedCluster({ nodes: 1, partitions: 2 });
+});
+afterAll(() => cluster.close());
+
+function connect(requestTimeoutMs = 10_000): RingkeepClient {
+  const db = cluster.connect({ requestTimeoutMs });
+  onTestFinished(() => db.destroy());
+  return db;
+}
+
+describe.each([
+  ['kill', 'restart'],
+  ['pause', 'resume'],
+] as const)('a %s of the only node', (begin, end) => {
+  it.each(['call', 'handler'])('costs no attempt if a %s times out', async (kind) => {
+    const db = connect();
+    const queue = db.queue(`${begin}-${kind}`);
+    const attempts: number[] = [];
+    const failed = gate();
+    const handler = async ({ attempt }: Message): Promise<void> => {
+      if (attempts.push(attempt) > 1) return;
+      await cluster.nodes[0]![begin]();
+      await db.get('k', { timeoutMs: kind === 'call' ? 2_000 : 60_000 }).catch((cause) => {
+        throw new Error('the user was not loaded', { cause });
+      });
+    };
+    await queue.send(1);
+    const handlerTimeoutMs = kind === 'handler' ? 2_000 : undefined;
+    queue.consume(handler, {
+      ...ONE_ATTEMPT,
+      handlerTimeoutMs,
+      onError: (_, message) => message && failed.open(),
+    });
+    await failed.opened;
+    await cluster.nodes[0]![end]();
+    await statsReach(queue);
+    expect(attempts).toEqual([1, 1]);
+  });
+
+  it('makes no dead letters of the claims that expire meanwhile', async () => {
+    const queue = connect().queue(`${begin}-claims`);
+    const { opened, open } = gate();
+    const options = { ...ONE_ATTEMPT, claimMs: 1_000, concurrency: 4 };
+    const handler = ({ complete }: Message) => opened.then(() => complete((tx) => tx.increment(queue.name)));
+    const startWorker = () => connect().queue(queue.name).consume(handler, options);
+    numbers(3).forEach(startWorker);
+    await Promise.all(numbers(6).map((value) => queue.send(value)));
+    await statsReach(queue, { active: 6 });
+    await cluster.nodes[0]![begin]();
+    await delay(2 * options.claimMs);
+    await cluster.nodes[0]![end]();
+    startWorker();
+    await statsReach(queue, { active: 6 });
+    open();
+    await statsReach(queue);
+    expect(await connect().get(queue.name)).toBe(6);
+  });
+});
+
+it('a handler that blocks the event loop beyond its timeout is not taken for an outage', async () => {
+  const queue = connect().queue('blocking');
+  await queue.send(1);
+  let calls = 0;
+  const handler = async ({ signal }: Message): Promise<void> => {
+    calls++;
+    await once(signal, 'abort');
+    await setImmediate();
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200);
+  };
+  queue.consume(handler, { ...ONE_ATTEMPT, handlerTimeoutMs: 10 });
+  await statsReach(queue, { dead: 1 });
+  expect(calls).toBe(1);
+});
+
+it('a worker that has seen no outage lets the owner of an expired claim end it', async () => {
+  const queue = connect().queue('late');
+  await queue.send(1);
+  const { signal } = new AbortController();
+  const [delivery] = await queue.receive({
+    count: 1,
+    waitMs: 60_000,
+    claimMs: 1_000,
+    attemptsMax: 1,
+    signal,
+  });
+  const waits = vi.spyOn(ExpiredClaims.prototype, 'awaitWorker');
+  onTestFinished(() => waits.mockRestore());
+  connect()
+    .queue('late')
+    .consume(() => {}, ONE_ATTEMPT);
+  await soon(() => expect(waits).toHaveBeenCalled());
+  expect(await delivery!.claim.acknowledge()).toBe(true);
+  await statsReach(queue);
+});
+
+it('a deployment during an outage ends in time, prints the outage, and costs no attempt', async () => {
+  const print = vi.spyOn(console, 'error').mockImplementation(() => {});
+  onTestFinished(() => print.mockRestore());
+  const [patient, impatient] = [connect(300_000), connect(2_000)];
+  const queue = connect().queue('deployed');
+  await Promise.all([queue.send(1), queue.send(2)]);
+  let running = 0;
+  const handler = () => new Promise(() => running++);
+  const [worker] = [patient, impatient].map((db) => db.queue(queue.name).consume(handler, ONE_ATTEMPT));
+  await soon(() => expect(running).toBe(2));
+  await cluster.nodes[0]!.kill();
+  const attempts: number[] = [];
+  connect(2_000)
+    .queue(queue.name)
+    .consume(({ attempt }) => attempts.push(attempt), { attemptsMax: 1 });
+  await Promise.all([worker!.close({ graceMs: 0 }), impatient.close()]);
+  patient.destroy();
+  await soon(() => expect(print.mock.calls.join()).toMatch(/queue "deployed": .*(NO_QUORUM|UNAVAILABLE)/));
+  await cluster.nodes[0]!.restart();
+  await cluster.advance(30_000);
+  await statsReach(queue);
+  expect(attempts).toEqual([1, 1]);
+});
