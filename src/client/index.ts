@@ -207,6 +207,7 @@ export {
   type GroupStats,
 } from './groups/index.ts';
 export {
+  type MessageSelector,
   type Occurrence,
   type QueueOptions,
   type SendOptions,

@@ -165,6 +165,8 @@ export const QUEUE_NAME_BYTES_MAX = 56;
 export const QUEUE_SHARDS = 12;
 /** The longest `group` of a message. It is stored in several rows of each message. */
 export const MESSAGE_GROUP_BYTES_MAX = 256;
+/** The longest `key` of a message. Only its hash is stored, but it must fit into a URL. */
+export const MESSAGE_KEY_BYTES_MAX = 1_024;
 /** The most schedules of a queue, because every consumer follows them all. Concurrent creations can exceed it. */
 export const SCHEDULES_MAX = 1_000;
 /** The longest name of a schedule. It is stored in each of its messages. */

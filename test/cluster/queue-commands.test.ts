@@ -51,6 +51,30 @@ async function failAll(name: string, count: number, error = 'no paper'): Promise
 }
 
 describe('queue', () => {
+  it('replaces and cancels messages, and sends for a time', async () => {
+    const at = new Date(Date.now() + 86_400_000).toISOString();
+    const [{ id: first }] = await json('queue', 'send', 'mail', '1');
+    const [{ id }] = await json('queue', 'send', 'mail', '2', '--replaces', first, '--at', at);
+    await run('queue', 'send', 'mail', '3', '--key', 'k');
+    expect((await run('queue', 'send', 'mail', '4', '--key', 'k')).stdout).toContain('replacing');
+    await statsReach(db.queue('mail'), { ready: 1, delayed: 1 });
+    expect(await json('queue', 'cancel', 'mail', id)).toEqual([{ name: 'mail', cancelled: true }]);
+    expect(await run('queue', 'cancel', 'mail', '--key', 'k')).toMatchObject({ status: 0 });
+    expect(await run('queue', 'cancel', 'mail', id)).toMatchObject({ status: 1, stdout: '' });
+    await expect(run('queue', 'cancel', 'mail')).rejects.toThrow('either the id');
+  });
+
+  it('pauses and resumes an existing queue, and shows that', async () => {
+    expect(await run('queue', 'pause', 'mail')).toMatchObject({ status: 1 });
+    await db.queue('mail').send(1);
+    expect((await run('queue', 'pause', 'mail')).stdout).toBe('paused queue "mail"\n');
+    for (const args of [['list'], ['show', 'mail']])
+      expect((await run('queue', ...args)).stdout).toContain('\nqueue "mail" is paused\n');
+    expect(await json('queue')).toMatchObject([{ queues: [{ paused: true }] }]);
+    expect(await json('queue', 'resume', 'mail')).toEqual([{ name: 'mail', paused: false }]);
+    await statsReach(db.queue('mail'), { ready: 1 });
+  });
+
   it('sends messages with their options, and counts them', async () => {
     expect((await run('queue')).stdout).toBe('There are no queues that you may read.\n');
     const [first] = await json(

@@ -231,3 +231,27 @@ it('separates the consumers and inspectors of a group, and the readers and write
     '--collection users`.*read,write,watch',
   );
 });
+
+it('lets a sender pause, and cancel or replace only if it may also inspect', async () => {
+  const { addUser } = await start();
+  const mailOf = async (name: string, rights: string) =>
+    (await addUser(name, `${rights} --queue mail`)).db.queue('mail');
+  const sender = await mailOf('sender', 'send');
+  const inspector = await mailOf('inspector', 'inspect');
+  const both = await mailOf('both', 'send,inspect');
+  const { id } = await sender.send(1);
+  await sender.pause();
+  await expectDenied(
+    {
+      key: () => sender.send(2, { key: 'k' }),
+      cancel: () => sender.cancel(id),
+      cancelAsInspector: () => inspector.cancel(id),
+      resume: () => inspector.resume(),
+    },
+    '--queue mail',
+  );
+  await both.send(2, { key: 'k' });
+  expect(await both.send(3, { key: 'k' })).toMatchObject({ replaced: true });
+  expect([await both.cancel(id), await both.cancel(id)]).toEqual([true, false]);
+  await statsReach(inspector, { ready: 1, paused: true });
+});

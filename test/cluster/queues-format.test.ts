@@ -2,10 +2,11 @@
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
-import { collect, statsReach } from '../support/consumers.ts';
+import { collect, drainValues, rowsOf, statsReach } from '../support/consumers.ts';
 import { soon } from '../support/wait.ts';
 
 const SAMPLE = fileURLToPath(new URL('../golden/queue-format-1.jsonl', import.meta.url));
+const PAUSED_SAMPLE = fileURLToPath(new URL('../golden/paused-queue-format-1.jsonl', import.meta.url));
 
 it('delivers the messages and dead letters of format 1', async () => {
   const cluster = await openCluster({ nodes: 1, partitions: 5 });
@@ -45,4 +46,17 @@ it('delivers the messages and dead letters of format 1', async () => {
       ['["order:1",{"amount":2},false,true]', '["order:1",{"amount":2},true,false]'],
     ]),
   );
+});
+
+it('keeps the pause, the keys and the ids of format 1', async () => {
+  const cluster = await openCluster({ nodes: 1, partitions: 5 });
+  const db = cluster.connect();
+  expect(await cluster.run(['import', PAUSED_SAMPLE])).toMatchObject({ status: 0 });
+  const queue = db.queue('sample');
+  expect(await queue.stats()).toMatchObject({ paused: true });
+  for (const id of (await db.get<string[]>('ids'))!) expect(await queue.cancel(id)).toBe(true);
+  expect(await queue.send('new', { key: 'moved', group: 'g' })).toMatchObject({ replaced: true });
+  await queue.resume();
+  expect(await drainValues(queue)).toEqual(['first', 'last', 'new']);
+  expect(await rowsOf(db, 'sample')).toEqual([]);
 });

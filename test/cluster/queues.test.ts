@@ -508,8 +508,7 @@ describe('a worker', () => {
     let answeredAt: number | null = null;
     let handled = 0;
     vi.spyOn(runner, 'submit').mockImplementation(async (spec) => {
-      if (!spec.watch?.from || !Buffer.from(spec.watch.from).includes(keysOf(0).schedule))
-        return submit(spec);
+      if (!spec.watch?.from || !Buffer.from(spec.watch.from).includes(keysOf(0).watched)) return submit(spec);
       if (answeredAt !== null) pauses.push(performance.now() - answeredAt);
       const changes = await submit(spec);
       answeredAt = handled > 0 && handled < 99 ? performance.now() : null;

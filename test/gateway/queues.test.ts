@@ -61,6 +61,42 @@ function spyOnReceive() {
 }
 
 describe('messages', () => {
+  it('delivers nothing from a paused queue, and wakes a waiting receiver when it resumes', async () => {
+    expect((await post('queues/held/pause')).status).toBe(204);
+    await post('queues/held/messages', 1);
+    const waiting = receive('held');
+    expect(await receive('held', { waitMs: 0 })).toEqual([]);
+    expect(await get('queues/held')).toEqual({ ...EMPTY, ready: 1, paused: true });
+    expect((await post('queues/held/resume')).status).toBe(204);
+    expect(await waiting).toMatchObject([{ value: 1, attempt: 1 }]);
+  });
+
+  it('replaces and cancels messages, also in a transaction', async () => {
+    const at = Date.now() + 86_400_000;
+    const first = (await post('queues/timers/messages', 1)).json;
+    const { id, replaced } = (await post(`queues/timers/messages?at=${at}&replaces=${first.id}`, 2)).json;
+    expect(replaced).toBe(true);
+    await post('queues/timers/messages?key=k', 3);
+    const transact = (condition: object) =>
+      post('transaction', {
+        operations: [{ type: 'put', key: 'paid', value: 1, ...condition }],
+        cancel: [
+          { queue: 'timers', id },
+          { queue: 'timers', key: 'none' },
+        ],
+        messages: [{ queue: 'timers', value: 4, key: 'k', at }],
+      });
+    expect((await transact({ ifVersion: 1 })).status).toBe(412);
+    expect(await get('queues/timers')).toEqual({ ...EMPTY, ready: 1, delayed: 1 });
+    expect((await transact({})).json.cancelled).toEqual([true, false]);
+    expect(await get('queues/timers')).toEqual({ ...EMPTY, delayed: 1 });
+    expect((await post('queues/timers/cancel', { key: 'k' })).json).toEqual({ cancelled: true });
+    expect((await post('queues/timers/cancel', { id })).json).toEqual({ cancelled: false });
+    for (const body of [{}, { id, key: 'k' }, { id: 'k' }])
+      expect((await post('queues/timers/cancel', body)).status).toBe(400);
+    expect((await post('queues/timers/messages?at=1800000000', 1)).status).toBe(400);
+  });
+
   it('delivers values of every codec to a worker of the SDK, in the order of their group', async () => {
     const path = 'queues/a%2Fb/messages?group=g';
     await post(path, { n: 1 });

@@ -22,6 +22,12 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     test: 'is dropped if its idempotency key was used within a day',
   },
   {
+    name: 'cancelling a message strands the later ones of its group',
+    breaks: ['G12'],
+    edits: [{ in: 'cancelMessage', call: 'closeGap', to: 'undefined' }],
+    test: 'keeps the order of a group, wherever the message is',
+  },
+  {
     name: 'a former owner of a partition moves its offset',
     breaks: ['G12'],
     edits: [{ in: 'Ownership.putOffset', call: 'check', to: 'undefined' }],

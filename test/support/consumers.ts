@@ -1,6 +1,7 @@
 /** Waits for the background work of queues and consumer groups. */
 import { expect, onTestFinished } from 'vitest';
-import type { Queue, QueueStatus } from '../../src/client/index.ts';
+import type { Queue, QueueStatus, RingkeepClient } from '../../src/client/index.ts';
+import type { Claim } from '../../src/client/queues/index.ts';
 import { soon } from './wait.ts';
 
 /** Waits until a queue has these numbers of messages, and none in the other states. */
@@ -33,4 +34,25 @@ export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
 /** Returns the numbers from 0 to `count - 1`. */
 export function numbers(count: number): number[] {
   return Array.from({ length: count }, (_, number) => number);
+}
+
+/** Resolves with the keys of a queue's rows, except for the heads, which stay when it is empty. */
+export async function rowsOf(db: RingkeepClient, queue: string): Promise<string[]> {
+  const keys = await collect(db.keyspace(`@queue:${queue}`).keys());
+  return keys.map(({ key }) => key).filter((key) => !key.startsWith('head:'));
+}
+
+/** Claims at most one message for a minute, without a worker. */
+export async function claimOne(queue: Queue, waitMs = 60_000): Promise<Claim | undefined> {
+  const { signal } = new AbortController();
+  return (await queue.receive({ count: 1, waitMs, claimMs: 60_000, attemptsMax: 5, signal }))[0]?.claim;
+}
+
+/** Runs a worker until the queue is empty, and resolves with the values in the order of their delivery. */
+export async function drainValues(queue: Queue): Promise<unknown[]> {
+  const values: unknown[] = [];
+  const worker = queue.consume(({ value }) => values.push(value), { concurrency: 32 });
+  await statsReach(queue);
+  await worker.close();
+  return values;
 }

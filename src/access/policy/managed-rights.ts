@@ -30,7 +30,7 @@ const INSPECT: readonly Need[] = [
 /** The grants behind each right. docs/reference/rights.md is generated from them and their docstrings. */
 export const NEEDS: Readonly<Record<ManagedKind, Readonly<Record<string, readonly Need[]>>>> = {
   queue: {
-    /** Sending, also in a transaction, and setting and deleting schedules. */
+    /** Sending, also in a transaction, pausing, and setting and deleting schedules. `cancel`, `key` and `replaces` need `inspect` too. */
     // A sender reads the rows of groups and idempotency keys, and the leader's time. None has a message's value.
     send: [
       ['write', ''],

@@ -17,6 +17,7 @@ import {
   formatHelp,
   integerParser,
   invalidArgument,
+  parseTime,
   print,
   printNote,
   READS,
@@ -33,7 +34,7 @@ import {
   summaryJson,
   summaryText,
 } from './format-changes.ts';
-import { parseTime, readingBackups, type TargetFlags, withTarget } from './options.ts';
+import { readingBackups, type TargetFlags, withTarget } from './options.ts';
 
 interface ChangesFlags extends TargetFlags, ChangeQuery {
   readonly limit: number;

@@ -1,6 +1,7 @@
 /** The texts that `--until` and `--keep` accept. */
 import { expect, it } from 'vitest';
-import { parseKeep, parseTime } from './options.ts';
+import { parseTime } from '../shared/index.ts';
+import { parseKeep } from './options.ts';
 
 const NOW = Date.UTC(2027, 0, 31, 14, 20);
 const DAY_MS = 86_400_000;

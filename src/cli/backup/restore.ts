@@ -33,6 +33,7 @@ import {
   formatHelp,
   invalidArgument,
   type Progress,
+  parseTime,
   print,
   printNote,
   resolveCluster,
@@ -44,15 +45,7 @@ import {
 import { beforeRecovery } from './before-recovery.ts';
 import { formatKeys, formatMoment, summarizeDamage, withProgress } from './format.ts';
 import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
-import {
-  interruptibly,
-  note,
-  parseTime,
-  rateOption,
-  readingBackups,
-  type TargetFlags,
-  withTarget,
-} from './options.ts';
+import { interruptibly, note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
 import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
 import { managedKeyspaceWarnings } from './restore-warnings.ts';
 

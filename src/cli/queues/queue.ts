@@ -1,7 +1,7 @@
-/** Implements `ringkeep queue`, which shows the depth of queues, sends messages and manages dead letters. */
-import type { Command } from 'commander';
+/** Implements `ringkeep queue`, which shows and pauses queues, sends and cancels messages, and manages dead letters. */
+import { type Command, Option } from 'commander';
 import { type CodecName, EncodedValue } from '../../client/calls/index.ts';
-import type { QueueStats } from '../../client/index.ts';
+import type { QueueStatus } from '../../client/index.ts';
 import { codecOption, encodeArgument } from '../keys/input-value.ts';
 import {
   type ClusterOptions,
@@ -10,13 +10,16 @@ import {
   EXIT,
   escapeText,
   formatHelp,
+  parseTime,
   READS,
   type SetStatus,
   WRITES,
   withClient,
   withCluster,
 } from '../shared/index.ts';
+import { addCancelCommand } from './cancel.ts';
 import { addDeadLetterCommands } from './dead-letters.ts';
+import { addPauseCommands } from './pause.ts';
 import { addScheduleCommands } from './schedules.ts';
 import {
   addListCommand,
@@ -31,16 +34,24 @@ import {
 interface SendFlags extends ClusterOptions {
   readonly codec?: CodecName;
   readonly delay?: number;
+  readonly at?: number;
   readonly group?: string;
+  readonly key?: string;
+  readonly replaces?: string;
   readonly idempotencyKey?: string;
 }
 
-const LISTING: Listing<QueueStats> = {
+function pauseRemark(name: string, { paused }: QueueStatus): string | null {
+  return paused ? `${describe('queue', name)} is paused` : null;
+}
+
+const LISTING: Listing<QueueStatus> = {
   kind: 'queue',
   headings: ['READY', 'DELAYED', 'ACTIVE', 'DEAD'],
   names: (client) => client.queues(),
   stats: (client, name) => client.queue(name).stats(),
   cells: ({ ready, delayed, active, dead }) => [ready, delayed, active, dead],
+  remark: pauseRemark,
 };
 
 const STATES_HELP = `READY messages wait for a worker or for their group, DELAYED ones for their time or their next attempt.
@@ -53,18 +64,26 @@ function show(name: string, flags: ClusterOptions): Promise<number> {
       ['QUEUE', ...LISTING.headings],
       [name, ...LISTING.cells(stats)],
     ]);
-    await printOutcome(flags, { name, found: true, ...stats }, table);
+    const remark = pauseRemark(name, stats);
+    await printOutcome(
+      flags,
+      { name, found: true, ...stats },
+      remark === null ? table : `${table}\n${remark}`,
+    );
     return EXIT.OK;
   });
 }
 
 async function send(name: string, text: string, flags: SendFlags): Promise<void> {
   const { codec, bytes } = await encodeArgument(text, flags);
-  const { delay: delayMs, group, idempotencyKey } = flags;
+  const { delay: delayMs, at, group, idempotencyKey, key, replaces } = flags;
   const receipt = await withClient(flags, (client) =>
-    client.queue(name).send(new EncodedValue(codec, bytes), { delayMs, group, idempotencyKey }),
+    client
+      .queue(name)
+      .send(new EncodedValue(codec, bytes), { delayMs, at, group, idempotencyKey, key, replaces }),
   );
-  const sent = `sent ${escapeText(receipt.id)} to ${describe('queue', name)}`;
+  const replacing = receipt.replaced ? ', replacing a waiting message' : '';
+  const sent = `sent ${escapeText(receipt.id)} to ${describe('queue', name)}${replacing}`;
   await printOutcome(flags, { name, ...receipt }, receipt.repeated ? `repeated request: ${sent}` : sent);
 }
 
@@ -86,6 +105,7 @@ export function addQueueCommand(program: Command, setStatus: SetStatus): void {
   const sendExamples = [
     `queue send invoices '{"id":7}'`,
     'queue send reminders hello --delay 15m --group user:1 --idempotency-key welcome:1',
+    'queue send reminders hello --at 2027-01-31T14:05Z --key user:1',
   ];
   const sendHelp = 'If the value begins with a dash, write the options, then -- and the arguments.';
   withCluster(declareCommand(queue, 'send', WRITES).description('send a message'))
@@ -97,10 +117,21 @@ export function addQueueCommand(program: Command, setStatus: SetStatus): void {
       'deliver it after this time, as in 30s, 15m or 7d',
       durationParser('0s', '3650d'),
     )
+    .addOption(
+      new Option('--at <time>', 'deliver it at this time, as in 2027-01-31T14:05Z; local without a zone')
+        .argParser((text) => parseTime(text))
+        .conflicts('delay'),
+    )
     .option('--group <group>', 'handle it after the earlier messages of this group')
     .option('--idempotency-key <key>', 'for a day, drop further messages with this key')
+    .option('--key <key>', 'name it, and replace a waiting message with this key')
+    .addOption(
+      new Option('--replaces <id>', 'cancel this message in the same commit, if it waits').conflicts('key'),
+    )
     .addHelpText('after', formatHelp(sendExamples, sendHelp))
     .action(send);
+  addCancelCommand(queue, setStatus);
+  addPauseCommands(queue, setStatus);
   addDeadLetterCommands(queue, 'queue', setStatus);
   addScheduleCommands(queue, setStatus);
 }

@@ -123,6 +123,8 @@ export interface Listing<Stats extends object> {
   /** Resolves with null for an entry that does not exist any more. */
   stats(client: RingkeepClient, name: string): Promise<Stats | null>;
   cells(stats: Stats): readonly (string | number)[];
+  /** Returns a line to print below the table, or null. */
+  remark?(name: string, stats: Stats): string | null;
 }
 
 async function list<Stats extends object>(listing: Listing<Stats>, flags: ClusterOptions): Promise<number> {
@@ -143,12 +145,13 @@ async function list<Stats extends object>(listing: Listing<Stats>, flags: Cluste
     name,
     ...(stats ? listing.cells(stats) : headings.map(() => '')),
   ]);
+  const remarks = entries.flatMap(({ name, stats }) => (stats && listing.remark?.(name, stats)) ?? []);
   await printOutcome(
     flags,
     { [`${kind}s`]: entries.map(({ name, stats, error }) => ({ name, ...(stats ?? { error }) })) },
     rows.length === 0
       ? `There are no ${kind}s that you may read.`
-      : formatCells([[kind.toUpperCase(), ...headings], ...rows]),
+      : [formatCells([[kind.toUpperCase(), ...headings], ...rows]), ...remarks].join('\n'),
   );
   for (const { name, error } of flags.json ? [] : entries)
     if (error)

@@ -38,3 +38,4 @@ export {
   progressText,
   showProgress,
 } from './progress.ts';
+export { parseTime } from './time-option.ts';

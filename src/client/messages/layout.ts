@@ -59,7 +59,7 @@ export interface MessageRow {
   readonly body: Body | number;
   /** The message's group, or the empty string. */
   readonly group: string;
-  /** The position of the message among the unfinished messages of its group. */
+  /** The position at which the message joined its group. Its successor is in the next row with the number after it. */
   readonly sequence: number;
   /** The error of a dead letter, and otherwise the empty string. */
   readonly error: string;
@@ -138,6 +138,11 @@ export class ShardKeys {
   readonly schedule: string;
   readonly claims: string;
   readonly dues: string;
+  readonly nexts: string;
+  /** The prefix of the key rows. A sender that could not replace a message may not read them, and so fails at once. */
+  readonly keyRows: string;
+  /** A key that never exists. Moving a next row deletes it, which conflicts with the searches that have read it. */
+  readonly moves: string;
   /** The key of the shard's `Head`. */
   readonly head: string;
   /** A key that is never written. A check of it returns the time of the shard's leader. */
@@ -151,6 +156,9 @@ export class ShardKeys {
     this.schedule = `${this.watched}:`;
     this.claims = `${this.schedule}claim:`;
     this.dues = `${this.schedule}due:`;
+    this.nexts = `${NEXT_PREFIX}${this.#tag}:`;
+    this.keyRows = `key:${this.#tag}:`;
+    this.moves = `moves:${this.#tag}`;
     this.head = `head:${this.#tag}`;
     this.clock = `${SENDER_PREFIX}clock:${this.#tag}`;
   }
@@ -176,7 +184,12 @@ export class ShardKeys {
   }
 
   next(group: string, sequence: number): string {
-    return `${NEXT_PREFIX}${this.#tag}:${sequence}:${group}`;
+    return `${this.nexts}${sequence}:${group}`;
+  }
+
+  /** Returns the number in the key of a next row. */
+  sequenceOf(key: string): number {
+    return Number.parseInt(key.slice(this.nexts.length), 10);
   }
 
   dead(id: string): string {

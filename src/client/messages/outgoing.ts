@@ -1,7 +1,6 @@
 /** Validates and encodes a message that is about to be sent, and gives it its id. */
 
-import { randomBytes } from 'node:crypto';
-import { MESSAGE_GROUP_BYTES_MAX } from '../../common/limits.ts';
+import { MESSAGE_GROUP_BYTES_MAX, MESSAGE_KEY_BYTES_MAX } from '../../common/limits.ts';
 import {
   CODEC_TAGS,
   checkIdempotencyKey,
@@ -13,8 +12,10 @@ import {
 } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { checkDelay, checkDueTime } from './due-time.ts';
+import { checkMessageId, hashKey, newId, shardOfId } from './ids.ts';
 import { noteKeyUse } from './key-reuse.ts';
-import { checkText, type Occurrence, shardOf, TIME_DIGITS, timeText } from './layout.ts';
+import { shardOfKeyHash } from './key-rows.ts';
+import { checkText, type Occurrence, shardOf } from './layout.ts';
 import type { Body } from './row-editor.ts';
 
 /** Options of a message. */
@@ -36,10 +37,24 @@ export interface SendOptions {
    * one has been handled.
    */
   readonly idempotencyKey?: string | Uint8Array | undefined;
+  /**
+   * A name of 1 to 1,024 bytes by which the message can be cancelled for as long as it waits. If a message with this key
+   * is waiting, the new one replaces it. One that a worker has claimed continues without the key.
+   */
+  readonly key?: string | undefined;
+  /**
+   * The id of a message that is cancelled in the same commit, if it still waits. The new message is sent in either
+   * case. It cannot be combined with `key`.
+   */
+  readonly replaces?: string | undefined;
 }
+
+/** A message to cancel. */
+export type Target = { readonly id: string } | { readonly keyHash: string };
 
 /** A message that has not been stored yet. */
 export interface Outgoing {
+  /** The unique beginning of the id. The rest depends on where the message is stored. */
   readonly id: string;
   readonly body: Body;
   readonly delayMs: number;
@@ -49,33 +64,48 @@ export interface Outgoing {
   readonly group: string;
   /** Null if the message has none. */
   readonly idempotencyKey: Uint8Array | null;
-  /** The shard that the group or the idempotency key determines. Null if any shard will do. */
+  /** The hash of the message's key, or null. */
+  readonly keyHash: string | null;
+  /** Null if the message replaces none. */
+  readonly replaces: Target | null;
+  /** The shard that the options determine. Null if any shard will do. */
   readonly shard: number | null;
   /** Present if a schedule sends the message. */
   readonly occurrence?: Occurrence;
 }
 
-const SEND_NAMES: ReadonlySet<string> = new Set(['delayMs', 'at', 'group', 'idempotencyKey']);
-const COUNTER_DIGITS = 3;
+const SEND_NAMES: ReadonlySet<string> = new Set([
+  'delayMs',
+  'at',
+  'group',
+  'idempotencyKey',
+  'key',
+  'replaces',
+]);
 
-let lastTime = 0;
-let counter = 0;
-let processSuffix = '';
-
-/** Returns a unique id of digits and small letters. The ids of one process increase, and begin with the time. */
-export function newId(): string {
-  processSuffix ||= randomBytes(8).readBigUInt64BE().toString(36).padStart(13, '0').slice(-10);
-  const now = Date.now();
-  if (now > lastTime || ++counter === 36 ** COUNTER_DIGITS) {
-    lastTime = Math.max(now, lastTime + 1);
-    counter = 0;
+function checkReplaced({ key, replaces }: SendOptions): Target | null {
+  if (replaces !== undefined) {
+    if (key !== undefined) throw invalid('a message takes either key or replaces, not both');
+    checkMessageId(
+      replaces,
+      'replaces must be the id that send has returned; for a name of your own, use key',
+    );
+    return { id: replaces };
   }
-  return timeText(lastTime) + counter.toString(36).padStart(COUNTER_DIGITS, '0') + processSuffix;
+  if (key === undefined) return null;
+  checkText('key', key, MESSAGE_KEY_BYTES_MAX);
+  return { keyHash: hashKey(key) };
 }
 
-/** Returns the time at which an id was made, in ms since 1970 by its maker's clock. */
-export function timeOfId(id: string): number {
-  return Number.parseInt(id.slice(0, TIME_DIGITS), 36);
+/** A group needs all its messages in one shard. Otherwise, the shard of the rows that the send reads saves a two-phase commit. */
+function shardFor(
+  group: string | undefined,
+  replaces: Target | null,
+  idempotencyKey: Uint8Array | null,
+): number | null {
+  if (group !== undefined) return shardOf(Buffer.from(group));
+  if (replaces !== null) return 'id' in replaces ? shardOfId(replaces.id) : shardOfKeyHash(replaces.keyHash);
+  return idempotencyKey && shardOf(idempotencyKey);
 }
 
 /**
@@ -88,6 +118,7 @@ export function prepareMessage(context: KeyspaceContext, value: unknown, options
   const at = checkDueTime(options.at);
   if (at > 0 && options.delayMs !== undefined)
     throw invalid('a message takes either at or delayMs, not both');
+  const replaces = checkReplaced(options);
   const { group } = options;
   if (group !== undefined) checkText('group', group, MESSAGE_GROUP_BYTES_MAX);
   const idempotencyKey =
@@ -98,7 +129,6 @@ export function prepareMessage(context: KeyspaceContext, value: unknown, options
       : { codec: CODEC_TAGS[context.codec], bytes: encodeValue(context.codec, value) };
   const body = { codec, value: checkSize(context, bytes) };
   if (idempotencyKey !== null) noteKeyUse(context, idempotencyKey, bytes);
-  const hashed = group === undefined ? idempotencyKey : Buffer.from(group);
   return {
     id: newId(),
     body,
@@ -106,6 +136,8 @@ export function prepareMessage(context: KeyspaceContext, value: unknown, options
     at,
     group: group ?? '',
     idempotencyKey,
-    shard: hashed && shardOf(hashed),
+    keyHash: replaces !== null && 'keyHash' in replaces ? replaces.keyHash : null,
+    replaces,
+    shard: shardFor(group, replaces, idempotencyKey),
   };
 }

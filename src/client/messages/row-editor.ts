@@ -9,9 +9,11 @@ export type Body = Pick<StoredEntry, 'codec' | 'value'>;
 /** The part of a transaction's attempt that this module uses. transactions/attempt.ts implements it. */
 export interface RowTransaction {
   readonly writes: ReadonlyMap<string, TransactionItem>;
+  readonly calls: { track<R>(name: string, result: Promise<R>): Promise<R> };
   get(keyspace: string, key: Uint8Array): Promise<StoredEntry>;
   write(item: TransactionItem): void;
   defer(step: () => Promise<void>): void;
+  runDeferred(): Promise<void> | null;
 }
 
 /** What a write requires of its key: a version, 0 for absence, or any value. */
@@ -37,6 +39,13 @@ export class RowEditor {
   async get(key: string): Promise<unknown> {
     const { found, codec, value } = await this.#transaction.get(this.#keyspace, Buffer.from(key));
     return found ? decodeOrBytes(codec, value) : undefined;
+  }
+
+  /** Returns the keys that the transaction has put so far. */
+  putKeys(): string[] {
+    return [...this.#transaction.writes.values()]
+      .filter(({ keyspace, operation }) => keyspace === this.#keyspace && operation === 'put')
+      .map(({ key }) => Buffer.from(key).toString());
   }
 
   put(key: string, value: unknown, required?: Requirement, ttlMs = 0): void {

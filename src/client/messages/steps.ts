@@ -3,10 +3,12 @@
  * INVARIANT: a step that moves an existing message requires the row that it moves it from. Of all steps from one
  * row, only one therefore takes effect.
  * INVARIANT: of the unfinished messages of a group, only the first has a due or claim row. The others have next
- * rows with consecutive sequence numbers, and the group's row has the number after the last.
+ * rows, each under the number after its predecessor's `sequence`. The group's row has the number after the last one's.
  */
 
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
+import { dueId, keyedId, keyHashOf, nextId } from './ids.ts';
+import { keyRowKey, putKeyRow, releaseKey } from './key-rows.ts';
 import {
   type Head,
   INLINE_BYTES_MAX,
@@ -39,6 +41,10 @@ export interface Step<R = unknown> {
   readonly isDelayed?: boolean;
   /** True if the step must not take effect while the queue is paused. */
   readonly isPausable?: boolean;
+  /** The number of ordinary steps for which this one counts in a batch. Defaults to 1. */
+  readonly weight?: number;
+  /** Reads further keys ahead of `apply`, which depend on stored values. */
+  prefetch?(rows: RowEditor): Promise<void>;
   apply(scope: StepScope): R | Promise<R>;
 }
 
@@ -55,29 +61,40 @@ export interface SendReceipt {
   readonly id: string;
   /** True if an earlier message had the same idempotency key, so that nothing was sent. */
   readonly repeated: boolean;
+  /** Present only with the option `key` or `replaces`. True if this send has cancelled a waiting message. */
+  readonly replaced?: boolean;
 }
 
 const NO_READS: readonly string[] = [];
 
-/** Writes the due row of a message. */
-function schedule({ rows, shard, clocks }: StepScope, row: MessageRow): void {
-  // The row is never sorted into the past, where a new consumer does not look first.
-  const time = Math.max(row.time, clocks.orderingTime(shard));
-  rows.put(keysOf(shard).due(time, row.id), packRow(row));
+/** Returns the time in the key of a due row. It is never in the past, where a new consumer does not look first. */
+function dueTimeOf({ shard, clocks }: StepScope, time: number): number {
+  return Math.max(time, clocks.orderingTime(shard));
 }
 
-/** Adds a message to the end of its group. */
-async function joinGroup(scope: StepScope, row: MessageRow): Promise<void> {
-  const { rows, shard } = scope;
+/** Writes the due row of a message. */
+function schedule(scope: StepScope, row: MessageRow): void {
+  scope.rows.put(keysOf(scope.shard).due(dueTimeOf(scope, row.time), row.id), packRow(row));
+}
+
+/** Takes the position at the end of a group, and resolves with it. */
+async function joinGroup({ rows, shard }: StepScope, group: string): Promise<number> {
+  const key = keysOf(shard).group(group);
+  const sequence = Number((await rows.get(key)) ?? 0);
+  rows.put(key, sequence + 1);
+  return sequence;
+}
+
+/** Writes the due row of a message that enters the queue, or its next row if others precede it. Returns the key. */
+function enter({ rows, shard }: StepScope, row: MessageRow, dueTime: number): string {
   const keys = keysOf(shard);
-  const sequence = Number((await rows.get(keys.group(row.group))) ?? 0);
-  rows.put(keys.group(row.group), sequence + 1);
-  if (sequence === 0) schedule(scope, { ...row, sequence });
-  else rows.put(keys.next(row.group, sequence), packRow({ ...row, sequence }));
+  const key = row.sequence === 0 ? keys.due(dueTime, row.id) : keys.next(row.group, row.sequence);
+  rows.put(key, packRow(row));
+  return key;
 }
 
 /** Removes the first message from its group, and makes the second one due. */
-async function leaveGroup(scope: StepScope, { group, sequence }: MessageRow): Promise<void> {
+export async function leaveGroup(scope: StepScope, { group, sequence }: MessageRow): Promise<void> {
   const { rows, shard } = scope;
   const key = keysOf(shard).next(group, sequence + 1);
   const next = await rows.get(key);
@@ -94,55 +111,75 @@ function readsToLeave({ shard, row: { group, sequence } }: Located): readonly st
   return group === '' ? NO_READS : [keysOf(shard).next(group, sequence + 1)];
 }
 
+function readsToReleaseKey({ id }: MessageRow): readonly string[] {
+  const keyHash = keyHashOf(id);
+  return keyHash === null ? NO_READS : [keyRowKey(keyHash)];
+}
+
 function timeAfter({ clocks, shard }: StepScope, delayMs: number): number {
   return delayMs === 0 ? 0 : clocks.of(shard).latest() + delayMs;
 }
 
-/** Writes the rows of a new message. Returns a promise only if it has to read. */
-function store(
-  scope: StepScope,
-  { id, body, delayMs, at, group, occurrence }: Outgoing,
-): Promise<void> | undefined {
-  const isInline = body.value.length <= INLINE_BYTES_MAX;
+function idOf({ id, group, keyHash }: Outgoing, shard: number, sequence: number, dueTime: number): string {
+  if (keyHash !== null) return keyedId(id, shard, keyHash);
+  return sequence === 0 ? dueId(id, shard, dueTime, group !== '') : nextId(id, shard, sequence);
+}
+
+/** Writes the rows of a new message, which has this position in its group. */
+function storeAt(scope: StepScope, message: Outgoing, sequence: number): SendReceipt {
+  const { body, delayMs, at, group, keyHash, occurrence } = message;
+  const time = at || timeAfter(scope, delayMs);
+  const dueTime = dueTimeOf(scope, time);
+  const id = idOf(message, scope.shard, sequence, dueTime);
+  const isInline = body.value.length <= INLINE_BYTES_MAX && keyHash === null;
   if (!isInline) scope.rows.putBody(keysOf(scope.shard).body(id), body);
   const row = {
     id,
     attempts: 0,
-    time: at || timeAfter(scope, delayMs),
+    time,
     body: isInline ? body : body.value.length,
     group,
-    sequence: 0,
+    sequence,
     error: '',
     change: null,
     occurrence,
   };
-  return group === '' ? void schedule(scope, row) : joinGroup(scope, row);
+  const stateKey = enter(scope, row, dueTime);
+  if (keyHash !== null) putKeyRow(scope.rows, { id, stateKey, dueTime, isGrouped: group !== '' });
+  return { id, repeated: false };
+}
+
+/** Stores a new message. Returns a promise only if it has to read. */
+function store(scope: StepScope, message: Outgoing): SendReceipt | Promise<SendReceipt> {
+  if (message.group === '') return storeAt(scope, message, 0);
+  return joinGroup(scope, message.group).then((sequence) => storeAt(scope, message, sequence));
+}
+
+/** Returns the key of the row that records an idempotency key. */
+export function markerOf(idempotencyKey: Uint8Array): string {
+  return keysOf(shardOf(idempotencyKey)).idempotency(idempotencyKey);
 }
 
 /** Stores a new message together with the row `marker` of its idempotency key, unless that row exists. */
 async function storeOnce(scope: StepScope, message: Outgoing, marker: string): Promise<SendReceipt> {
   const firstId = await scope.rows.get(marker);
   if (firstId !== undefined) return { id: String(firstId), repeated: true };
-  await store(scope, message);
+  const receipt = await store(scope, message);
   // The marker may lie in another partition. As the first write, it would make that partition the home.
-  scope.rows.put(marker, message.id, undefined, IDEMPOTENCY_MS);
-  return { id: message.id, repeated: false };
+  scope.rows.put(marker, receipt.id, undefined, IDEMPOTENCY_MS);
+  return receipt;
 }
 
 /** Returns the step that stores a new message. */
 export function sendStep(shard: number, message: Outgoing): Step<SendReceipt> {
-  const { id, body, delayMs, group, idempotencyKey } = message;
-  const marker = idempotencyKey && keysOf(shardOf(idempotencyKey)).idempotency(idempotencyKey);
-  const receipt = { id, repeated: false };
+  const { body, delayMs, group, idempotencyKey } = message;
+  const marker = idempotencyKey && markerOf(idempotencyKey);
   return {
     guard: null,
     reads: marker === null ? readsToJoin(shard, group) : [marker, ...readsToJoin(shard, group)],
     bytes: body.value.length,
     isDelayed: delayMs > 0,
-    apply: (scope) =>
-      marker === null
-        ? (store(scope, message)?.then(() => receipt) ?? receipt)
-        : storeOnce(scope, message, marker),
+    apply: (scope) => (marker === null ? store(scope, message) : storeOnce(scope, message, marker)),
   };
 }
 
@@ -176,15 +213,21 @@ export function extendStep({ key, row }: Located, claimMs: number): Step<void> {
   return { guard: key, reads: NO_READS, bytes: 0, apply };
 }
 
+async function releaseGroupAndKey(scope: StepScope, row: MessageRow): Promise<void> {
+  if (row.group !== '') await leaveGroup(scope, row);
+  await releaseKey(scope.rows, row.id);
+}
+
 /** Returns the step that removes a claimed message for good. */
 export function acknowledgeStep(claim: Located): Step<void> {
   const { shard, key, row } = claim;
+  const reads = [...readsToLeave(claim), ...readsToReleaseKey(row)];
   const apply = (scope: StepScope): Promise<void> | undefined => {
     scope.rows.delete(key, 'exists');
     if (typeof row.body === 'number') scope.rows.delete(keysOf(shard).body(row.id));
-    return row.group === '' ? undefined : leaveGroup(scope, row);
+    return reads.length === 0 ? undefined : releaseGroupAndKey(scope, row);
   };
-  return { guard: key, reads: readsToLeave(claim), bytes: 0, apply };
+  return { guard: key, reads, bytes: 0, apply };
 }
 
 /** Returns the step that makes a claimed message due again after `delayMs`. It stays the first of its group. */
@@ -211,19 +254,19 @@ export function deadLetterStep(claim: Located, error: string, details = ''): Ste
 /** Returns the step that makes a dead letter a new message with the same id, at the end of its group. */
 export function resendStep({ shard, key, row }: Located): Step<void> {
   const apply = async (scope: StepScope): Promise<void> => {
-    const fresh = { ...row, attempts: 0, time: 0, error: '', details: '' };
     scope.rows.delete(key, 'exists');
-    if (row.group === '') schedule(scope, fresh);
-    else await joinGroup(scope, fresh);
+    const sequence = row.group === '' ? 0 : await joinGroup(scope, row.group);
+    enter(scope, { ...row, attempts: 0, time: 0, sequence, error: '', details: '' }, dueTimeOf(scope, 0));
   };
   return { guard: key, reads: readsToJoin(shard, row.group), bytes: 0, apply };
 }
 
 /** Returns the step that deletes a dead letter. */
 export function discardStep({ shard, key, row }: Located): Step<void> {
-  const apply = ({ rows }: StepScope): void => {
+  const apply = ({ rows }: StepScope): Promise<void> => {
     rows.delete(key, 'exists');
     if (typeof row.body === 'number') rows.delete(keysOf(shard).body(row.id));
+    return releaseKey(rows, row.id);
   };
-  return { guard: key, reads: NO_READS, bytes: 0, apply };
+  return { guard: key, reads: readsToReleaseKey(row), bytes: 0, apply };
 }

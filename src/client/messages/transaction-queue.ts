@@ -1,14 +1,14 @@
-/** Implements `tx.queue(name)`, which sends messages in the same commit as a transaction's other writes. */
+/** Implements `tx.queue(name)`, which sends and cancels messages in the same commit as a transaction's other writes. */
 
 import { partitionOf } from '../../common/hash.ts';
 import { QUEUE_SHARDS } from '../../common/limits.ts';
 import { type CodecName, checkOptionNames, invalid, isCodecName } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
+import { cancelMessage, checkSelector, type MessageSelector, sendOrReplaceStep } from './cancel.ts';
 import { keyspaceOf, partitionOfShard } from './layout.ts';
 import { shardClocksOf } from './log-clock.ts';
 import { prepareMessage, type SendOptions } from './outgoing.ts';
 import { RowEditor, type RowTransaction } from './row-editor.ts';
-import { sendStep } from './steps.ts';
 
 /** Options of a queue. */
 export interface QueueOptions {
@@ -54,7 +54,7 @@ export class TransactionQueue<T = unknown> {
   /**
    * Buffers a message until the commit. It counts as one of the transaction's writes, and as one more each for a
    * value above 512 bytes, a `group` and an `idempotencyKey`. A message whose idempotency key has been used is
-   * dropped, and the transaction commits without it.
+   * dropped, and the transaction commits without it. A `key` adds two writes, and replacing adds those of `cancel`.
    *
    * @throws RingkeepError INVALID_ARGUMENT or VALUE_TOO_LARGE
    * @example
@@ -67,12 +67,40 @@ export class TransactionQueue<T = unknown> {
       const shard = message.shard ?? this.#nearestShard();
       const clocks = shardClocksOf(context);
       await clocks.refresh(context, shard, message.delayMs > 0);
-      await sendStep(shard, message).apply({
+      await sendOrReplaceStep(context, shard, message).apply({
         rows: new RowEditor(this.#transaction, context.name),
         shard,
         clocks,
       });
     });
+  }
+
+  /**
+   * Cancels a waiting message, which `selector` names by its id or as `{ key }`. If it resolves with true and the
+   * transaction commits, the message is not delivered any more. It resolves with false if the message does not wait,
+   * as when a worker has claimed it. It counts as up to six of the transaction's writes.
+   *
+   * Rejects with INVALID_ARGUMENT, or like a read. After a failed read, the transaction cannot commit.
+   *
+   * @example
+   * await db.transaction(async (tx) => {
+   *   if (await tx.queue('expiries').cancel({ key: 'order:7' })) tx.put('paid:7', true);
+   * });
+   */
+  cancel(selector: MessageSelector): Promise<boolean> {
+    return this.#transaction.calls.track('cancel', this.#cancel(selector));
+  }
+
+  async #cancel(selector: MessageSelector): Promise<boolean> {
+    const target = checkSelector(selector);
+    const rows = new RowEditor(this.#transaction, this.#context.name);
+    let isCancelled = false;
+    // As a deferred step, it follows the earlier sends, and overlaps with no other change of its group.
+    this.#transaction.defer(async () => {
+      isCancelled = await cancelMessage(this.#context, rows, target);
+    });
+    await this.#transaction.runDeferred();
+    return isCancelled;
   }
 
   /** Returns a shard in the partition of the first write if there is one, which can save a two-phase commit. */

@@ -8,7 +8,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
 import { noteSideWrite } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
-import { type Outgoing, type SendReceipt, type Step, sendStep } from '../messages/index.ts';
+import { type Outgoing, type SendReceipt, type Step, sendOrReplaceStep } from '../messages/index.ts';
 import { type Pending, type REFUSED, StepBatcher } from './step-batcher.ts';
 
 /** A sender changes its shard after this many messages. Neighbouring messages can then be claimed together. */
@@ -17,13 +17,13 @@ const SENDS_PER_SHARD = 64;
 /** After a send has failed, messages that can go anywhere avoid its shard for this long. */
 const AVOID_MS = 10_000;
 
-type Lane = 'send' | 'claim' | 'settle';
+type Lane = 'send' | 'replace' | 'claim' | 'settle';
 
 /** The batchers of one queue. */
 export class QueueWriter {
   /** The context of the queue's keyspace. */
   readonly context: KeyspaceContext;
-  readonly #batchers: Record<Lane, StepBatcher[]> = { send: [], claim: [], settle: [] };
+  readonly #batchers: Record<Lane, StepBatcher[]> = { send: [], replace: [], claim: [], settle: [] };
   /** The acknowledgements of this turn of the event loop, by shard. They wait for a claim that they can join. */
   readonly #acknowledgements = new Map<number, Pending[]>();
   #shard = Math.floor(Math.random() * QUEUE_SHARDS);
@@ -56,7 +56,7 @@ export class QueueWriter {
     this.#batchers[lane][shard] ??= new StepBatcher(
       this.context,
       shard,
-      lane === 'send' ? {} : { ack: 'quorum' },
+      lane === 'send' || lane === 'replace' ? {} : { ack: 'quorum' },
     );
     return this.#batchers[lane][shard];
   }
@@ -94,9 +94,11 @@ export class QueueWriter {
     if (this.#unsentBytes + bytes > CLIENT_WAITING_BYTES_MAX)
       throw new RingkeepError('OVERLOADED', 'too many messages are waiting to be sent; await some of them');
     const shard = message.shard ?? this.#nextShard();
+    // A replacement may search and conflict, so it shares a lane with other sends only to keep the order of a group.
+    const lane = message.replaces !== null && message.group === '' ? 'replace' : 'send';
     this.#unsentBytes += bytes;
     try {
-      return (await this.commit('send', shard, sendStep(shard, message))) as SendReceipt;
+      return (await this.commit(lane, shard, sendOrReplaceStep(this.context, shard, message))) as SendReceipt;
     } catch (error) {
       this.#avoidedUntil[shard] = performance.now() + AVOID_MS;
       throw error;

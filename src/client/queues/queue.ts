@@ -2,19 +2,24 @@
 
 import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
+import { noteSideWrite } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import {
+  cancelMessage,
+  checkSelector,
+  type MessageSelector,
   type Occurrence,
   prepareMessage,
   type QueueOptions,
   queueContext,
+  RowEditor,
   type SendOptions,
   type SendReceipt,
   type TransactionQueue,
   timeOfId,
 } from '../messages/index.ts';
 import { Schedules } from '../schedules/index.ts';
-import { checkTransaction, type Transaction } from '../transactions/index.ts';
+import { checkTransaction, runToCommit, type Transaction } from '../transactions/index.ts';
 import { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks.ts';
 import { Claim, type Delivery } from './claim.ts';
 import type { Completable } from './completion.ts';
@@ -124,6 +129,31 @@ export class Queue<T = unknown> {
    */
   within<V>(tx: Transaction<V>): TransactionQueue<T> {
     return checkTransaction(this.#context, tx).queue<T>(this.name, { codec: this.#context.codec });
+  }
+
+  /**
+   * Cancels a message that waits for its time, a worker, its group or its next attempt. `selector` is the id that `send`
+   * has returned, or `{ key }`. Resolves with true if this call has deleted the message, and with false if it does not
+   * wait: a worker has claimed or finished it, it is a dead letter, or there is none.
+   *
+   * Rejects with the same errors as a transaction.
+   *
+   * @example
+   * await db.queue('reminders').send({ user: 1 }, { delayMs: 60_000, key: 'user:1' });
+   * await db.queue('reminders').cancel({ key: 'user:1' });
+   */
+  cancel(selector: MessageSelector): Promise<boolean> {
+    const context = this.#context;
+    return context.calls.run(() => {
+      const target = checkSelector(selector);
+      const refusal = noteSideWrite(context.cluster, []);
+      if (refusal !== null) throw refusal;
+      return runToCommit(
+        context,
+        (attempt) => cancelMessage(context, new RowEditor(attempt, context.name), target),
+        {},
+      );
+    });
   }
 
   /**

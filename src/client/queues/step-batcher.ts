@@ -9,7 +9,7 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
-import { asNotApplied, keysOf, RowEditor, type Step, shardClocksOf } from '../messages/index.ts';
+import { asNotApplied, keysOf, RowEditor, type Step, shardClocksOf, shardOf } from '../messages/index.ts';
 import { type Attempt, runAttempts, type TransactionOptions } from '../transactions/index.ts';
 
 /** A transaction takes no further value beyond this size. A larger value is sent alone, and so fails alone. */
@@ -111,10 +111,12 @@ export class StepBatcher {
   #takeBatch(): Pending[] {
     const guards = new Set<string>();
     let count = 0;
+    let weight = 0;
     let bytes = 0;
     for (const { step } of this.#waiting) {
       bytes += step.bytes;
-      if (count === STEPS_MAX || (count > 0 && bytes > BATCH_BYTES_TARGET)) break;
+      weight += step.weight ?? 1;
+      if (weight > STEPS_MAX || (count > 0 && bytes > BATCH_BYTES_TARGET)) break;
       if (step.guard !== null && guards.size === guards.add(step.guard).size) break;
       count++;
     }
@@ -134,7 +136,9 @@ export class StepBatcher {
     const sentAt = context.clock().now();
     const run = async (attempt: Attempt): Promise<{ attempt: Attempt; results: unknown[] }> => {
       const scope = { rows: new RowEditor(attempt, context.name), shard, clocks };
-      await Promise.all(batch.flatMap(({ step }) => step.reads.map((key) => scope.rows.get(key))));
+      const reads = batch.flatMap(({ step }) => step.reads.map((key) => scope.rows.get(key)));
+      for (const { step } of batch) if (step.prefetch) reads.push(step.prefetch(scope.rows));
+      await Promise.all(reads);
       const results: unknown[] = [];
       for (const { step } of batch) {
         const result = step.apply(scope);
@@ -145,7 +149,9 @@ export class StepBatcher {
     };
     const { value, receipt } = await runAttempts(context, run, this.#options, { isUrgent: true });
     if (receipt?.conditionFailed) return this.#refuse(batch, value.attempt, receipt);
-    if (receipt !== null) clocks.of(shard).observe(receipt.logTime, sentAt);
+    // The receipt has the time of the first write's partition. A replaced message may lie in another one.
+    const [first] = value.attempt.writes.values();
+    if (receipt !== null && shardOf(first!.key) === shard) clocks.of(shard).observe(receipt.logTime, sentAt);
     for (const [index, { resolve }] of batch.entries()) resolve(value.results[index]);
   }
 

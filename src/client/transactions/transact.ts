@@ -13,7 +13,7 @@ import {
   invalid,
 } from '../calls/index.ts';
 import { type KeyspaceContext, nameOf } from '../features/index.ts';
-import { queueContext, TransactionQueue } from '../messages/index.ts';
+import { type MessageSelector, queueContext, type SendOptions, TransactionQueue } from '../messages/index.ts';
 import type { Attempt } from './attempt.ts';
 import { runAttempts, type TransactionOptions } from './run.ts';
 
@@ -50,12 +50,17 @@ export interface TransactReceipt {
 }
 
 /** A message that the gateway sends in the same commit as a list of operations. */
-export interface TransactMessage {
+export interface TransactMessage extends SendOptions {
   readonly queue: string;
   readonly value: EncodedValue;
-  readonly delayMs?: number | undefined;
-  readonly group?: string | undefined;
-  readonly idempotencyKey?: string | undefined;
+}
+
+/** A message that the gateway cancels in such a commit, if it waits. */
+export interface TransactCancellation {
+  readonly queue: string;
+  readonly selector: MessageSelector;
+  /** Receives the result of each attempt. The last one counts. */
+  onResult(isCancelled: boolean): void;
 }
 
 const NO_RESULT: TransactResult = { failed: false, version: 0, value: null, exact: null };
@@ -79,7 +84,11 @@ function encodeItems(context: KeyspaceContext, operations: Iterable<TransactOper
 }
 
 /** Returns a hash that tells apart different calls with the same idempotency key. */
-function fingerprintOf(items: readonly TransactionItem[], messages: readonly TransactMessage[]): string {
+function fingerprintOf(
+  items: readonly TransactionItem[],
+  messages: readonly TransactMessage[],
+  cancellations: readonly TransactCancellation[],
+): string {
   const hash = createHash('sha256');
   for (const { keyspace, key, operation, condition, put, increment } of items) {
     const sizes = [key.length, put?.value.length];
@@ -96,26 +105,33 @@ function fingerprintOf(items: readonly TransactionItem[], messages: readonly Tra
     );
     hash.update(key).update(put?.value ?? '');
   }
-  for (const { queue, value, delayMs, group, idempotencyKey } of messages) {
+  for (const { queue, value, delayMs, group, idempotencyKey, at, key, replaces } of messages) {
     hash.update(JSON.stringify([queue, value.codec, value.bytes.length, delayMs, group, idempotencyKey]));
     hash.update(value.bytes);
+    // Without these options, the hash stays that of version 0.2.0.
+    if ((at ?? key ?? replaces) !== undefined) hash.update(JSON.stringify([at, key, replaces]));
   }
+  for (const { queue, selector } of cancellations) hash.update(JSON.stringify([queue, selector]));
   return hash.digest('base64');
 }
 
-/** Implements `Keyspace.transact`. The `messages` are sent exactly if the operations are applied. */
+/** Implements `Keyspace.transact`. The `cancellations`, and then the `messages`, take effect exactly if the operations are applied. */
 export async function runTransact(
   context: KeyspaceContext,
   operations: Iterable<TransactOperation>,
   options: TransactionOptions,
   messages: readonly TransactMessage[] = [],
+  cancellations: readonly TransactCancellation[] = [],
 ): Promise<TransactReceipt> {
   const items = encodeItems(context, operations);
-  const fingerprint = options?.idempotencyKey === undefined ? '' : fingerprintOf(items, messages);
-  const body = (attempt: Attempt): string => {
+  const fingerprint =
+    options?.idempotencyKey === undefined ? '' : fingerprintOf(items, messages, cancellations);
+  const body = async (attempt: Attempt): Promise<string> => {
     if (new Set(items.map(({ keyspace, key }) => nameOf(keyspace, key))).size < items.length)
       throw invalid('a key appears more than once in the transaction');
     for (const item of items) attempt.write(item);
+    for (const { queue, selector, onResult } of cancellations)
+      onResult(await new TransactionQueue(queueContext(context, queue, {}), attempt).cancel(selector));
     for (const { queue, value, ...sendOptions } of messages)
       new TransactionQueue(queueContext(context, queue, {}), attempt).send(value, sendOptions);
     return fingerprint;

@@ -1,8 +1,8 @@
 /**
- * Sends and receives the messages of queues, and ends or extends their claims.
+ * Sends, cancels and receives the messages of queues, and ends or extends their claims.
  * INVARIANT: the gateway keeps nothing about a claim. Its receipt names a stored row, so any gateway accepts it.
  */
-import { timeOfId } from '../../client/messages/index.ts';
+import { type MessageSelector, type SendOptions, timeOfId } from '../../client/messages/index.ts';
 import {
   type Claim,
   checkRetryPolicy,
@@ -17,12 +17,21 @@ import {
   DEAD_LETTER_ERROR_LENGTH_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
   MESSAGE_GROUP_BYTES_MAX,
+  MESSAGE_KEY_BYTES_MAX,
   RECEIVE_BYTES_TARGET,
   RECEIVE_MESSAGES_MAX,
   RECEIVE_WAIT_MS_MAX,
   TTL_MS_MAX,
 } from '../../common/limits.ts';
-import { type Call, defineOperation, JSON_TYPE, type Operation, Problem, schema } from '../http/index.ts';
+import {
+  type Call,
+  defineOperation,
+  invalid,
+  JSON_TYPE,
+  type Operation,
+  Problem,
+  schema,
+} from '../http/index.ts';
 import { type JsonCodec, OCCURRENCE_FIELD, VALUE_FIELDS } from '../schemas/index.ts';
 import { idempotencyKeyOf } from './call-options.ts';
 import { formatWithValue } from './entries.ts';
@@ -34,10 +43,36 @@ const { choice, closedObject, flag, integer, list, object, orNull, text } = sche
 /** The options of a message. */
 export const SEND_FIELDS = {
   delayMs: integer('The message is not delivered before this time has passed.', 0, TTL_MS_MAX),
+  at: integer(
+    'Instead of `delayMs`: when the message is due, in ms since 1970. A time that has passed means now.',
+  ),
   group: text(
     `Up to ${MESSAGE_GROUP_BYTES_MAX} bytes. The messages of a group are delivered one at a time, in order.`,
   ),
+  key: text(
+    `Up to ${MESSAGE_KEY_BYTES_MAX} bytes, by which the message can be cancelled. It replaces a waiting message with this key.`,
+  ),
+  replaces: text('Instead of `key`: the id of a message that is cancelled in the same commit, if it waits.'),
 };
+
+/** The fields that name a message to cancel. */
+export const SELECTOR_FIELDS = {
+  id: text('The `id` that sending the message has returned.'),
+  key: text('Instead of `id`: the `key` with which the message was sent.'),
+};
+
+/** The values of `SELECTOR_FIELDS`. */
+export interface SelectorFields {
+  readonly id?: string;
+  readonly key?: string;
+}
+
+/** Returns the argument of `cancel`. Throws a Problem unless exactly one field is given. */
+export function selectorOf({ id, key }: SelectorFields): MessageSelector {
+  if ((id === undefined) === (key === undefined))
+    throw invalid('name the message to cancel by either id or key');
+  return id ?? { key: key! };
+}
 
 const DEFAULT_POLICY = checkRetryPolicy({});
 const CLAIM_TIME = {
@@ -127,7 +162,7 @@ async function changeClaim<R>(call: Call, change: (claim: Claim) => Promise<R | 
   return result;
 }
 
-const SEND = defineOperation<{ delayMs?: number; group?: string; codec?: JsonCodec }, Buffer>({
+const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { codec?: JsonCodec }, Buffer>({
   ...ON_A_QUEUE,
   id: 'sendMessage',
   path: '/queues/{queue}/messages',
@@ -145,20 +180,53 @@ const SEND = defineOperation<{ delayMs?: number; group?: string; codec?: JsonCod
     200: {
       description: 'A quorum has stored the message.',
       content: {
-        'application/json': object('SendReceipt', {
-          id: text('The id of the message. For a repeat, that of the first message.'),
-          repeated: flag(
-            'True if an earlier message had the same idempotency key, so that nothing was sent.',
-          ),
-        }),
+        'application/json': object(
+          'SendReceipt',
+          {
+            id: text('The id of the message. For a repeat, that of the first message.'),
+            repeated: flag(
+              'True if an earlier message had the same idempotency key, so that nothing was sent.',
+            ),
+          },
+          {
+            replaced: flag('Present only with `key` or `replaces`. True if a waiting message was cancelled.'),
+          },
+        ),
       },
     },
   },
   handle(call) {
-    const { delayMs, group, codec } = call.query;
+    const { delayMs, at, group, key, replaces, codec } = call.query;
     const value = fromRequestBody(call.body, call.request.headers['content-type'], codec);
-    return queueIn(call).send(value, { delayMs, group, idempotencyKey: idempotencyKeyOf(call) });
+    return queueIn(call).send(value, {
+      delayMs,
+      at,
+      group,
+      key,
+      replaces,
+      idempotencyKey: idempotencyKeyOf(call),
+    });
   },
+});
+
+const CANCEL = defineOperation<object, SelectorFields>({
+  ...ON_A_QUEUE,
+  id: 'cancelMessage',
+  path: '/queues/{queue}/cancel',
+  summary: 'Cancel a waiting message',
+  description: 'It needs the rights `send` and `inspect`, or `consume`.',
+  body: { json: closedObject('CancelRequest', {}, SELECTOR_FIELDS) },
+  responses: {
+    200: {
+      description: 'Whether this request has deleted the message.',
+      content: {
+        'application/json': object('CancelResult', {
+          cancelled: flag('False if the message is claimed, finished or a dead letter, or if there is none.'),
+        }),
+      },
+    },
+  },
+  handle: async (call) => ({ cancelled: await queueIn(call).cancel(selectorOf(call.body)) }),
 });
 
 const RECEIVE = defineOperation<object, ReceiveBody>({
@@ -278,4 +346,4 @@ const EXTEND = defineOperation<object, { claimMs: number }>({
   },
 });
 
-export const MESSAGE_OPERATIONS: readonly Operation[] = [SEND, RECEIVE, ACKNOWLEDGE, FAIL, EXTEND];
+export const MESSAGE_OPERATIONS: readonly Operation[] = [SEND, CANCEL, RECEIVE, ACKNOWLEDGE, FAIL, EXTEND];

@@ -1,4 +1,4 @@
-/** Checks and writes keys of any partitions and keyspaces, and sends messages, atomically. */
+/** Checks and writes keys of any partitions and keyspaces, and sends and cancels messages, atomically. */
 import { runTransact, type TransactMessage } from '../../client/transactions/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { elementSources, fieldSource } from '../../common/json-source.ts';
@@ -14,10 +14,11 @@ import { type OperationsBody, operationsFailed, operationsIn, operationsSchema }
 import { RECEIPT_FIELDS, SESSION_HEADER, TIMEOUT, type WriteQuery, write } from './call-options.ts';
 import { COUNTER_VALUE } from './counters.ts';
 import { type EntryFields, keyField, parseValueFields } from './entries.ts';
-import { SEND_FIELDS } from './messages.ts';
+import { SELECTOR_FIELDS, SEND_FIELDS, type SelectorFields, selectorOf } from './messages.ts';
 
 interface TransactionBody extends OperationsBody {
   readonly messages?: readonly (EntryFields & Omit<TransactMessage, 'value'>)[];
+  readonly cancel?: readonly (SelectorFields & { readonly queue: string })[];
 }
 
 const MESSAGE = schema.closedObject(
@@ -30,6 +31,11 @@ const MESSAGE = schema.closedObject(
       'If the queue has seen this key within 24 hours, the transaction commits without the message.',
     ),
   },
+);
+const CANCELLATION = schema.closedObject(
+  'TransactionCancellation',
+  { queue: schema.text("The queue's name.") },
+  SELECTOR_FIELDS,
 );
 const TRANSACTION = operationsSchema(
   'Transaction',
@@ -47,26 +53,40 @@ const TRANSACTION = operationsSchema(
     messages: schema.list('Messages that are sent exactly if the operations take effect.', MESSAGE, {
       maxItems: BATCH_OPERATIONS_MAX,
     }),
+    cancel: schema.list(
+      'Messages that are cancelled in the same commit, if they wait. That precedes the sends.',
+      CANCELLATION,
+      { maxItems: BATCH_OPERATIONS_MAX },
+    ),
   },
 );
-const RECEIPT = schema.object('TransactionReceipt', {
-  id: schema.orNull(
-    schema.text("The transaction's id, which watches report with its changes. Null if `repeated` is true."),
-  ),
-  repeated: RECEIPT_FIELDS.repeated,
-  results: schema.list(
-    'One result for each operation.',
-    schema.object('TransactionResult', {}, COUNTER_VALUE),
-  ),
-});
+const RECEIPT = schema.object(
+  'TransactionReceipt',
+  {
+    id: schema.orNull(
+      schema.text("The transaction's id, which watches report with its changes. Null if `repeated` is true."),
+    ),
+    repeated: RECEIPT_FIELDS.repeated,
+    results: schema.list(
+      'One result for each operation.',
+      schema.object('TransactionResult', {}, COUNTER_VALUE),
+    ),
+  },
+  {
+    cancelled: schema.list(
+      'One result for each entry of `cancel`. Absent if `repeated` is true.',
+      schema.flag('False if the message did not wait.'),
+    ),
+  },
+);
 
 function messagesIn({ body: { messages }, source }: Call<unknown, TransactionBody>): TransactMessage[] {
   if (messages === undefined) return [];
   const sources = elementSources(fieldSource(source, 'messages'));
   return messages.map((message, index) => {
-    const { queue, delayMs, group, idempotencyKey } = message;
+    const { queue, delayMs, at, group, idempotencyKey, key, replaces } = message;
     const value = parseValueFields(message, sources[index]!, `message ${index} of the transaction`);
-    return { queue, value, delayMs, group, idempotencyKey };
+    return { queue, value, delayMs, at, group, idempotencyKey, key, replaces };
   });
 }
 
@@ -108,11 +128,21 @@ export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody
   async handle(call) {
     const operations = operationsIn(call, 'transaction');
     const messages = messagesIn(call);
+    const cancelled: boolean[] = [];
+    const cancellations = call.body.cancel?.map((entry, index) => ({
+      queue: entry.queue,
+      selector: selectorOf(entry),
+      onResult(isCancelled: boolean): void {
+        cancelled[index] = isCancelled;
+      },
+    }));
     const { applied, id, repeated, results } = await write(call, (options) =>
-      runTransact(call.keyspace.context, operations, options, messages),
+      runTransact(call.keyspace.context, operations, options, messages, cancellations),
     ).catch(throwWithConflictKey);
     if (!applied) throw operationsFailed(results);
     const values = results.map(({ exact }) => ({ value: exact ?? undefined }));
-    return call.reply.type(JSON_TYPE).send(toJson({ id, repeated, results: values }));
+    return call.reply
+      .type(JSON_TYPE)
+      .send(toJson({ id, repeated, results: values, ...(cancellations && !repeated && { cancelled }) }));
   },
 });

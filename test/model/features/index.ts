@@ -2,6 +2,7 @@
 import type { Feature, World } from '../world.ts';
 import { archive } from './archive.ts';
 import { bytePath } from './byte-path.ts';
+import { cancellation } from './cancellation.ts';
 import { closing } from './closing.ts';
 import { collections } from './collections.ts';
 import { copies } from './copies.ts';
@@ -30,6 +31,7 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   schedules,
   queues,
   workers,
+  cancellation,
   writes,
   transactions,
   collections,
