@@ -236,7 +236,8 @@ describe('close', () => {
     );
     expect(methods.filter((method) => !CALLS.some(([name]) => name === method)).sort()).toEqual([
       ...['collection.within', 'deadLetters.listStored', 'keyspace.asOneCall', 'keyspace.consume'],
-      ...['keyspace.watch', 'queue.consume', 'queue.findClaim', 'queue.receive'],
+      ...['keyspace.watch', 'keyspace.within', 'queue.consume', 'queue.findClaim', 'queue.receive'],
+      'queue.within',
     ]);
   });
 

@@ -24,7 +24,7 @@ function programOf(example: Example, url: string): string {
   const opens = /\bconnect\(/.test(code);
   const closes = /\b(?:db|cluster)\.close\(/.test(code);
   const source = [
-    code.includes("from 'ringkeep'") ? '' : PRELUDE,
+    /^import .*\bconnect\b/m.test(code) ? '' : PRELUDE,
     opens ? '' : `const db = connect('${url}');`,
     // A block of its own, so that an example may use the prelude's names for its results. Imports stand outside.
     code.includes('import ') ? '' : '{',

@@ -15,6 +15,8 @@ export type RetryRequest = 'never' | number | null;
  * Makes a message or change a dead letter at once, when its handler throws it.
  *
  * @example
+ * import { PermanentError } from 'ringkeep';
+ *
  * const worker = db.queue<string>('mails').consume(({ value }) => {
  *   if (!value.includes('@')) throw new PermanentError(`${value} is not an address`);
  * });
@@ -33,6 +35,8 @@ export class PermanentError extends Error {
  * Sets the pause before the next attempt, when a handler throws it. The attempt counts like any other.
  *
  * @example
+ * import { RetryLaterError } from 'ringkeep';
+ *
  * const worker = db.queue<string>('hooks').consume(async ({ value }) => {
  *   const { status } = await fetch(value);
  *   if (status === 429) throw new RetryLaterError('rate limited', { delayMs: 60_000 });
