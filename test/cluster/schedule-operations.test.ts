@@ -54,9 +54,7 @@ it('sets, lists and deletes schedules on the command line', async () => {
     group: 'g',
     value: 'sales',
   });
-  expect((await run('schedule', 'reports', 'bad', '1', '--cron', 'daily')).stderr).toContain(
-    'write the minute',
-  );
+  await expect(run('schedule', 'reports', 'bad', '1', '--cron', 'daily')).rejects.toThrow('write the minute');
   expect(await run('unschedule', 'reports', name)).toMatchObject({ status: 0 });
   expect(await run('unschedule', 'reports', name)).toMatchObject({ status: 1 });
 });
