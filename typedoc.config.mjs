@@ -43,6 +43,8 @@ export default {
     invalidPath: false,
   },
   treatWarningsAsErrors: true,
+  // These compute the types of a collection's paths and lookups. No program needs to name them.
+  intentionallyNotExported: ['AnyLookups', 'LiteralIndexes', 'LookupsOf', 'NotInferred', 'Paths'],
   intentionallyNotDocumented: [
     // The value of each error code is its description. Only some have a docstring too.
     ...errorCodes.map((code) => `ringkeep.ERROR_CODES.__type.${code}`),
@@ -60,6 +62,10 @@ export default {
     'ringkeep.ClientEvents.disconnect.__type.address',
     'ringkeep.ClientEvents.disconnect.__type.error',
     'ringkeep.ClientEvents.topology.__type.revision',
+    'ringkeep.DocumentResult.__type.error',
+    'ringkeep.DocumentResult.__type.key',
+    'ringkeep.DocumentResult.__type.ok',
+    'ringkeep.DocumentResult.__type.receipt',
     'ringkeep.PutResult.__type.error',
     'ringkeep.PutResult.__type.key',
     'ringkeep.PutResult.__type.ok',

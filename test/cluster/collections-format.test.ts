@@ -4,13 +4,13 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
 
 /** The key and the value are Latin-1 text, with one character for each byte. */
 type Row = [key: string, codec: number, value: string];
 
-const SAMPLE = new URL('../golden/collection-format-1.json', import.meta.url);
 const indexes = {
   email: { on: 'email', unique: true },
   place: { on: ['address.city', 'age'], unique: true },
@@ -28,25 +28,49 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-const readSample = (): Row[] => JSON.parse(readFileSync(SAMPLE, 'utf8')) as Row[];
+function readSample(format: number): Row[] {
+  return JSON.parse(
+    readFileSync(new URL(`../golden/collection-format-${format}.json`, import.meta.url), 'utf8'),
+  );
+}
+
+async function rowsOf(db: RingkeepClient, name: string): Promise<Row[]> {
+  const rows: Row[] = [];
+  for (let partition = 0; partition < 5; partition++)
+    for await (const page of db.pages({ partition, keyspace: `@collection:${name}` }))
+      for (const { key, codec, value } of page.rows)
+        rows.push([Buffer.from(key).toString('latin1'), codec, Buffer.from(value).toString('latin1')]);
+  return rows.sort(([a], [b]) => (a < b ? -1 : 1));
+}
 
 it('writes exactly the keys of the sample', async () => {
   const db = cluster.connect();
   const written = db.collection('written', { indexes });
   for (const [key, value] of Object.entries(DOCUMENTS)) await written.put(key, value);
-  const rows: Row[] = [];
-  for (let partition = 0; partition < 5; partition++)
-    for await (const page of db.pages({ partition, keyspace: '@collection:written' }))
-      for (const { key, codec, value } of page.rows)
-        rows.push([Buffer.from(key).toString('latin1'), codec, Buffer.from(value).toString('latin1')]);
-  rows.sort(([a], [b]) => (a < b ? -1 : 1));
-  expect(rows).toEqual(readSample());
+  expect(await rowsOf(db, 'written')).toEqual(readSample(1));
+  await db.collection('bulk', { indexes }).putMany(Object.entries(DOCUMENTS));
+  expect(await rowsOf(db, 'bulk')).toEqual(readSample(1));
+});
+
+it('writes exactly the keys of the sample with ignoreCase, and accepts its cursor', async () => {
+  const db = cluster.connect();
+  const folded = db.collection('folded', {
+    codec: 'json',
+    indexes: {
+      name: { on: ['team', 'name'], unique: true, ignoreCase: ['name'] },
+      words: { on: 'words', each: true, ignoreCase: true },
+    },
+  });
+  await folded.put('A', { team: 'Red', name: 'RENÉ', words: ['MAẞ', 'Maß', 'Ως', 'İı', '\ua7cb', true] });
+  await folded.put('B', { team: 'Red', name: 'Zoe' });
+  expect(await rowsOf(db, 'folded')).toEqual(readSample(2));
+  expect(await keysOf(folded.find('name', { after: 'BNaACxc-c1JlZAB9c3JlbmXMgQA' }))).toEqual(['B']);
 });
 
 it('reads and maintains the sample under another name', async () => {
   const db = cluster.connect();
   const restored = db.collection('restored', { indexes });
-  for (const [key, codec, value] of readSample())
+  for (const [key, codec, value] of readSample(1))
     await storageOf(db, restored).putEncoded(Buffer.from(key, 'latin1'), Buffer.from(value, 'latin1'), codec);
   expect(await restored.verify()).toMatchObject({ ok: true, documents: 2, entries: 11 });
   for (const value of VALUES) expect(await keysOf(restored.find('values', value))).toContain('ada');
@@ -57,6 +81,6 @@ it('reads and maintains the sample under another name', async () => {
 it('refuses a catalog of a newer format', async () => {
   const db = cluster.connect();
   const newer = db.collection('newer');
-  await storageOf(db, newer).put('indexes', { format: 2 });
+  await storageOf(db, newer).put('indexes', { format: 3 });
   await expect(newer.put('a', {})).rejects.toMatchObject({ code: 'FORMAT_TOO_NEW' });
 });

@@ -17,7 +17,13 @@ import {
   Session,
   timeoutOf,
 } from '../calls/index.ts';
-import { Collection, type CollectionOptions } from '../collections/index.ts';
+import {
+  Collection,
+  type CollectionOptions,
+  type Indexes,
+  type LiteralIndexes,
+  type NotInferred,
+} from '../collections/index.ts';
 import {
   CallTimer,
   type ClientEvents,
@@ -160,15 +166,27 @@ export class RingkeepClient extends DefaultKeyspace {
 
   /**
    * Returns a collection: documents with secondary indexes (docs/develop/collections.md). The `name` must be 1 to 52 bytes
-   * of UTF-8. The call is cheap and sends nothing.
+   * of UTF-8. The call is cheap and sends nothing. With `collection<User, typeof indexes>`, where `indexes` is declared
+   * `as const`, the compiler checks the paths of the indexes, and the names and values of lookups.
    *
    * @throws RingkeepError INVALID_ARGUMENT for a bad name, option or index definition
    * @example
    * const users = db.collection('users', { indexes: { email: { on: 'email', unique: true } } });
    * await users.put('ada', { email: 'ada@example.com' });
    */
-  collection<T = unknown>(name: string, options: CollectionOptions = {}): Collection<T> {
-    return new Collection<T>(this.context, name, options);
+  collection<T = unknown, I extends Indexes<T> = Indexes<T>>(
+    name: string,
+    options: Pick<CollectionOptions, 'codec'> & Record<'indexes', NotInferred<I>>,
+  ): Collection<T, I>;
+  /** Makes every use of a collection fail to compile if the path of one of its indexes is not a field of `T`. */
+  collection<T = unknown>(
+    name: string,
+    options: Pick<CollectionOptions, 'codec'> & Record<'indexes', LiteralIndexes<NotInferred<T>>>,
+  ): 'an index of this collection is on a path that the type of its documents does not have';
+  /** Returns a collection without indexes, or with paths that the compiler knows only as strings. */
+  collection<T = unknown>(name: string, options?: CollectionOptions): Collection<T>;
+  collection(name: string, options: object = {}): unknown {
+    return new Collection(this.context, name, options);
   }
 
   /**

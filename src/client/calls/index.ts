@@ -75,6 +75,7 @@ export {
   callSpec,
   checkAck,
   checkDelta,
+  checkFlag,
   checkIdempotencyKey,
   checkKeyspaceName,
   checkNumber,

@@ -317,7 +317,8 @@ export function checkTtl(ttlMs: number | undefined): number {
 const IF_ABSENT: Condition = { kind: 'CONDITION_ABSENT', version: 0 };
 const IF_EXISTS: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
 
-function checkFlag(name: string, value: boolean | undefined): boolean {
+/** Returns the value of a boolean option that defaults to false. */
+export function checkFlag(name: string, value: boolean | undefined): boolean {
   if (value === undefined || typeof value === 'boolean') return value === true;
   throw invalid(`${name} must be true or false`);
 }

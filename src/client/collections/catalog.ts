@@ -21,6 +21,8 @@ export interface IndexStatus {
   readonly unique: boolean;
   /** True if each element of an array is indexed. */
   readonly each: boolean;
+  /** The paths of the fields whose case and Unicode normal form are ignored. Absent if there are none. */
+  readonly ignoreCase?: readonly string[];
   /** Writes maintain an index in both states, but lookups need it to be `ready`. */
   readonly state: 'building' | 'ready';
 }
@@ -42,18 +44,24 @@ export interface Catalog {
 }
 
 const FORMAT = 1;
+/** The format while an index has `ignoreCase`. It keeps out version 0.2.0, which would write unfolded entries. */
+const FOLDING_FORMAT = 2;
 const EMPTY: Catalog = { format: FORMAT, nextGeneration: 1, indexes: [], dropped: [] };
 
 async function readStored(reader: Reader): Promise<Catalog | null> {
   const { found, codec, value } = await reader.get(CATALOG_KEY);
   if (!found) return null;
   const catalog = decodeOrBytes(codec, value) as Catalog | null;
-  if (catalog !== null && catalog.format > FORMAT)
+  if (catalog !== null && catalog.format > FOLDING_FORMAT)
     throw new RingkeepError(
       'FORMAT_TOO_NEW',
       'a newer SDK has written this collection; upgrade this process',
     );
-  if (catalog?.format !== FORMAT || !Array.isArray(catalog.indexes) || !Array.isArray(catalog.dropped))
+  if (
+    (catalog?.format !== FORMAT && catalog?.format !== FOLDING_FORMAT) ||
+    !Array.isArray(catalog.indexes) ||
+    !Array.isArray(catalog.dropped)
+  )
     throw invalid('the key "indexes" of this collection was overwritten and holds no index definitions');
   return catalog;
 }
@@ -79,9 +87,10 @@ export async function readOrProposeCatalog(
   return { catalog: stored ?? EMPTY, isStored: stored !== null };
 }
 
-/** Buffers a write of the catalog. */
+/** Buffers a write of the catalog, in the oldest format that can hold it. */
 export function writeCatalog(store: TransactionStore, catalog: Catalog): void {
-  store.put(CATALOG_KEY, new EncodedValue(CODEC_TAGS.json, encodeValue('json', catalog)));
+  const format = catalog.indexes.some(({ ignoreCase }) => ignoreCase) ? FOLDING_FORMAT : FORMAT;
+  store.put(CATALOG_KEY, new EncodedValue(CODEC_TAGS.json, encodeValue('json', { ...catalog, format })));
 }
 
 /** Returns the catalog with further indexes, each of which has a new generation. */

@@ -21,11 +21,11 @@ import {
 } from '../features/index.ts';
 import { checkNoOptions, checkOneKey, TRANSACTION_SCAN_NAMES } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
-import type { IndexValue } from './field-encoding.ts';
+import type { AnyLookups, Indexes, LookupsOf } from './index-types.ts';
 import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, quoteId, toDocument } from './layout.ts';
-import { findDocument, findDocuments } from './lookup.ts';
-import { exactLookupOf, type IndexQuery, lookupOf } from './query.ts';
+import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
+import { exactLookupOf, lookupOf } from './query.ts';
 import { CALL_NAMES, type TransactionStore } from './store.ts';
 import { deferWrite, encodePut, flushWrites, lastWriteOf, refuseTtl } from './writes.ts';
 
@@ -41,7 +41,7 @@ import { deferWrite, encodePut, flushWrites, lastWriteOf, refuseTtl } from './wr
  *   tx.increment('sign-ups');
  * });
  */
-export class CollectionTransaction<T = unknown> {
+export class CollectionTransaction<T = unknown, I = Indexes, L extends AnyLookups = LookupsOf<T, I>> {
   readonly #store: TransactionStore;
   readonly #definitions: readonly Definition[];
 
@@ -82,6 +82,10 @@ export class CollectionTransaction<T = unknown> {
    */
   put(key: Key, value: T, options: Readonly<Record<string, never>> = {}): void {
     refuseTtl(options);
+    if (options?.ifAbsent !== undefined)
+      throw invalid(
+        'put in a transaction: there is no option "ifAbsent"; get the document first, which is just as atomic',
+      );
     checkOptionNames('put in a transaction', options, new Set());
     deferWrite(this.#store, this.#definitions, encodePut(this.#store.context, encodeId(key), value));
   }
@@ -151,7 +155,10 @@ export class CollectionTransaction<T = unknown> {
   }
 
   /** Finds a document like `Collection.findOne`. The transaction commits only if the result is still the same. */
-  findOne(index: string, value: IndexValue | readonly IndexValue[]): Promise<ScannedEntry<T> | undefined> {
+  findOne<Name extends keyof L & string>(
+    index: Name,
+    value: L[Name]['value'],
+  ): Promise<ScannedEntry<T> | undefined> {
     return this.#call('findOne', async () => {
       const lookup = exactLookupOf(this.#definitions, index, value);
       await flushWrites(this.#store);
@@ -163,12 +170,11 @@ export class CollectionTransaction<T = unknown> {
    * Finds documents like `Collection.find`. The transaction commits only if the results are still the same. Each
    * document counts as one of its 4,096 reads.
    */
-  find(index: string, query: IndexQuery): AsyncGenerator<ScannedEntry<T>, void, undefined>;
-  find(
-    index: string,
-    query: IndexQuery,
-    options?: unknown,
-  ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+  find<Name extends keyof L & string>(
+    index: Name,
+    query: L[Name]['query'],
+  ): AsyncGenerator<FoundEntry<T>, void, undefined>;
+  find(index: string, query: unknown, options?: unknown): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return this.#iterate('find', () => {
       // A limit or a bound in this place would be ignored. The options of `Collection.find` do not change the result.
       if (isRecord(options)) checkOptionNames('find in a transaction', options, CALL_NAMES);

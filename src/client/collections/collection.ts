@@ -1,9 +1,12 @@
 /** Defines the methods of a collection and documents their guarantees. Every write is a transaction. */
 
+import { RingkeepError } from '../../common/errors.ts';
 import {
   asValue,
   type CodecName,
+  checkFlag,
   checkOptionNames,
+  checkOptionsObject,
   getSpec,
   invalid,
   isCodecName,
@@ -30,22 +33,36 @@ import { type IndexStatus, readCatalog } from './catalog.ts';
 import { CollectionTransaction } from './collection-transaction.ts';
 import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition } from './definitions.ts';
 import { dropIndex } from './drop.ts';
-import type { IndexValue } from './field-encoding.ts';
-import { identifyUpdate, identifyWrite } from './identity.ts';
+import { identifyPutIfAbsent, identifyUpdate, identifyWrite } from './identity.ts';
+import type { AnyLookups, Indexes, LookupsOf } from './index-types.ts';
 import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
-import { findDocument, findDocuments } from './lookup.ts';
-import { exactLookupOf, type IndexQuery, lookupOf } from './query.ts';
+import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
+import { type DocumentResult, type PutManyOptions, putDocuments } from './put-many.ts';
+import { exactLookupOf, lookupOf } from './query.ts';
 import { CALL_NAMES, type CollectionCallOptions, DirectStore, TransactionStore } from './store.ts';
 import { type VerifyOptions, type VerifyReport, verifyIndexes } from './verify.ts';
-import { type DocumentWrite, deferWrite, encodePut, refuseTtl } from './writes.ts';
+import {
+  type DocumentReceipt,
+  type DocumentWrite,
+  deferWrite,
+  encodePut,
+  putEach,
+  refuseTtl,
+} from './writes.ts';
 
 /** Options of a collection. */
 export interface CollectionOptions {
   /** The indexes by name, at most 16. To write, a process must define all indexes that the collection has. */
-  readonly indexes?: Readonly<Record<string, IndexDefinition>>;
+  readonly indexes?: Readonly<Record<string, IndexDefinition>> | undefined;
   /** The codec that encodes written documents. Defaults to the client's codec. */
-  readonly codec?: CodecName;
+  readonly codec?: CodecName | undefined;
+}
+
+/** Options of a collection's `put`. */
+export interface DocumentPutOptions extends TransactionOptions {
+  /** Writes the document only if its key has none. With this option, the call resolves with a receipt. */
+  readonly ifAbsent?: boolean | undefined;
 }
 
 const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec']);
@@ -55,12 +72,15 @@ const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
  * Documents with secondary indexes (docs/develop/collections.md). Each write updates the document and its index entries in
  * one transaction, so they cannot drift apart.
  *
+ * @typeParam T The type of the documents.
+ * @typeParam I The type of the index definitions. With it, the compiler checks the names and values of lookups.
+ * @typeParam L Follows from the other two, so omit it. It keeps `Collection<T, I>` assignable to `Collection<T>`.
  * @example
  * const users = db.collection('users', { indexes: { email: { on: 'email', unique: true } } });
  * await users.put('ada', { email: 'ada@example.com' });
  * console.log((await users.findOne('email', 'ada@example.com'))?.key);
  */
-export class Collection<T = unknown> {
+export class Collection<T = unknown, I = Indexes, L extends AnyLookups = LookupsOf<T, I>> {
   /** The name of the collection. Its keyspace is `@collection:` followed by this name. */
   readonly name: string;
   readonly #context: KeyspaceContext;
@@ -94,6 +114,18 @@ export class Collection<T = unknown> {
   }
 
   /**
+   * Creates a document, unless `ifAbsent` is true and its key has one. Then `applied` is false, which is no error.
+   * Otherwise it is like a put without this option.
+   *
+   * @example
+   * const { applied } = await db.collection('users').put('ada', { name: 'Ada' }, { ifAbsent: true });
+   */
+  put(
+    key: Key,
+    value: T,
+    options: DocumentPutOptions & Record<'ifAbsent', boolean>,
+  ): Promise<DocumentReceipt>;
+  /**
    * Creates or replaces a document, and updates its index entries. An `idempotencyKey` is scoped to the document:
    * a repeat has no effect, and a different write of the same document rejects with IDEMPOTENCY_CONFLICT.
    *
@@ -101,8 +133,46 @@ export class Collection<T = unknown> {
    * INDEX_MISMATCH if this process lacks a stored index or defines it differently; INVALID_ARGUMENT if an indexed
    * field cannot be indexed (all `not_applied`); or the same errors as `db.transaction`.
    */
-  async put(key: Key, value: T, options: TransactionOptions = {}): Promise<void> {
-    await this.#write(encodePut(this.#context, encodeId(key), value), options);
+  put(key: Key, value: T, options?: DocumentPutOptions): Promise<void>;
+  async put(key: Key, value: T, options: DocumentPutOptions = {}): Promise<unknown> {
+    const write = encodePut(this.#context, encodeId(key), value);
+    checkOptionsObject('put', options);
+    if (!('ifAbsent' in options)) return this.#write(write, options);
+    const { ifAbsent, ...others } = options;
+    if (checkFlag('ifAbsent', ifAbsent)) return { applied: await this.#putIfAbsent(write, others) };
+    await this.#write(write, others);
+    return { applied: true };
+  }
+
+  #putIfAbsent(write: DocumentWrite, options: TransactionOptions): Promise<boolean> {
+    refuseTtl(options);
+    return this.#commit(
+      async (attempt) => {
+        const [outcome] = await putEach(this.#storeIn(attempt), this.#definitions, [write], true);
+        if (outcome instanceof RingkeepError) throw outcome;
+        return outcome!.applied;
+      },
+      options,
+      options.idempotencyKey === undefined ? null : identifyPutIfAbsent(this.#context, write),
+    );
+  }
+
+  /**
+   * Writes any number of documents, many in each transaction, and resolves with one result per entry, in input
+   * order. The effect is that of one `put` after another, so the call is not atomic. A document that is refused,
+   * for example with UNIQUE_VIOLATION, is reported in its result, and the others are stored.
+   *
+   * Rejects with a {@link PutManyError}, which has the results so far, if a transaction fails or `entries` throws.
+   *
+   * @example
+   * const results = await db.collection('users').putMany([['ada', { age: 36 }], ['alan', { age: 41 }]]);
+   * const failed = results.filter((result) => !result.ok);
+   */
+  putMany(
+    entries: Iterable<readonly [Key, T]> | AsyncIterable<readonly [Key, T]>,
+    options: PutManyOptions = {},
+  ): Promise<DocumentResult[]> {
+    return putDocuments(this.#context, this.#definitions, entries, options);
   }
 
   /** Deletes a document, if there is one, and its index entries. Errors are those of `put`. */
@@ -154,9 +224,9 @@ export class Collection<T = unknown> {
    * Resolves with the `key` and `value` of the first document that has `value` in an index, or with `undefined`.
    * A compound index takes a list with a value for each field. Guarantees and errors are those of `find`.
    */
-  async findOne(
-    index: string,
-    value: IndexValue | readonly IndexValue[],
+  async findOne<Name extends keyof L & string>(
+    index: Name,
+    value: L[Name]['value'],
     options: CollectionCallOptions = {},
   ): Promise<ScannedEntry<T> | undefined> {
     const store = this.#store('findOne', options);
@@ -168,7 +238,7 @@ export class Collection<T = unknown> {
   /**
    * Yields the documents that match `query`, ordered by their indexed values and then by their keys. Every yielded
    * document matches. A document whose indexed fields change during the lookup may be missed or yielded twice; use
-   * `within` to exclude that.
+   * `within` to exclude that. For the next page, pass the `cursor` of the last document as `after`.
    *
    * Throws RingkeepError: INDEX_NOT_READY until `buildIndexes` has built the index, INDEX_MISMATCH if it is stored
    * with another definition, or the same errors as a scan.
@@ -177,11 +247,11 @@ export class Collection<T = unknown> {
    * const people = db.collection('people', { indexes: { age: { on: 'age' } } });
    * for await (const { key, value } of people.find('age', { gte: 18, limit: 10 })) console.log(key, value);
    */
-  find(
-    index: string,
-    query: IndexQuery,
+  find<Name extends keyof L & string>(
+    index: Name,
+    query: L[Name]['query'],
     options: CollectionCallOptions = {},
-  ): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+  ): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return prepareIterator(() => {
       const store = this.#store('find', options);
       return this.#context.calls.iterate(findDocuments<T>(store, lookupOf(this.#definitions, index, query)));
@@ -189,13 +259,13 @@ export class Collection<T = unknown> {
   }
 
   /** Returns the collection's reads and writes as a part of the transaction `tx`. */
-  within<V>(tx: Transaction<V>): CollectionTransaction<T> {
+  within<V>(tx: Transaction<V>): CollectionTransaction<T, I, L> {
     if (!(tx instanceof Transaction)) throw invalid('within takes the `tx` of a transaction');
     return this.#within(tx.attempt);
   }
 
-  #within(attempt: Attempt): CollectionTransaction<T> {
-    return new CollectionTransaction<T>(this.#storeIn(attempt), this.#definitions);
+  #within(attempt: Attempt): CollectionTransaction<T, I, L> {
+    return new CollectionTransaction<T, I, L>(this.#storeIn(attempt), this.#definitions);
   }
 
   /**
@@ -225,7 +295,7 @@ export class Collection<T = unknown> {
   /** Resolves with the indexes that the collection has, whatever this process defines. */
   async indexes(options: CollectionCallOptions = {}): Promise<IndexStatus[]> {
     const { indexes } = await this.#context.calls.run(() => readCatalog(this.#store('indexes', options)));
-    return indexes.map(({ name, on, unique, each, state }) => ({ name, on, unique, each, state }));
+    return indexes.map(({ generation: _, ...status }) => status);
   }
 
   /**

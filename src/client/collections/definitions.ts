@@ -2,15 +2,21 @@
 
 import { COLLECTION_INDEXES_MAX, INDEX_FIELDS_MAX } from '../../common/limits.ts';
 import { checkOptionNames, invalid, isRecord } from '../calls/index.ts';
+import { foldCase } from './case-folding.ts';
 
 /** The definition of one index of a collection. */
-export interface IndexDefinition {
+export interface IndexDefinition<Path = string> {
   /** The path of the indexed field, such as `'address.city'`, or up to 8 paths for a compound index. */
-  readonly on: string | readonly string[];
+  readonly on: Path | readonly Path[];
   /** Refuses a write that would give two documents the same value. Defaults to false. */
-  readonly unique?: boolean;
+  readonly unique?: boolean | undefined;
   /** Indexes each element of an array field. It requires a single path. Defaults to false. */
-  readonly each?: boolean;
+  readonly each?: boolean | undefined;
+  /**
+   * Compares strings without regard to their case and Unicode normal form: in all fields, or in those with the
+   * listed paths. Version 0.2.0 can then neither write the collection nor use its indexes. Defaults to false.
+   */
+  readonly ignoreCase?: boolean | readonly Path[] | undefined;
 }
 
 /** A validated definition with its name. */
@@ -23,9 +29,11 @@ export interface Definition {
   readonly unique: boolean;
   /** True if each element of an array is indexed. */
   readonly each: boolean;
+  /** The paths whose strings are folded, in the order of `on`. Absent if there are none. */
+  readonly ignoreCase?: readonly string[];
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(['on', 'unique', 'each']);
+const OPTION_NAMES: ReadonlySet<string> = new Set(['on', 'unique', 'each', 'ignoreCase']);
 const NAME = /^[\w.-]{1,64}$/;
 
 function isPath(path: unknown): path is string {
@@ -41,7 +49,7 @@ export function checkIndexName(name: unknown): asserts name is string {
 function checkDefinition(name: string, definition: IndexDefinition): Definition {
   checkIndexName(name);
   checkOptionNames(`index "${name}"`, definition, OPTION_NAMES);
-  const { unique = false, each = false } = definition;
+  const { unique = false, each = false, ignoreCase = false } = definition;
   const on: unknown[] = [definition.on].flat();
   if (on.length === 0 || on.length > INDEX_FIELDS_MAX || !on.every(isPath))
     throw invalid(
@@ -50,7 +58,15 @@ function checkDefinition(name: string, definition: IndexDefinition): Definition 
   if (typeof unique !== 'boolean' || typeof each !== 'boolean')
     throw invalid(`index "${name}": unique and each must be true or false`);
   if (each && on.length > 1) throw invalid(`index "${name}": each requires a single field path`);
-  return { name, on, unique, each };
+  if (
+    typeof ignoreCase !== 'boolean' &&
+    !(Array.isArray(ignoreCase) && ignoreCase.every((path) => on.includes(path)))
+  )
+    throw invalid(`index "${name}": ignoreCase must be true, false or a list of paths that are in "on"`);
+  const folded = on.filter((path) =>
+    typeof ignoreCase === 'boolean' ? ignoreCase : ignoreCase.includes(path),
+  );
+  return folded.length === 0 ? { name, on, unique, each } : { name, on, unique, each, ignoreCase: folded };
 }
 
 /**
@@ -66,6 +82,11 @@ export function checkDefinitions(indexes: Readonly<Record<string, IndexDefinitio
 }
 
 /** Returns a text that is equal for two definitions exactly if they produce the same entries. */
-export function describeDefinition({ on, unique, each }: Definition): string {
-  return JSON.stringify({ on, unique, each });
+export function describeDefinition({ on, unique, each, ignoreCase }: Definition): string {
+  return JSON.stringify({ on, unique, each, ignoreCase });
+}
+
+/** Returns the value by which an index compares its field at position `at`. */
+export function comparedValue({ on, ignoreCase }: Definition, at: number, value: unknown): unknown {
+  return typeof value === 'string' && ignoreCase?.includes(on[at]!) ? foldCase(value) : value;
 }

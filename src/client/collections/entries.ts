@@ -9,6 +9,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { DOCUMENT_ENTRIES_MAX, DOCUMENT_ENTRY_BYTES_MAX, KEY_BYTES_MAX } from '../../common/limits.ts';
 import { decodeOrBytes, type StoredEntry } from '../calls/index.ts';
 import type { StoredIndex } from './catalog.ts';
+import { comparedValue } from './definitions.ts';
 import { encodeField, INDEXABLE, MISSING_FIELD } from './field-encoding.ts';
 import { entryPrefix, quoteId } from './layout.ts';
 
@@ -62,7 +63,7 @@ function entriesIn(index: StoredIndex, id: Uint8Array, document: unknown): Map<s
     if (leading === null || leading === undefined) continue;
     const fields: Uint8Array[] = [];
     for (const [at, value] of [leading, ...rest].entries()) {
-      const field = value === null ? MISSING_FIELD : encodeField(value);
+      const field = value === null ? MISSING_FIELD : encodeField(comparedValue(index, at, value));
       if (field === null) return explainUnindexable(index.on[at]!, value);
       fields.push(field);
     }

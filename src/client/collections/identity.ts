@@ -33,6 +33,12 @@ export function identifyWrite(context: KeyspaceContext, { id, content }: Documen
   };
 }
 
+/** Returns the identity of a put with `ifAbsent`, which version 0.2.0 cannot have made. */
+export function identifyPutIfAbsent(context: KeyspaceContext, write: DocumentWrite): CallIdentity {
+  const { fingerprint } = identifyWrite(context, write);
+  return { scope: write.id, fingerprint: `${fingerprint} ifAbsent`, hasWritten: () => false };
+}
+
 /** Returns the identity of an update. Any update of a document can repeat another. */
 export function identifyUpdate(context: KeyspaceContext, id: Uint8Array, body: unknown): CallIdentity {
   const { codec } = context;

@@ -5,14 +5,21 @@
 
 import type { ScanRow } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
-import { isWithin, keyAfter, type Range, type ScannedEntry } from '../features/index.ts';
+import { isWithin, type Range, type ScannedEntry } from '../features/index.ts';
 import { batchesOf } from './batches.ts';
 import { notReadyError, readCatalog, readOrProposeCatalog, readyIndex, type StoredIndex } from './catalog.ts';
+import { Cursors, rangeAfter } from './cursor.ts';
 import { entriesOf } from './entries.ts';
 import { isLostInJson } from './field-encoding.ts';
-import { documentKey, isDocumentId, toDocument } from './layout.ts';
+import { documentKey, entryPrefix, isDocumentId, toDocument } from './layout.ts';
 import { entryRange, type Lookup } from './query.ts';
 import type { Reader } from './store.ts';
+
+/** A document that `find` has yielded. */
+export interface FoundEntry<T = unknown> extends ScannedEntry<T> {
+  /** The document's place in the index, for the option `after`. It is URL-safe, and does not expire. */
+  readonly cursor: string;
+}
 
 /** Reads the document of an entry. Returns null unless this is the document's first entry in the lookup's range. */
 async function follow(
@@ -51,14 +58,17 @@ function warnOfLostTypes({ context }: Reader, { definition, prefix, lower, upper
 export async function* findDocuments<T>(
   reader: Reader,
   lookup: Lookup,
-): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-  const { definition, reverse } = lookup;
+): AsyncGenerator<FoundEntry<T>, void, undefined> {
+  const { definition, reverse, after } = lookup;
+  const cursors = new Cursors(reader.context.name, definition);
+  const position = after === null ? null : cursors.decode(after);
   warnOfLostTypes(reader, lookup);
   const { catalog, isStored } = await readOrProposeCatalog(reader, [definition]);
   const index = readyIndex(catalog, definition);
   if (!isStored) return;
   const range = entryRange(lookup, index.generation);
-  let unread = range;
+  const head = entryPrefix(index.generation);
+  let unread = position === null ? range : rangeAfter(range, Buffer.concat([head, position]), reverse);
   let remaining = lookup.limit;
   // Each round requests only as many entries as documents are still wanted. Another follows if some were skipped.
   for (let isExhausted = false; remaining > 0 && !isExhausted; ) {
@@ -66,14 +76,13 @@ export async function* findDocuments<T>(
     let count = 0;
     for await (const entries of batchesOf(reader.scan(unread, { reverse, limit }))) {
       count += entries.length;
-      const last = entries.at(-1)!.key;
-      unread = reverse ? { ...range, to: last } : { ...range, from: keyAfter(last) };
-      for (const row of await Promise.all(
-        entries.map((entry) => follow(reader, index, range, reverse, entry)),
-      )) {
+      unread = rangeAfter(range, entries.at(-1)!.key, reverse);
+      // With the whole range, a document that has several entries is not repeated after a cursor.
+      const rows = await Promise.all(entries.map((entry) => follow(reader, index, range, reverse, entry)));
+      for (const [at, row] of rows.entries()) {
         if (row === null) continue;
         remaining--;
-        yield toDocument<T>(row);
+        yield { ...toDocument<T>(row), cursor: cursors.encode(entries[at]!.key.subarray(head.length)) };
       }
     }
     isExhausted = count < limit;
@@ -89,6 +98,6 @@ export async function* findDocuments<T>(
 /** Resolves with the document of a lookup whose limit is 1. */
 export async function findDocument<T>(reader: Reader, lookup: Lookup): Promise<ScannedEntry<T> | undefined> {
   let found: ScannedEntry<T> | undefined;
-  for await (const document of findDocuments<T>(reader, lookup)) found = document;
+  for await (const { cursor: _, ...document } of findDocuments<T>(reader, lookup)) found = document;
   return found;
 }

@@ -2,7 +2,7 @@
 
 import { checkOptionNames, invalid, isIntegerIn, isPlain, isRecord } from '../calls/index.ts';
 import { type Range, rangeOf } from '../features/index.ts';
-import { checkIndexName, type Definition } from './definitions.ts';
+import { checkIndexName, comparedValue, type Definition } from './definitions.ts';
 import { encodeField, INDEXABLE, type IndexValue } from './field-encoding.ts';
 import { entryPrefix } from './layout.ts';
 
@@ -10,21 +10,23 @@ import { entryPrefix } from './layout.ts';
  * A range of an index. The bounds apply to the first field that `prefix` leaves open, and match only values of
  * their own type. `{}` is the whole index.
  */
-export interface IndexRange {
+export interface IndexRange<Value = IndexValue, Prefix = readonly IndexValue[]> {
   /** The exact values of the leading fields. With at least one, the lookup reads a single partition's entries. */
-  readonly prefix?: readonly IndexValue[];
+  readonly prefix?: Prefix | undefined;
   /** Includes only values greater than this one. */
-  readonly gt?: IndexValue;
+  readonly gt?: Value | undefined;
   /** Includes only values greater than or equal to this one. */
-  readonly gte?: IndexValue;
+  readonly gte?: Value | undefined;
   /** Includes only values less than this one. */
-  readonly lt?: IndexValue;
+  readonly lt?: Value | undefined;
   /** Includes only values less than or equal to this one. */
-  readonly lte?: IndexValue;
+  readonly lte?: Value | undefined;
   /** Yields the documents in descending order. */
-  readonly reverse?: boolean;
+  readonly reverse?: boolean | undefined;
   /** The maximum number of documents. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
+  /** Continues after the document with this `cursor`, in the direction of this lookup. `null` starts at the beginning. */
+  readonly after?: string | null | undefined;
 }
 
 /** What `find` looks for: a value, the values of the leading fields of a compound index, or a range. */
@@ -43,9 +45,20 @@ export interface Lookup {
   readonly upper: Bound | null;
   readonly reverse: boolean;
   readonly limit: number;
+  /** The cursor as the caller gave it. */
+  readonly after: string | null;
 }
 
-const RANGE_NAMES: ReadonlySet<string> = new Set(['prefix', 'gt', 'gte', 'lt', 'lte', 'reverse', 'limit']);
+const RANGE_NAMES: ReadonlySet<string> = new Set([
+  'prefix',
+  'gt',
+  'gte',
+  'lt',
+  'lte',
+  'reverse',
+  'limit',
+  'after',
+]);
 
 function definitionOf(definitions: readonly Definition[], name: string): Definition {
   checkIndexName(name);
@@ -54,17 +67,19 @@ function definitionOf(definitions: readonly Definition[], name: string): Definit
   return definition;
 }
 
-function checkValue(value: unknown): Buffer {
-  const field = encodeField(value);
+function checkValue(definition: Definition, at: number, value: unknown): Buffer {
+  const field = encodeField(comparedValue(definition, at, value));
   if (field === null) throw invalid(`a value in a lookup must be ${INDEXABLE}`);
   return field;
 }
 
-function boundOf(exclusive: IndexValue | undefined, inclusive: IndexValue | undefined): Bound | null {
+function boundOf(definition: Definition, at: number, exclusive: unknown, inclusive: unknown): Bound | null {
   if (exclusive === undefined)
-    return inclusive === undefined ? null : { field: checkValue(inclusive), isInclusive: true };
+    return inclusive === undefined
+      ? null
+      : { field: checkValue(definition, at, inclusive), isInclusive: true };
   if (inclusive !== undefined) throw invalid('gt and gte are mutually exclusive, as are lt and lte');
-  return { field: checkValue(exclusive), isInclusive: false };
+  return { field: checkValue(definition, at, exclusive), isInclusive: false };
 }
 
 /** Returns whether an object is meant as a range. One of another class, such as an id, would match the whole index. */
@@ -79,7 +94,7 @@ function listOf(values: unknown): IndexValue[] {
   return Array.isArray(values) ? Array.from(values) : [values as IndexValue];
 }
 
-function toRange(query: IndexQuery): IndexRange {
+function toRange(query: unknown): IndexRange {
   if (isRecord(query) && isRange(query)) return query;
   const prefix = listOf(query);
   if (prefix.length === 0) throw invalid('a list in a lookup must have at least one value');
@@ -90,23 +105,26 @@ function toRange(query: IndexQuery): IndexRange {
  * Validates the arguments of `find`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function lookupOf(definitions: readonly Definition[], name: string, query: IndexQuery): Lookup {
+export function lookupOf(definitions: readonly Definition[], name: string, query: unknown): Lookup {
   const definition = definitionOf(definitions, name);
   const range = toRange(query);
   checkOptionNames('find', range, RANGE_NAMES);
-  const { prefix = [], reverse = false, limit = Number.POSITIVE_INFINITY } = range;
+  const { prefix = [], reverse = false, limit = Number.POSITIVE_INFINITY, after = null } = range;
   if (!Array.isArray(prefix)) throw invalid('prefix must be a list of the values of the leading fields');
   if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
   if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
     throw invalid('limit must be a whole number of at least 0');
-  const lower = boundOf(range.gt, range.gte);
-  const upper = boundOf(range.lt, range.lte);
+  if (after !== null && typeof after !== 'string')
+    throw invalid('after must be the `cursor` of a document that find has yielded');
+  const lower = boundOf(definition, prefix.length, range.gt, range.gte);
+  const upper = boundOf(definition, prefix.length, range.lt, range.lte);
   if (lower !== null && upper !== null && lower.field[0] !== upper.field[0])
     throw invalid('both bounds of a lookup must have the same type');
   const fields = prefix.length + ((lower ?? upper) === null ? 0 : 1);
   if (fields > definition.on.length)
     throw invalid(`the lookup uses ${fields} fields, but the index "${name}" has ${definition.on.length}`);
-  return { definition, prefix: Array.from(prefix, checkValue), lower, upper, reverse, limit };
+  const encoded = Array.from(prefix, (value, at) => checkValue(definition, at, value));
+  return { definition, prefix: encoded, lower, upper, reverse, limit, after };
 }
 
 /**
@@ -114,11 +132,7 @@ export function lookupOf(definitions: readonly Definition[], name: string, query
  * an arbitrary document.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function exactLookupOf(
-  definitions: readonly Definition[],
-  name: string,
-  value: IndexValue | readonly IndexValue[],
-): Lookup {
+export function exactLookupOf(definitions: readonly Definition[], name: string, value: unknown): Lookup {
   const lookup = lookupOf(definitions, name, { prefix: listOf(value), limit: 1 });
   const { length } = lookup.definition.on;
   if (lookup.prefix.length < length)

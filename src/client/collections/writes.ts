@@ -1,14 +1,23 @@
 /**
  * Writes documents together with their index entries. The puts and deletes of a transaction are collected until
  * it next reads the collection or commits. They are then applied as one set, so documents can swap unique values.
+ * `putEach` instead applies puts one by one, so that each can be refused alone.
  * INVARIANT: a write adds the entries that only the new document has, and removes those that only the old one has.
  * INVARIANT: a write neither takes nor removes an exclusive entry that belongs to another document.
  */
 
 import { isUint8Array } from 'node:util/types';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
-import { CODEC_TAGS, EncodedValue, encodeItem, invalid } from '../calls/index.ts';
+import {
+  CODEC_TAGS,
+  checkSize,
+  EncodedValue,
+  encodeItem,
+  invalid,
+  type StoredEntry,
+} from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import type { Attempt } from '../transactions/index.ts';
@@ -38,6 +47,16 @@ export interface DocumentWrite {
   readonly isOpaque?: boolean;
 }
 
+/** The result of a put that may have the condition `ifAbsent`. */
+export interface DocumentReceipt {
+  /** False if nothing was written, because the key already had a document. */
+  readonly applied: boolean;
+}
+
+// The results of a large `putMany` share these.
+const APPLIED: DocumentReceipt = Object.freeze({ applied: true });
+const NOT_APPLIED: DocumentReceipt = Object.freeze({ applied: false });
+
 /** The writes of one attempt to one collection that have not been applied. */
 interface WriteSet {
   /** The last write of each document. */
@@ -49,6 +68,12 @@ interface WriteSet {
 /** An entry that the document `id` gains or loses. */
 interface EntryChange extends IndexEntry {
   readonly id: Uint8Array;
+}
+
+/** What writes do to the indexes. */
+interface EntryChanges {
+  readonly removed: readonly EntryChange[];
+  readonly added: readonly EntryChange[];
 }
 
 /** The set that still accepts writes, by attempt and keyspace. All objects for one collection share it. */
@@ -85,28 +110,61 @@ export function refuseTtl(options: unknown): void {
     );
 }
 
-async function updateEntries(
+/** Returns what a write does to the entries of the document `before`, or an error if an index cannot hold the new one. */
+function changesOf(
+  { indexes }: Catalog,
+  { id, content }: DocumentWrite,
+  before: StoredEntry,
+): EntryChanges | RingkeepError {
+  const old = entriesOf(indexes, id, before).entries;
+  const stored = { found: content !== null, codec: content?.codec ?? 0, value: content?.bytes ?? NO_BYTES };
+  const { entries, refusals } = entriesOf(indexes, id, stored);
+  if (refusals[0] !== undefined) return invalid(describeRefusal(refusals[0], id));
+  const removed: EntryChange[] = [];
+  const added: EntryChange[] = [];
+  for (const [name, entry] of old) if (!entries.has(name)) removed.push({ ...entry, id });
+  for (const [name, entry] of entries) if (!old.has(name)) added.push({ ...entry, id });
+  return { removed, added };
+}
+
+/** Reads the documents that writes replace. The catalog is read at the same time, and then needs no request. */
+async function readReplaced(
   store: TransactionStore,
-  removed: readonly EntryChange[],
-  added: readonly EntryChange[],
-): Promise<void> {
-  // Read all exclusive entries at once. The reads below then need no request.
-  await Promise.all(
-    [...removed, ...added].filter((entry) => entry.isExclusive).map(({ key }) => store.get(key)),
-  );
-  const otherOwner = async ({ key, id, isExclusive }: EntryChange): Promise<Uint8Array | null> => {
-    const stored = isExclusive ? await store.get(key) : null;
-    return stored?.found && Buffer.compare(stored.value, id) !== 0 ? stored.value : null;
-  };
+  writes: readonly DocumentWrite[],
+): Promise<StoredEntry[]> {
+  const keys = [CATALOG_KEY, ...writes.map(({ id }) => documentKey(id))];
+  return (await Promise.all(keys.map((key) => store.get(key)))).slice(1);
+}
+
+/** Reads all exclusive entries at once. Later reads of them then need no request. */
+function readExclusive(store: TransactionStore, changes: readonly EntryChanges[]): Promise<unknown> {
+  const entries = changes.flatMap(({ removed, added }) => [...removed, ...added]);
+  return Promise.all(entries.filter((entry) => entry.isExclusive).map(({ key }) => store.get(key)));
+}
+
+async function otherOwner(
+  store: TransactionStore,
+  { key, id, isExclusive }: EntryChange,
+): Promise<Uint8Array | null> {
+  const stored = isExclusive ? await store.get(key) : null;
+  return stored?.found && Buffer.compare(stored.value, id) !== 0 ? stored.value : null;
+}
+
+async function removeEntries(store: TransactionStore, { removed }: EntryChanges): Promise<void> {
   // While an index is being built, the entry of a duplicate that is not indexed yet belongs to another document.
-  for (const entry of removed) if ((await otherOwner(entry)) === null) store.delete(entry.key);
+  for (const entry of removed) if ((await otherOwner(store, entry)) === null) store.delete(entry.key);
+}
+
+/** Adds the entries of one document. If another document has one of them, adds none and returns the error. */
+async function addEntries(store: TransactionStore, { added }: EntryChanges): Promise<RingkeepError | null> {
   for (const entry of added) {
-    const { index, key, id } = entry;
-    const owner = await otherOwner(entry);
+    const { index, id } = entry;
+    const owner = await otherOwner(store, entry);
     if (owner !== null)
-      throw uniqueViolation(describeDuplicate(index, id, owner), store.context.name, index.name, owner);
-    store.put(key, id);
+      return uniqueViolation(describeDuplicate(index, id, owner), store.context.name, index.name, owner);
   }
+  for (const { key, id } of added) store.put(key, id);
+  return null;
 }
 
 /** Warns of indexes that do not do for a put what their definitions promise. The put goes on, as a rollout needs. */
@@ -127,29 +185,82 @@ function warnOfIdleIndexes(
 
 async function applyWrites(store: TransactionStore, set: WriteSet): Promise<void> {
   const writes = [...set.writes.values()];
-  const [, ...before] = await Promise.all(
-    [CATALOG_KEY, ...writes.map(({ id }) => documentKey(id))].map((key) => store.get(key)),
-  );
+  const before = await readReplaced(store, writes);
   const { catalog, isStored } = await readOrProposeCatalog(store, [...set.definitions][0]!);
   for (const definitions of set.definitions) checkUpToDate(catalog, definitions);
-  const removed: EntryChange[] = [];
-  const added: EntryChange[] = [];
-  for (const [at, { id, content }] of writes.entries()) {
-    const old = entriesOf(catalog.indexes, id, before[at]!).entries;
-    const stored = { found: content !== null, codec: content?.codec ?? 0, value: content?.bytes ?? NO_BYTES };
-    const { entries, refusals } = entriesOf(catalog.indexes, id, stored);
-    if (refusals[0] !== undefined) throw invalid(describeRefusal(refusals[0], id));
-    for (const [name, entry] of old) if (!entries.has(name)) removed.push({ ...entry, id });
-    for (const [name, entry] of entries) if (!old.has(name)) added.push({ ...entry, id });
-    if (content === null) store.delete(documentKey(id));
-    else store.put(documentKey(id), content);
+  const changes: EntryChanges[] = [];
+  for (const [at, write] of writes.entries()) {
+    const change = changesOf(catalog, write, before[at]!);
+    if (change instanceof RingkeepError) throw change;
+    changes.push(change);
+    if (write.content === null) store.delete(documentKey(write.id));
+    else store.put(documentKey(write.id), write.content);
   }
   const hasPut = writes.some(({ content }) => content !== null);
   // A clean-up script must not decide that a collection which is still empty has no indexes.
   if (!isStored && hasPut) writeCatalog(store, catalog);
-  await updateEntries(store, removed, added);
+  await readExclusive(store, changes);
+  for (const change of changes) await removeEntries(store, change);
+  for (const change of changes) {
+    const violation = await addEntries(store, change);
+    if (violation !== null) throw violation;
+  }
   if (hasPut)
     for (const definitions of set.definitions) warnOfIdleIndexes(store, catalog, definitions, writes);
+}
+
+/** Applies one put, or nothing of it. */
+async function tryPut(
+  store: TransactionStore,
+  { id, content }: DocumentWrite,
+  changes: EntryChanges | RingkeepError | null,
+): Promise<DocumentReceipt | RingkeepError> {
+  if (changes === null) return NOT_APPLIED;
+  if (changes instanceof RingkeepError) return changes;
+  try {
+    // The document may have been encoded before the client knew the limit of the cluster.
+    checkSize(store.context, content!.bytes);
+  } catch (error) {
+    return error as RingkeepError;
+  }
+  const violation = await addEntries(store, changes);
+  if (violation !== null) return violation;
+  await removeEntries(store, changes);
+  store.put(documentKey(id), content!);
+  return APPLIED;
+}
+
+/**
+ * Applies puts in their order, in a transaction without deferred writes. Resolves with the receipt of each, or with
+ * the error that has refused it alone.
+ */
+export async function putEach(
+  store: TransactionStore,
+  definitions: readonly Definition[],
+  writes: readonly DocumentWrite[],
+  ifAbsent: boolean,
+): Promise<(DocumentReceipt | RingkeepError)[]> {
+  const before = await readReplaced(store, writes);
+  const { catalog, isStored } = await readOrProposeCatalog(store, definitions);
+  checkUpToDate(catalog, definitions);
+  const plan = (write: DocumentWrite, current: StoredEntry) =>
+    ifAbsent && current.found ? null : changesOf(catalog, write, current);
+  const plans = writes.map((write, at) => plan(write, before[at]!));
+  await readExclusive(
+    store,
+    plans.flatMap((each) => (each === null || each instanceof RingkeepError ? [] : each)),
+  );
+  const outcomes: (DocumentReceipt | RingkeepError)[] = [];
+  for (const [at, write] of writes.entries()) {
+    // An earlier put may have had the same key.
+    const current = await store.get(documentKey(write.id));
+    outcomes.push(await tryPut(store, write, current === before[at] ? plans[at]! : plan(write, current)));
+  }
+  if (outcomes.includes(APPLIED)) {
+    if (!isStored) writeCatalog(store, catalog);
+    warnOfIdleIndexes(store, catalog, definitions, writes);
+  }
+  return outcomes;
 }
 
 /** Adds a write to the transaction. It is applied by `flushWrites`, or before the commit. */

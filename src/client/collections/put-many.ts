@@ -1,0 +1,223 @@
+/**
+ * Implements `Collection.putMany`: reads the entries in batches, and commits one batch after another.
+ * INVARIANT: the results are those of single puts in the order of the input, wherever the batches begin and end.
+ * INVARIANT: the call resolves only with a result for every entry. An entry without a result was never sent.
+ */
+
+import { inspect } from 'node:util';
+import { isMap, isNativeError, isSet } from 'node:util/types';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
+import {
+  checkAck,
+  checkFlag,
+  checkOptionNames,
+  checkSignal,
+  invalid,
+  type Key,
+  OPTION_NAMES,
+  timeoutOf,
+  type WriteOptions,
+} from '../calls/index.ts';
+import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
+import { splitOnFailure } from './batches.ts';
+import type { Definition } from './definitions.ts';
+import { encodeId } from './layout.ts';
+import { ReadAhead } from './read-ahead.ts';
+import { DirectStore } from './store.ts';
+import { type DocumentReceipt, type DocumentWrite, encodePut, putEach, refuseTtl } from './writes.ts';
+
+/** Options of a collection's `putMany`. `timeoutMs` limits the whole call. Without it, only each transaction has a limit. */
+export interface PutManyOptions extends WriteOptions {
+  /** Writes each document only if its key has none. */
+  readonly ifAbsent?: boolean | undefined;
+}
+
+/**
+ * The result for one entry of a collection's `putMany`. `key` is the key as the caller passed it. The result has a
+ * `receipt` if `ok` is true, and an `error` otherwise.
+ */
+export type DocumentResult =
+  | { readonly key: Key; readonly ok: true; readonly receipt: DocumentReceipt }
+  | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
+
+/** The error of a collection's `putMany` that has begun, and cannot continue. */
+export interface PutManyError extends RingkeepError {
+  /** The results of the first entries. No later entry was written. */
+  readonly results: DocumentResult[];
+}
+
+type Entries = Iterable<unknown> | AsyncIterable<unknown>;
+
+/** An entry with its encoded document, or with the reason why it has none. */
+interface Item {
+  readonly key: Key;
+  readonly write: DocumentWrite | RingkeepError;
+  readonly bytes: number;
+}
+
+const NAMES: ReadonlySet<string> = new Set([...OPTION_NAMES.write, 'ifAbsent']);
+const EXPECTED = 'putMany takes a list, an iterable or an async iterable of [key, document] pairs';
+
+/** The size of a batch. It bounds the call's memory, and the number of documents whose writers a commit delays. */
+const BATCH_DOCUMENTS = 128;
+const BATCH_BYTES = 1024 * 1024;
+
+function checkEntry(entry: unknown): readonly [Key, unknown] {
+  if (!Array.isArray(entry)) throw invalid(EXPECTED);
+  return [entry[0], entry[1]];
+}
+
+function isAsync(entries: Entries): entries is AsyncIterable<unknown> {
+  return Symbol.asyncIterator in Object(entries);
+}
+
+/** Copies a list, which the caller may go on to reuse. Its malformed entries are refused before any write. */
+function checkEntries(entries: Entries): Entries {
+  if (isAsync(entries)) return entries;
+  if (typeof entries !== 'object' || typeof entries?.[Symbol.iterator] !== 'function')
+    throw invalid(EXPECTED);
+  const isList = Array.isArray(entries) || isMap(entries) || isSet(entries);
+  return isList ? Array.from(entries as Iterable<unknown>, checkEntry) : entries;
+}
+
+function toItem(context: KeyspaceContext, entry: unknown): Item {
+  const [key, value] = checkEntry(entry);
+  try {
+    const write = encodePut(context, encodeId(key), value);
+    return { key, write, bytes: write.content!.bytes.length };
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    return { key, write: error, bytes: 0 };
+  }
+}
+
+function stoppedError(cause: unknown, results: DocumentResult[]): RingkeepError {
+  const reason =
+    cause instanceof RingkeepError
+      ? cause
+      : invalid(`the source of the entries has thrown ${describe(cause)}`);
+  const stored = results.filter((result) => result.ok && result.receipt.applied).length;
+  const isUntouched =
+    stored === 0 && results.every((result) => result.ok || result.error.outcome === 'not_applied');
+  const error = new RingkeepError(
+    reason.code,
+    `${messageWithoutCode(reason)}; documents that putMany has stored so far: ${stored} (see error.results)`,
+    isUntouched ? 'not_applied' : 'unknown',
+    { ...reason, cause },
+  );
+  // The list is not enumerable, because a logger would print all of it.
+  return Object.defineProperty(error, 'results', { value: results });
+}
+
+function describe(thrown: unknown): string {
+  return isNativeError(thrown) ? String(thrown) : inspect(thrown);
+}
+
+function timedOut(): RingkeepError {
+  return new RingkeepError('DEADLINE_EXCEEDED', 'putMany has timed out');
+}
+
+class BulkPut {
+  readonly #context: KeyspaceContext;
+  readonly #definitions: readonly Definition[];
+  readonly #options: WriteOptions;
+  readonly #ifAbsent: boolean;
+  /** Null if the caller has given no timeout. */
+  readonly #deadline: CallDeadline | null;
+  readonly #results: DocumentResult[] = [];
+  /** The items of the transaction that is under way, or has failed. */
+  #unsettled: readonly Item[] = [];
+
+  constructor(context: KeyspaceContext, definitions: readonly Definition[], options: PutManyOptions) {
+    refuseTtl(options);
+    checkOptionNames('putMany', options, NAMES);
+    checkSignal(options.signal);
+    checkAck(options.ack, null);
+    const { ifAbsent, ...writeOptions } = options;
+    this.#context = context;
+    this.#definitions = definitions;
+    this.#options = writeOptions;
+    this.#ifAbsent = checkFlag('ifAbsent', ifAbsent);
+    this.#deadline =
+      options.timeoutMs === undefined ? null : new CallDeadline(options, timeoutOf(context, options));
+  }
+
+  async run(entries: Entries): Promise<DocumentResult[]> {
+    // A put that replaces a document can remove and add an entry in every index.
+    const fitting = Math.floor((BATCH_OPERATIONS_MAX - 1) / (1 + 2 * this.#definitions.length));
+    const limits = { itemsMax: Math.min(BATCH_DOCUMENTS, fitting), bytesMax: BATCH_BYTES };
+    const batches = new ReadAhead(entries, (entry) => toItem(this.#context, entry), limits);
+    const release = this.#interrupt(batches);
+    try {
+      for (let batch = await batches.next(); batch.length > 0; batch = await batches.next()) {
+        const write = (): Promise<void> => splitOnFailure(batch, (items) => this.#commit(items));
+        await (isAsync(entries) ? this.#context.calls.run(write) : write());
+      }
+      return this.#results;
+    } catch (error) {
+      batches.stop(error);
+      if (this.#unsettled.length > 0) {
+        if (!(error instanceof RingkeepError)) throw error;
+        this.#settle(() => error);
+      }
+      throw stoppedError(error, this.#results);
+    } finally {
+      release();
+    }
+  }
+
+  /** Makes the timeout and the signal end a wait for the source, until the returned function is called. */
+  #interrupt(batches: ReadAhead<Item>): () => void {
+    const { signal } = this.#options;
+    const abort = (): void =>
+      batches.stop(
+        new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause: signal!.reason }),
+      );
+    const timer = this.#deadline
+      ? setTimeout(() => batches.stop(timedOut()), Math.max(1, this.#deadline.remainingMs))
+      : undefined;
+    if (signal?.aborted) abort();
+    signal?.addEventListener('abort', abort);
+    return () => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', abort);
+    };
+  }
+
+  async #commit(items: readonly Item[]): Promise<void> {
+    this.#unsettled = items;
+    if (this.#deadline !== null && this.#deadline.remainingMs <= 0) throw timedOut();
+    const writes = items.flatMap(({ write }) => (write instanceof RingkeepError ? [] : write));
+    const store = new DirectStore(this.#context, { ...this.#options, ...this.#deadline?.nextOptions });
+    const outcomes = await store.transaction((tx) => putEach(tx, this.#definitions, writes, this.#ifAbsent));
+    this.#settle(() => outcomes.shift()!);
+  }
+
+  /** Adds the results of the unsettled items. `nextOutcome` is called for each one that could be encoded. */
+  #settle(nextOutcome: () => DocumentReceipt | RingkeepError): void {
+    for (const { key, write } of this.#unsettled) {
+      const outcome = write instanceof RingkeepError ? write : nextOutcome();
+      this.#results.push(
+        outcome instanceof RingkeepError
+          ? { key, ok: false, error: outcome }
+          : { key, ok: true, receipt: outcome },
+      );
+    }
+    this.#unsettled = [];
+  }
+}
+
+/** Implements `Collection.putMany`. */
+export function putDocuments(
+  context: KeyspaceContext,
+  definitions: readonly Definition[],
+  entries: Entries,
+  options: PutManyOptions,
+): Promise<DocumentResult[]> {
+  // An async source may never end, so `close` waits only for its current batch, and refuses the next.
+  return context.calls.run(
+    () => new BulkPut(context, definitions, options).run(checkEntries(entries)),
+    isAsync(entries) ? 0 : undefined,
+  );
+}
