@@ -72,7 +72,15 @@ describe('putMany', () => {
       ['f', { email: 2 }],
     ]);
     const bad = 'INVALID_ARGUMENT';
-    expect(outcomesOf(results)).toEqual([true, 'UNIQUE_VIOLATION', bad, bad, bad, 'VALUE_TOO_LARGE', true]);
+    expect(outcomesOf(results)).toEqual([
+      true,
+      'UNIQUE_VIOLATION',
+      'KEY_TOO_LARGE',
+      bad,
+      bad,
+      'VALUE_TOO_LARGE',
+      true,
+    ]);
     expect(results[1]).toMatchObject({ key: 'b', error: { index: 'email', key: Buffer.from('a') } });
     expect(await users.verify()).toMatchObject({ ok: true, documents: 2, entries: 2 });
     expect(await users.putMany([])).toEqual([]);

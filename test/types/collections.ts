@@ -107,6 +107,20 @@ export async function typedLookups(): Promise<void> {
   users.find('chess', text);
 }
 
+export async function loops(plain: Collection<User>): Promise<void> {
+  for (let email: string | undefined = text; email !== undefined; ) {
+    const found = await plain.findOne('email', email);
+    email = found?.value.manager?.email;
+  }
+  let after: string | undefined;
+  do {
+    const page = users.find('age', { limit: 10, after }, { timeoutMs: 1 });
+    after = undefined;
+    for await (const { cursor } of page) after = cursor;
+  } while (after !== undefined);
+  for await (const { cursor } of users.find('age', { after })) after = cursor;
+}
+
 export function typedPaths(): void {
   const misspelt = { email: { on: 'emial' } } as const;
   // @ts-expect-error: no such field

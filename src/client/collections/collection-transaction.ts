@@ -21,7 +21,7 @@ import {
 } from '../features/index.ts';
 import { checkNoOptions, checkOneKey, TRANSACTION_SCAN_NAMES } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
-import type { AnyLookups, Indexes, LookupsOf } from './index-types.ts';
+import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
 import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, quoteId, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
@@ -41,7 +41,7 @@ import { deferWrite, encodePut, flushWrites, lastWriteOf, refuseTtl } from './wr
  *   tx.increment('sign-ups');
  * });
  */
-export class CollectionTransaction<T = unknown, I = Indexes, L extends AnyLookups = LookupsOf<T, I>> {
+export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups = LookupsOf<T, I>> {
   readonly #store: TransactionStore;
   readonly #definitions: readonly Definition[];
 
@@ -155,10 +155,8 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends AnyLookup
   }
 
   /** Finds a document like `Collection.findOne`. The transaction commits only if the result is still the same. */
-  findOne<Name extends keyof L & string>(
-    index: Name,
-    value: L[Name]['value'],
-  ): Promise<ScannedEntry<T> | undefined> {
+  findOne(...lookup: L['findOne']): Promise<ScannedEntry<T> | undefined>;
+  findOne(index: string, value: unknown): Promise<ScannedEntry<T> | undefined> {
     return this.#call('findOne', async () => {
       const lookup = exactLookupOf(this.#definitions, index, value);
       await flushWrites(this.#store);
@@ -170,10 +168,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends AnyLookup
    * Finds documents like `Collection.find`. The transaction commits only if the results are still the same. Each
    * document counts as one of its 4,096 reads.
    */
-  find<Name extends keyof L & string>(
-    index: Name,
-    query: L[Name]['query'],
-  ): AsyncGenerator<FoundEntry<T>, void, undefined>;
+  find(...lookup: L['find']): AsyncGenerator<FoundEntry<T>, void, undefined>;
   find(index: string, query: unknown, options?: unknown): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return this.#iterate('find', () => {
       // A limit or a bound in this place would be ignored. The options of `Collection.find` do not change the result.

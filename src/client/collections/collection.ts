@@ -34,7 +34,7 @@ import { CollectionTransaction } from './collection-transaction.ts';
 import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition } from './definitions.ts';
 import { dropIndex } from './drop.ts';
 import { identifyPutIfAbsent, identifyUpdate, identifyWrite } from './identity.ts';
-import type { AnyLookups, Indexes, LookupsOf } from './index-types.ts';
+import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
 import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
@@ -80,7 +80,7 @@ const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
  * await users.put('ada', { email: 'ada@example.com' });
  * console.log((await users.findOne('email', 'ada@example.com'))?.key);
  */
-export class Collection<T = unknown, I = Indexes, L extends AnyLookups = LookupsOf<T, I>> {
+export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<T, I>> {
   /** The name of the collection. Its keyspace is `@collection:` followed by this name. */
   readonly name: string;
   readonly #context: KeyspaceContext;
@@ -224,9 +224,12 @@ export class Collection<T = unknown, I = Indexes, L extends AnyLookups = Lookups
    * Resolves with the `key` and `value` of the first document that has `value` in an index, or with `undefined`.
    * A compound index takes a list with a value for each field. Guarantees and errors are those of `find`.
    */
-  async findOne<Name extends keyof L & string>(
-    index: Name,
-    value: L[Name]['value'],
+  findOne(
+    ...lookup: [...L['findOne'], ...[options?: CollectionCallOptions]]
+  ): Promise<ScannedEntry<T> | undefined>;
+  async findOne(
+    index: string,
+    value: unknown,
     options: CollectionCallOptions = {},
   ): Promise<ScannedEntry<T> | undefined> {
     const store = this.#store('findOne', options);
@@ -247,9 +250,12 @@ export class Collection<T = unknown, I = Indexes, L extends AnyLookups = Lookups
    * const people = db.collection('people', { indexes: { age: { on: 'age' } } });
    * for await (const { key, value } of people.find('age', { gte: 18, limit: 10 })) console.log(key, value);
    */
-  find<Name extends keyof L & string>(
-    index: Name,
-    query: L[Name]['query'],
+  find(
+    ...lookup: [...L['find'], ...[options?: CollectionCallOptions]]
+  ): AsyncGenerator<FoundEntry<T>, void, undefined>;
+  find(
+    index: string,
+    query: unknown,
     options: CollectionCallOptions = {},
   ): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return prepareIterator(() => {

@@ -30,15 +30,16 @@ type Paths<T, Depth extends unknown[] = []> = T extends Leaf
 /** Index definitions by name, whose paths lead to fields of documents of the type `T`. */
 export type Indexes<T = unknown> = Readonly<Record<string, IndexDefinition<Paths<NotInferred<T>>>>>;
 
-/** Maps the name of each index to the arguments of its lookups. This type itself accepts any name and value. */
-interface Lookups {
-  readonly [index: string]: {
-    /** What `findOne` takes. */
-    readonly value: IndexValue | readonly IndexValue[];
-    /** What `find` takes. */
-    readonly query: IndexQuery;
-  };
+/**
+ * The first two arguments of the lookups in an index. The methods take a union of such lists. If they were generic
+ * instead, a loop that passes one result to the next lookup would need a type annotation.
+ */
+export interface Lookups<Name = string, Value = unknown, Query = unknown> {
+  readonly findOne: [index: Name, value: Value];
+  readonly find: [index: Name, query: Query];
 }
+
+type Unchecked<Name> = Lookups<Name, IndexValue | readonly IndexValue[], IndexQuery>;
 
 type Field<T, Name> = T extends Leaf
   ? never
@@ -84,21 +85,16 @@ type Queries<Open, Fixed extends unknown[] = []> = Open extends readonly [infer 
   ? RangeAfter<Fixed, Widened<Next>> | readonly [...Fixed, Next] | Queries<Rest, [...Fixed, Next]>
   : RangeAfter<Fixed, never>;
 
-type LookupOf<Values> = Values extends readonly [infer First, ...infer Rest]
-  ? { readonly value: Values | (Rest extends [] ? First : never); readonly query: First | Queries<Values> }
-  : Lookups[string];
+type LookupsIn<Name, Values> = Values extends readonly [infer First, ...infer Rest]
+  ? Lookups<Name, Values | (Rest extends [] ? First : never), First | Queries<Values>>
+  : Unchecked<Name>;
 
 /** The lookups in documents of the type `T` with the indexes `I`. They are unchecked unless `I` has fixed names. */
 export type LookupsOf<T, I> = string extends keyof I
-  ? Lookups
+  ? Unchecked<string>
   : {
-      readonly [Name in keyof I as `${Name & (string | number)}`]-?: LookupOf<
-        ValuesAt<T, Field<I[Name], 'on'>, I[Name]>
-      >;
-    };
-
-/** The shape of every result of `LookupsOf`. */
-export type AnyLookups = Readonly<Record<string, { readonly value: unknown; readonly query: unknown }>>;
+      [Name in FieldName<I>]: LookupsIn<`${Name}`, ValuesAt<T, Field<I[Name], 'on'>, I[Name]>>;
+    }[FieldName<I>];
 
 type Characters<Text> = Text extends `${infer First}${infer Rest}` ? First | Characters<Rest> : never;
 type Letter = Characters<'abcdefghijklmnopqrstuvwxyz'>;
