@@ -5,6 +5,7 @@
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
+import { RingkeepError } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runnableExamples } from '../support/manual.ts';
 
@@ -15,8 +16,12 @@ it('the examples print the output that the manual shows', async () => {
   const code = PAGES.flatMap(runnableExamples).join('\n');
   const printed: string[] = [];
   const console = { log: (...values: unknown[]): void => void printed.push(format(...values)) };
-  await compileFunction(`return (async () => {${code}})()`, ['db', 'console'])(db, console);
+  await compileFunction(`return (async () => {${code}})()`, ['db', 'console', 'RingkeepError'])(
+    db,
+    console,
+    RingkeepError,
+  );
   const promised = [...code.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map(([, text]) => text);
-  expect(promised).toHaveLength(10);
+  expect(promised).toHaveLength(12);
   expect(printed).toEqual(promised);
 });

@@ -195,6 +195,43 @@ describe.each(BUILDS)('clients of both builds in a %s cluster', (servers) => {
     }
   });
 
+  it('share a collection after putMany, but not while one of its indexes ignores case', async () => {
+    const { clients } = await start(servers);
+    const indexes = { email: { on: 'email', unique: true } };
+    const old = clients[0]!.collection('users', { indexes });
+    const users = clients[1]!.collection('users', { indexes });
+    await users.putMany(IDS.map((id) => [`${id}`, { email: `User-${id}` }]));
+    await expect(old.put('copy', { email: 'User-1' })).rejects.toThrow('UNIQUE_VIOLATION');
+    await old.put('ada', { email: 'Ada' });
+    expect(await users.put('ada', {}, { ifAbsent: true })).toEqual({ applied: false });
+
+    const folded = clients[1]!.collection('users', {
+      indexes: { ...indexes, folded: { ...indexes.email, ignoreCase: true } },
+    });
+    // The release would take this for the same definition.
+    const alike = clients[0]!.collection('users', { indexes: { ...indexes, folded: indexes.email } });
+    const overtaken = () =>
+      clients[0]!.transaction(async (tx) => {
+        alike.within(tx).put('copy', { email: 'ADA' });
+        await alike.within(tx).get('copy');
+        await folded.buildIndexes();
+      });
+    for (const call of [
+      overtaken,
+      () => alike.delete('ada'),
+      () => alike.findOne('folded', 'Ada'),
+      () => alike.buildIndexes(),
+      () => alike.verify({ repair: true }),
+    ])
+      await expect(call()).rejects.toThrow('FORMAT_TOO_NEW');
+    expect(await old.get('ada')).toEqual({ email: 'Ada' });
+    expect(await folded.verify()).toMatchObject({ ok: true, documents: IDS.length + 1 });
+
+    await folded.dropIndex('folded');
+    await old.put('copy', { email: 'ADA' });
+    expect(await old.verify()).toMatchObject({ ok: true });
+  });
+
   it('add to one backup target, and restore it and the exports of each other', async () => {
     const { url, clients } = await start(servers);
     const db = clients[1]!;

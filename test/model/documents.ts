@@ -9,6 +9,11 @@ const INDEXES = {
   city: { on: 'city' },
   tags: { on: 'tags', each: true },
 };
+const CASELESS_INDEXES = {
+  ...INDEXES,
+  email: { ...INDEXES.email, ignoreCase: true },
+  city: { ...INDEXES.city, ignoreCase: true },
+};
 const VALUES = { email: EMAILS, city: CITIES, tags: DOCUMENT_TAGS };
 
 /** A lookup of one value in the index of the field with the same name. */
@@ -18,7 +23,9 @@ export interface Lookup {
 }
 
 export function peopleOf(db: RingkeepClient): Collection<Document> {
-  return db.collection<Document>(COLLECTION, { indexes: INDEXES });
+  // Version 0.2.0 has neither `putMany` nor `ignoreCase`.
+  const indexes = 'putMany' in db.collection(COLLECTION) ? CASELESS_INDEXES : INDEXES;
+  return db.collection<Document>(COLLECTION, { indexes });
 }
 
 export function drawLookup(actor: Actor, indexes: readonly Lookup['index'][]): Lookup {

@@ -4,6 +4,7 @@ import { archive } from './archive.ts';
 import { bytePath } from './byte-path.ts';
 import { cancellation } from './cancellation.ts';
 import { closing } from './closing.ts';
+import { collectionBatches } from './collection-batches.ts';
 import { collections } from './collections.ts';
 import { copies } from './copies.ts';
 import { faults } from './faults.ts';
@@ -35,6 +36,7 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   writes,
   transactions,
   collections,
+  collectionBatches,
   idempotency,
   locks,
   loads,

@@ -1,0 +1,90 @@
+/** The calls of a collection that version 0.2.0 lacks: `putMany`, `ifAbsent`, and lookups in pages and in another case. */
+import type { FoundEntry } from '../../../src/client/index.ts';
+import { call } from '../calls.ts';
+import { drawLookup, peopleOf, sawMatches } from '../documents.ts';
+import { sawEntry } from '../history.ts';
+import { DOCUMENTS, type Document, documentId, type Slot } from '../keys.ts';
+import { putOf } from '../operations.ts';
+import { collect, type Feature, type World } from '../world.ts';
+
+const PAGE_DOCUMENTS = 2;
+
+function effectOf(slot: Slot, value: Document, ifAbsent: boolean, applied: boolean) {
+  return {
+    reads: ifAbsent ? [sawEntry(slot, applied ? undefined : {})] : [],
+    writes: applied || !ifAbsent ? [putOf(slot, value)] : [],
+  };
+}
+
+export function collectionBatches({ build, history }: World): Feature {
+  if (!('putMany' in build.sdk.Collection.prototype)) return {};
+  return {
+    writers: {
+      'collection put if absent': {
+        weight: 2,
+        accepts: ['idempotencyKey', 'ifFence'],
+        mayFail: ['UNIQUE_VIOLATION'],
+        draw(actor) {
+          const slot = actor.slot([DOCUMENTS]);
+          const value = actor.document(slot);
+          return call({
+            send: (options) =>
+              peopleOf(actor.db).put(documentId(slot), value, { ...options, ifAbsent: true }),
+            record: ({ applied }, began) =>
+              history.add('collection put if absent', began, effectOf(slot, value, true, applied)),
+            summarize: (receipt) => receipt,
+          });
+        },
+      },
+      'collection putMany': {
+        weight: 1,
+        accepts: [],
+        draw(actor) {
+          const [slots, ifAbsent] = [actor.slots(6, [DOCUMENTS]), actor.chance(0.5)];
+          const entries = slots.map((slot) => [documentId(slot), actor.document(slot)] as const);
+          return call({
+            send: () => peopleOf(actor.db).putMany(entries, { ifAbsent }),
+            record(results, began) {
+              for (const [at, result] of results.entries()) {
+                if (result.ok)
+                  history.add(
+                    'collection putMany',
+                    began,
+                    effectOf(slots[at]!, entries[at]![1], ifAbsent, result.receipt.applied),
+                  );
+                else if (result.error.code !== 'UNIQUE_VIOLATION') throw result.error;
+              }
+            },
+          });
+        },
+      },
+    },
+    actions: {
+      'find in pages': {
+        weight: 2,
+        async run(actor) {
+          const [lookup, began] = [drawLookup(actor, ['email', 'city']), performance.now()];
+          const range = {
+            prefix: [lookup.value.toUpperCase()],
+            limit: PAGE_DOCUMENTS,
+            reverse: actor.chance(0.5),
+          };
+          const found: FoundEntry<Document>[] = [];
+          for (let pages = 0; found.length === pages * PAGE_DOCUMENTS; pages++)
+            found.push(
+              ...(await collect(
+                peopleOf(actor.db).find(lookup.index, { ...range, after: found.at(-1)?.cursor }),
+              )),
+            );
+          const keys = found.map(({ key }) => key);
+          history.expect(
+            new Set(keys).size === keys.length,
+            'wrong index',
+            `pages have repeated a key: ${keys}`,
+          );
+          history.addEach(`pages of ${lookup.index}`, began, sawMatches(lookup, found));
+        },
+      },
+    },
+  };
+}
