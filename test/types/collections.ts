@@ -185,7 +185,7 @@ export function typedWrapper<T, I extends Indexes<T>>(own: I): Collection<T, I> 
 export function uncheckedLookups(query: IndexQuery, range: IndexRange, value: IndexValue): void {
   const named = db.collection<User>('users', { indexes: { email: { on: 'age' } } });
   named.find('email', 5);
-  named.find(text, query);
+  named.find(text, query, undefined);
   named.within(tx).find(text, range);
   db.collection('any', { indexes: { a: { on: 'b.c' } } }).find(text, [value, value]);
   accept<Promise<void>>(db.collection('any', { indexes: { a: { on: 'b' } } }).put('a', 1));

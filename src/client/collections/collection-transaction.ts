@@ -155,7 +155,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
   }
 
   /** Finds a document like `Collection.findOne`. The transaction commits only if the result is still the same. */
-  findOne(...lookup: L['findOne']): Promise<ScannedEntry<T> | undefined>;
+  findOne(...lookup: L['findOneWithin']): Promise<ScannedEntry<T> | undefined>;
   findOne(index: string, value: unknown): Promise<ScannedEntry<T> | undefined> {
     return this.#call('findOne', async () => {
       const lookup = exactLookupOf(this.#definitions, index, value);
@@ -168,7 +168,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
    * Finds documents like `Collection.find`. The transaction commits only if the results are still the same. Each
    * document counts as one of its 4,096 reads.
    */
-  find(...lookup: L['find']): AsyncGenerator<FoundEntry<T>, void, undefined>;
+  find(...lookup: L['findWithin']): AsyncGenerator<FoundEntry<T>, void, undefined>;
   find(index: string, query: unknown, options?: unknown): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return this.#iterate('find', () => {
       // A limit or a bound in this place would be ignored. The options of `Collection.find` do not change the result.

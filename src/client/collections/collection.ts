@@ -224,9 +224,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * Resolves with the `key` and `value` of the first document that has `value` in an index, or with `undefined`.
    * A compound index takes a list with a value for each field. Guarantees and errors are those of `find`.
    */
-  findOne(
-    ...lookup: [...L['findOne'], ...[options?: CollectionCallOptions]]
-  ): Promise<ScannedEntry<T> | undefined>;
+  findOne(...lookup: L['findOne']): Promise<ScannedEntry<T> | undefined>;
   async findOne(
     index: string,
     value: unknown,
@@ -250,9 +248,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * const people = db.collection('people', { indexes: { age: { on: 'age' } } });
    * for await (const { key, value } of people.find('age', { gte: 18, limit: 10 })) console.log(key, value);
    */
-  find(
-    ...lookup: [...L['find'], ...[options?: CollectionCallOptions]]
-  ): AsyncGenerator<FoundEntry<T>, void, undefined>;
+  find(...lookup: L['find']): AsyncGenerator<FoundEntry<T>, void, undefined>;
   find(
     index: string,
     query: unknown,

@@ -7,6 +7,7 @@
 import type { IndexDefinition } from './definitions.ts';
 import type { IndexValue } from './field-encoding.ts';
 import type { IndexQuery, IndexRange } from './query.ts';
+import type { CollectionCallOptions } from './store.ts';
 
 /** A value that no path leads into. */
 type Leaf = IndexValue | readonly unknown[] | null | undefined;
@@ -31,12 +32,14 @@ type Paths<T, Depth extends unknown[] = []> = T extends Leaf
 export type Indexes<T = unknown> = Readonly<Record<string, IndexDefinition<Paths<NotInferred<T>>>>>;
 
 /**
- * The first two arguments of the lookups in an index. The methods take a union of such lists. If they were generic
+ * The arguments of the lookups in an index. The methods take a union of such lists. If they were generic
  * instead, a loop that passes one result to the next lookup would need a type annotation.
  */
 export interface Lookups<Name = string, Value = unknown, Query = unknown> {
-  readonly findOne: [index: Name, value: Value];
-  readonly find: [index: Name, query: Query];
+  readonly findOne: [index: Name, value: Value, options?: CollectionCallOptions | undefined];
+  readonly find: [index: Name, query: Query, options?: CollectionCallOptions | undefined];
+  readonly findOneWithin: [index: Name, value: Value];
+  readonly findWithin: [index: Name, query: Query];
 }
 
 type Unchecked<Name> = Lookups<Name, IndexValue | readonly IndexValue[], IndexQuery>;
