@@ -13,7 +13,9 @@ const PAGES = ['docs/develop/collections.md', 'docs/reference/collections.md'];
 
 it('the examples print the output that the manual shows', async () => {
   const db = (await openCluster({ nodes: 1 })).connect();
-  const code = PAGES.flatMap(runnableExamples).join('\n');
+  const code = PAGES.flatMap(runnableExamples)
+    .join('\n')
+    .replace(/^import .*$/gm, '');
   const printed: string[] = [];
   const console = { log: (...values: unknown[]): void => void printed.push(format(...values)) };
   await compileFunction(`return (async () => {${code}})()`, ['db', 'console', 'RingkeepError'])(

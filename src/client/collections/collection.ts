@@ -153,7 +153,10 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
         return outcome!.applied;
       },
       options,
-      options.idempotencyKey === undefined ? null : identifyPutIfAbsent(this.#context, write),
+      {
+        identity: options.idempotencyKey === undefined ? null : identifyPutIfAbsent(this.#context, write),
+        bytes: write.id.length + write.content!.bytes.length,
+      },
     );
   }
 
