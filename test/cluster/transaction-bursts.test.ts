@@ -141,18 +141,34 @@ describe('a burst', () => {
     });
   });
 
-  it.each([{ waitingBytesMax: 1_000_000 }, { operationBytesMax: 4_000_000 }])(
-    'is refused beyond %o',
-    async (limit) => {
-      const client = cluster.connect(limit);
-      const value = 'x'.repeat(100_000);
-      const put = (at: number): Promise<unknown> =>
-        client.transact([{ type: 'put', key: `large:${at}`, value }]);
-      const results = await tally(100, put);
-      expect(Object.keys(results)).toEqual(['ok', 'OVERLOADED/not_applied']);
-      expect(await tally(38, put)).toEqual({ ok: 38 });
-    },
-  );
+  it.each([
+    [{ waitingBytesMax: 100 * 4_096 }, 1, 1_124],
+    [{ waitingBytesMax: 1_000_000 }, 100_000, 177],
+    [{ operationBytesMax: 4_050_000 }, 100_000, 40],
+    [{ operationsMax: 50 }, 1, 50],
+  ])('is refused beyond %o, with values of %i bytes', async (limit, bytes, admitted) => {
+    const documents = cluster.connect(limit).collection('limited');
+    for (let round = 0; round < 2; round++) {
+      const controller = new AbortController();
+      const results = tally(admitted + 5, (at) =>
+        documents.put(`${at}`, 'x'.repeat(bytes), { signal: controller.signal }),
+      );
+      controller.abort();
+      expect(await results).toEqual({ 'CANCELLED/not_applied': admitted, 'OVERLOADED/not_applied': 5 });
+    }
+  });
+
+  it('is limited also if its functions first wait for something else', async () => {
+    const start = sleep(500);
+    let reads = 0;
+    const body = async (tx: Transaction): Promise<void> => {
+      await start;
+      await tx.get('waited');
+      reads++;
+    };
+    const readsAtEnd = await burst(600, () => db.transaction(body).then(() => reads));
+    expect(Math.min(...readsAtEnd)).toBeLessThan(50);
+  });
 
   it('ends with a shared signal, or with destroy', async () => {
     const controller = new AbortController();
@@ -213,6 +229,15 @@ describe.each<[string, Hang]>([
     resume(1);
     await db.put('after', 1);
     expect([await db.get('late'), await db.collection('late').get('late')]).toEqual([undefined, undefined]);
+  });
+});
+
+it('blames a function that hangs after a conflict, and not the key', async () => {
+  let runs = 0;
+  const body = (tx: Transaction): Promise<void> => (++runs > 2 ? never() : addOne(tx, 'blamed'));
+  expect(await tally(2, () => db.transaction(body, { timeoutMs: 2_000 }))).toEqual({
+    ok: 1,
+    'DEADLINE_EXCEEDED/not_applied': 1,
   });
 });
 

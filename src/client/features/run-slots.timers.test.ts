@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { CLIENT_TRANSACTIONS_RUNNING_MAX } from '../../common/limits.ts';
 import { RunSlots } from './run-slots.ts';
 
 beforeEach(
@@ -24,7 +23,7 @@ function runBurst(slots: RunSlots, count: number, costMs: number, delayMs: numbe
       }, durationMs);
     };
     const slot = slots.request({ timeoutMs: 10_000, progress: () => 0, wake }, '');
-    if (slot.startedAt !== null) wake();
+    if (slot.state === 'running') wake();
   }
   while (seen.ended < count) vi.advanceTimersByTime(1_000);
   return seen;
@@ -44,10 +43,15 @@ it.each([
   expect(longestMs).toBeLessThan(7_000);
 });
 
-it('limits the transactions that wait for the application', () => {
+it('starts all transactions that wait for the application, but limits those that resume', () => {
   const slots = new RunSlots();
   const user = { timeoutMs: 10_000, progress: () => null, wake() {} };
   const all = Array.from({ length: 2_000 }, () => slots.request(user, ''));
-  vi.advanceTimersByTime(5_000);
-  expect(all.filter(({ startedAt }) => startedAt !== null)).toHaveLength(CLIENT_TRANSACTIONS_RUNNING_MAX);
+  vi.advanceTimersByTime(1_000);
+  expect(all.filter(({ state }) => state === 'waiting')).toEqual([]);
+  for (const slot of all) if (slot.state === 'suspended') slots.resume(slot);
+  expect(all.filter(({ state }) => state === 'running')).toHaveLength(32);
+  const [later, other] = [slots.request(user, ''), slots.request(user, 'other')];
+  for (const slot of all.slice(0, 2)) slots.release(slot, 'withdrawn');
+  expect([later.state, other.state]).toEqual(['waiting', 'running']);
 });

@@ -2,7 +2,7 @@
  * Limits how many transactions of one client load the cluster at once, and queues the others. The limit grows while
  * transactions end well within their timeouts, and shrinks while they do not. A transaction that waits for the
  * application or for an unavailable partition causes no load, and is not counted meanwhile.
- * INVARIANT: at most CLIENT_TRANSACTIONS_RUNNING_MAX transactions run, whether they are counted or not.
+ * INVARIANT: no new transaction of a lane starts while one waits to resume, so the started ones finish first.
  */
 
 import { CLIENT_TRANSACTIONS_RUNNING_MAX } from '../../common/limits.ts';
@@ -37,13 +37,23 @@ export interface SlotUser {
 export interface Slot extends Linked<Slot> {
   readonly user: SlotUser;
   readonly lane: string;
-  /** Null while the transaction waits. */
-  startedAt: number | null;
-  progress: number | null;
+  /** A transaction is `suspended` once it is found waiting for the application. It must then resume before a request. */
+  state: 'waiting' | 'running' | 'suspended';
+  /** When the transaction last started or resumed. */
+  startedAt: number;
+  /** The time that it had run before that. */
+  earlierMs: number;
+  progress: number;
   progressAt: number;
   isCounted: boolean;
-  /** False once the transaction has been left uncounted, so that its duration says nothing about the load. */
+  /** False once the transaction has stalled, so that its duration says nothing about the load. */
   isSample: boolean;
+}
+
+/** The waiting transactions of one kind. */
+interface Lane {
+  readonly resuming: LinkedList<Slot>;
+  readonly starting: LinkedList<Slot>;
 }
 
 /** How a transaction has ended. `withdrawn` covers the ends that say nothing about the cluster. */
@@ -56,7 +66,7 @@ export class RunSlots {
   /** A moving average of the time that a transaction runs. */
   typicalMs = 0;
   /** The waiting transactions. The lanes are served in rotation, so that a burst in one does not hold up the others. */
-  readonly #lanes = new Map<string, LinkedList<Slot>>();
+  readonly #lanes = new Map<string, Lane>();
   readonly #running = new LinkedList<Slot>();
   #limit = LIMIT_INITIAL;
   #counted = 0;
@@ -73,7 +83,9 @@ export class RunSlots {
     const slot: Slot = {
       user,
       lane,
-      startedAt: null,
+      state: 'waiting',
+      startedAt: 0,
+      earlierMs: 0,
       progress: 0,
       progressAt: 0,
       isCounted: true,
@@ -82,18 +94,20 @@ export class RunSlots {
       previous: null,
       next: null,
     };
-    if (this.#lanes.size === 0 && this.#hasRoom) this.#start(slot);
-    else {
-      if (!this.#lanes.has(lane)) this.#lanes.set(lane, new LinkedList());
-      this.#lanes.get(lane)!.add(slot);
-      this.#reviewTimer ??= setInterval(() => this.#review(), REVIEW_INTERVAL_MS).unref();
-    }
+    this.#startOrQueue(slot, 'starting');
     return slot;
+  }
+
+  /** Continues a suspended transaction and returns true, or queues it. */
+  resume(slot: Slot): boolean {
+    this.#startOrQueue(slot, 'resuming');
+    return slot.state === 'running';
   }
 
   /** Removes a transaction, and starts those that now have room. */
   release(slot: Slot, outcome: SlotOutcome): void {
-    if (!this.#running.delete(slot)) return this.#dequeue(slot);
+    if (slot.state === 'waiting') this.#dequeue(slot);
+    if (!this.#running.delete(slot)) return;
     if (slot.isCounted) this.#counted--;
     if (outcome !== 'withdrawn') this.#adapt(slot, outcome === 'answered');
     if (this.#lanes.size === 0) {
@@ -109,13 +123,18 @@ export class RunSlots {
     if (this.#limit > LIMIT_MIN_AFTER_CONFLICTS) this.#limit--;
   }
 
-  get #hasRoom(): boolean {
-    return this.#counted < this.#limit && this.#running.size < CLIENT_TRANSACTIONS_RUNNING_MAX;
+  #startOrQueue(slot: Slot, list: keyof Lane): void {
+    if (this.#lanes.size === 0 && this.#counted < this.#limit) return this.#start(slot);
+    const lane = this.#lanes.get(slot.lane) ?? { resuming: new LinkedList(), starting: new LinkedList() };
+    this.#lanes.set(slot.lane, lane);
+    lane[list].add(slot);
+    slot.state = 'waiting';
+    this.#reviewTimer ??= setInterval(() => this.#review(), REVIEW_INTERVAL_MS).unref();
   }
 
-  #adapt({ user: { timeoutMs }, startedAt, isSample }: Slot, isAnswered: boolean): void {
+  #adapt({ user: { timeoutMs }, startedAt, earlierMs, isSample }: Slot, isAnswered: boolean): void {
     const now = performance.now();
-    const durationMs = Math.max(1, now - startedAt!);
+    const durationMs = Math.max(1, earlierMs + now - startedAt);
     if (isAnswered && isSample) {
       this.#fastestMs = Math.min(this.#fastestMs, durationMs);
       this.typicalMs += (durationMs - this.typicalMs) / 8;
@@ -128,7 +147,7 @@ export class RunSlots {
     if (isAnswered) {
       this.answeredAt = now;
       this.#probeIntervalMs = STALL_MS;
-      if (durationMs <= targetMs) this.#overtakenAt = Math.max(this.#overtakenAt, startedAt!);
+      if (durationMs <= targetMs) this.#overtakenAt = Math.max(this.#overtakenAt, startedAt);
     }
     if (!isSample || this.#lanes.size === 0) return;
     // Over one round of transactions, these steps scale the limit by the ratio of the target to the duration.
@@ -138,6 +157,8 @@ export class RunSlots {
 
   #start(slot: Slot): void {
     this.#lastStartAt = performance.now();
+    slot.state = 'running';
+    slot.isCounted = true;
     slot.startedAt = this.#lastStartAt;
     slot.progressAt = this.#lastStartAt;
     this.#running.add(slot);
@@ -145,18 +166,18 @@ export class RunSlots {
   }
 
   #dequeue(slot: Slot): void {
-    const lane = this.#lanes.get(slot.lane)!;
-    lane.delete(slot);
-    if (lane.size === 0) this.#lanes.delete(slot.lane);
+    const { resuming, starting } = this.#lanes.get(slot.lane)!;
+    if (!resuming.delete(slot)) starting.delete(slot);
+    if (resuming.size + starting.size === 0) this.#lanes.delete(slot.lane);
   }
 
   #startWaiting(): void {
-    while (this.#lanes.size > 0 && this.#hasRoom) this.#startNext('first');
+    while (this.#lanes.size > 0 && this.#counted < this.#limit) this.#startNext('first');
   }
 
   #startNext(end: 'first' | 'last'): void {
     const [name, lane] = this.#lanes.entries().next().value!;
-    const slot = lane[end]!;
+    const slot = lane.resuming[end] ?? lane.starting[end]!;
     this.#dequeue(slot);
     if (this.#lanes.delete(name)) this.#lanes.set(name, lane);
     this.#start(slot);
@@ -173,7 +194,7 @@ export class RunSlots {
       return;
     }
     const quietMs = now - Math.max(this.#lastStartAt, this.answeredAt);
-    if (quietMs < this.#probeIntervalMs || this.#running.size >= CLIENT_TRANSACTIONS_RUNNING_MAX) return;
+    if (quietMs < this.#probeIntervalMs) return;
     // Only another transaction can tell an unavailable partition from a busy cluster. The newest one is the least
     // likely to resemble those that are running.
     this.#probeIntervalMs = Math.min(PROBE_INTERVAL_MS_MAX, 2 * this.#probeIntervalMs);
@@ -182,11 +203,17 @@ export class RunSlots {
 
   #recount(now: number): void {
     this.#counted = 0;
-    for (let slot = this.#running.first; slot !== null; slot = slot.next) {
+    for (const slot of this.#running.toArray()) {
       const progress = slot.user.progress();
+      if (progress === null) {
+        this.#running.delete(slot);
+        slot.state = 'suspended';
+        slot.earlierMs += now - slot.startedAt;
+        continue;
+      }
       if (progress !== slot.progress) slot.progressAt = now;
       slot.progress = progress;
-      slot.isCounted = progress !== null && slot.progressAt + STALL_MS > this.#overtakenAt;
+      slot.isCounted = slot.progressAt + STALL_MS > this.#overtakenAt;
       if (slot.isCounted) this.#counted++;
       else slot.isSample = false;
     }

@@ -74,7 +74,11 @@ export class ScheduledCall implements SlotUser {
   /** True without an explicit `timeoutMs`: time in a queue then counts only while the queue stands still. */
   readonly #isSliding: boolean;
   readonly #mayWait: boolean;
-  readonly #bytes: number;
+  #bytes: number;
+  /** The time that the call has left when its current wait ends, if its timeout slides. */
+  #budgetMs: number;
+  /** Settles when the call has got its slot back. */
+  #resuming: Promise<void> | null = null;
   #slot: Slot | null = null;
   /** A call takes one turn at most, so this stays set after the turn. */
   #turn: Turn | null = null;
@@ -94,6 +98,7 @@ export class ScheduledCall implements SlotUser {
     checkSignal(options.signal);
     this.timeoutMs = timeoutOf(context, options);
     this.deadline = new CallDeadline(options, this.timeoutMs);
+    this.#budgetMs = this.timeoutMs;
     this.progress = progress;
     this.#scheduler = context.scheduler;
     this.#keyspace = context.name;
@@ -106,8 +111,11 @@ export class ScheduledCall implements SlotUser {
   /** Runs the call's `steps`, at once if a slot is free, and settles like them. Rejects with OVERLOADED if the queue is full. */
   async run<R>(steps: () => Promise<R>): Promise<R> {
     let failure: unknown;
+    this.#scheduler.openCount++;
+    this.#scheduler.openBytes += this.#bytes;
     try {
       if (this.#mayWait && !this.#requestSlot(`${this.#isSliding}:${this.#keyspace}`)) {
+        this.#enterQueue();
         // Nothing is sent while the application makes its calls in a synchronous loop, which may take seconds.
         queueMicrotask(() => this.#slide(performance.now()));
         await this.#wait(null);
@@ -121,11 +129,26 @@ export class ScheduledCall implements SlotUser {
       if (outcome !== 'withdrawn') this.#scheduler.lastFailure = outcome === 'answered' ? undefined : failure;
       this.#endTurn(outcome === 'answered');
       this.#releaseSlot(outcome);
+      this.#scheduler.openCount--;
+      this.#scheduler.openBytes -= this.#bytes;
+      this.wake();
     }
   }
 
   wake(): void {
     this.#onWake?.();
+  }
+
+  /** Sends a request that follows code of the application, during which the call may have lost its slot. */
+  send<R>(request: () => Promise<R>): Promise<R> {
+    if (this.interruption !== null) return Promise.reject(this.interruption);
+    if (this.#slot?.state === 'suspended' && !this.#scheduler.slots.resume(this.#slot)) {
+      this.#budgetMs = this.deadline.remainingMs;
+      this.#resuming = this.#wait(null).then(() => {
+        this.#resuming = null;
+      });
+    }
+    return this.#resuming?.then(request) ?? request();
   }
 
   /** Returns whether other calls are taking turns on one of the keys, so that this one should join them. */
@@ -154,6 +177,9 @@ export class ScheduledCall implements SlotUser {
 
   async #waitForTurn(wait: TurnWait): Promise<void> {
     this.#releaseSlot('withdrawn');
+    this.#bytes += wait.keys.size * TURN_KEY_BYTES;
+    this.#scheduler.openBytes += wait.keys.size * TURN_KEY_BYTES;
+    this.#enterQueue();
     this.#slide(performance.now());
     await this.#wait(wait);
     if (!this.#requestSlot(TURN_LANE)) await this.#wait(wait);
@@ -183,7 +209,7 @@ export class ScheduledCall implements SlotUser {
     return this.#interruptible(
       work,
       () => {
-        const { remainingMs } = this.deadline;
+        const remainingMs = this.#remainingMs();
         return remainingMs > 0 || this.progress() === null ? remainingMs : remainingMs + REQUEST_GRACE_MS;
       },
       () =>
@@ -197,7 +223,7 @@ export class ScheduledCall implements SlotUser {
   /** Returns true if the call may run at once. */
   #requestSlot(lane: string): boolean {
     this.#slot = this.#scheduler.slots.request(this, lane);
-    return this.#slot.startedAt !== null;
+    return this.#slot.state === 'running';
   }
 
   #releaseSlot(outcome: SlotOutcome): void {
@@ -206,34 +232,40 @@ export class ScheduledCall implements SlotUser {
   }
 
   #slide(answeredAt: number): void {
-    if (this.#isSliding) this.deadline.extendTo(answeredAt + this.timeoutMs);
+    if (this.#isSliding) this.deadline.extendTo(answeredAt + this.#budgetMs);
+  }
+
+  #enterQueue(): void {
+    this.#isQueued = true;
+    this.#budgetMs = this.timeoutMs;
+    this.#scheduler.checkRoom();
+  }
+
+  /** Returns the time until the deadline, after it has been extended by the progress of the call's queue. */
+  #remainingMs(): number {
+    if (this.#isQueued && this.#slot !== null) this.#slide(this.#scheduler.slots.answeredAt);
+    // Every turn ends, and the next call then learns whether the queue has made progress.
+    return this.#isSliding && this.#turn?.blockedKeys ? Infinity : this.deadline.remainingMs;
   }
 
   /** Waits for the slot that the call has requested, or else for its turn. */
   async #wait(turn: TurnWait | null): Promise<void> {
-    const scheduler = this.#scheduler;
-    const bytes = this.#bytes + (turn?.keys.size ?? 0) * TURN_KEY_BYTES;
-    const remainingMs = (): number => {
-      if (this.#slot !== null) this.#slide(scheduler.slots.answeredAt);
-      // Every turn ends, and the next call then learns whether the queue has made progress.
-      else if (this.#isSliding && this.#turn!.blockedKeys > 0) return Infinity;
-      return this.deadline.remainingMs;
-    };
-    const tooLate = (): RingkeepError => this.#queueTimeout(turn);
+    const graceMs = this.#isSliding ? REQUEST_GRACE_MS : 0;
+    const woken = new Promise<void>((resolve) => {
+      this.#onWake = resolve;
+    });
     this.#isQueued = true;
-    scheduler.addWaiting(bytes);
-    try {
-      const woken = new Promise<void>((resolve) => {
-        this.#onWake = resolve;
-      });
-      const graceMs = this.#isSliding ? REQUEST_GRACE_MS : 0;
-      await this.#interruptible(woken, () => remainingMs() + graceMs, tooLate);
-    } finally {
-      scheduler.removeWaiting(bytes);
-    }
+    await this.#interruptible(
+      woken,
+      () => this.#remainingMs() + graceMs,
+      () => this.#queueTimeout(turn),
+    );
     // Under lasting overload, every call would otherwise start just before its deadline, and none would commit.
-    const neededMs = Math.min(this.timeoutMs / 2, 2 * scheduler.slots.typicalMs + (turn?.marginMs ?? 0));
-    if (remainingMs() <= neededMs) throw tooLate();
+    const neededMs = Math.min(
+      this.#budgetMs / 2,
+      2 * this.#scheduler.slots.typicalMs + (turn?.marginMs ?? 0),
+    );
+    if (this.#remainingMs() <= neededMs) throw this.#queueTimeout(turn);
     this.#isQueued = false;
   }
 

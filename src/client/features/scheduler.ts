@@ -3,7 +3,11 @@
  * INVARIANT: the number and the estimated memory of the waiting calls are bounded (guarantee G9).
  */
 
-import { CLIENT_TRANSACTION_BYTES } from '../../common/limits.ts';
+import {
+  CLIENT_IN_FLIGHT_BYTES_MAX,
+  CLIENT_TRANSACTION_BYTES,
+  CLIENT_TRANSACTIONS_RUNNING_MAX,
+} from '../../common/limits.ts';
 import { AbortListeners, type AdmissionOptions, overloadedError } from '../engine/index.ts';
 import { KeyTurns } from './key-turns.ts';
 import { RunSlots } from './run-slots.ts';
@@ -17,38 +21,35 @@ export class Scheduler {
   readonly destroySignal: AbortSignal;
   /** The error of the last call, if the cluster did not answer it. It explains why the waiting calls time out. */
   lastFailure: unknown;
+  /** The number of calls that wait or run, and the size of their keys and values. */
+  openCount = 0;
+  openBytes = 0;
   readonly #limits: AdmissionOptions;
-  #waitingCount = 0;
-  #waitingBytes = 0;
 
   constructor(limits: AdmissionOptions, destroySignal: AbortSignal) {
     this.#limits = limits;
     this.destroySignal = destroySignal;
   }
 
-  /** Counts a waiting call that holds `bytes` of keys and values. Throws OVERLOADED if that exceeds a limit. */
-  addWaiting(bytes: number): void {
-    const limit = this.#exceededLimit(this.#waitingCount + 1, this.#waitingBytes + bytes);
+  /** Throws OVERLOADED if the open calls exceed a limit, so that no further one may wait. */
+  checkRoom(): void {
+    const limit = this.#exceededLimit();
     if (limit !== null)
       throw overloadedError(
-        `${this.#waitingCount} transactions and updates are queued in this client, and ${limit} is ` +
+        `${this.openCount} transactions and updates are pending in this client, and ${limit} is ` +
           `${this.#limits[limit]}: wait for some of them to finish, or raise the limit`,
       );
-    this.#waitingCount++;
-    this.#waitingBytes += bytes;
   }
 
-  /** Reverses `addWaiting`. */
-  removeWaiting(bytes: number): void {
-    this.#waitingCount--;
-    this.#waitingBytes -= bytes;
-  }
-
-  #exceededLimit(count: number, bytes: number): keyof AdmissionOptions | null {
+  #exceededLimit(): keyof AdmissionOptions | null {
     const { waitingBytesMax, operationsMax, operationBytesMax } = this.#limits;
-    if (waitingBytesMax)
+    if (waitingBytesMax) {
+      // As for other calls, what the client could have in flight is not charged.
+      const count = Math.max(0, this.openCount - CLIENT_TRANSACTIONS_RUNNING_MAX);
+      const bytes = Math.max(0, this.openBytes - CLIENT_IN_FLIGHT_BYTES_MAX);
       return bytes + count * CLIENT_TRANSACTION_BYTES > waitingBytesMax ? 'waitingBytesMax' : null;
-    if (count > operationsMax) return 'operationsMax';
-    return bytes > operationBytesMax ? 'operationBytesMax' : null;
+    }
+    if (this.openCount > operationsMax) return 'operationsMax';
+    return this.openBytes > operationBytesMax ? 'operationBytesMax' : null;
   }
 }

@@ -135,11 +135,13 @@ export async function runUpdate<T>(
     if (call.mustTakeTurn(keys)) return null;
     const bytes = encodeValue(context.codec, value);
     const condition = stored.found ? { ifVersion: stored.version } : { ifAbsent: true };
-    const receipt = await target.putEncoded(key, bytes, codec, {
-      ...deadline.nextOptions,
-      ...writeOptions,
-      ...condition,
-    });
+    const receipt = await call.send(() =>
+      target.putEncoded(key, bytes, codec, {
+        ...deadline.nextOptions,
+        ...writeOptions,
+        ...condition,
+      }),
+    );
     if (receipt.applied) return { value: decodeValue(codec, bytes) as T, receipt, calls };
     call.recordConflict();
     return null;

@@ -18,6 +18,7 @@ import {
 } from '../../wire/protocol/index.ts';
 import {
   asStored,
+  type CallOptions,
   callSpec,
   invalid,
   type OperationSpec,
@@ -182,14 +183,19 @@ export class Attempt {
   }
 
   #sendGet(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
-    const spec = callSpec(this.#context, 'get', asStored, key, this.#call.deadline.nextOptions);
-    spec.keyspace = keyspace;
-    return this.#submit(spec);
+    return this.#submit((options) => {
+      const spec = callSpec(this.#context, 'get', asStored, key, options);
+      spec.keyspace = keyspace;
+      return spec;
+    });
   }
 
-  #submit<R>(spec: OperationSpec<R>): Promise<R> {
-    spec.transactional = TRACKED;
-    return this.#context.runner.submit(spec);
+  #submit<R>(specOf: (options: CallOptions) => OperationSpec<R>): Promise<R> {
+    return this.#call.send(() => {
+      const spec = specOf(this.#call.deadline.nextOptions);
+      spec.transactional = TRACKED;
+      return this.#context.runner.submit(spec);
+    });
   }
 
   readonly #onReadError = (error: unknown): never => {
@@ -244,10 +250,12 @@ export class Attempt {
     return withPageReader(context, async (spec) => {
       this.checkOpen();
       const { keyspace, scan } = spec;
-      const { signal = null, timeoutMs = 0 } = this.#call.deadline.nextOptions;
-      const deadline = performance.now() + timeoutMs;
       this.#pendingReads++;
-      const page: ScanPage = await this.#submit({ ...spec, signal, deadline }).catch(this.#onReadError);
+      const page: ScanPage = await this.#submit(({ signal = null, timeoutMs = 0 }) => ({
+        ...spec,
+        signal,
+        deadline: performance.now() + timeoutMs,
+      })).catch(this.#onReadError);
       this.#pendingReads--;
       const span = spanOfPage(keyspace, scan!, page);
       const { from, to } = boundsOf(keyspace, span);

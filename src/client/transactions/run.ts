@@ -219,6 +219,7 @@ class Run<R> {
   }
 
   async #runAttempt(attempt: Attempt): Promise<AttemptResult<R>> {
+    const startedAt = performance.now();
     let value: R;
     try {
       const earlier = this.#marker && (await this.#marker.read(attempt));
@@ -231,9 +232,13 @@ class Run<R> {
       }
       this.#marker?.write(attempt, value);
     } catch (error) {
-      return this.#onBodyError(attempt, error);
+      return this.#onBodyError(attempt, error, performance.now() - startedAt);
     }
     attempt.end();
+    return this.#call.send(() => this.#commit(attempt, value));
+  }
+
+  async #commit(attempt: Attempt, value: R): Promise<AttemptResult<R>> {
     const items = [...attempt.writes.values(), ...this.#fenceChecks];
     if (items.length === 0)
       return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
@@ -253,12 +258,14 @@ class Run<R> {
   }
 
   /** Rethrows the body's error, unless the body may have thrown it because its reads were inconsistent. */
-  async #onBodyError(attempt: Attempt, error: unknown): Promise<AttemptResult<R>> {
+  async #onBodyError(attempt: Attempt, error: unknown, attemptMs: number): Promise<AttemptResult<R>> {
     attempt.end();
     const isInterrupted = this.#call.interruption !== null;
     attempt.calls.isRefused ||= isInterrupted;
+    // Earlier conflicts are not to blame if this run of the function has taken most of the time.
+    if (isInterrupted && attemptMs > this.#call.timeoutMs / 2) throw error;
     if (isInterrupted || attempt.readErrors.has(error)) throw this.#explainTimeout(error);
-    const conflict = await this.#validate(attempt);
+    const conflict = await this.#call.send(() => this.#validate(attempt));
     if (conflict === null) throw error;
     return conflict;
   }
