@@ -35,10 +35,14 @@ export function schedules({ history, fail, until, connect }: World): Feature {
     return worker;
   }
 
-  /** Ends the series, lets `running` handle the remaining messages, and checks the effects. */
-  async function check(label: string, db: RingkeepClient, running: readonly Worker[]): Promise<void> {
+  /** Lets `running` handle the remaining messages of a series that has ended at `lastAt`, and checks the effects. */
+  async function check(
+    label: string,
+    db: RingkeepClient,
+    running: readonly Worker[],
+    lastAt: number | null,
+  ): Promise<void> {
     const queue = db.queue(QUEUE);
-    const { lastAt } = await queue.schedules.set('tick', null, RARELY);
     await until(async () => Object.values(await queue.stats()).every((count) => count === 0));
     await Promise.all(running.map((worker) => worker.close()));
     const effects = new Map(
@@ -91,10 +95,15 @@ export function schedules({ history, fail, until, connect }: World): Feature {
     },
     async inspect({ label, cluster, db, isMoment }) {
       if (!isMoment) return;
-      await db.queue(QUEUE).schedules.set('tick', null, RARELY);
+      // Catching up in every copy would make a slow run slower still.
+      const tick = (await collect(db.queue(QUEUE).schedules.list())).find(({ name }) => name === 'tick');
+      await db.queue(QUEUE).schedules.delete('tick');
       await cluster.advance(2 * CLAIM_MS);
-      await check(label, db, [startWorker(db)]);
+      await check(label, db, [startWorker(db)], tick?.lastAt ?? null);
     },
-    finish: ({ db }) => check('the cluster', db, workers),
+    async finish({ db }) {
+      const { lastAt } = await db.queue(QUEUE).schedules.set('tick', null, RARELY);
+      await check('the cluster', db, workers, lastAt);
+    },
   };
 }
