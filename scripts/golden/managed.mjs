@@ -1,6 +1,9 @@
 /** The queue, the consumer group and the collection of golden samples. Each has the name `sample`. */
 import { setTimeout as delay } from 'node:timers/promises';
 
+/** Its stack is fixed, because dead letters store it. */
+const FAILURE = Object.assign(new Error('failed'), { stack: 'Error: failed\n    at handle (app.js:1:1)' });
+
 async function until(isReached) {
   while (!(await isReached())) await delay(10);
 }
@@ -12,7 +15,7 @@ export async function putQueue(db) {
   await queue.send('claimed', { group: 'second' });
   await queue.send('behind the claim', { group: 'second' });
   const hang = new Promise(() => {});
-  queue.consume(({ value }) => (value === 'dead' ? Promise.reject(new Error('failed')) : hang), {
+  queue.consume(({ value }) => (value === 'dead' ? Promise.reject(FAILURE) : hang), {
     attemptsMax: 1,
   });
   await until(async () => {
@@ -25,9 +28,7 @@ export async function putQueue(db) {
 
 /** Leaves a group of the prefix `order:` without members, whose dead letter is the change of `order:1`. */
 export async function putGroup(db) {
-  const consumer = db.consume('order:', { group: 'sample', attemptsMax: 1 }, () =>
-    Promise.reject(new Error('failed')),
-  );
+  const consumer = db.consume('order:', { group: 'sample', attemptsMax: 1 }, () => Promise.reject(FAILURE));
   await consumer.ready();
   await db.put('order:1', { amount: 2 });
   await until(async () => (await db.group('sample').stats()).dead === 1);

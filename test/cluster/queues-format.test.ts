@@ -60,3 +60,15 @@ it('keeps the pause, the keys and the ids of format 1', async () => {
   expect(await drainValues(queue)).toEqual(['first', 'last', 'new']);
   expect(await rowsOf(db, 'sample')).toEqual([]);
 });
+
+it('reads the details of dead letters', async () => {
+  const cluster = await openCluster({ nodes: 1, partitions: 1 });
+  const db = cluster.connect();
+  expect(await cluster.run(['import', SAMPLE.replace('.jsonl', '-details.jsonl')])).toMatchObject({
+    status: 0,
+  });
+  for (const { deadLetters } of [db.queue('sample'), db.group('sample')])
+    expect(await collect(deadLetters.list())).toMatchObject([
+      { error: 'Error: failed', details: 'Error: failed\n    at handle (app.js:1:1)' },
+    ]);
+});

@@ -252,6 +252,7 @@ describe('lists and dead letters', () => {
     const path = 'queues/dead/dead-letters';
     const idsOf = (page: { deadLetters: { id: string }[] }) => page.deadLetters.map(({ id }) => id);
     const first = await get(path);
+    expect(first.deadLetters[0].details).toMatch(/^Error: refused\n +at /);
     expect([idsOf(first), idsOf(await get(`${path}?cursor=${first.cursor}`))]).toEqual([
       ids.slice(0, 5),
       ids.slice(5),
