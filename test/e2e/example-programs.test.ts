@@ -19,6 +19,8 @@ const ELSEWHERE: ReadonlyMap<string, string> = new Map([
   ['README.md', 'scripts/check-docs.mjs'],
   // Needs a package catalogue, and no cluster.
   ['apt-catalogue.mjs', 'test/e2e/catalogue.test.ts'],
+  // A server with its own dependencies.
+  ['graphql', 'test/e2e/graphql-example.test.ts'],
 ]);
 
 const files = readdirSync(FOLDER);
