@@ -24,7 +24,7 @@ export default {
     'docs/*.md',
     'docs/*/*.md',
     '{README,CHANGELOG,CONTRIBUTING}.md',
-    '{bench,deploy,examples}/README.md',
+    '{bench,deploy,examples,examples/graphql}/README.md',
   ],
   plugin: [adaptToManual],
   markdownItLoader: keepCodeInAnchors,

@@ -31,8 +31,8 @@ export interface LoadTarget {
   readonly key: Uint8Array;
   readonly leaseKey: Uint8Array;
   readonly steps: StepQueue;
-  /** Returns the timeout of the next request, in ms. */
-  readonly timeoutMs: () => number;
+  /** Returns the timeout of the next request, in ms, or `undefined` for the client's default. */
+  readonly timeoutMs: () => number | undefined;
 }
 
 /** One attempt to load a key. Always call `end`. */
@@ -87,7 +87,7 @@ export class LoadAttempt {
 
   #requests(): TransactionRequests {
     const { context, timeoutMs } = this.#target;
-    return new TransactionRequests(context, new CallDeadline({}, timeoutMs()));
+    return new TransactionRequests(context, new CallDeadline({}, timeoutMs() ?? context.requestTimeoutMs));
   }
 
   async #readAbsent(): Promise<TransactionRead | null> {

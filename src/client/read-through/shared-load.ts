@@ -50,20 +50,25 @@ export class SharedLoad {
   readonly #waiters = new Set<Waiter>();
   readonly #target: LoadTarget;
   readonly #scope: LoaderScope<SharedLoad>;
-  /** The time at which the first step left the queue. */
-  #startedAt: number | null = null;
+  /** The time since which the calls have waited for a loader of any client. Null while they wait for the cluster. */
+  #waitingSince: number | null = null;
+  /** The time at which the last loader returned. */
+  #loadedAt = 0;
   /** Ends the running loader or the pause. */
   #interrupt: ((reason: unknown) => void) | null = null;
 
   constructor(context: KeyspaceContext, key: Uint8Array, steps: StepQueue, scope: LoaderScope<SharedLoad>) {
-    const timeoutMs = (): number => Math.max(context.requestTimeoutMs, this.#remainingMs);
+    const timeoutMs = (): number | undefined => {
+      const remainingMs = this.#remainingMs;
+      return remainingMs > context.requestTimeoutMs ? remainingMs : undefined;
+    };
     this.#target = { context, key, leaseKey: leaseKeyOf(key, context.cluster.partitions), steps, timeoutMs };
     this.#scope = scope;
   }
 
-  /** The time from which a default timeout counts. It advances while the load is in a queue that makes progress. */
+  /** The time from which a default timeout counts. While the calls wait for the cluster, its replies advance it. */
   get timedFrom(): number {
-    return this.#startedAt ?? this.#target.steps.answeredAt;
+    return this.#waitingSince ?? Math.max(this.#loadedAt, this.#target.steps.answeredAt);
   }
 
   /** True if a value may still be stored after one of the calls has given up. */
@@ -137,13 +142,13 @@ export class SharedLoad {
   /** Resolves with null if the round has no result for any call. */
   async #runRound(attempt: LoadAttempt): Promise<RoundResult | null> {
     const { steps } = this.#target;
-    const found = await steps.run(this.#startedAt === null ? 'first' : 'later', () =>
+    const found = await steps.run(this.#waitingSince === null ? 'first' : 'later', () =>
       this.#findOrBegin(attempt),
     );
     if (found !== 'begun') return found;
     const [owner] = this.#waiters;
     if (owner === undefined) return null;
-    const loadedAt = performance.now();
+    const beganAt = performance.now();
     const loaded = await this.#runLoader(owner);
     if (loaded === null) return null;
     const { context, settings } = owner;
@@ -151,25 +156,28 @@ export class SharedLoad {
       loaded.value === undefined ? null : checkSize(context, encodeValue(context.codec, loaded.value));
     const value = bytes && { value: bytes, codec: CODEC_TAGS[context.codec] };
     this.phase = 'storing';
+    this.#waitingSince = null;
+    this.#loadedAt = performance.now();
     return steps.run('later', async () => {
       const asOf = performance.now();
-      if (await (value === null ? attempt.isUnchanged() : attempt.store(value, settings)))
-        return { value, asOf };
+      const isCurrent = await (value === null ? attempt.isUnchanged() : attempt.store(value, settings));
+      steps.answeredAt = performance.now();
+      if (isCurrent) return { value, asOf };
       // The calls that preceded the loader can use its value, so constant deletes cannot starve them.
-      return (await this.#find()) ?? { value, asOf: loadedAt };
+      return (await this.#find()) ?? { value, asOf: beganAt };
     });
   }
 
   /** Resolves with the key's value if it has one, and otherwise begins the attempt unless another client is loading. */
   async #findOrBegin(attempt: LoadAttempt): Promise<RoundResult | 'begun' | null> {
-    const { steps, leaseKey } = this.#target;
-    this.#startedAt ??= steps.answeredAt;
+    const { leaseKey } = this.#target;
     if (this.#waiters.size === 0) return null;
     const [lease, result] = await Promise.all([this.#get(leaseKey), this.#find()]);
     if (result !== null || this.#waiters.size === 0) return result;
     const isHeld = lease.found && lease.expiresAt > 0;
     const hasBegun = !isHeld && (await attempt.begin());
     this.phase = hasBegun ? 'loading' : 'polling';
+    this.#waitingSince ??= performance.now();
     return hasBegun ? 'begun' : null;
   }
 
