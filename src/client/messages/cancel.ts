@@ -92,7 +92,6 @@ export function sendOrReplaceStep(
   const send = sendStep(shard, message);
   const { replaces, keyHash, idempotencyKey } = message;
   if (replaces === null) return send;
-  if (keyHash !== null) maybeSweepKeys(context, keyHash);
   return {
     ...send,
     weight: REPLACEMENT_WEIGHT,
@@ -104,6 +103,8 @@ export function sendOrReplaceStep(
       const isRepeat =
         idempotencyKey !== null && (await scope.rows.get(markerOf(idempotencyKey))) !== undefined;
       const replaced = !isRepeat && (await cancelMessage(context, scope.rows, replaces));
+      // A replacement adds no key row.
+      if (keyHash !== null && !replaced) maybeSweepKeys(context, keyHash);
       return { ...(await send.apply(scope)), replaced };
     },
   };

@@ -18,7 +18,7 @@ import { keyRowKey, shardOfKeyHash, unpackKeyRow } from './key-rows.ts';
 import { keysOf } from './layout.ts';
 import { shardClocksOf } from './log-clock.ts';
 
-/** One in so many sends with a key starts a sweep. Chance makes this work for short-lived senders too. */
+/** One in so many sends with a new key starts a sweep. Chance makes this work for short-lived senders too. */
 const SENDS_PER_SWEEP = 32;
 const ROWS_PER_SWEEP = 96;
 const ROWS_AT_A_TIME = 8;
@@ -52,7 +52,7 @@ async function sweep(context: KeyspaceContext, keyHash: string): Promise<void> {
   await mapBounded(entries, (entry) => deleteIfStale(context, entry), ROWS_AT_A_TIME);
 }
 
-/** Sometimes starts a sweep in the background, for a send with a key. A later sweep makes up for one that fails. */
+/** Sometimes starts a sweep in the background, for a send with a new key. A later sweep makes up for one that fails. */
 export function maybeSweepKeys(context: KeyspaceContext, keyHash: string): void {
   if (Math.random() * SENDS_PER_SWEEP < 1) sweep(context, keyHash).catch(() => undefined);
 }
