@@ -128,6 +128,7 @@ const CALLS: [string, Prepare][] = [
       get: (people) => people.get('ada'),
       getMany: (people) => people.getMany(MANY),
       put: (people) => people.put('alan', { age: 41 }),
+      putMany: (people) => throwFailures(people.putMany(MANY.slice(0, 200).map((key) => [key, { age: 1 }]))),
       delete: (people) => people.delete('ada'),
       update: (people) => people.update('ada', () => ({ age: 37 })),
       scan: (people) => collect(people.scan()),
@@ -142,6 +143,14 @@ const CALLS: [string, Prepare][] = [
   ...callsOf('queue', (db, name) => db.queue(name), {
     send: (queue) => Promise.all(numbers(200).map((number) => queue.send(number, { group: 'g' }))),
     stats: (queue) => queue.stats(),
+    cancel: (queue) => queue.cancel({ key: 'k' }),
+    pause: (queue) => queue.pause(),
+    resume: (queue) => queue.resume(),
+  }),
+  ...callsOf('schedules', (db, name) => db.queue(name).schedules, {
+    set: (schedules) => schedules.set('daily', 1, { cron: '@daily' }),
+    list: (schedules) => collect(schedules.list()),
+    delete: (schedules) => schedules.delete('daily'),
   }),
   ...callsOf('deadLetters', withDeadLetter, {
     list: ({ letters }) => collect(letters.list()),

@@ -168,6 +168,12 @@ describe('a single node whose clock was ahead', () => {
     await db.queue('mail').send('later', { delayMs: HOUR_MS });
     await db.transaction((tx) => tx.queue('mail').send('later', { delayMs: HOUR_MS }));
     expect(await cluster.client('r1').queue('mail').stats()).toMatchObject({ delayed: 2 });
+    // The log is a day ahead, so a point in time must be translated.
+    await db.queue('mail').send('later', { at: Date.now() + HOUR_MS });
+    await db.transaction((tx) => tx.queue('mail').send('later', { at: Date.now() + HOUR_MS }));
+    await db.queue('mail').send('dated', { at: Date.now() + 100 });
+    await soon(() => expect(received).toEqual(['first', 'soon', 'dated']));
+    expect(await cluster.client('r1').queue('mail').stats()).toMatchObject({ delayed: 4 });
   });
 
   it('neither restores nor waits for a backup that was dated in the future', async () => {

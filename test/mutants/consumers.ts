@@ -42,7 +42,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a write takes the unique index entry of another document',
     breaks: ['G12'],
-    edits: [{ in: 'updateEntries', variable: 'owner', to: 'null' }],
+    edits: [{ in: 'addEntries', variable: 'owner', to: 'null' }],
     test: 'gives each value to exactly one of the writers that race for it',
   },
   {

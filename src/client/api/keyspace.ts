@@ -206,9 +206,9 @@ export class Keyspace<T = unknown> {
    * @internal Runs `steps` as one call, for which `close` waits as in `PendingCalls.run`. The keyspace that they
    * receive stays usable until then. If the client is closed already, that keyspace refuses every step.
    */
-  asOneCall<R>(steps: (keyspace: Keyspace<T>) => Promise<R>, timeoutMs?: number): Promise<R> {
+  asOneCall<R>(steps: (keyspace: Keyspace<T>) => Promise<R>): Promise<R> {
     const { calls } = this.#context;
-    return calls.admitsCall ? calls.run(() => steps(this.admitted), timeoutMs) : steps(this);
+    return calls.admitsCall ? calls.run(() => steps(this.admitted)) : steps(this);
   }
 
   /**

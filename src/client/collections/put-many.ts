@@ -19,6 +19,7 @@ import {
   timeoutOf,
   type WriteOptions,
 } from '../calls/index.ts';
+import { noteCall } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { splitOnFailure } from './batches.ts';
 import type { Definition } from './definitions.ts';
@@ -215,9 +216,8 @@ export function putDocuments(
   entries: Entries,
   options: PutManyOptions,
 ): Promise<DocumentResult[]> {
+  const put = async (): Promise<DocumentResult[]> =>
+    new BulkPut(context, definitions, options).run(checkEntries(entries));
   // An async source may never end, so `close` waits only for its current batch, and refuses the next.
-  return context.calls.run(
-    () => new BulkPut(context, definitions, options).run(checkEntries(entries)),
-    isAsync(entries) ? 0 : undefined,
-  );
+  return isAsync(entries) && context.calls.admitsCall ? noteCall(put()) : context.calls.run(put);
 }

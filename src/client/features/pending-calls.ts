@@ -1,12 +1,11 @@
 /**
  * Counts the calls of one client that take several steps, so that `close` can wait for them. Every public method
  * passes through this gate once. Its steps then go to the runner directly, which stays open until the last call ends.
- * INVARIANT: a call that was made before `close` finds the runner open, unless its own function outlasts its timeout.
+ * INVARIANT: a call that was made before `close` finds the runner open.
  * INVARIANT: draining ends, because no further call is counted meanwhile, and none waits for other code without a limit.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import { noteCall } from '../engine/index.ts';
 
 /** Returns the error of a call that a closed client refuses. */
@@ -14,16 +13,10 @@ export function closedError(): RingkeepError {
   return new RingkeepError('CLOSED', 'the client is closed');
 }
 
-interface Hold {
-  /** The monotonic time after which `close` no longer waits for the call, in ms. */
-  readonly until: number;
-  timer: NodeJS.Timeout | undefined;
-}
-
 /** The gate through which the calls of one client pass. */
 export class PendingCalls {
   #state: 'open' | 'draining' | 'drained' = 'open';
-  readonly #holds = new Set<Hold>();
+  readonly #holds = new Set<object>();
   readonly #isNested: () => boolean;
   #onDrained = (): void => {};
 
@@ -48,13 +41,13 @@ export class PendingCalls {
   }
 
   /**
-   * Runs the `steps` of a new call, or rejects with CLOSED. A call that runs a function of the application must pass
-   * its `timeoutMs`, because that function may never end.
+   * Runs the `steps` of a new call, or rejects with CLOSED. A call that runs a function of the application must end
+   * even if that function does not.
    */
-  async run<R>(steps: () => R | Promise<R>, timeoutMs?: number): Promise<R> {
+  async run<R>(steps: () => R | Promise<R>): Promise<R> {
     if (!this.admitsCall) throw closedError();
     // A nested call must not prolong the wait for its function.
-    const release = this.isClosed ? null : this.hold(timeoutMs);
+    const release = this.isClosed ? null : this.hold();
     try {
       return await noteCall(Promise.resolve(steps()));
     } finally {
@@ -63,8 +56,8 @@ export class PendingCalls {
   }
 
   /** Makes `close` wait for `work` that continues an earlier call, and settles like it. */
-  track<R>(work: Promise<R>, timeoutMs?: number): Promise<R> {
-    return work.finally(this.hold(timeoutMs));
+  track<R>(work: Promise<R>): Promise<R> {
+    return work.finally(this.hold());
   }
 
   /**
@@ -82,14 +75,13 @@ export class PendingCalls {
     return items;
   }
 
-  /** Makes `close` wait until the returned function is called, but not beyond `timeoutMs` from now. */
-  hold(timeoutMs = Number.POSITIVE_INFINITY): () => void {
-    // The call itself reports a timeout that is not valid.
-    const isLimited = Number.isFinite(timeoutMs) && timeoutMs <= REQUEST_TIMEOUT_MS_MAX;
-    const hold = { until: isLimited ? performance.now() + timeoutMs : Infinity, timer: undefined };
+  /** Makes `close` wait until the returned function is called. */
+  hold(): () => void {
+    const hold = {};
     this.#holds.add(hold);
-    if (this.isDraining) this.#limit(hold);
-    return () => this.#release(hold);
+    return () => {
+      if (this.#holds.delete(hold) && this.isDraining) this.#finishIfIdle();
+    };
   }
 
   /** Refuses new calls, and calls `onDrained` once none is pending. Only the first call has an effect. */
@@ -97,24 +89,12 @@ export class PendingCalls {
     if (this.isClosed) return;
     this.#state = 'draining';
     this.#onDrained = onDrained;
-    for (const hold of this.#holds) this.#limit(hold);
     this.#finishIfIdle();
   }
 
   /** Refuses new calls, and stops waiting for the pending ones. */
   abandon(): void {
     this.#state = 'drained';
-    for (const { timer } of this.#holds) clearTimeout(timer);
-  }
-
-  #limit(hold: Hold): void {
-    const leftMs = Math.max(0, hold.until - performance.now());
-    if (Number.isFinite(leftMs)) hold.timer = setTimeout(() => this.#release(hold), leftMs);
-  }
-
-  #release(hold: Hold): void {
-    clearTimeout(hold.timer);
-    if (this.#holds.delete(hold) && this.isDraining) this.#finishIfIdle();
   }
 
   #finishIfIdle(): void {

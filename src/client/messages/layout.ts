@@ -147,6 +147,8 @@ export class ShardKeys {
   readonly head: string;
   /** A key that is never written. A check of it returns the time of the shard's leader. */
   readonly clock: string;
+  /** A key whose expiry shows the cluster's time of day. */
+  readonly time: string;
   readonly #tag: string;
 
   constructor(shard: number) {
@@ -161,6 +163,7 @@ export class ShardKeys {
     this.moves = `moves:${this.#tag}`;
     this.head = `head:${this.#tag}`;
     this.clock = `${SENDER_PREFIX}clock:${this.#tag}`;
+    this.time = `${SENDER_PREFIX}time:${this.#tag}`;
   }
 
   body(id: string): string {

@@ -6,8 +6,8 @@
  */
 
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { batchSpec, throwUnexpectedReply } from '../calls/index.ts';
-import type { KeyspaceContext, LeaseClock } from '../features/index.ts';
+import { type BatchOperation, batchSpec, throwUnexpectedReply } from '../calls/index.ts';
+import { getStored, type KeyspaceContext, type LeaseClock } from '../features/index.ts';
 import { keysOf } from './layout.ts';
 
 /** An estimate is renewed before its use when it is this old, because clocks drift. */
@@ -16,9 +16,15 @@ const SAMPLE_MS_MAX = 5 * 60_000;
 export const DELAY_SAMPLE_MS_MAX = 1_000;
 /** Shards whose clocks differ by less than this keep the order of one client's messages. */
 const ORDERING_SKEW_MS = 100;
+/** A log that is at most this far ahead of this machine's clock is taken to have no lead. */
+const LEAD_MS_MIN = 100;
+/** All clients write the same row of the time of day and may read each other's, so this is part of the stored format. */
+const TIME_ROW_TTL_MS = 60_000;
 
 /** The estimate for one partition. Until the first receipt, it is this machine's time. */
 export class LogClock {
+  /** How far the log is ahead of the time of day, after a clock was set back (docs/concepts/clocks.md). */
+  lead = { ms: 0, measuredAt: Number.NEGATIVE_INFINITY };
   readonly #local: LeaseClock;
   /** The bounds of the leader's time minus the local monotonic time. */
   #offsetMin: number;
@@ -91,17 +97,50 @@ export class ShardClocks {
       await this.sample(context, shard);
   }
 
+  /** Measures the lead of a shard's log, unless that was just done. */
+  async refreshLead(context: KeyspaceContext, shard: number): Promise<void> {
+    await this.refresh(context, shard, true);
+    const clock = this.of(shard);
+    if (clock.earliest() - Date.now() <= LEAD_MS_MIN) clock.lead.ms = 0;
+    else if (this.#local.now() - clock.lead.measuredAt >= DELAY_SAMPLE_MS_MAX)
+      await this.readTimeOfDay(context, shard);
+  }
+
+  /**
+   * Resolves with a time of day that the cluster had during this call, in ms since 1970. Unlike a receipt, the expiry
+   * of a value does not include the lead of the log. Errors are `not_applied`.
+   */
+  async readTimeOfDay(context: KeyspaceContext, shard: number): Promise<number> {
+    const put = { type: 'put', key: keysOf(shard).time, value: '', ttlMs: TIME_ROW_TTL_MS } as const;
+    const clock = this.of(shard);
+    for (;;) {
+      const logTime = await this.#write({ ...context, codec: 'string' }, shard, put);
+      const { found, expiresAt } = await getStored(context, put.key, {});
+      // The value is gone only if the clock has just stepped forward.
+      if (!found) continue;
+      const time = expiresAt - TIME_ROW_TTL_MS;
+      // The row may be a later one of another client, so only the upper bound keeps messages from being early.
+      clock.lead = { ms: logTime > time ? clock.latest() - time : 0, measuredAt: this.#local.now() };
+      return time;
+    }
+  }
+
   /** Samples a shard's time with a write that changes nothing. Its errors are therefore `not_applied`. */
   async sample(context: KeyspaceContext, shard: number): Promise<void> {
-    const check = { type: 'check', key: keysOf(shard).clock, ifAbsent: true } as const;
-    const spec = batchSpec(context, [check], { ack: 'quorum' });
+    await this.#write(context, shard, { type: 'check', key: keysOf(shard).clock, ifAbsent: true });
+  }
+
+  /** Records and returns the timestamp of a write. */
+  async #write(context: KeyspaceContext, shard: number, operation: BatchOperation): Promise<number> {
+    const spec = batchSpec(context, [operation], { ack: 'quorum' });
     const sentAt = this.#local.now();
     try {
       const { logTime } = await context.runner.submit({
         ...spec,
-        resultOf: (reply, operation) => reply.receipt ?? throwUnexpectedReply(reply, operation),
+        resultOf: (reply, sent) => reply.receipt ?? throwUnexpectedReply(reply, sent),
       });
       this.of(shard).observe(logTime, sentAt);
+      return logTime;
     } catch (error) {
       throw asNotApplied(error);
     }

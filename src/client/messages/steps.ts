@@ -39,6 +39,8 @@ export interface Step<R = unknown> {
   readonly bytes: number;
   /** True if the step makes a message due after a delay. */
   readonly isDelayed?: boolean;
+  /** True if the step makes a message due at a time of day. */
+  readonly isDated?: boolean;
   /** True if the step must not take effect while the queue is paused. */
   readonly isPausable?: boolean;
   /** The number of ordinary steps for which this one counts in a batch. Defaults to 1. */
@@ -128,7 +130,7 @@ function idOf({ id, group, keyHash }: Outgoing, shard: number, sequence: number,
 /** Writes the rows of a new message, which has this position in its group. */
 function storeAt(scope: StepScope, message: Outgoing, sequence: number): SendReceipt {
   const { body, delayMs, at, group, keyHash, occurrence } = message;
-  const time = at || timeAfter(scope, delayMs);
+  const time = at ? at + scope.clocks.of(scope.shard).lead.ms : timeAfter(scope, delayMs);
   const dueTime = dueTimeOf(scope, time);
   const id = idOf(message, scope.shard, sequence, dueTime);
   const isInline = body.value.length <= INLINE_BYTES_MAX && keyHash === null;
@@ -179,6 +181,7 @@ export function sendStep(shard: number, message: Outgoing): Step<SendReceipt> {
     reads: marker === null ? readsToJoin(shard, group) : [marker, ...readsToJoin(shard, group)],
     bytes: body.value.length,
     isDelayed: delayMs > 0,
+    isDated: message.at > 0,
     apply: (scope) => (marker === null ? store(scope, message) : storeOnce(scope, message, marker)),
   };
 }

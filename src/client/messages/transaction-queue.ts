@@ -67,6 +67,7 @@ export class TransactionQueue<T = unknown> {
       const shard = message.shard ?? this.#nearestShard();
       const clocks = shardClocksOf(context);
       await clocks.refresh(context, shard, message.delayMs > 0);
+      if (message.at > 0) await clocks.refreshLead(context, shard);
       await sendOrReplaceStep(context, shard, message).apply({
         rows: new RowEditor(this.#transaction, context.name),
         shard,

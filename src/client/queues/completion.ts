@@ -134,11 +134,7 @@ export class Completion {
   async #checkAndCommit(body: Body, options: CompleteOptions): Promise<unknown> {
     if (typeof body !== 'function') throw invalid('complete takes a function');
     checkOptionNames('complete', options, OPTION_NAMES.write);
-    const { calls, requestTimeoutMs } = this.#context;
-    return calls.run(
-      () => this.#commit(this.#abortable(body), { ...options }),
-      options.timeoutMs ?? requestTimeoutMs,
-    );
+    return this.#context.calls.run(() => this.#commit(this.#abortable(body), { ...options }));
   }
 
   /** Aborts the function and not the transaction, so that a commit that has been sent keeps a known outcome. */

@@ -133,6 +133,7 @@ export class StepBatcher {
       shard,
       batch.some(({ step }) => step.isDelayed),
     );
+    if (batch.some(({ step }) => step.isDated)) await clocks.refreshLead(context, shard);
     const sentAt = context.clock().now();
     const run = async (attempt: Attempt): Promise<{ attempt: Attempt; results: unknown[] }> => {
       const scope = { rows: new RowEditor(attempt, context.name), shard, clocks };

@@ -29,7 +29,7 @@ export interface ScheduleState {
 }
 
 /** Returns the hash tag of `SCHEDULE_SHARD`. */
-export function scheduleTag(): string {
+function scheduleTag(): string {
   return partitionTags(QUEUE_SHARDS)[SCHEDULE_SHARD]!;
 }
 

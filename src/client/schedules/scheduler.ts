@@ -10,9 +10,9 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { SCHEDULE_MISSED_MS } from '../../common/limits.ts';
 import { decodeOrBytes, type ScanRow } from '../calls/index.ts';
 import { type KeyspaceContext, mapBounded, type Stored } from '../features/index.ts';
-import { readClusterTime } from './cluster-time.ts';
+import { shardClocksOf } from '../messages/index.ts';
 import { fire } from './firing.ts';
-import { timerPrefix } from './rows.ts';
+import { SCHEDULE_SHARD, timerPrefix } from './rows.ts';
 
 /** The cluster's clock is read at least this often, so that a step of it is noticed before an occurrence is missed. */
 const WAIT_MS_MAX = SCHEDULE_MISSED_MS / 2;
@@ -110,7 +110,7 @@ export class Scheduler {
   async #fireDue(): Promise<void> {
     const clock = this.#context.clock();
     const { leaps } = clock;
-    const now = await readClusterTime(this.#context);
+    const now = await shardClocksOf(this.#context).readTimeOfDay(this.#context, SCHEDULE_SHARD);
     this.#reading = leaps === clock.leaps ? { time: now, at: clock.now() } : null;
     const due = [...this.#timers.values()].filter(({ at }) => at <= now);
     // Processes that begin at different schedules share the work instead of conflicting over each one.

@@ -7,15 +7,15 @@
 import { CRON_BYTES_MAX, SCHEDULE_NAME_BYTES_MAX, SCHEDULES_MAX } from '../../common/limits.ts';
 import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
 import { countRows, getStored, type KeyspaceContext, scanStored } from '../features/index.ts';
-import { type Body, checkText, prepareMessage, RowEditor } from '../messages/index.ts';
+import { type Body, checkText, prepareMessage, RowEditor, shardClocksOf } from '../messages/index.ts';
 import { type Attempt, runToCommit } from '../transactions/index.ts';
-import { readClusterTime } from './cluster-time.ts';
 import { parseCron } from './cron.ts';
 import { type LoadedSchedule, sendDue } from './firing.ts';
 import { CATCH_UP_POLICIES, type CatchUp } from './occurrences.ts';
 import {
   deleteRows,
   readState,
+  SCHEDULE_SHARD,
   type ScheduleState,
   stateKey,
   unpackState,
@@ -119,7 +119,7 @@ export class Schedules<T = unknown> {
       const { body } = prepareMessage(context, value, { group: options.group });
       const next = await parseCron(definition.cron, definition.timeZone);
       for (;;) {
-        const now = await readClusterTime(context);
+        const now = await shardClocksOf(context).readTimeOfDay(context, SCHEDULE_SHARD);
         const wanted = { name, body, state: { ...definition, nextAt: next(now), lastAt: null } };
         const state = await runToCommit(context, (attempt) => this.#store(attempt, wanted, now), {});
         if (state !== null) return { name, ...state, value };
