@@ -196,5 +196,6 @@ it('refuses bad times, and names the option', async () => {
   for (const options of [5_000, true, { grace: 1 }])
     await expect(worker.close(options as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(new RetryLaterError('overdue', { delayMs: -5 }).delayMs).toBe(0);
-  await worker.close('SIGTERM' as never);
+  for (const passedToListener of ['SIGTERM', new Event('abort'), new Error('failed'), null])
+    await worker.close(passedToListener as never);
 });

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { setTimeout as delay, setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Message, RingkeepClient } from '../../src/client/index.ts';
+import { type Message, type RingkeepClient, RingkeepError } from '../../src/client/index.ts';
 import { ExpiredClaims } from '../../src/client/queues/expired-claims.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { gate, numbers, statsReach } from '../support/consumers.ts';
@@ -69,6 +69,28 @@ describe.each([
     await statsReach(queue);
     expect(await connect().get(queue.name)).toBe(6);
   });
+});
+
+// An outage can use up the time of a transaction that has conflicted, and can end a lock.
+it.each(['CONFLICT', 'FENCED'] as const)('%s costs an attempt only without an outage', async (code) => {
+  const db = connect();
+  const queue = db.queue(code);
+  const calls: unknown[] = [];
+  const handler = async ({ value }: Message): Promise<void> => {
+    if (calls.push(value) === 3) return;
+    if (value === 'outage') {
+      await cluster.nodes[0]!.kill();
+      await db.get('k', { timeoutMs: 500 }).catch(() => undefined);
+      await cluster.nodes[0]!.restart();
+    }
+    throw new RingkeepError(code, 'nothing was written');
+  };
+  await queue.send('healthy');
+  queue.consume(handler, ONE_ATTEMPT);
+  await statsReach(queue, { dead: 1 });
+  await queue.send('outage');
+  await soon(() => expect(calls).toEqual(['healthy', 'outage', 'outage']));
+  await statsReach(queue, { dead: 1 });
 });
 
 it('a handler that blocks the event loop beyond its timeout is not taken for an outage', async () => {

@@ -15,13 +15,18 @@ export interface CloseOptions {
 
 const CLOSE_NAMES: ReadonlySet<string> = new Set(['graceMs']);
 
+/** Returns whether a value is what `close` receives as the listener of a signal or an event, or as a callback. */
+function isListenerArgument(value: unknown): boolean {
+  if (typeof value === 'string') return value.startsWith('SIG');
+  return value === null || value instanceof Event || value instanceof Error;
+}
+
 /**
  * Returns the option `graceMs`, which is Infinity by default.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function checkGraceMs(options: CloseOptions): number {
-  // As the listener of a process signal, `close` receives the signal's name.
-  if (typeof options === 'string' && /^SIG/.test(options)) return Number.POSITIVE_INFINITY;
+  if (isListenerArgument(options)) return Number.POSITIVE_INFINITY;
   checkOptionNames('close', options, CLOSE_NAMES);
   if (options.graceMs === Number.POSITIVE_INFINITY) return options.graceMs;
   return checkNumber('graceMs', options.graceMs, Number.POSITIVE_INFINITY, 0, HANDLER_WAIT_MS_MAX);

@@ -16,10 +16,12 @@ const PROBE_MS_MIN = 1_000;
 /** A partition is silent if this process has been idle for this share of a probe's timeout while waiting for it. */
 const SILENT_SHARE = 1 / 2;
 
-/** The errors that a handler can also cause in a healthy cluster: by its own timeouts, signals and load. */
+/** The errors that a handler can also cause in a healthy cluster: by its own timeouts, signals, locks and load. */
 const AMBIGUOUS_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'CANCELLED',
+  'CONFLICT',
   'DEADLINE_EXCEEDED',
+  'FENCED',
   'OVERLOADED',
   'RATE_LIMITED',
 ]);

@@ -70,12 +70,18 @@ describe('parseCron', () => {
     },
   );
 
+  it.each(['0 12 * * ? *', '0 12 ? * 2 *'])('refuses "%s", which ends with a year', async (expression) => {
+    await expect(parseCron(expression, 'UTC')).rejects.toThrow('have no year');
+  });
+
   it.each([
     ['0 0 29 2 *', '2028-02-29T00:00:00Z'],
     ['0 0 L * *', '2025-02-28T00:00:00Z'],
     ['0 0 31 * *', '2025-03-31T00:00:00Z'],
     ['0 9 * * FRI#2', '2025-02-14T09:00:00Z'],
     ['0 0 20 * MON', '2025-02-03T00:00:00Z'],
+    ['0 0 12 * * ?', '2025-02-01T12:00:00Z'],
+    ['0 12 ? * MON', '2025-02-03T12:00:00Z'],
     ['0 0 * * 7', '2025-02-02T00:00:00Z'],
     [' */10  * * * * * ', '2025-02-01T00:00:10Z'],
   ])('reads "%s"', async (expression, first) => {

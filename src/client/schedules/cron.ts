@@ -44,6 +44,12 @@ export async function parseCron(expression: string, timeZone: string): Promise<N
   // The library would take a text with a colon for a single date, and a seventh field for years, which run out.
   if (!/^\s*(@\w+|[^\s:]+(\s+[^\s:]+){4,5})\s*$/.test(expression))
     throw refusal('write the minute, hour, day, month and weekday, as in "30 6 * * MON-FRI"');
+  // The library reads "?" as "*" in any field, so "0 12 * * ? *", which is daily at AWS, would be hourly.
+  const [_weekday, month, _day, ...time] = expression.trim().split(/\s+/).reverse();
+  if ([month, ...time].includes('?'))
+    throw refusal(
+      'only the day or the weekday may be "?"; six fields begin with the second, and have no year',
+    );
   const syntax = Cron.validate(expression);
   if (!syntax.valid) throw refusal(syntax.message.replace(/^CronPattern: /, ''));
   // Only some versions of Node.js accept an offset, so a worker might not understand what a sender has stored.
