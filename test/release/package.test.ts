@@ -120,12 +120,15 @@ describe('the packed package', () => {
       '// @ts-expect-error only `connect` creates a client',
       'void new RingkeepClient();',
       'export const instance: InstanceType<typeof RingkeepClient> = db;',
+      // With `--declaration`, the compiler must be able to name these inferred types.
+      "export const people = db.collection<User>('people', { indexes: { name: { on: 'name' } } });",
+      'export const collection = db.collection.bind(db);',
     ];
     for (const file of ['typed.ts', 'typed.cts'])
       writeFileSync(join(directory, file), `${source.join('\n')}\n`);
     const compiler = join(ROOT, 'node_modules/.bin/tsc');
     // As a user has it: neither flags nor type roots that bring Node's types, and libraries checked too.
-    const strict = ['--noEmit', '--strict', 'typed.ts', 'typed.cts', '--module'];
+    const strict = ['--noEmit', '--declaration', '--strict', 'typed.ts', 'typed.cts', '--module'];
     await run(compiler, [...strict, 'node16', '--target', 'es2022']);
     await run(compiler, [...strict, 'nodenext', '--target', 'es2023', '--exactOptionalPropertyTypes']);
     await run(compiler, [

@@ -182,7 +182,10 @@ export class RingkeepClient extends DefaultKeyspace {
   collection<T = unknown>(
     name: string,
     options: Pick<CollectionOptions, 'codec'> & Record<'indexes', LiteralIndexes<NotInferred<T>>>,
-  ): 'an index of this collection is on a path that the type of its documents does not have';
+    // A stub of this method is compared with each overload, with `any` as `T`. The condition lets it pass.
+  ): unknown extends T
+    ? Collection<T>
+    : 'an index of this collection is on a path that the type of its documents does not have';
   /** Returns a collection without indexes, or with paths that the compiler knows only as strings. */
   collection<T = unknown>(name: string, options?: CollectionOptions): Collection<T>;
   collection(name: string, options: object = {}): unknown {

@@ -33,7 +33,13 @@ import type {
   Watch,
   WatchOptions,
 } from '../features/index.ts';
-import { type ChangeHandler, type ConsumeArguments, type ConsumeOptions, Consumer } from '../groups/index.ts';
+import {
+  type ChangeHandler,
+  type ConsumeArguments,
+  type ConsumeOptions,
+  Consumer,
+  type GroupChange,
+} from '../groups/index.ts';
 import type { Loader, LoadOptions } from '../read-through/index.ts';
 import type {
   Transaction,
@@ -197,6 +203,12 @@ export class DefaultKeyspace {
   consume(prefix: Key, handler: ChangeHandler, options: ConsumeOptions): Consumer;
   /** Does the same with the options before the handler. */
   consume(prefix: Key, options: ConsumeOptions, handler: ChangeHandler): Consumer;
+  /** Comes last, because `Parameters` and mocking libraries see only the last overload. */
+  consume<T = unknown>(
+    prefix: Key,
+    options: ConsumeOptions<T>,
+    handler: (change: GroupChange<T>) => unknown,
+  ): Consumer;
   consume<T>(prefix: Key, ...given: ConsumeArguments<T>): Consumer {
     return Consumer.start(this.context, prefix, given);
   }

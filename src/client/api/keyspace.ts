@@ -81,7 +81,13 @@ import {
   Watch,
   type WatchOptions,
 } from '../features/index.ts';
-import { type ChangeHandler, type ConsumeArguments, type ConsumeOptions, Consumer } from '../groups/index.ts';
+import {
+  type ChangeHandler,
+  type ConsumeArguments,
+  type ConsumeOptions,
+  Consumer,
+  type GroupChange,
+} from '../groups/index.ts';
 import type { Loader, LoadOptions, ReadThrough } from '../read-through/index.ts';
 import {
   checkTransaction,
@@ -627,6 +633,8 @@ export class Keyspace<T = unknown> {
   consume(prefix: Key, options: ConsumeOptions<T>, handler: ChangeHandler<T>): Consumer;
   /** Makes the method callable on a union of keyspaces with different value types. */
   consume(prefix: Key, options: ConsumeOptions, handler: ChangeHandler): Consumer;
+  /** Comes last, because `Parameters` and mocking libraries see only the last overload. */
+  consume(prefix: Key, options: ConsumeOptions<T>, handler: (change: GroupChange<T>) => unknown): Consumer;
   consume(prefix: Key, ...given: ConsumeArguments<T>): Consumer {
     return Consumer.start(this.#context, prefix, given);
   }

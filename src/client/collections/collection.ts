@@ -34,7 +34,7 @@ import { CollectionTransaction } from './collection-transaction.ts';
 import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition } from './definitions.ts';
 import { dropIndex } from './drop.ts';
 import { identifyPutIfAbsent, identifyUpdate, identifyWrite } from './identity.ts';
-import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
+import type { Indexes, Lookups, LookupsOf, NotInferred } from './index-types.ts';
 import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
@@ -117,14 +117,15 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * Creates a document, unless `ifAbsent` is true and its key has one. Then `applied` is false, which is no error.
    * Otherwise it is like a put without this option.
    *
+   * @typeParam R Omit it. It lets a stub of `put` resolve with nothing.
    * @example
    * const { applied } = await db.collection('users').put('ada', { name: 'Ada' }, { ifAbsent: true });
    */
-  put(
+  put<R extends DocumentReceipt = DocumentReceipt>(
     key: Key,
     value: T,
     options: DocumentPutOptions & Record<'ifAbsent', boolean>,
-  ): Promise<DocumentReceipt>;
+  ): Promise<NotInferred<R>>;
   /**
    * Creates or replaces a document, and updates its index entries. An `idempotencyKey` is scoped to the document:
    * a repeat has no effect, and a different write of the same document rejects with IDEMPOTENCY_CONFLICT.

@@ -1,6 +1,7 @@
 /**
  * Derives the types of paths and lookups from the type of a collection's documents and from its index definitions.
  * test/types/collections.ts has the programs that must compile, and those that must not.
+ * The package also exports the hidden types, because the declarations that a user's compiler emits refer to them.
  * INVARIANT: whatever the types do not tell is accepted, such as any path below a field of the type `unknown`.
  */
 
@@ -34,6 +35,7 @@ export type Indexes<T = unknown> = Readonly<Record<string, IndexDefinition<Paths
 /**
  * The arguments of the lookups in an index. The methods take a union of such lists. If they were generic
  * instead, a loop that passes one result to the next lookup would need a type annotation.
+ * @hidden
  */
 export interface Lookups<Name = string, Value = unknown, Query = unknown> {
   readonly findOne: [index: Name, value: Value, options?: CollectionCallOptions | undefined];
@@ -92,7 +94,10 @@ type LookupsIn<Name, Values> = Values extends readonly [infer First, ...infer Re
   ? Lookups<Name, Values | (Rest extends [] ? First : never), First | Queries<Values>>
   : Unchecked<Name>;
 
-/** The lookups in documents of the type `T` with the indexes `I`. They are unchecked unless `I` has fixed names. */
+/**
+ * The lookups in documents of the type `T` with the indexes `I`. They are unchecked unless `I` has fixed names.
+ * @hidden
+ */
 export type LookupsOf<T, I> = string extends keyof I
   ? Unchecked<string>
   : {
@@ -108,11 +113,15 @@ type LiteralPath = `${Letter | Uppercase<Letter>}${string}${Letter}`;
 /**
  * Definitions whose paths are all known to the compiler. No parameter can refuse a wrong literal and yet accept
  * `string`, so an overload of `db.collection` selects such calls. While `T` is generic, nothing has this type.
+ * @hidden
  */
 export type LiteralIndexes<T> =
   string extends Paths<T>
     ? never
     : Readonly<Record<string, IndexDefinition<Paths<T>> | IndexDefinition<LiteralPath>>>;
 
-/** Does what `NoInfer` does since TypeScript 5.4. */
+/**
+ * Does what `NoInfer` does since TypeScript 5.4.
+ * @hidden
+ */
 export type NotInferred<T> = [T][T extends unknown ? 0 : never];

@@ -7,7 +7,7 @@ export { Collection, type CollectionOptions, type DocumentPutOptions } from './c
 export { CollectionTransaction } from './collection-transaction.ts';
 export type { IndexDefinition } from './definitions.ts';
 export type { IndexValue } from './field-encoding.ts';
-export type { Indexes, LiteralIndexes, NotInferred } from './index-types.ts';
+export type { Indexes, LiteralIndexes, Lookups, LookupsOf, NotInferred } from './index-types.ts';
 export type { IndexProblem } from './inspect.ts';
 export type { FoundEntry } from './lookup.ts';
 export type { DocumentResult, PutManyError, PutManyOptions } from './put-many.ts';
