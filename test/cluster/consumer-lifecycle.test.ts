@@ -215,5 +215,5 @@ it('refuses bad arguments', async () => {
   const db = connect();
   expect(() => db.consume('a', hang, undefined as never)).toThrow('a prefix, a function and { group }');
   expect(() => db.consume('a', hang, { group, handlerTimeoutMs: NaN })).toThrow('handlerTimeoutMs');
-  await expect(db.consume('a', hang, OPTIONS).close({ grace: 1 } as never)).rejects.toThrow('"grace"');
+  await expect(db.consume('a', hang, OPTIONS).close({ graceMs: -1 })).rejects.toThrow('graceMs');
 });

@@ -193,9 +193,20 @@ it('refuses bad times, and names the option', async () => {
     expect(() => queue.consume(hang, { handlerTimeoutMs: ms })).toThrow('handlerTimeoutMs must be');
     expect(() => new RetryLaterError('busy', { delayMs: ms })).toThrow('delayMs of RetryLaterError must be');
   }
-  for (const options of [5_000, true, { grace: 1 }])
-    await expect(worker.close(options as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(new RetryLaterError('overdue', { delayMs: -5 }).delayMs).toBe(0);
-  for (const passedToListener of ['SIGTERM', new Event('abort'), new Error('failed'), null])
-    await worker.close(passedToListener as never);
+});
+
+it.each([
+  ...['SIGTERM', new Event('abort'), new Error('failed'), null, 0, hang].map((value) => [value, 0] as const),
+  ...[5_000, true, { grace: 1 }].map((value) => [value, 1] as const),
+])('closes when it is given %o, as version 0.2.0 does, with %i warnings', async (value, warnings) => {
+  const warn = vi.fn();
+  const worker = cluster
+    .connect({ logger: { debug() {}, info() {}, warn } })
+    .queue('idle')
+    .consume(hang);
+  const listener: (value: unknown) => Promise<void> = worker.close.bind(worker);
+  await listener(value);
+  await worker.done;
+  expect(warn).toHaveBeenCalledTimes(warnings);
 });

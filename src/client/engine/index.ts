@@ -28,4 +28,4 @@ export {
   type RetryTrace,
   setInstrumentation,
 } from './tracing.ts';
-export { warnOnce } from './warnings.ts';
+export { type WarningSource, warnOnce } from './warnings.ts';

@@ -109,8 +109,11 @@ export class Consumer {
    *
    * Rejects only with INVALID_ARGUMENT. Do not await it inside a handler, which would then wait for itself.
    */
+  close(options: CloseOptions | undefined): Promise<void>;
+  /** Closes without a time limit. This form can serve as any listener or callback. */
+  close(): Promise<void>;
   async close(options: CloseOptions = {}): Promise<void> {
-    const graceMs = checkGraceMs(options);
+    const graceMs = checkGraceMs(this.#settings.context, options);
     this.#grace.limit(graceMs);
     void this.#worker?.close({ graceMs });
     this.#stop();

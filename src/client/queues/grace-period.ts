@@ -3,6 +3,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { GIVE_BACK_MS, HANDLER_WAIT_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames } from '../calls/index.ts';
+import { type WarningSource, warnOnce } from '../engine/index.ts';
 
 /** Options for closing a worker or a consumer. */
 export interface CloseOptions {
@@ -15,18 +16,24 @@ export interface CloseOptions {
 
 const CLOSE_NAMES: ReadonlySet<string> = new Set(['graceMs']);
 
-/** Returns whether a value is what `close` receives as the listener of a signal or an event, or as a callback. */
-function isListenerArgument(value: unknown): boolean {
-  if (typeof value === 'string') return value.startsWith('SIG');
-  return value === null || value instanceof Event || value instanceof Error;
-}
-
 /**
- * Returns the option `graceMs`, which is Infinity by default.
+ * Returns the option `graceMs`, which is Infinity by default. As a listener or a callback, `close` receives other values,
+ * which must not keep it from closing. Those that look like a mistaken option cause a warning.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function checkGraceMs(options: CloseOptions): number {
-  if (isListenerArgument(options)) return Number.POSITIVE_INFINITY;
+export function checkGraceMs(client: WarningSource, options: CloseOptions): number {
+  if (options?.graceMs === undefined) {
+    const isPlain = options?.constructor === Object;
+    const isMistake = isPlain
+      ? Object.keys(options).some((name) => !CLOSE_NAMES.has(name))
+      : ['number', 'boolean'].includes(typeof options) && Boolean(options);
+    if (isMistake)
+      warnOnce(
+        client,
+        'close has ignored its argument, and waits for the handlers; to limit that, pass { graceMs }',
+      );
+    return Number.POSITIVE_INFINITY;
+  }
   checkOptionNames('close', options, CLOSE_NAMES);
   if (options.graceMs === Number.POSITIVE_INFINITY) return options.graceMs;
   return checkNumber('graceMs', options.graceMs, Number.POSITIVE_INFINITY, 0, HANDLER_WAIT_MS_MAX);

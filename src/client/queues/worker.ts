@@ -123,8 +123,11 @@ export class Worker {
    *
    * Rejects only with INVALID_ARGUMENT. Do not await it inside a handler, which would then wait for itself.
    */
+  close(options: CloseOptions | undefined): Promise<void>;
+  /** Closes without a time limit. This form can serve as any listener or callback. */
+  close(): Promise<void>;
   async close(options: CloseOptions = {}): Promise<void> {
-    this.#grace.limit(checkGraceMs(options));
+    this.#grace.limit(checkGraceMs(this.#settings.context, options));
     this.#stop();
     await this.done.catch(() => undefined);
   }
