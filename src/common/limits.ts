@@ -230,7 +230,7 @@ export const CLIENT_TRANSACTIONS_RUNNING_MAX = 1_024;
  * Bytes charged for each queued transaction or update in addition to its keys and values. Their total is limited by
  * `waitingBytesMax`, separately from that of other calls.
  */
-export const CLIENT_TRANSACTION_BYTES = 4 * 1024;
+export const CLIENT_TRANSACTION_BYTES = 5 * 1024;
 /**
  * The defaults of `operationsMax` and `operationBytesMax` if only the other is set: the open operations, and the
  * total bytes of their keys and values, of a client that does not queue operations. Beyond these, calls fail with

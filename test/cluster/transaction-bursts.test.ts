@@ -142,7 +142,7 @@ describe('a burst', () => {
   });
 
   it.each([
-    [{ waitingBytesMax: 100 * 4_096 }, 1, 1_124],
+    [{ waitingBytesMax: 100 * 5_120 }, 1, 1_124],
     [{ waitingBytesMax: 1_000_000 }, 100_000, 177],
     [{ operationBytesMax: 4_050_000 }, 100_000, 40],
     [{ operationsMax: 50 }, 1, 50],

@@ -1,22 +1,15 @@
 /**
- * Limits how many transactions of one client load the cluster at once, and queues the others. The limit grows while
- * transactions end well within their timeouts, and shrinks while they do not. A transaction that waits for the
+ * Limits how many transactions of one client load the cluster at once, and queues the others. slot-limit.ts adapts
+ * the limit. A transaction that waits for the
  * application or for an unavailable partition causes no load, and is not counted meanwhile.
  * INVARIANT: no new transaction of a lane starts while one waits to resume, so the started ones finish first.
  */
 
-import { CLIENT_TRANSACTIONS_RUNNING_MAX } from '../../common/limits.ts';
 import { type Linked, LinkedList } from '../engine/index.ts';
+import { SlotLimit } from './slot-limit.ts';
 
-/** The limit returns to this value after a burst, because the transactions of the next one may be larger. */
-const LIMIT_INITIAL = 32;
-const LIMIT_MIN = 2;
-/** Conflicts lower the limit only this far, because other clients may cause them. */
-const LIMIT_MIN_AFTER_CONFLICTS = 8;
-/** One fast transaction raises the limit by at most this much. */
-const GROWTH_MAX = 3;
-/** A transaction should take at most this long, and at most a tenth of its timeout. */
-const TARGET_MS_MAX = 500;
+/** A transaction is slow if it takes more than this share of its timeout. */
+const SLOW_SHARE = 1 / 4;
 /** While transactions wait, the running ones are examined at this interval. */
 const REVIEW_INTERVAL_MS = 10;
 /** A transaction is stalled if another has ended that started this long after its last reply. */
@@ -27,6 +20,8 @@ const PROBE_INTERVAL_MS_MAX = 1_000;
 /** A transaction as the slots see it. */
 export interface SlotUser {
   readonly timeoutMs: number;
+  /** The number of keys that the transaction has read and written. */
+  readonly keyCount: number;
   /** Returns a number that changes with each reply, or null while the transaction waits for the application. */
   progress(): number | null;
   /** Called when a transaction that had to wait may start. */
@@ -65,13 +60,11 @@ export class RunSlots {
   answeredAt = -Infinity;
   /** A moving average of the time that a transaction runs. */
   typicalMs = 0;
+  readonly limit = new SlotLimit();
   /** The waiting transactions. The lanes are served in rotation, so that a burst in one does not hold up the others. */
   readonly #lanes = new Map<string, Lane>();
   readonly #running = new LinkedList<Slot>();
-  #limit = LIMIT_INITIAL;
   #counted = 0;
-  /** The shortest run of the current burst. */
-  #fastestMs = Infinity;
   /** The latest start of a transaction that was answered in good time. */
   #overtakenAt = -Infinity;
   #lastStartAt = 0;
@@ -110,49 +103,38 @@ export class RunSlots {
     if (!this.#running.delete(slot)) return;
     if (slot.isCounted) this.#counted--;
     if (outcome !== 'withdrawn') this.#adapt(slot, outcome === 'answered');
-    if (this.#lanes.size === 0) {
-      this.#limit += Math.max(-1, Math.min(1, LIMIT_INITIAL - this.#limit));
-      this.#fastestMs = Infinity;
-      if (this.#running.size === 0) this.#limit = LIMIT_INITIAL;
-    }
+    if (this.#lanes.size === 0) this.limit.relax(this.#running.size === 0);
     this.#startWaiting();
   }
 
-  /** Lowers the limit, because transactions conflict less if fewer of them overlap. */
-  recordConflict(): void {
-    if (this.#limit > LIMIT_MIN_AFTER_CONFLICTS) this.#limit--;
-  }
-
   #startOrQueue(slot: Slot, list: keyof Lane): void {
-    if (this.#lanes.size === 0 && this.#counted < this.#limit) return this.#start(slot);
+    if (this.#lanes.size === 0 && this.#counted < this.limit.value) return this.#start(slot);
     const lane = this.#lanes.get(slot.lane) ?? { resuming: new LinkedList(), starting: new LinkedList() };
     this.#lanes.set(slot.lane, lane);
     lane[list].add(slot);
     slot.state = 'waiting';
-    this.#reviewTimer ??= setInterval(() => this.#review(), REVIEW_INTERVAL_MS).unref();
+    if (this.#reviewTimer !== undefined) return;
+    this.#reviewTimer = setInterval(() => this.#review(), REVIEW_INTERVAL_MS).unref();
+    const queuedAt = performance.now();
+    queueMicrotask(() => this.#discount(performance.now() - queuedAt));
   }
 
-  #adapt({ user: { timeoutMs }, startedAt, earlierMs, isSample }: Slot, isAnswered: boolean): void {
+  /** Leaves the application's synchronous loop of calls out of the durations, because nothing is sent during it. */
+  #discount(loopMs: number): void {
+    for (const slot of this.#running.toArray()) slot.earlierMs -= loopMs;
+  }
+
+  #adapt({ user: { timeoutMs, keyCount }, startedAt, earlierMs, isSample }: Slot, isAnswered: boolean): void {
     const now = performance.now();
     const durationMs = Math.max(1, earlierMs + now - startedAt);
-    if (isAnswered && isSample) {
-      this.#fastestMs = Math.min(this.#fastestMs, durationMs);
-      this.typicalMs += (durationMs - this.typicalMs) / 8;
-    }
-    // Transactions with many or long round trips do not become faster if fewer of them run.
-    const targetMs = Math.max(
-      Math.min(TARGET_MS_MAX, timeoutMs / 10),
-      Math.min(2 * this.#fastestMs, timeoutMs / 3),
-    );
+    const slowMs = SLOW_SHARE * timeoutMs;
+    if (isAnswered && isSample) this.typicalMs += (durationMs - this.typicalMs) / 8;
     if (isAnswered) {
       this.answeredAt = now;
       this.#probeIntervalMs = STALL_MS;
-      if (durationMs <= targetMs) this.#overtakenAt = Math.max(this.#overtakenAt, startedAt);
+      if (durationMs <= slowMs) this.#overtakenAt = Math.max(this.#overtakenAt, startedAt);
     }
-    if (!isSample || this.#lanes.size === 0) return;
-    // Over one round of transactions, these steps scale the limit by the ratio of the target to the duration.
-    const step = Math.min(isAnswered ? GROWTH_MAX : 0, targetMs / durationMs - 1);
-    this.#limit = Math.max(LIMIT_MIN, Math.min(CLIENT_TRANSACTIONS_RUNNING_MAX, this.#limit + step));
+    if (isSample && this.#lanes.size > 0) this.limit.record({ durationMs, slowMs, keyCount, isAnswered });
   }
 
   #start(slot: Slot): void {
@@ -172,7 +154,7 @@ export class RunSlots {
   }
 
   #startWaiting(): void {
-    while (this.#lanes.size > 0 && this.#counted < this.#limit) this.#startNext('first');
+    while (this.#lanes.size > 0 && this.#counted < this.limit.value) this.#startNext('first');
   }
 
   #startNext(end: 'first' | 'last'): void {

@@ -66,6 +66,7 @@ export class ScheduledCall implements SlotUser {
   readonly deadline: CallDeadline;
   readonly timeoutMs: number;
   readonly progress: SlotUser['progress'];
+  keyCount = 1;
   /** The error with which the call was interrupted, if it was. */
   interruption: RingkeepError | null = null;
   readonly #scheduler: Scheduler;
@@ -193,7 +194,7 @@ export class ScheduledCall implements SlotUser {
   /** Records that the cluster has refused an attempt because of a conflict. */
   recordConflict(): void {
     clearTimeout(this.#turnTimer);
-    if (this.#mayWait) this.#scheduler.slots.recordConflict();
+    if (this.#mayWait) this.#scheduler.slots.limit.recordConflict();
     if (this.#turn !== null && ++this.#turnConflicts === TURN_CONFLICTS_MAX) this.#endTurn(false);
   }
 

@@ -240,6 +240,7 @@ class Run<R> {
 
   async #commit(attempt: Attempt, value: R): Promise<AttemptResult<R>> {
     const items = [...attempt.writes.values(), ...this.#fenceChecks];
+    this.#call.keyCount = attempt.reads.length + items.length;
     if (items.length === 0)
       return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
     this.#checkTime();
