@@ -36,7 +36,7 @@ function flagsOf(command: Command, path: string): Flag[] {
 }
 
 const FLAGS = flagsOf(await buildProgram(['node', 'ringkeep', '--help'], () => {}), '');
-const MOMENTS = FLAGS.filter(({ name }) => /--(since|until) <time>/.test(name));
+const MOMENTS = FLAGS.filter(({ name }) => /--(at|since|until) <time>/.test(name));
 const DURATIONS = FLAGS.filter(
   (flag) =>
     !MOMENTS.includes(flag) &&

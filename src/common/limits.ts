@@ -224,7 +224,10 @@ export const CLIENT_WAITING_BYTES_MAX = 256 * 1024 * 1024;
  * call.
  */
 export const CLIENT_CALL_BYTES = 1024;
-/** Maximum number of transactions and updates that an SDK client lets use the cluster at once. Further ones are queued. */
+/**
+ * Maximum number of an SDK client's transactions and updates that use the cluster at once. Four with the option
+ * `coalesce` count as one. Further ones are queued.
+ */
 export const CLIENT_TRANSACTIONS_RUNNING_MAX = 1_024;
 /**
  * Bytes charged for each queued transaction or update in addition to its keys and values. Their total is limited by

@@ -119,7 +119,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    *
    * @typeParam R Omit it. It lets a stub of `put` resolve with nothing.
    * @example
-   * const { applied } = await db.collection('users').put('ada', { name: 'Ada' }, { ifAbsent: true });
+   * const { applied } = await db.collection('members').put('ada', { name: 'Ada' }, { ifAbsent: true });
    */
   put<R extends DocumentReceipt = DocumentReceipt>(
     key: Key,
@@ -169,7 +169,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * Rejects with a {@link PutManyError}, which has the results so far, if a transaction fails or `entries` throws.
    *
    * @example
-   * const results = await db.collection('users').putMany([['ada', { age: 36 }], ['alan', { age: 41 }]]);
+   * const results = await db.collection('members').putMany([['ada', { age: 36 }], ['alan', { age: 41 }]]);
    * const failed = results.filter((result) => !result.ok);
    */
   putMany(

@@ -22,7 +22,7 @@ function runBurst(slots: RunSlots, count: number, costMs: number, delayMs: numbe
         slots.release(slot, 'answered');
       }, durationMs);
     };
-    const slot = slots.request({ timeoutMs: 10_000, keyCount: 1, progress: () => 0, wake }, '');
+    const slot = slots.request({ timeoutMs: 10_000, keyCount: 1, share: 1, progress: () => 0, wake }, '');
     if (slot.state === 'running') wake();
   }
   while (seen.ended < count) vi.advanceTimersByTime(1_000);
@@ -45,7 +45,7 @@ it.each([
 
 it('starts all transactions that wait for the application, but limits those that resume', () => {
   const slots = new RunSlots();
-  const user = { timeoutMs: 10_000, keyCount: 1, progress: () => null, wake() {} };
+  const user = { timeoutMs: 10_000, keyCount: 1, share: 1, progress: () => null, wake() {} };
   const all = Array.from({ length: 2_000 }, () => slots.request(user, ''));
   vi.advanceTimersByTime(1_000);
   expect(all.filter(({ state }) => state === 'waiting')).toEqual([]);

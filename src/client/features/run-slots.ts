@@ -22,6 +22,8 @@ export interface SlotUser {
   readonly timeoutMs: number;
   /** The number of keys that the transaction has read and written. */
   readonly keyCount: number;
+  /** The part of a slot that the transaction takes. */
+  readonly share: number;
   /** Returns a number that changes with each reply, or null while the transaction waits for the application. */
   progress(): number | null;
   /** Called when a transaction that had to wait may start. */
@@ -101,7 +103,7 @@ export class RunSlots {
   release(slot: Slot, outcome: SlotOutcome): void {
     if (slot.state === 'waiting') this.#dequeue(slot);
     if (!this.#running.delete(slot)) return;
-    if (slot.isCounted) this.#counted--;
+    if (slot.isCounted) this.#counted -= slot.user.share;
     if (outcome !== 'withdrawn') this.#adapt(slot, outcome === 'answered');
     if (this.#lanes.size === 0) this.limit.relax(this.#running.size === 0);
     this.#startWaiting();
@@ -124,7 +126,10 @@ export class RunSlots {
     for (const slot of this.#running.toArray()) slot.earlierMs -= loopMs;
   }
 
-  #adapt({ user: { timeoutMs, keyCount }, startedAt, earlierMs, isSample }: Slot, isAnswered: boolean): void {
+  #adapt(
+    { user: { timeoutMs, keyCount, share }, startedAt, earlierMs, isSample }: Slot,
+    isAnswered: boolean,
+  ): void {
     const now = performance.now();
     const durationMs = Math.max(1, earlierMs + now - startedAt);
     const slowMs = SLOW_SHARE * timeoutMs;
@@ -134,7 +139,8 @@ export class RunSlots {
       this.#probeIntervalMs = STALL_MS;
       if (durationMs <= slowMs) this.#overtakenAt = Math.max(this.#overtakenAt, startedAt);
     }
-    if (isSample && this.#lanes.size > 0) this.limit.record({ durationMs, slowMs, keyCount, isAnswered });
+    if (isSample && this.#lanes.size > 0)
+      this.limit.record({ durationMs, slowMs, keyCount, share, isAnswered });
   }
 
   #start(slot: Slot): void {
@@ -144,7 +150,7 @@ export class RunSlots {
     slot.startedAt = this.#lastStartAt;
     slot.progressAt = this.#lastStartAt;
     this.#running.add(slot);
-    this.#counted++;
+    this.#counted += slot.user.share;
   }
 
   #dequeue(slot: Slot): void {
@@ -196,7 +202,7 @@ export class RunSlots {
       if (progress !== slot.progress) slot.progressAt = now;
       slot.progress = progress;
       slot.isCounted = slot.progressAt + STALL_MS > this.#overtakenAt;
-      if (slot.isCounted) this.#counted++;
+      if (slot.isCounted) this.#counted += slot.user.share;
       else slot.isSample = false;
     }
   }

@@ -30,6 +30,8 @@ const TURN_LANE = 'turn';
 export interface Queueing {
   /** The size of the keys and values that the call holds while it waits. */
   readonly bytes?: number;
+  /** The part of a slot that the call takes. Defaults to 1. */
+  readonly share?: number;
   /** True for the bookkeeping of workers and consumers, which limits itself and must not wait behind a burst. */
   readonly isUrgent?: boolean;
 }
@@ -66,6 +68,7 @@ export class ScheduledCall implements SlotUser {
   readonly deadline: CallDeadline;
   readonly timeoutMs: number;
   readonly progress: SlotUser['progress'];
+  readonly share: number;
   keyCount = 1;
   /** The error with which the call was interrupted, if it was. */
   interruption: RingkeepError | null = null;
@@ -101,6 +104,7 @@ export class ScheduledCall implements SlotUser {
     this.deadline = new CallDeadline(options, this.timeoutMs);
     this.#budgetMs = this.timeoutMs;
     this.progress = progress;
+    this.share = queueing.share ?? 1;
     this.#scheduler = context.scheduler;
     this.#keyspace = context.name;
     this.#signal = options.signal ?? undefined;

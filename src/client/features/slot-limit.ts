@@ -26,6 +26,8 @@ export interface Sample {
   /** The duration beyond which the transaction comes too near to its timeout. */
   readonly slowMs: number;
   readonly keyCount: number;
+  /** The part of a slot that the transaction has taken. */
+  readonly share: number;
   readonly isAnswered: boolean;
 }
 
@@ -38,13 +40,13 @@ export class SlotLimit {
   #typicalKeyCount = 1;
 
   /** Adapts the limit to a transaction that has ended while others wait. */
-  record({ durationMs, slowMs, keyCount, isAnswered }: Sample): void {
+  record({ durationMs, slowMs, keyCount, share, isAnswered }: Sample): void {
     if (isAnswered) this.#addToRound(durationMs);
-    this.#typicalKeyCount += (keyCount - this.#typicalKeyCount) / 8;
+    this.#typicalKeyCount += (keyCount / share - this.#typicalKeyCount) / 8;
     const expectedMs = this.#fastestRoundMs < Infinity ? 2 * this.#fastestRoundMs : 0;
     const targetMs = Math.min(slowMs, Math.max(TARGET_MS_MIN, expectedMs));
     // Once all running transactions have ended, these steps have scaled the limit by targetMs / durationMs.
-    const step = Math.min(isAnswered ? GROWTH_MAX : 0, targetMs / durationMs - 1);
+    const step = share * Math.min(isAnswered ? GROWTH_MAX : 0, targetMs / durationMs - 1);
     // The cluster may have become slower for other reasons, so a missed target alone does not lower the limit far.
     const least = durationMs > slowMs ? 0 : Math.min(LIMIT_INITIAL, this.value + 1);
     const most = Math.min(CLIENT_TRANSACTIONS_RUNNING_MAX, KEYS_MAX / this.#typicalKeyCount);

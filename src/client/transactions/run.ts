@@ -83,6 +83,8 @@ const PAUSE_MS_MAX = 50;
  * with an unknown outcome, whereas `CONFLICT` says that nothing was written.
  */
 const COMMIT_MARGIN_MS = 500;
+/** Transactions that share their commits load the cluster less, and must run together to fill a request. */
+const COALESCED_SLOT_SHARE = 1 / 4;
 
 /** An attempt that must be repeated. Without a conflict, it has sent no commit because it is another's turn. */
 interface Repeat {
@@ -125,7 +127,8 @@ class Run<R> {
     if (typeof coalesce !== 'boolean') throw invalid('coalesce must be true or false');
     if (ack === 'leader')
       throw new RingkeepError('CONDITION_UNSUPPORTED', 'a transaction requires ack: quorum or ack: all');
-    this.#call = new ScheduledCall(context, options, () => this.#progress, settings);
+    const queueing = coalesce ? { ...settings, share: COALESCED_SLOT_SHARE } : settings;
+    this.#call = new ScheduledCall(context, options, () => this.#progress, queueing);
     this.#context = context;
     this.#body = body;
     // The writes of a nested transaction must be attributed to the function that makes them (side-writes.ts).
