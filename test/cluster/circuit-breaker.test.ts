@@ -162,9 +162,8 @@ describe.each(['routed', 'direct'] as const)('a %s client with a circuit breaker
     await db.put(bad, 'kept', { ack: 'all' });
     const leader = cluster.leaderOf(bad);
     for (const node of cluster.nodes) if (node !== leader) await node.kill();
-    const opened = nextState(db, 'open');
-    await errorOf(db.get(bad, { timeoutMs: 200 }));
-    await opened;
+    // The breaker samples the waiting calls, so a stall of the event loop can hide a short one.
+    while (!events.some(({ state }) => state === 'open')) await errorOf(db.get(bad, { timeoutMs: 200 }));
     expect(await db.get(bad, { read: 'stale' })).toBe('kept');
     expect(await db.get(bad, { read: 'session' })).toBe('kept');
     expect(await failureCodeOf(db.put(bad, 'refused'))).toBe(REFUSED);

@@ -134,11 +134,11 @@ describe('a burst', () => {
       db.transaction(slowAdd, { timeoutMs: 3_000 }).catch((error) => error),
     );
     expect(errors.filter((error) => error === undefined).length).toBeGreaterThan(10);
-    expect(errors.at(-1)).toMatchObject({
-      code: 'CONFLICT',
-      outcome: 'not_applied',
-      key: Buffer.from('sale'),
-    });
+    // At most 60 fit, and they need not be the first.
+    const conflicts = errors.filter((error) => error?.code === 'CONFLICT');
+    expect(conflicts.length).toBeGreaterThan(35);
+    for (const error of conflicts)
+      expect(error).toMatchObject({ outcome: 'not_applied', key: Buffer.from('sale') });
   });
 
   it.each([
