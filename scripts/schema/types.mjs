@@ -22,8 +22,8 @@ export const NARROWED = {
 /** Fields that a sender may leave out, beside the members of oneofs. */
 const OPTIONAL = {
   Hello: ['router', 'forwardedFor'],
-  Failure: ['rateLimit', 'rateUnit'],
-  Welcome: ['term', 'standby'],
+  Failure: ['rateLimit', 'rateUnit', 'modulus'],
+  Welcome: ['term', 'standby', 'basePartitions'],
   Heartbeat: ['security', 'vitals', 'condition', 'profiling'],
   NodeStatus: ['security', 'vitals'],
   NodeVitals: ['oldLocks', 'clockAheadMs', 'clockBehindMs', 'logAheadMs'],
@@ -40,6 +40,7 @@ const OPTIONAL = {
     'timed',
     'traceLinks',
     'tracked',
+    'modulus',
   ],
   Reply: ['timing'],
   Timing: ['isNodeUntimed'],
@@ -78,7 +79,8 @@ const OPTIONAL = {
   MovesReply: ['avoidsSickNodes'],
   PeerMessage: ['relayed'],
   Append: ['traces', 'archivedIndex', 'reserveIndex', 'packedEntries'],
-  ReplicaReport: ['lacksArchiveLog'],
+  ReplicaReport: ['lacksArchiveLog', 'split'],
+  Prepare: ['split'],
   AppendReply: ['readsStale', 'diskState'],
   BackupsRequest: ['startFailure'],
   BackupTargetReport: ['state'],

@@ -24,6 +24,8 @@ export const ERROR_CODES = {
   SECOND_ROUTER: 'Another router, with a separate topology store, controls this cluster.',
   FORMAT_TOO_NEW: 'The data directory or the backup was written by a newer version.',
   NOT_LEADER: 'This node does not lead the partition; the current leader may be named in the error.',
+  PARTITION_SPLIT:
+    'The partition has been split; clients send the request to the partitions that now have its keys.',
   NO_QUORUM: 'Fewer voters than a quorum can be reached.',
   DEADLINE_EXCEEDED: 'The request timed out.',
   /** If the limit is one of the client's own, the call fails at once. See docs/reference/limits.md#load. */
@@ -100,6 +102,8 @@ export interface ErrorDetails {
   readonly leader?: string | undefined;
   /** The partition in which the error occurred, numbered from 0. */
   readonly partition?: number | undefined;
+  /** For PARTITION_SPLIT, the modulus that the partition has now. */
+  readonly modulus?: number | undefined;
   /** The partition's epoch when the error occurred. For WRITE_LOST, the epoch of the lost write. */
   readonly epoch?: number | undefined;
   /**
@@ -162,6 +166,7 @@ export class RingkeepError extends Error implements ErrorDetails {
   declare readonly keyspace: string | undefined;
   declare readonly key: Uint8Array | undefined;
   declare readonly index: string | undefined;
+  declare readonly modulus: number | undefined;
 
   /**
    * Creates an error whose message is prefixed with `code`. Normally the SDK creates these errors;
@@ -189,6 +194,7 @@ export class RingkeepError extends Error implements ErrorDetails {
     // Other errors lack these fields, so that they look as they did in earlier releases when they are logged.
     if (details.key !== undefined) Object.assign(this, { keyspace: details.keyspace, key: details.key });
     if (details.index !== undefined) Object.assign(this, { index: details.index });
+    if (details.modulus !== undefined) Object.assign(this, { modulus: details.modulus });
   }
 }
 

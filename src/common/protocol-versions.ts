@@ -73,3 +73,5 @@ export const VALUE_LOG_PROTOCOL = 7;
  * transactions and batches remove the expiry rows of the values that they replace.
  */
 export const RENEWAL_PROTOCOL = 8;
+/** The first protocol version in which partitions split. After a split, servers refuse the streams of earlier ones. */
+export const SPLIT_PROTOCOL = 8;

@@ -6,6 +6,7 @@
  * epoch and a higher revision.
  */
 
+import { type PartitionMap, partitionMapOf } from './partition-map.ts';
 import { UNGATED_PROTOCOL } from './protocol-versions.ts';
 import {
   ACK_DEFAULTS,
@@ -59,6 +60,8 @@ export class TopologyCache {
   revision = 0;
   /** Number of partitions in the cluster, or 0 if no topology is known yet. */
   partitionCount = 0;
+  /** The map of keys to partitions, whose count is `partitionCount`. That count never falls. */
+  map: PartitionMap = { basePartitions: 0, partitions: 0 };
   #replicationFactor = 0;
   #acks = ACK_DEFAULTS;
   /** The cluster's settings for replica moves. */
@@ -98,8 +101,11 @@ export class TopologyCache {
    */
   merge(topology: Topology): PartitionRecord[] {
     if (topology.partitions > 0) {
+      if (topology.clusterId !== this.#clusterId || topology.partitions > this.partitionCount) {
+        this.map = partitionMapOf(topology);
+        this.partitionCount = topology.partitions;
+      }
       this.#clusterId = topology.clusterId;
-      this.partitionCount = topology.partitions;
       this.#replicationFactor = topology.replicationFactor;
     }
     if (topology.full || topology.acks) {
@@ -129,6 +135,7 @@ export class TopologyCache {
       clusterId: this.#clusterId,
       revision: this.revision,
       partitions: this.partitionCount,
+      ...(this.partitionCount > this.map.basePartitions && this.map),
       replicationFactor: this.#replicationFactor,
       full: true,
       acks: this.#acks,

@@ -49,6 +49,14 @@ export interface PartitionRecord {
   readonly established: boolean;
   /** The latest jump of the partition's log index. Absent or null if there has been none. */
   readonly jump?: IndexJump | null;
+  /** The partition that a split of this one will create. Absent or null unless a split is being prepared. */
+  readonly child?: ChildPartition | null;
+}
+
+/** The partition that a split will create, and its future voters, which receive a copy of the parent's data. */
+export interface ChildPartition {
+  readonly partition: number;
+  readonly replicas: readonly Replica[];
 }
 
 /**
@@ -288,6 +296,8 @@ export interface Topology {
   readonly clusterId: string;
   readonly revision: number;
   readonly partitions: number;
+  /** The number of partitions with which the cluster was created. Absent or 0 until the first split. */
+  readonly basePartitions?: number;
   readonly replicationFactor: number;
   readonly full: boolean;
   readonly nodes: readonly NodeRecord[];

@@ -29,6 +29,8 @@ export class ClusterInfo {
   clusterId = '';
   /** The number of partitions. 0 before the first contact. */
   partitions = 0;
+  /** The number of partitions with which the cluster was created. 0 before the first contact. */
+  basePartitions = 0;
   /**
    * The largest value that the cluster accepts, in bytes. Until a server reports it, this is the largest size
    * that any cluster can be configured to accept.
@@ -49,6 +51,7 @@ export class ClusterInfo {
       );
     if (this.clusterId === '') this.clusterId = clusterId;
     this.partitions = partitions;
+    this.basePartitions = partitions;
     if (valueBytesMax > 0) this.valueBytesMax = valueBytesMax;
     return null;
   }

@@ -4,8 +4,10 @@
  * shell (src/node/shell) or the simulator executes.
  * INVARIANT: every output of the node is decided by the core; the shell makes no decisions.
  */
+
 import { assert, type RingkeepError } from '../../common/errors.ts';
 import { STORE_READS_MAX, WAL_READS_MAX } from '../../common/limits.ts';
+import type { PartitionMap } from '../../common/partition-map.ts';
 import { hexId } from '../../common/random.ts';
 import { IDLE_HEARTBEAT_MS } from '../../common/ticks.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
@@ -665,6 +667,10 @@ export class NodeCore implements Host {
 
   get archiveTargets(): readonly string[] {
     return this.#cache.archiveTargets;
+  }
+
+  get partitionMap(): PartitionMap {
+    return this.#cache.map;
   }
 
   get partitionCount(): number {

@@ -53,7 +53,7 @@ function writeHello(writer: ProtoWriter, message: wire.Hello): void {
 }
 export const welcomeCodec = { ...libraryCodec<wire.Welcome>('Welcome'), deserialize: (bytes: Buffer) => readWelcome(new ProtoReader(bytes), bytes.length) };
 function readWelcome(reader: ProtoReader, outer: number): wire.Welcome {
-  const message: Writable<wire.Welcome> = { protocol: 0, clusterId: '', role: '' as never, nodeId: '', boot: 0, partitions: 0, maxInFlight: 0, keyBytesMax: 0, valueBytesMax: 0, storeId: '', term: 0, standby: false };
+  const message: Writable<wire.Welcome> = { protocol: 0, clusterId: '', role: '' as never, nodeId: '', boot: 0, partitions: 0, maxInFlight: 0, keyBytesMax: 0, valueBytesMax: 0, storeId: '', term: 0, standby: false, basePartitions: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.protocol = reader.uint();
     else if (field === 2) message.clusterId = reader.text();
@@ -67,6 +67,7 @@ function readWelcome(reader: ProtoReader, outer: number): wire.Welcome {
     else if (field === 10) message.storeId = reader.text();
     else if (field === 11) message.term = reader.uint();
     else if (field === 12) message.standby = reader.bool();
+    else if (field === 13) message.basePartitions = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -206,6 +207,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.timed) writer.bool(29, message.timed);
   if (message.traceLinks) writer.text(30, message.traceLinks);
   if (message.tracked) writer.bool(31, message.tracked);
+  if (message.modulus) writer.uint(36, message.modulus);
   if (message.idempotencyKey) writer.bytes(20, message.idempotencyKey);
   if (message.sharedReads) writer.uint(21, message.sharedReads);
   if (message.saltIn) writer.uint(22, message.saltIn);
@@ -216,7 +218,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.userId) writer.uint(28, message.userId);
 }
 function readRequest(reader: ProtoReader, outer: number, before?: wire.Request): wire.Request {
-  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false };
+  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false, modulus: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.timeLeftMs = reader.uint();
@@ -253,6 +255,7 @@ function readRequest(reader: ProtoReader, outer: number, before?: wire.Request):
     else if (field === 29) message.timed = reader.bool();
     else if (field === 30) message.traceLinks = reader.text();
     else if (field === 31) message.tracked = reader.bool();
+    else if (field === 36) message.modulus = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -48,6 +48,7 @@ export function toFailure(error: unknown): Failure {
     version: error.version ?? 0,
     reached: error.reached ?? 0,
     voters: error.voters ?? 0,
+    ...(error.modulus !== undefined && { modulus: error.modulus }),
     ...(error.rate && { rateLimit: error.rate.perSecond, rateUnit: error.rate.unit }),
   };
 }
@@ -69,6 +70,7 @@ export function fromFailure(failure: Failure): RingkeepError {
     ...(failure.retryAfterMs > 0 ? { retryAfterMs: failure.retryAfterMs } : {}),
     ...(failure.leader === '' ? {} : { leader: failure.leader }),
     ...(hasPartition ? { partition: failure.partition } : {}),
+    ...(failure.modulus ? { partition: failure.partition, modulus: failure.modulus } : {}),
     ...(failure.epoch > 0 ? { epoch: failure.epoch } : {}),
     ...(failure.logTime > 0 ? { logTime: failure.logTime } : {}),
     ...(failure.version > 0 ? { version: failure.version } : {}),

@@ -37,6 +37,7 @@ export interface Welcome {
   storeId: string; // Id of the router's topology store. Set only by routers.
   term?: number; // If the router is a controller elected through etcd: the number of its term. A later controller has a higher term, unless etcd was restored from a backup.
   standby?: boolean; // True if this router is not the controller. It then sends no commands on this stream.
+  basePartitions?: number; // As in Topology.
 }
 /** An operational error, the wire form of RingkeepError (src/common/errors.ts). */
 export interface Failure {
@@ -53,6 +54,7 @@ export interface Failure {
   voters: number;
   rateLimit?: number; // For RATE_LIMITED by a user's or keyspace's limit: what it allows per second.
   rateUnit?: string; // The unit of `rate_limit`: requests or bytes.
+  modulus?: number; // For PARTITION_SPLIT: the modulus that `partition` has now. Since protocol 8.
 }
 export interface ClientMessage {
   hello: Hello | null; // Set only in the first message of the stream.
@@ -109,6 +111,7 @@ export interface Request {
   timed?: boolean; // Asks for Reply.timing. Since protocol 6; older servers ignore it.
   traceLinks?: string; // For a request that serves several sampled calls: the `traceparent` of up to 32 calls other than that of trace_parent, separated by commas. Since protocol 6; older servers ignore it.
   tracked?: boolean; // For a linearizable get, gets or scan of a transaction: makes the leader keep a list of recent writes, against which the read can be validated later. Such a get may be outdated, so rely on it only after a commit or a validation has listed it. Since protocol 7.
+  modulus?: number; // The modulus that the sender assumes for the partition: the request belongs to partition `hash(key) % modulus`, unless it names one. 0 means the count with which the cluster was created. Servers fill it in for unary calls. Since protocol 8.
 }
 /** The condition that a key must meet for a put or delete to take effect. An unmet condition is not an error: nothing is written, and the receipt has `condition_failed` set. */
 export type ConditionKind = 'CONDITION_NONE' | 'CONDITION_ABSENT' | 'CONDITION_EXISTS' | 'CONDITION_VERSION';
@@ -547,6 +550,14 @@ export interface ReplicaReport {
   levelLearners: readonly string[]; // The learners that have nearly caught up with the leader's log.
   durableEpoch: number; // Epoch of the replica's last fsynced entry. 0 if there is none or it is unknown.
   lacksArchiveLog?: boolean; // True if the replica's log may begin after entries that a backup service has not archived yet. Since protocol 7.
+  split?: SplitReport | null; // The latest split that the replica has decided, if any. Since protocol 8.
+}
+/** A `split` entry in the log of a partition or of one of its ancestors. */
+export interface SplitReport {
+  modulus: number; // The partition's modulus from that entry on.
+  epoch: number;
+  voters: readonly Replica[]; // The child's first voters. Empty unless the entry has created the child.
+  isPurged: boolean; // True once the replica has deleted the keys that it no longer owns.
 }
 export interface ControllerMessage {
   welcome: Welcome | null;
@@ -587,6 +598,7 @@ export interface Prepare {
   partition: number;
   epoch: number;
   target: string; // Id of the replica that must catch up.
+  split?: boolean; // The leader splits the partition once its child has caught up. Since protocol 8.
 }
 export interface PeerBatch {
   welcome: Welcome | null;

@@ -52,9 +52,12 @@ export function namedPartition({
   return (scan ?? watch ?? validate ?? reserve ?? snapshot)?.partition;
 }
 
-/** Returns the partition that a request belongs to, regardless of key copies and sub-counters. */
-export function partitionOfRequest(request: Request, partitions: number): number {
-  return namedPartition(request) ?? partitionOf(request.key, partitions);
+/**
+ * Returns the partition to which its sender has addressed a request, regardless of key copies and sub-counters. The
+ * request's modulus must be 0 or valid (`isModulus`).
+ */
+export function partitionOfRequest(request: Request, basePartitions: number): number {
+  return namedPartition(request) ?? partitionOf(request.key, request.modulus || basePartitions);
 }
 
 /** Returns the id of the read view whose node must answer a request, or an empty string. */

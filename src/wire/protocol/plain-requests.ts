@@ -11,7 +11,8 @@
  *   7       1      0
  *   8       8      id
  *   16      4      time left, ms
- *   20      4      attempt
+ *   20      2      attempt, or 65,535 for any later one
+ *   22      2      modulus
  *   24      8      user id
  *   32      40     a write: client id (16), sequence (8), low water (8), session time (8)
  *   32      4      a read: shared reads
@@ -56,6 +57,7 @@ import {
 } from './plain-items.ts';
 import { LINEARIZABLE_GET } from './reads.ts';
 
+const U16_MAX = 0xffff;
 const HEADER_BYTES = 32;
 const WRITE_ITEMS_AT = 72;
 const READ_ITEMS_AT = 36;
@@ -208,7 +210,11 @@ export class PlainRequests {
   }
 
   get attempt(): number {
-    return readU32(this.bytes, this.start + 20);
+    return readU32(this.bytes, this.start + 20) & U16_MAX;
+  }
+
+  get modulus(): number {
+    return readU32(this.bytes, this.start + 20) >>> 16;
   }
 
   get userId(): number {
@@ -280,6 +286,7 @@ export class PlainRequests {
       timed: this.isTimed,
       sharedReads: this.sharedReads,
     };
+    if (this.modulus > 0) request.modulus = this.modulus;
     if (isSingle) request.get = LINEARIZABLE_GET;
     else {
       const keys = [key];
@@ -329,6 +336,7 @@ export class PlainRequests {
       userId: this.userId,
       timed: this.isTimed,
     };
+    if (this.modulus > 0) request.modulus = this.modulus;
     const length = items.count;
     if (kind === PLAIN_PUT) request.put = putOf(0);
     else if (kind === PLAIN_DELETE) request.delete = {};
@@ -349,6 +357,7 @@ export type PlainHead = Pick<
   | 'id'
   | 'timeLeftMs'
   | 'attempt'
+  | 'modulus'
   | 'ack'
   | 'timed'
   | 'userId'
@@ -374,7 +383,7 @@ export function beginPlainRequest(out: ByteBuffer, kind: number, head: PlainHead
   bytes[at + 7] = 0;
   writeU64(bytes, at + 8, head.id);
   writeU32(bytes, at + 16, head.timeLeftMs);
-  writeU32(bytes, at + 20, head.attempt);
+  writeU32(bytes, at + 20, Math.min(head.attempt, U16_MAX) + (head.modulus ?? 0) * (U16_MAX + 1));
   writeU64(bytes, at + 24, head.userId ?? 0);
   if (kind >= PLAIN_GET) {
     writeU32(bytes, at + HEADER_BYTES, head.sharedReads ?? 0);
@@ -422,6 +431,7 @@ function plainKindOf(request: Request): number {
   if (isSpecial || request.condition || !isPlainKey(key) || !ACKS.includes(request.ack)) return 0;
   if (!isCount(request.id) || !isCount(request.userId ?? 0)) return 0;
   if (!isU32(request.timeLeftMs) || !isU32(request.attempt) || !isU32(request.sharedReads ?? 0)) return 0;
+  if (request.attempt > U16_MAX || (request.modulus ?? 0) > U16_MAX) return 0;
   if (operation === 'get') return request.get?.level === 'READ_LINEARIZABLE' ? PLAIN_GET : 0;
   if (operation === 'gets')
     return gets?.keys.every(isPlainKey) && isCoalescing(gets.keys.length, key, gets.keys[0]) ? PLAIN_GETS : 0;

@@ -3,6 +3,7 @@
  * sending of messages and replies. `NodeCore` implements it. Replicas have no other access to each other.
  */
 import type { RingkeepError } from '../../../common/errors.ts';
+import type { PartitionMap } from '../../../common/partition-map.ts';
 import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { PeerBody, PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
@@ -128,6 +129,8 @@ export interface Host {
   records(): Iterable<PartitionRecord>;
   /** The number of partitions in the cluster. */
   readonly partitionCount: number;
+  /** The map of keys to partitions in the node's topology. A replica's own state may be ahead of it, or behind. */
+  readonly partitionMap: PartitionMap;
   /** Returns this node's cached topology record of a partition, or undefined if it has received none. */
   recordOf(partition: number): PartitionRecord | undefined;
   /** Returns whether the controller avoids a node, because the node is or recently was sick. */

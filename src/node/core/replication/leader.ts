@@ -30,6 +30,7 @@ import {
   involvesExpiry,
   isRemoval,
   mayLeaveExpiryRows,
+  ownsKey,
   type RequestId,
   setsExpiry,
 } from '../state/index.ts';
@@ -69,6 +70,10 @@ export class Leader {
   followers: readonly Progress[] = [];
   readonly archive: LeaderArchive;
   readonly traces = new EntryTraces();
+  /** The modulus at the end of the log, or 0 if the partition was never split. The decided state may still lag behind it. */
+  modulus = 0;
+  /** True once the controller has asked for a split. The leader then grants no new locks. */
+  isSplitting = false;
   /** Index of the first entry of this epoch. */
   readonly #establishIndex: number;
   /** No entry after this index is a removal. Those of earlier epochs may all be. */
@@ -116,6 +121,11 @@ export class Leader {
   /** False once this leader has stepped down. Results of its pending disk operations must then be ignored. */
   get isCurrent(): boolean {
     return this.replica.leaderRole === this;
+  }
+
+  /** Returns whether the partition owns a user key at the end of its log. */
+  owns(key: Uint8Array): boolean {
+    return ownsKey(this.replica.partition, this.modulus, key);
   }
 
   get isPaused(): boolean {

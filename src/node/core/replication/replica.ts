@@ -413,6 +413,17 @@ export class Replica {
     this.fail(handle, code, message, 'not_applied', { retryAfterMs });
   }
 
+  /** The modulus of the decided state. */
+  get modulus(): number {
+    return this.machine.ownership.modulus || this.host.partitionMap.basePartitions;
+  }
+
+  /** Fails a request whose sender does not know of a split that this replica has decided. */
+  refuseAsSplit(handle: RequestHandle): void {
+    const { partition, modulus } = this;
+    this.fail(handle, 'PARTITION_SPLIT', `partition ${partition} has been split`, 'not_applied', { modulus });
+  }
+
   /** Fails a request with the outcome `not_applied`, and names the leader's node in the error details. */
   redirect(handle: RequestHandle, code: ErrorCode, message: string, details?: ErrorDetails): void {
     this.fail(handle, code, message, 'not_applied', { leader: this.record?.leader?.node, ...details });

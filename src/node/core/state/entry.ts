@@ -10,7 +10,8 @@
  *                  8 expire keys, 9 touch, 10 batch, 11 once, 12 check (only in a batch);
  *                  since protocol 3: 13 salt, 14 sub, 15 fold;
  *                  since protocol 6: 16 archive sessions, 17 restore session;
- *                  since protocol 7: 18 prepare, 19 commit, 20 finish, 21 forget
+ *                  since protocol 7: 18 prepare, 19 commit, 20 finish, 21 forget;
+ *                  since protocol 8: 22 split
  *   2       1      acknowledgement level: 0 leader, 1 quorum, 2 all
  *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists,
  *                  3 version); since protocol 6: bit 3 the write checks expiry (apply-expiry.ts);
@@ -34,6 +35,7 @@
  *   salt             u32 key length, key, salt set (salt-sets.ts)
  *   sub              u32 key length, key, u8 action (1 open, 2 close, 3 forget), u64 set id, i64 delta
  *   fold             u32 key length, key, u64 set id, i64 sum
+ *   split            see ownership.ts
  *   batch            one nested command per item
  *   once             u32 record key length, record key, fingerprint (8), u64 kept until, nested command
  *   prepare, commit, finish, forget
@@ -50,11 +52,13 @@ import {
   EXPIRY_PROTOCOL,
   RENEWAL_PROTOCOL,
   SESSION_ARCHIVE_PROTOCOL,
+  SPLIT_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
 } from '../../../common/protocol-versions.ts';
 import { readClientId, writeClientId } from './client-ids.ts';
 import type { DueKey } from './layout.ts';
+import { decodeSplit, encodeSplit, type SplitCommand } from './ownership.ts';
 import { type CounterSet, decodeSet, encodedSetBytes, encodeSet, type SaltSet } from './salt-sets.ts';
 import { decodeStep, encodeStep, type TransactionStep } from './transaction-steps.ts';
 
@@ -92,6 +96,7 @@ const COMMANDS = [
   'commit',
   'finish',
   'forget',
+  'split',
 ] as const;
 const ACTIONS = ['', 'open', 'close', 'forget'] as const;
 /** The acknowledgement levels, in the order of their numbers. */
@@ -210,6 +215,7 @@ export type Command =
       readonly sum: bigint;
     }
   | SessionCommand
+  | SplitCommand
   | TransactionCommand
   | { readonly kind: 'expireKeys'; readonly due: readonly DueKey[] };
 
@@ -307,6 +313,8 @@ function bodyBytes(command: Command): number {
       return 4 + command.salted.length + 17;
     case 'fold':
       return 4 + command.salted.length + 16;
+    case 'split':
+      return encodeSplit(command).length;
     case 'batch':
     case 'prepare':
     case 'commit':
@@ -424,6 +432,8 @@ function encodeBody(buffer: Buffer, start: number, command: Command): void {
     offset = putKey(buffer, offset, command.salted);
     writeU64(buffer, offset, command.id);
     buffer.writeBigInt64LE(command.sum, offset + 8);
+  } else if (command.kind === 'split') {
+    buffer.set(encodeSplit(command), offset);
   } else if (command.kind === 'once') {
     offset = putKey(buffer, offset, command.record);
     buffer.set(command.fingerprint, offset);
@@ -586,6 +596,7 @@ export function checkHeader(bytes: Uint8Array, start: number, end: number): void
 
 const EXPIRE_KEYS = COMMANDS.indexOf('expireKeys');
 const PREPARE = COMMANDS.indexOf('prepare');
+const SPLIT = COMMANDS.indexOf('split');
 const ARCHIVE_SESSIONS = COMMANDS.indexOf('archiveSessions');
 
 /**
@@ -596,6 +607,11 @@ const ARCHIVE_SESSIONS = COMMANDS.indexOf('archiveSessions');
 export function isDeferrable(bytes: Uint8Array, at: number): boolean {
   const command = bytes[at + 1];
   return ((bytes[at + 3] ?? 0) & HAS_REQUEST_ID) !== 0 || command === EXPIRE_KEYS || command === PREPARE;
+}
+
+/** Returns true if the entry at offset `at` is a `split`, without decoding it. */
+export function isSplitEntry(bytes: Uint8Array, at = 0): boolean {
+  return bytes[at + 1] === SPLIT;
 }
 
 /** Returns true if the entry at offset `at` is a step of a transaction, without decoding it. */
@@ -612,6 +628,7 @@ export function protocolOfEntry(bytes: Uint8Array, at = 0): number {
   const command = bytes[at + 1] ?? 0;
   const flags = bytes[at + 3] ?? 0;
   if ((flags & REMOVES_EXPIRY_ROWS) !== 0) return RENEWAL_PROTOCOL;
+  if (command >= SPLIT) return SPLIT_PROTOCOL;
   if (command >= PREPARE) return TRANSACTION_PROTOCOL;
   if (command >= ARCHIVE_SESSIONS) return SESSION_ARCHIVE_PROTOCOL;
   return (flags & CHECKS_EXPIRY) !== 0 ? EXPIRY_PROTOCOL : UNGATED_PROTOCOL;
@@ -672,6 +689,7 @@ function decodeBody(
   if (kind === 'once') return readOnce(buffer.subarray(offset));
   if (kind === 'salt') return readSalt(buffer.subarray(offset));
   if (kind === 'sub') return readSub(buffer.subarray(offset));
+  if (kind === 'split') return decodeSplit(buffer.subarray(offset));
   if (kind === 'fold') return readFold(buffer.subarray(offset));
   const key = readKey(buffer, offset);
   const keyEnd = offset + 4 + key.length;

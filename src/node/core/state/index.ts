@@ -29,6 +29,7 @@ export {
   encodeEntry,
   isDeferrable,
   isSaltCommand,
+  isSplitEntry,
   isTransactionCommand,
   isTransactionEntry,
   type KeyCommand,
@@ -110,6 +111,7 @@ export { Machine, type MachineState } from './machine.ts';
 export type { MachineHooks } from './machine-hooks.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
 export { decodeEffects, holdsLargeValue, type KeyEffect, Outcomes, outcomeRow } from './outcomes.ts';
+export { type Ownership, ownsKey, type SplitCommand, UNSPLIT } from './ownership.ts';
 export { buildGetReply, damagedReadError, readError, toClientValue } from './read-replies.ts';
 export {
   checkRecoveredState,

@@ -11,6 +11,7 @@ import { NO_BYTES } from '../../../common/bytes.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import {
   SESSION_ARCHIVE_PROTOCOL,
+  SPLIT_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
 } from '../../../common/protocol-versions.ts';
@@ -58,6 +59,7 @@ import { decodeOrReportDamage, type MachineHooks } from './machine-hooks.ts';
 import type { NewExpiries } from './new-expiries.ts';
 import { encodeOutcome, type KeyEffect, type Outcomes, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
+import { afterSplit, type Ownership, ownsKey } from './ownership.ts';
 import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
 import { RowOverlay } from './row-overlay.ts';
 import type { SaltSets } from './salt-sets.ts';
@@ -69,6 +71,7 @@ export interface MachineState {
   readonly mark: AppliedMark;
   readonly dedup: DedupTable;
   readonly epochs: EpochStarts;
+  readonly ownership: Ownership;
   readonly salts: SaltSets;
   readonly transactions: TransactionState;
   readonly outcomes: Outcomes;
@@ -181,6 +184,8 @@ export class Machine {
   decidedIndex = 0;
   decidedEpoch = 0;
   logTime = 0;
+  /** The splits up to the last decided entry. */
+  ownership: Ownership;
   /** The index of the last entry whose effects the store has written. */
   appliedIndex: number;
   /** The log index as of which the dedup table was last written to the store. */
@@ -191,6 +196,7 @@ export class Machine {
     this.generation = generation;
     this.dedup = state.dedup;
     this.epochs = state.epochs;
+    this.ownership = state.ownership;
     this.salts = state.salts;
     this.transactions = state.transactions;
     this.outcomes = state.outcomes;
@@ -231,8 +237,14 @@ export class Machine {
 
   /** The protocol version that a build must support to understand this state, and at least UNGATED_PROTOCOL. */
   get protocolOfState(): number {
+    if (this.ownership.modulus > 0) return SPLIT_PROTOCOL;
     if (!this.transactions.isEmpty) return TRANSACTION_PROTOCOL;
     return this.dedup.hasArchive ? SESSION_ARCHIVE_PROTOCOL : UNGATED_PROTOCOL;
+  }
+
+  /** Returns whether the decided state owns a user key. The store has the other keys only until they are purged. */
+  owns(key: Uint8Array): boolean {
+    return ownsKey(this.partition, this.ownership.modulus, key);
   }
 
   /** Returns the store key of a row in this machine's partition and generation. */
@@ -404,6 +416,7 @@ export class Machine {
       deleteExpiredResults(command.due, this.#sessions);
       applyExpireKeys(command.due, entry, this.#values);
     } else if (isSessionCommand(command)) applySessionCommand(command, entry, this.#sessions);
+    else if (command.kind === 'split') this.ownership = afterSplit(this.ownership, command, entry);
     else if (isSaltCommand(command)) applySalt(command, entry, this.#values, this.salts);
     else if (requestId !== null && command.kind !== 'establish' && command.kind !== 'tick')
       return this.#deduplicate(entry, requestId);

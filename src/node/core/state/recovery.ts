@@ -65,12 +65,13 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
 export function stateAfterJump(state: MachineState, { jump }: ReplicaMeta): MachineState {
   if (jump === undefined || state.checkpointIndex !== jump.from) return state;
   if (state.mark.index !== jump.from) return { ...state, checkpointIndex: jump.to };
-  const { dedup, epochs, salts, transactions } = state;
+  const { dedup, epochs, ownership, salts, transactions } = state;
   const mark = { ...state.mark, index: jump.to };
   return {
     mark,
     dedup,
     epochs,
+    ownership,
     salts,
     transactions,
     outcomes: new Outcomes(jump.to, null),

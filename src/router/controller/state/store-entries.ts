@@ -14,11 +14,15 @@ import type { BackupFindings } from '../../../wire/protocol/index.ts';
 
 /**
  * The record under the key `cluster`. It is written last when the cluster is formed. After that only its
- * settings change.
+ * settings change, and splits raise its count.
  */
 export interface ClusterRecord {
   readonly clusterId: string;
   readonly partitions: number;
+  /** The number of partitions with which the cluster was created. Absent until the first split. */
+  readonly basePartitions?: number;
+  /** The number of partitions that splits are to reach. No copy for a further split begins if it is absent or reached. */
+  readonly splitTarget?: number;
   /** The desired number of voters per partition. Initially it is capped at the number of founding nodes. */
   readonly replicationFactor: number;
   /**
